@@ -88,7 +88,7 @@ function asked(
 function afterExit(
   local: LocalTask,
   { spec: { restart: policy }, inPlace = {}, restarts: earlier }: TaskInPlace,
-  member: MemberStatus,
+  { exitsInRow: earlierExits = 0, ...member }: MemberStatus,
   seen: Observation,
   context: StepContext,
 ): Advance | undefined {
@@ -108,7 +108,7 @@ function afterExit(
     return undefined;
   const { restarts, delayMs: lastMs = 0 } = member;
   const resetMs = isSuccess ? GOOD_RUN_MS : (policy.backoff?.resetAfterMs ?? RESTART_RESET_MS);
-  const streak = ranMs >= resetMs ? 0 : (member.exitsInRow ?? 0);
+  const streak = ranMs >= resetMs || seen.wasInterrupted ? 0 : earlierExits;
   const isQuickRetry =
     streak === 1 && lastMs + ranMs < QUICK_RETRY_MS && delayInPlaceMs(policy, 1, lastMs, ranMs) > lastMs;
   const exitsInRow = isQuickRetry ? 1 : streak + 1;
@@ -117,7 +117,9 @@ function afterExit(
     seen.wasSignalled ? SIGNALLED_DELAY_MS : 0,
   );
   const cause = seen.reason ?? exitText('the container', exit.code, exit.reason);
-  const next = { ...member, state: 'backoff', exitsInRow, delayMs, attempts } as const;
+  // An interruption says nothing about the program, so it must not fail an update.
+  const crashes = !seen.wasInterrupted && { exitsInRow };
+  const next = { ...member, ...crashes, state: 'backoff', delayMs, attempts } as const;
   return down(local, next, seen, context, restartText(restarts + 1, delayMs, cause));
 }
 

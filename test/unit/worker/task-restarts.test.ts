@@ -181,6 +181,20 @@ test('a reboot uses no attempt, and needs none', () => {
   assert.deepEqual([node.starts.length, node.status(task).state], [4, 'failed']);
 });
 
+test('an interrupted run is no crash, and so fails no update', () => {
+  const task = kept({});
+  const node = new Node(task);
+  for (const isReboot of [true, false, true]) {
+    const seen = node.containers.get(task.id) as Observation;
+    if (isReboot) node.containers.set(task.id, { ...seen, wasInterrupted: true });
+    node.exit(task, 255);
+    for (const ms of [0, 5_000]) {
+      node.pass(ms);
+      assert.equal(crashingMember(node.status(task), 1) === undefined, isReboot);
+    }
+  }
+});
+
 test('a kept container that might still start is removed only if its task is fenced', () => {
   for (const [spec, step] of [
     [{}, 'status'],

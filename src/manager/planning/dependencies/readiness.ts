@@ -65,10 +65,13 @@ export function readinessOf(
   return own.state === 'ready' ? UPDATING : own;
 }
 
-/** An update that may still be undone keeps the dependants on their old version too. */
+/**
+ * A rollback, or an update with `failure_action: rollback`, keeps the dependants on their old version.
+ * A safe update does not, although it may be undone too (ADR 143).
+ */
 function releasesEarly({ spec, updateStatus }: Service): boolean {
-  const mayBeUndone = policyFor(spec, 'update').failureAction === 'rollback' || isRollback(updateStatus);
-  return traitsOf(spec).releasesDependantsEarly && !mayBeUndone;
+  const holdsDependants = policyFor(spec, 'update').failureAction === 'rollback' || isRollback(updateStatus);
+  return traitsOf(spec).releasesDependantsEarly && !holdsDependants;
 }
 
 /** A selector service can be used as soon as one of its tasks can. */

@@ -15,6 +15,8 @@ import { stopTask } from '../replacement/replace.ts';
 import type { Census } from './census.ts';
 import { dirtyCheck } from './dirty.ts';
 import { hasLastingVolumes } from '../../state/anonymous-volumes.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 
 /** Whether the task shows a fault of its program, and not of its node. */
 function isBroken(task: Task): boolean {
@@ -27,14 +29,18 @@ function isBroken(task: Task): boolean {
  * Whether a failure would roll the update back. It pauses instead if the old version fails too, or if the new
  * version takes over data, which it may have migrated.
  */
-export function undoesFailure({ service, slots, isDirty }: Census): boolean {
+export function undoesFailure({ view, service, slots, isDirty }: Census): boolean {
   const { previousSpec } = service;
   if (!updatePolicy(service).undoesFailure || previousSpec === undefined) return false;
+  // Anyone can set the label, but older managers do not know the marks of such an update.
+  if (clusterLevel(view) < LEVEL_0_4) return false;
   const isPrevious = (task: Task): boolean => isDirty(task) && isSameProgram(task.spec, previousSpec.task);
+  // Only a task with a container knows of the image's volumes, so one speaks for all.
+  if (slots.some(({ tasks }) => tasks.filter(isPrevious).some(hasLastingVolumes))) return false;
   const old = slots.flatMap(
     ({ active, tasks }) => active.find(isPrevious) ?? tasks.findLast(isPrevious) ?? [],
   );
-  return old.some((task) => !isBroken(task) && !hasLastingVolumes(task));
+  return old.some((task) => !isBroken(task));
 }
 
 /** Whether the previous spec is still the last that worked, and so stays the target of a rollback. */

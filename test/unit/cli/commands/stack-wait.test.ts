@@ -6,11 +6,12 @@ import { pollDelayMs } from '../../../../src/cli/wait.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
+import { LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
 
 const TIMEOUT_MS = 4_000;
 
 async function redeploy(before: string, after: string, atomic = true) {
-  const cluster = new StackCluster();
+  const cluster = new StackCluster(LEVEL_0_4);
   await cluster.elect();
   await cluster.apply(target(`services: {${before}}`));
   await cluster.run(1);

@@ -10,6 +10,7 @@ import type { ServiceSpec, UpdateConfig } from '../../../../../src/model/spec.ts
 import { FakeCluster, type TaskFate, withImage } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { SAFE_UPDATE_LABEL } from '../../../../../src/model/workload/safe-update.ts';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 
 function clusterWith(
   update: Partial<UpdateConfig>,
@@ -332,6 +333,7 @@ for (const outcome of ['good', 'crash', 'loopback', 'hang'] as const) {
   test(`a safe update keeps the old task through the monitor period: ${outcome}`, () => {
     const spec = { labels: { [SAFE_UPDATE_LABEL]: 'true' } };
     const cluster = clusterWith({ order: 'start-first' }, { replicas: 2, spec });
+    cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
     const oldTasks = (): number => imagesWanted(cluster).filter((image) => image === 'app').length;
     if (outcome === 'hang') spoil(cluster, 'hang');
     cluster.updateImage('bad');

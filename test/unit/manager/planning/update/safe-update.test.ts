@@ -6,12 +6,13 @@ import type { Task } from '../../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { SAFE_UPDATE_LABEL, PAUSE_LABEL } from '../../../../../src/model/workload/safe-update.ts';
-import type { FakeCluster, TaskFate } from '../../../../support/fakes/cluster.ts';
+import { FakeCluster, type TaskFate } from '../../../../support/fakes/cluster.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
 import { SLOW_START_LABEL, SLOW_START_MS } from '../../../../../src/model/workload/slow-start.ts';
 import { started, stopped } from '../../../../../src/model/stack/stopped.ts';
 import { AWAITS_PORT_MESSAGE, UNHEALTHY_ERROR } from '../../../../../src/model/status/texts.ts';
 import { dirtySetOf } from '../../../../../src/manager/state/dirty-set.ts';
+import { reportContainer } from '../../../../support/fixtures/volumes.ts';
 
 const imageOf = (task: Task): string => task.spec.container.image;
 const goodTasks = (cluster: FakeCluster): Task[] => cluster.up().filter((task) => imageOf(task) === 'app');
@@ -21,8 +22,12 @@ function deploy(cluster: FakeCluster, image: string): void {
   cluster.advance(12_000);
 }
 
-function site(nodes: number, fate: TaskFate, spec: Partial<ServiceSpec> = {}): FakeCluster {
-  const cluster = currentCluster(nodes);
+function site(
+  nodes: number,
+  fate: TaskFate,
+  spec: Partial<ServiceSpec> = {},
+  cluster = currentCluster(nodes),
+): FakeCluster {
   cluster.create({
     mode: replicated(1),
     ...spec,
@@ -208,4 +213,30 @@ test('a version that never got a container does not make the next update stop fi
   cluster.fate = (task) => (imageOf(task) === 'bad2' ? 'failed' : 'hang');
   deploy(cluster, 'bad2');
   assert.deepEqual(cluster.active(), good);
+});
+
+test("one replica with its image's volume prevents a rollback, although another has no container", () => {
+  const cluster = site(1, 'failed', { mode: replicated(2) });
+  const first = goodTasks(cluster).find(({ slot }) => slot === 1) ?? assert.fail();
+  reportContainer(cluster, first, 'running');
+  const report = cluster.report.bind(cluster);
+  cluster.report = (task, state) =>
+    task.id === first.id ? reportContainer(cluster, task, state) : report(task, state);
+  deploy(cluster, 'bad');
+  assert.equal(cluster.service().updateStatus?.state, 'paused');
+});
+
+test('below level 9 the label marks no task as late, and a failure pauses', () => {
+  const cluster = site(1, 'hang', { labels: { [SLOW_START_LABEL]: 'true' } }, new FakeCluster({ nodes: 1 }));
+  deploy(cluster, 'bad');
+  const { id, nodeId, status } = badTask(cluster);
+  assert.ok(nodeId !== '');
+  cluster.apply([
+    { kind: 'report-task', id, nodeId, status: { ...status, state: 'starting', error: UNHEALTHY_ERROR } },
+  ]);
+  cluster.advance(1_000);
+  assert.equal(badTask(cluster).update?.lateAt, undefined);
+  cluster.report(badTask(cluster), 'failed');
+  cluster.advance(1_000);
+  assert.equal(cluster.service().updateStatus?.state, 'paused');
 });
