@@ -101,6 +101,8 @@ export interface Cluster {
   }[];
   /** Restricts writes to what every manager can apply. It never decreases. Absent: the base level. */
   readonly featureLevel?: number;
+  /** The feature level at which it was created. Absent below 9. */
+  readonly firstLevel?: number;
 }
 
 export interface Platform {
@@ -280,12 +282,12 @@ export interface Service {
   readonly spec: ServiceSpec;
   /** Incremented when a user changes the spec, but not by autoscaling. Tasks carry the value they were created from. */
   readonly specVersion: number;
-  /** In a project, the feature level at which a deployment created it. Absent below 9. */
-  readonly firstLevel?: number;
   /** In a project: it was deployed with the keys that 0.3.0 ignored, so a difference in them is an edit. */
   readonly hasAllKeys?: true;
   /** Its spec has got such keys without an update, and the specs of its tasks have yet to follow. */
   readonly adoptsKeys?: true;
+  /** Set once it has got such keys: its stack's revision then, and its task's digests without and with them. */
+  readonly adoption?: { readonly afterRevision: number; readonly digests: readonly [string, string] };
   readonly previousSpec?: ServiceSpec;
   readonly previousSpecVersion?: number;
   /** The rights of the non-admin who last updated it, within which the leader continues or rolls back that update. */

@@ -179,7 +179,7 @@ export const importRules: readonly ImportRule[] = [
     pure: true,
   },
   {
-    files: ['manager/controllers/stacks/{atomic,changes,checks}.ts'],
+    files: ['manager/controllers/stacks/{adopted-keys,atomic,changes,checks}.ts'],
     mayImport: [...PLANNERS, 'manager/records/stacks/**', 'stacks/plan/**'],
     pure: true,
   },

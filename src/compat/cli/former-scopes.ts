@@ -1,27 +1,22 @@
 /**
  * Up to 0.3.0, `PWD` had no default, and `--project-directory` also read the working directory's `.env`. Both
- * can decide a project's name, passwords and paths, so a project of those releases keeps them until `down`.
+ * can decide a project's name, passwords and paths, so a cluster that those releases created keeps them.
+ * It cannot go by the project: one that was down during the upgrade has data, but looks like a new one.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { SwarmdCommand } from '../../cli/command.ts';
 import { withApi } from '../../cli/connection/host.ts';
-import type { ApiConnection, CliEnv } from '../../cli/context.ts';
+import type { CliEnv } from '../../cli/context.ts';
 import { printError } from '../../cli/output/format.ts';
-import { clusterLevel } from '../../cli/commands/stack/managers.ts';
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
-import { isOneOff } from '../../model/stack/one-off.ts';
 import { loadStack, type LoadStackInput, readStackName } from '../../stacks/compose/load-stack.ts';
 
 /** A scope in which the two readings may differ. */
 export type ChangedScope = 'pwd' | 'dotEnv';
 
 const TEXTS = {
-  pwd: { former: 'PWD is not set', remedy: 'set PWD to an empty value' },
-  dotEnv: {
-    former: "--project-directory reads the working directory's .env first",
-    remedy: 'name the files with -f and --env-file',
-  },
+  pwd: 'PWD has no default; set it, to an empty value if the project must keep its paths',
+  dotEnv: "--project-directory reads the working directory's .env first; choose with -f and --env-file",
 } as const;
 
 /** The reading that applies. It asks the cluster only if the two give different projects. */
@@ -38,19 +33,13 @@ export async function chooseReading<T extends { readonly input: LoadStackInput }
   if (former === null || stack === null) return await reading;
   const content = present && (await contentOf(present.input));
   if (deepEqual(content, await contentOf(former.input))) return await reading;
-  const ask = (): Promise<boolean> => withApi(command, cli, (api) => isFromEarlierRelease(api, stack));
+  const ask = (): Promise<boolean> =>
+    withApi(command, cli, async (api) => (await api.call('cluster.inspect', {})).firstLevel === undefined);
   // `config` also works without a daemon.
   if ((await (command.name() === 'config' ? orNull(ask) : ask())) !== true) return await reading;
-  const note = `until "down", ${stack} is read as the release that deployed it did: ${TEXTS[scope].former}. To keep its values and paths after that, ${TEXTS[scope].remedy}`;
-  if (['up', 'down', 'config'].includes(command.name())) printError(cli, `warning: ${note}`);
+  const note = `in a cluster that was created before 0.4.0, ${TEXTS[scope]}`;
+  if (['up', 'config'].includes(command.name())) printError(cli, `warning: ${note}`);
   return former;
-}
-
-/** Earlier managers do not record `firstLevel`, so their new projects count too. */
-async function isFromEarlierRelease(api: ApiConnection, stack: string): Promise<boolean> {
-  const services = (await api.call('service.list', { stack })).filter(({ spec }) => !isOneOff(spec));
-  const [oldest] = services.sort((a, b) => a.meta.createdAt - b.meta.createdAt);
-  return oldest === undefined ? (await clusterLevel(api)) < LEVEL_0_4 : oldest.firstLevel === undefined;
 }
 
 /** The name counts even if the files do not load. The services of inactive profiles may be deployed too. */

@@ -174,6 +174,7 @@ export function inspectCluster(view: StateView): ClusterView {
     nodes: view.count('node'),
     managers,
     featureLevel: levelOf(cluster),
+    ...(cluster.firstLevel !== undefined && { firstLevel: cluster.firstLevel }),
     rootCertificatePem,
     ...(next === undefined ? {} : { rootRotation: { waitingFor } }),
   };

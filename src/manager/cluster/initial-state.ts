@@ -44,6 +44,7 @@ export function initialActions(first: InitialNode, random: Random): Action[] {
     joinSecrets: { manager: createJoinSecret(random), worker: createJoinSecret(random) },
     blockedNodes: [],
     featureLevel: SUPPORTED_FEATURE_LEVEL,
+    firstLevel: SUPPORTED_FEATURE_LEVEL,
     ...(first.spec.autolock === true ? { unlockKey: createUnlockKey(random) } : {}),
   };
   const node: ClusterNode = {

@@ -71,6 +71,8 @@ export interface ClusterView {
   readonly managers: number;
   /** The cluster's feature level. Absent in responses of 0.1.0, where it is 1. */
   readonly featureLevel?: number;
+  /** The feature level at which it was created. Absent below 9. */
+  readonly firstLevel?: number;
   /** The root certificate that nodes trust. */
   readonly rootCertificatePem: string;
   /** Set while the root is being rotated: host names of nodes that have not renewed yet. */

@@ -2,8 +2,9 @@
  * The keys of a project's files that 0.3.0 ignored: `domainname`, `post_start` and `pre_stop`.
  *
  * Nothing tells whether a service's file had them then, so they must not restart that service. Its first
- * deployment after the upgrade adopts them instead: the service and its tasks get them without an update, and
- * every later container has them. From then on they are ordinary settings.
+ * deployment after the upgrade adopts them instead: the service and its tasks get them without an update.
+ * Hooks apply at the next stop or start, and the domain in the next container. From then on they are ordinary
+ * settings.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { ContainerSpec, TaskSpec } from '../spec.ts';

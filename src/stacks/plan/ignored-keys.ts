@@ -1,9 +1,9 @@
 /** How a deployment adopts the keys that 0.3.0 ignored. See model/workload/ignored-keys.ts. */
 import { deepEqual } from '../../base/deep-equal.ts';
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { isOfProject } from '../../model/stack/project.ts';
+import { withDependencyStatus } from '../../model/status/dependency-status.ts';
 import { withAdoptedKeys, withoutIgnored } from '../../model/workload/ignored-keys.ts';
 import { keepEquivalent } from './equivalent.ts';
 
@@ -13,11 +13,6 @@ export function keepIgnoredKeys(spec: ServiceSpec, found: Service): ServiceSpec 
   const task = { ...spec.task, container: withoutIgnored(spec.task.container, found.spec.task.container) };
   const former = keepEquivalent({ ...spec, task }, found.spec);
   return deepEqual({ ...former.task, placement: found.spec.task.placement }, found.spec.task) ? former : spec;
-}
-
-/** Tells a project's new service from one that an earlier release has deployed. */
-export function withFirstLevel(service: Service, firstLevel: number): Service {
-  return firstLevel >= LEVEL_0_4 && isOfProject(service.spec) ? { ...service, firstLevel } : service;
 }
 
 /**
@@ -32,8 +27,13 @@ export function adoptKeys(planned: Service, stated: ServiceSpec, isComplete: boo
   const container = { ...spec.task.container, ...(domainname && { domainname }), ...(hooks && { hooks }) };
   const task = withAdoptedKeys(spec.task, container);
   if (task === spec.task) return service;
+  const { hold } = service.dependencyStatus ?? {};
+  const released = hold?.released && {
+    ...hold.released,
+    task: withAdoptedKeys(hold.released.task, container),
+  };
   return {
-    ...service,
+    ...(released ? withDependencyStatus(service, { hold: { ...hold, released } }) : service),
     spec: { ...spec, task },
     ...(previousSpec && {
       previousSpec: { ...previousSpec, task: withAdoptedKeys(previousSpec.task, container) },

@@ -266,9 +266,11 @@ test('a changed subnet is refused before it stops the tasks with fixed addresses
 const MARKED = `deploy: {labels: [${PROJECT_LABEL}=true]}`;
 
 /** A service of 0.3.0 in an upgraded cluster. `up` tells whether its first task stays. */
-async function upgraded(earlier = '') {
-  const file = (keys: string) => project(`services: {old: {image: a, ${earlier} ${MARKED}, ${keys}}}`);
+async function upgraded(earlier = '', others = '') {
+  const file = (keys: string, more = '') =>
+    project(`services: {old: {image: a, ${earlier} ${MARKED}, ${keys}}, ${others} ${more}}`);
   const cluster = await deployed(file(''));
+  await cluster.run(30);
   for (const node of [...cluster.store.all('node')]) {
     const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } };
     applyAll(cluster.store, [{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
@@ -280,10 +282,15 @@ async function upgraded(earlier = '') {
     await cluster.run(30);
     const tasks = running(cluster, 'shop_old');
     const has = tasks.every(({ spec }) => JSON.stringify(spec).includes('a.test'));
-    return { stays: tasks.some((one) => one.id === id), has, warns: /next container/.test(warnings.join()) };
+    const warning = keys.includes('domainname') ? /domainname with its next container/ : /next stop or start/;
+    return { stays: tasks.some((one) => one.id === id), has, warns: warning.test(warnings.join()) };
   };
-  return { cluster, up };
+  const taskIds = () => [...cluster.store.all('task')].map((one) => one.id).sort();
+  return { cluster, up, file, taskIds };
 }
+
+const FOLLOWERS = `app: {image: a, depends_on: {old: {condition: service_started, restart: true}}, ${MARKED}},
+  sharer: {image: a, network_mode: "service:old", ${MARKED}},`;
 
 for (const [key, earlier] of [
   ['domainname: a.test'],
@@ -297,6 +304,34 @@ for (const [key, earlier] of [
       assert.deepEqual(await up(`${key}, scale: 3`), { stays: true, has: true, warns: false });
       await cluster.update('shop_old', (spec) => ({ ...spec, task: { ...spec.task, forceUpdate: 1 } }));
       assert.deepEqual(await up(key), { stays: false, has: true, warns: false });
+    }
+  });
+
+  test(`adopting ${key} restarts no dependant or sharer, but removing it does`, async () => {
+    const { cluster, up, taskIds } = await upgraded(earlier, FOLLOWERS);
+    const [before, [app]] = [taskIds(), running(cluster, 'shop_app')];
+    await up(key);
+    assert.deepEqual(taskIds(), before);
+    assert.equal((await up('')).stays, false);
+    assert.notEqual(running(cluster, 'shop_app')[0].id, app.id);
+  });
+
+  test(`a rollback keeps an adopted ${key}, but undoes an edit`, async () => {
+    for (const isChanged of [false, true]) {
+      const { cluster, up, file, taskIds } = await upgraded(earlier, FOLLOWERS);
+      const has = () => JSON.stringify(cluster.service('shop_old').spec).includes('a.test');
+      if (isChanged)
+        await cluster.update('shop_old', (spec) => ({ ...spec, labels: { ...spec.labels, a: 'b' } }));
+      const before = taskIds();
+      await cluster.elect();
+      await cluster.apply(file(key, 'bad: {image: crash}'), { atomicTimeoutMs: 10_000 });
+      await cluster.run(40);
+      assert.equal(cluster.store.get('stack', 'shop')?.atomic?.state, 'rolled-back');
+      assert.deepEqual([taskIds(), has()], [before, true]);
+      const { revision } = await cluster.apply(file(''));
+      await up(key);
+      await cluster.rollBack(revision);
+      assert.equal(has(), false);
     }
   });
 

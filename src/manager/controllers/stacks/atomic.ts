@@ -31,6 +31,7 @@ import { runsOnce } from '../../state/dependency-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { revisionOf, servicesOf } from '../../records/stacks/revisions.ts';
+import { servicesWithKeys } from './adopted-keys.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
@@ -56,9 +57,7 @@ export function atomicVerdict(
 ): Verdict {
   let wakeAt = Infinity;
   const late: Service[] = [];
-  const before = new Map(
-    servicesOf(view, revisionOf(view, stack, atomic.previous)).map((spec) => [spec.name, spec]),
-  );
+  const before = new Map(servicesWithKeys(view, stack, atomic.previous).map((spec) => [spec.name, spec]));
   for (const [service, since] of watchedServices(view, stack, atomic, before)) {
     const tasks = currentTasks(view, service);
     const rollout = rolloutVerdict(service, tallySlots(view, service, tasks));

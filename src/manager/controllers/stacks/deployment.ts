@@ -65,9 +65,7 @@ import { secretWarnings } from './volume-secrets.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
 import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.ts';
 import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy-warnings.ts';
-import { adoptionWarnings, withKeysAdopted } from './adopted-keys.ts';
-import { withFirstLevel } from '../../../stacks/plan/ignored-keys.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { adoptionWarnings, servicesWithKeys, withKeysAdopted } from './adopted-keys.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;
@@ -163,7 +161,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     changes: describeChanges(view, plan, updated, pruned, retried),
     warnings: [
       ...plan.warnings,
-      ...adoptionWarnings(written.values()),
+      ...adoptionWarnings(view, written.values()),
       ...followWarnings(view, request),
       ...serviceStopWarnings(view, [...written.values()], plan.removed),
       ...left,
@@ -260,7 +258,7 @@ function restored(view: StateView, stack: string, number: number | null): StackD
       .reverse()
       .flatMap((one) => servicesOf(view, one)),
   ];
-  const services = definition.services.map((spec) => {
+  const services = servicesWithKeys(view, stack, revision.number).map((spec) => {
     const service = view.byName('service', spec.name);
     const own = withOwnGeneration(spec, revision.meta.createdAt, service);
     return keepRetention(keepInProject(own, service?.spec ?? spec), newestFirst);
@@ -291,8 +289,7 @@ function writtenServices(
   const { view } = context;
   for (const [name, service] of written) {
     const before = view.get('service', service.id);
-    const dated = before === undefined ? withFirstLevel(service, clusterLevel(view)) : service;
-    written.set(name, skipDependants(view, before, dated, spared));
+    written.set(name, skipDependants(view, before, service, spared));
   }
   return written;
 }

@@ -20,13 +20,34 @@ import { lastingPart } from '../../../model/workload/live-files.ts';
 /** Memoized, which is safe because specs are immutable. */
 const taskDigests = new WeakMap<TaskSpec, string>();
 
+/**
+ * Adopting keys is no update (model/workload/ignored-keys.ts), but removing them later is one. So the digests
+ * of the task without and with them change places.
+ */
+function taskDigestOf(service: Service): string {
+  const digest = plainDigestOf(service);
+  if (service.adoption === undefined) return digest;
+  const [former, adopted] = service.adoption.digests;
+  if (digest === adopted) return former;
+  return digest === former ? adopted : digest;
+}
+
+function plainDigestOf(service: Service): string {
+  return taskDigests.getOrInsertComputed(stableService(service).spec.task, (task) =>
+    hash('sha256', canonicalText({ ...lastingPart(task), placement: null })),
+  );
+}
+
+/** The `adoption.digests` with which `after` looks like `before` to its dependants. */
+export function adoptionDigests(before: Service, after: Service): readonly [string, string] {
+  return [taskDigestOf(before), plainDigestOf(after)];
+}
+
 /** Changes when an update replaces the service's tasks, but not when it is scaled, relabelled or runs on schedule. */
 function digestOf(service: Service): string {
   // Dependants restart after the promotion, not for canaries.
   const { id, spec, jobIteration, dependencyStatus } = stableService(service);
-  const task = taskDigests.getOrInsertComputed(spec.task, () =>
-    hash('sha256', canonicalText({ ...lastingPart(spec.task), placement: null })),
-  );
+  const task = taskDigestOf(service);
   const run = spec.schedule === undefined ? jobIteration : undefined;
   const parts = [id, task, taskEndpoint(spec.endpoint, spec.task), run, dependencyStatus?.restartVersion];
   return hash('sha256', parts.join('\n')).slice(0, 16);

@@ -13,7 +13,7 @@ function withoutPayload({ name, labels, templating }: ConfigSpec): ConfigSpec {
 
 /** Names what is kept, so that a member added later is left out. */
 function publicCluster(cluster: Cluster): Cluster {
-  const { id, meta, spec, rootCertificatePem, rootRotation, featureLevel } = cluster;
+  const { id, meta, spec, rootCertificatePem, rootRotation, featureLevel, firstLevel } = cluster;
   return {
     id,
     meta,
@@ -23,6 +23,7 @@ function publicCluster(cluster: Cluster): Cluster {
     joinSecrets: { manager: '', worker: '' },
     blockedNodes: [],
     ...(featureLevel === undefined ? {} : { featureLevel }),
+    ...(firstLevel === undefined ? {} : { firstLevel }),
     ...(rootRotation === undefined ? {} : { rootRotation: { ...rootRotation, keyPem: '' } }),
   };
 }

@@ -700,7 +700,7 @@ test('up shows what it scales and starts, without internal labels', async (t) =>
   assert.doesNotMatch(output, /swarmd\./);
 });
 
-test('PWD and --project-directory follow Compose, except in a project of an earlier release', async (t) => {
+test('PWD and --project-directory follow Compose, except in a cluster of an earlier release', async (t) => {
   const { cli } = await project(t);
   mkdirSync(join(cli.cwd, 'sub'));
   writeFileSync(
@@ -714,12 +714,19 @@ test('PWD and --project-directory follow Compose, except in a project of an earl
   const up = async (...flags: string[]) => {
     const { stderr } = await cli.run('compose', ...flags, 'up', '--no-wait');
     const { image, dir } = service().spec.task.container;
-    return [image.slice(0, 5), dir, stderr.includes('until "down"')];
+    return [image.slice(0, 5), dir, stderr.includes('before 0.4.0')];
   };
   for (const run of ['first', 'second'])
     assert.deepEqual(await up('--project-directory', 'sub'), ['inner', `${cli.cwd}/data`, false], run);
-  const { firstLevel: _level, ...object } = service();
-  log.apply([{ kind: 'update', table: 'service', object, expect: object.meta.version }]);
+  const [{ firstLevel: _level, ...object }] = log.store.all('cluster');
+  log.apply([{ kind: 'update', table: 'cluster', object, expect: object.meta.version }]);
   assert.deepEqual(await up('--project-directory', 'sub'), ['outer', '/data', true]);
   assert.deepEqual(await up('-f', 'sub/compose.yaml'), ['inner', '/data', true]);
+  editList<Task>(cli, 'task.list', () => []);
+  for (const removal of ['rm -sf a', 'down a']) {
+    const { id } = service();
+    await cli.run('compose', '-f', 'sub/compose.yaml', ...removal.split(' '));
+    assert.deepEqual(await up('--project-directory', 'sub'), ['outer', '/data', true], removal);
+    assert.notEqual(service().id, id, removal);
+  }
 });
