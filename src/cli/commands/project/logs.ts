@@ -71,7 +71,7 @@ async function logs(
     { spec }: ServiceView,
     { slot, nodeId, hostname }: Pick<TaskOrigin, 'slot' | 'nodeId' | 'hostname'>,
   ): string =>
-    hasComposeNames(spec)
+    hasComposeNames(spec) && (slot > 0 || isOneOff(spec))
       ? logName({ slot, nodeId, serviceAnnotations: spec })
       : `${keyOf(stack, spec.name)}-${slot || hostname}`;
   const width = Math.max(
