@@ -10,22 +10,19 @@ import { exceedsBudget, generationsOf, mayOverlap, replaceTasks, stopTask } from
 import { asOfSlot } from '../replacement/template.ts';
 import { advanceHandover } from './handover.ts';
 import type { PlanBuilder } from './plan-builder.ts';
-import { restartCause, superviseSlot } from './restart.ts';
+import { closeSlot, restartCause, superviseSlot } from './restart.ts';
 import { slotFacts } from './slot-facts.ts';
+import type { Slot } from '../../../model/slots/slot.ts';
 
 /** Supervises a slot of a replicated service, whose task may be on a drained node. */
-export function superviseOrDrain(
-  builder: PlanBuilder,
-  view: StateView,
-  service: Service,
-  active: readonly Task[],
-): void {
+export function superviseOrDrain(builder: PlanBuilder, view: StateView, service: Service, slot: Slot): void {
+  const { active } = slot;
   if (active.every((task) => restartCause(view, task) === null)) return;
   for (const tasks of generationsOf(builder, view, service, active)) {
     const leaving =
       drainingTask(tasks, slotFacts(view, service)) ?? tasks.find((task) => movesAhead(builder, view, task));
-    if (leaving === undefined) superviseSlot(builder, view, service, tasks);
-    else drainSlot(builder, view, service, tasks, leaving, active.at(-1));
+    if (leaving !== undefined) drainSlot(builder, view, service, tasks, leaving, active.at(-1));
+    else if (!superviseSlot(builder, view, service, tasks)) closeSlot(builder, view, slot);
   }
 }
 

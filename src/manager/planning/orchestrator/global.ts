@@ -16,7 +16,7 @@ import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './plan-builder.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import { removeAllTasks } from './replicated.ts';
-import { restartCause, superviseSlot } from './restart.ts';
+import { closeSlot, restartCause, superviseSlot } from './restart.ts';
 import { isOccupied, type Slot } from '../../../model/slots/slot.ts';
 import { slotsOf } from './slots.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
@@ -72,8 +72,9 @@ function planNode(
   verdict: NodeVerdict,
 ): void {
   if (verdict !== 'run') leaveNode(builder, view, slot?.active ?? [], verdict);
-  else if (slot !== undefined && isOccupied(slot)) superviseSlot(builder, view, service, slot.active);
-  else addTask(builder, view, service, { slot: 0, nodeId });
+  else if (slot !== undefined && isOccupied(slot)) {
+    if (!superviseSlot(builder, view, service, slot.active)) closeSlot(builder, view, slot);
+  } else addTask(builder, view, service, { slot: 0, nodeId });
 }
 
 /** One that waits for an object can start only as a new task. */

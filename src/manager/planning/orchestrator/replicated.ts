@@ -48,7 +48,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
   const slots = slotsOf(view, service);
   const occupied = slots.filter(isOccupied);
   const kept = keptSlots(view, service, occupied, replicas);
-  for (const { active } of kept) superviseOrDrain(builder, view, service, active);
+  for (const slot of kept) superviseOrDrain(builder, view, service, slot);
 
   const used = new Set(kept.map((slot) => slot.number));
   const reached = Math.min(replicas, used.size + TASKS_PER_ITERATION_MAX);

@@ -20,6 +20,7 @@ import { type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { isStoppedByFence, isStoppedBySwarmd, isStoppedWithProvider } from '../../../model/status/texts.ts';
+import type { Slot } from '../../../model/slots/slot.ts';
 
 /** Why the task needs a successor; null when it does not. A task without a node waits for the scheduler. */
 export function restartCause(view: StateView, task: Task): StopCause | null {
@@ -92,4 +93,14 @@ export function superviseSlot(
     reason: replacementReason(view, task),
   });
   return result !== 'finished' || active.length > 1;
+}
+
+/**
+ * For a slot whose active task has just finished. A slot counts as done only by its last task, so this removes
+ * the successors that an update or a drain has given up. The slot would otherwise run once more.
+ */
+export function closeSlot(builder: PlanBuilder, view: StateView, { tasks, active }: Slot): void {
+  const [finished, ...others] = active;
+  if (finished === undefined || others.length > 0) return;
+  for (const task of tasks.slice(tasks.indexOf(finished) + 1)) stopTask(builder, view, task, 'removal');
 }
