@@ -262,3 +262,23 @@ test('bridges without an engine: created, listed, and kept while a task uses the
   assert.equal(await engine.remove('sw4097', signal), 'removed');
   assert.equal(lines.at(-1), 'ip link del dev sw4097');
 });
+
+test("a spare address is forwarded in the same transaction that exempts other nodes' callers", async () => {
+  const { rules, next } = start();
+  const changeTo = async (...addresses: string[]): Promise<string[]> => {
+    const spareAddresses = addresses.map((address) => ({ networkId: app.id, address }));
+    const state = routing({
+      networks: [app],
+      services: [{ ...web, spareAddresses }],
+      endpoints: [here, there],
+    });
+    await rules.apply(state, noPorts, false, signal);
+    return next();
+  };
+  await changeTo();
+  for (const addresses of [['10.16.1.5/24'], ['10.16.1.6/24'], []]) {
+    const [script = '', ...rest] = await changeTo(...addresses);
+    assert.match(script, /element ip swarmd services .*element bridge swarmd spare_ip /s);
+    assert.deepEqual(rest, []);
+  }
+});

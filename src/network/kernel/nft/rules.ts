@@ -1,7 +1,8 @@
 /**
  * Loads a rule plan into the kernel: the nftables tables named `swarmd`, and the routing entries that go with them.
  *
- * - A plan is applied as the difference from the previous one, with one transaction per table.
+ * - A plan is applied as the difference from the previous one, in one transaction. Rules in one table rely
+ *   on marks from another, and a connection keeps the translation that its first packet got.
  * - Routes are added before the rules that use them, and deleted after.
  * - After a failure, or if a table has drifted, all tables are reloaded.
  */
@@ -70,21 +71,7 @@ export class KernelRules {
     // An entry that already exists, or whose device is gone, is not an error.
     throwIfFailed(failures.filter(({ code }) => code === 'OTHER'));
     const generation = this.#view.generation();
-    let transactions = 0;
-    for (const family of FAMILIES) {
-      const desired = plan.tables.find((table) => table.family === family);
-      const current = before?.tables.find((table) => table.family === family) ?? null;
-      const script = tableScript(family, current, before !== null && current === null, desired);
-      if (script === '') continue;
-      this.#invalidate(family);
-      try {
-        await this.#nft.apply(script, signal);
-        transactions += 1;
-      } catch (error) {
-        // A family that the kernel does not support has no table to remove.
-        if (desired !== undefined || signal.aborted) throw error;
-      }
-    }
+    const transactions = await this.#applyTables(before, plan, signal);
     if (generation !== null && (before === null || generation === this.#generation)) {
       // The generation is only recorded if no other program wrote in the meantime.
       const own = generation + transactions;
@@ -115,6 +102,31 @@ export class KernelRules {
   async removeAll(signal: AbortSignal): Promise<void> {
     this.#applied = null;
     await this.apply(NO_PLAN, signal);
+  }
+
+  /** Resolves with the number of transactions. */
+  async #applyTables(before: RulePlan | null, plan: RulePlan, signal: AbortSignal): Promise<number> {
+    const changes = FAMILIES.flatMap((family) => {
+      const desired = plan.tables.find((table) => table.family === family);
+      const current = before?.tables.find((table) => table.family === family) ?? null;
+      const script = tableScript(family, current, before !== null && current === null, desired);
+      return script === '' ? [] : [{ family, script, isRemoval: desired === undefined }];
+    });
+    if (changes.length === 0) return 0;
+    for (const { family } of changes) this.#invalidate(family);
+    // A full load goes table by table, because the kernel may lack a family.
+    const batches = before === null ? changes.map((change) => [change]) : [changes];
+    let transactions = 0;
+    for (const batch of batches) {
+      try {
+        await this.#nft.apply(batch.map(({ script }) => script).join(''), signal);
+        transactions += 1;
+      } catch (error) {
+        // A family that the kernel does not support has no table to remove.
+        if (batch.some(({ isRemoval }) => !isRemoval) || signal.aborted) throw error;
+      }
+    }
+    return transactions;
   }
 
   /** Discards the digest of a table that is about to change. */
