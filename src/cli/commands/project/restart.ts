@@ -7,9 +7,10 @@ import type { Task } from '../../../model/objects.ts';
 import { needsRunning } from '../../../model/placement/sharing.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
 import { isStarting, wholeMember } from '../../../model/status/restarts.ts';
+import { waitIn } from '../../../model/status/texts.ts';
 import { hasRun, isLive } from '../../../model/task-state.ts';
 import { keepsItsContainer } from '../../../model/workload/in-place.ts';
-import { isPaused } from '../../../model/status/service-status.ts';
+import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { skippingOthers, sparingOthers } from './no-deps.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
@@ -66,7 +67,7 @@ async function restart(
   await warnOfNewContainers(cli, api, { services: chosen, tasks });
   await warnOfEditedFiles(cli, api, command, services);
   const canConverge = (one: ServiceView): boolean =>
-    !isInPlace(one) || isStartable(one, tasks) || !isHeld(one);
+    !isInPlace(one) || isStartable(one, tasks) || !hasOpenUpdate(one);
   for (let rest = services; rest.length > 0; ) {
     const wave = rest.filter((one) => !rest.some((other) => follows(one, other)));
     for (const service of wave) {
@@ -98,9 +99,9 @@ async function restart(
   });
 }
 
-/** Whether its update is paused or waits for a dependency, which a restart in place does not change. */
-function isHeld({ updateStatus, dependencyStatus }: ServiceView): boolean {
-  return isPaused(updateStatus) || dependencyStatus?.wait !== undefined;
+/** Whether its update is under way, paused or waits for a dependency. A restart in place leaves it so. */
+function hasOpenUpdate({ updateStatus, dependencyStatus }: ServiceView): boolean {
+  return isUpdating(updateStatus) || isPaused(updateStatus) || dependencyStatus?.wait !== undefined;
 }
 
 function follows({ spec }: ServiceView, other: ServiceView): boolean {
@@ -150,16 +151,24 @@ async function restartReplicas(
   timeout: string | undefined,
 ): Promise<void> {
   const queue = liveTasks(service, tasks)
-    .filter(hasRun)
+    .filter((task) => hasRun(task) || waitIn(task.status) === 'port')
     .sort((a, b) => a.slot - b.slot);
   if (queue.length > 0) printLine(cli, `Restarting ${service.spec.name}`);
   const graceMs = timeout === undefined ? undefined : Number(timeout) * 1_000;
   while (queue.length > 0) {
     const batch = queue.splice(0, service.spec.update.parallelism || queue.length);
+    const untilUp = queue.length > 0 || hasOpenUpdate(service);
+    // A task that has never come up may never do so, and no client is waiting for its return.
     await Promise.all(
-      batch.map(({ id }) => restartTask(cli, api, id, graceMs, queue.length > 0 || isHeld(service))),
+      batch.map(({ id, status }) =>
+        restartTask(cli, api, id, graceMs, untilUp && status.state === 'running'),
+      ),
     );
   }
+  if (!isUpdating(service.updateStatus)) return;
+  const { spec, updateStatus } = await api.call('service.inspect', { ref: service.id });
+  if (isUpdating(updateStatus))
+    printLine(cli, `${spec.name} is still being updated. To follow it: swarmd service ps ${spec.name}`);
 }
 
 /** Resolves once the task runs again or has ended; with `untilUp`, only once it serves or is in trouble. */

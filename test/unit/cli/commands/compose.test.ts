@@ -18,7 +18,11 @@ import { publishedPortName } from '../../../../src/model/validation/names.ts';
 import { restartedWith } from '../../../../src/cli/commands/stack/wait.ts';
 import { wasCutShort } from '../../../../src/cli/commands/project/one-off.ts';
 import { stateOf } from '../../../../src/cli/commands/project/ps.ts';
-import { AWAITS_DEPENDENCIES_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../../../src/model/status/texts.ts';
+import {
+  AWAITS_DEPENDENCIES_MESSAGE,
+  AWAITS_PORT_MESSAGE,
+  AWAITS_PROVIDER_MESSAGE,
+} from '../../../../src/model/status/texts.ts';
 
 const FILE = `services:
   db: {image: postgres}
@@ -729,4 +733,32 @@ test('PWD and --project-directory follow Compose, except in a cluster of an earl
     assert.deepEqual(await up('--project-directory', 'sub'), ['outer', '/data', true], removal);
     assert.notEqual(service().id, id, removal);
   }
+});
+
+test('restart during an update restarts both versions, and waits only for the one that served', async (t) => {
+  const { cli, compose } = await project(t, 'services: {web: {image: "web:$TAG"}}');
+  for (const tag of ['good', 'bad']) {
+    cli.env['TAG'] = tag;
+    await compose('up --no-wait');
+  }
+  const serviceId = cli.node.log.store.byName('service', 'app_web')?.id;
+  const bad = makeTask('bad', {
+    serviceId,
+    status: { state: 'starting', message: `${AWAITS_PORT_MESSAGE} 80` },
+  });
+  const good = makeTask('good', { serviceId, status: { state: 'running' } });
+  editList<Task>(cli, 'task.list', () => [bad, good]);
+  const again = (task: Task, isReady: boolean): Task => {
+    const member = { name: '', state: 'running', restarts: 0, isReady, run: { startedAt: 1 } } as const;
+    return { ...task, status: { ...task.status, members: [member] } };
+  };
+  const answers = [bad, again(bad, false), good, again(good, false), again(good, true)];
+  let restarts = 0;
+  const inspect = async (): Promise<Task> => {
+    cli.interceptors.set('task.inspect', inspect).set('task.control', async () => restarts++);
+    return answers.shift() ?? assert.fail('it waits for the new version');
+  };
+  cli.interceptors.set('task.inspect', inspect);
+  assert.match(await compose('restart'), /^Restarting app_web\napp_web is still being updated.*\n$/);
+  assert.deepEqual([restarts, answers], [2, []]);
 });
