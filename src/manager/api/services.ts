@@ -13,6 +13,7 @@ import { shownService, shownTask } from '../access/shown.ts';
 import { inScope, listOf, own, ownService, ownTask } from '../access/visibility.ts';
 import { hasOpenRun, withRun } from '../planning/orchestrator/schedules.ts';
 import { startRollback, startUpdate } from '../planning/update/start.ts';
+import { stoppedAtGoodVersion } from '../planning/update/stopped-trial.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from '../calls/commit.ts';
@@ -82,14 +83,19 @@ export async function updateService(
 ): Promise<ServiceView & Warned> {
   const current = findService(context.view, params.ref);
   const spec = requestedSpec(params.spec, current.spec);
-  const next = updatedService(context, current, withPushedImages(context.view, spec, current.spec));
+  const asked = updatedService(context, current, withPushedImages(context.view, spec, current.spec));
+  const undone = stoppedAtGoodVersion(context.view, current, asked.spec, context.nowMs());
+  const next = undone ?? asked;
   requireVersion(current, params.version);
   const credentials = credentialActions(context.view, next, params.registryAuth ?? null);
   const { service, actions } =
     params.start === true ? startedAgain(context.view, next) : { service: next, actions: [] };
   const held = skipDependencies(context.view, service, params.skipDependencies);
   const sparing = skipDependants(context.view, current, held, params.skipDependants);
-  return await replace(context, current, sparing, signal, [...credentials, ...actions]);
+  const result = await replace(context, current, sparing, signal, [...credentials, ...actions]);
+  if (undone === null) return result;
+  const warning = `the unfinished update of ${spec.name} was rolled back; to try it again, run "swarmd up"`;
+  return { ...result, warnings: [...(result.warnings ?? []), warning] };
 }
 
 /**

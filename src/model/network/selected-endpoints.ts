@@ -55,9 +55,9 @@ export function targetOf(
   protocol: PortProtocol,
   port: number,
 ): PortTarget | undefined {
-  const { targets, anyPort } = endpoint;
-  if (targets === undefined) return { protocol, port, target: port, ingress: true };
-  const listed = targets.find((one) => one.protocol === protocol && one.port === port);
+  const { targets, anyPort, formerPorts } = endpoint;
+  const listed = (targets ?? formerPorts)?.find((one) => one.protocol === protocol && one.port === port);
+  if (targets === undefined) return listed ?? { protocol, port, target: port, ingress: true };
   return listed ?? (anyPort === true ? { protocol, port, target: port } : undefined);
 }
 

@@ -1,4 +1,5 @@
 /** What remains in a slot of a safe update that was undone (ADR 143). */
+import { deepEqual } from '../../base/deep-equal.ts';
 import type { Service, Task } from '../objects.ts';
 import { isUpToDate } from '../task-currency.ts';
 import { hasEnded, isDesired } from '../task-state.ts';
@@ -8,7 +9,10 @@ import { updatesSafely } from '../workload/safe-update.ts';
 export function wasWithdrawn(service: Service, task: Task, earlier: Task): boolean {
   const wasBeside = task.update !== undefined && task.delayedStart === undefined;
   if (!wasBeside || isDesired(task) || !updatesSafely(task.serviceAnnotations)) return false;
-  const wasOutlasted = !hasEnded(earlier) || earlier.status.at > task.status.at;
+  // A stop ends both tasks in any order, but marks the earlier one first.
+  const wasOutlasted = earlier.kept === true || !hasEnded(earlier) || earlier.status.at > task.status.at;
   if (!wasOutlasted && task.update.failedAt === undefined) return false;
-  return earlier.specVersion < task.specVersion && isUpToDate(service, earlier) && !isUpToDate(service, task);
+  // A task that waited for a further routed port suits the restored spec too.
+  const differs = !isUpToDate(service, task) || !deepEqual(task.endpointSpec, earlier.endpointSpec);
+  return earlier.specVersion < task.specVersion && isUpToDate(service, earlier) && differs;
 }

@@ -88,14 +88,15 @@ export interface PublishedTasks {
 
 const publishedMemo = new Memo<Tasks, PublishedTasks>();
 
-/** For the port `number` of any service. Only the backends of a selector service have ports of their own. */
+/** For the port `number` of any service. Backends have ports of their own only if some task needs that. */
 export function publishedTasks(
   ingress: FamilyNetwork,
   all: Tasks,
   { protocol, number }: ServicePort,
   nodeId: string,
 ): PublishedTasks {
-  if (all[0]?.targets === undefined) return { tasks: all, backends: backendsOn(ingress, all, nodeId) };
+  if (all.every(({ targets, formerPorts }) => (targets ?? formerPorts) === undefined))
+    return { tasks: all, backends: backendsOn(ingress, all, nodeId) };
   return publishedMemo.of(all, `${ingress.family} ${ingress.id} ${protocol} ${number} ${nodeId}`, () => {
     const ports = new Map<string, number | undefined>(
       all.map((task) => [task.taskId, ingressPortOf(task, protocol, number)]),

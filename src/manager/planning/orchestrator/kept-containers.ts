@@ -59,10 +59,9 @@ function keeperOf(service: Service, { tasks, active }: Slot, isWaiting: boolean)
   const unprepared = active.filter((one) => followsInterruption(one) && containerIdOf(one) === '');
   const isInterrupted = (task: Task): boolean =>
     !isRecallable(task) && unprepared.some(({ origin }) => origin?.taskId === task.id);
-  const hasTakenOver = (task: Task): boolean =>
-    hasRun(task) && !tasks.some((earlier) => wasWithdrawn(service, task, earlier));
-  return tasks
-    .slice(Math.max(0, tasks.findLastIndex(hasTakenOver)))
+  const line = tasks.filter((task) => !tasks.some((earlier) => wasWithdrawn(service, task, earlier)));
+  return line
+    .slice(Math.max(0, line.findLastIndex(hasRun)))
     .filter((task) => isIdle || isInterrupted(task) || marked.includes(containerIdOf(task)))
     .findLast((task) => !isDesired(task) && canPassOnContainer(task) && fitsService(service, task));
 }

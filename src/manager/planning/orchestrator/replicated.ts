@@ -19,6 +19,7 @@ import { restartCause } from './restart.ts';
 import { keepOrder } from './scale-down.ts';
 import { byCreation, isOccupied, type Slot } from '../../../model/slots/slot.ts';
 import { slotsOf } from './slots.ts';
+import { taskToScale } from '../replacement/trial.ts';
 import { lowestRemovable } from './identity.ts';
 
 /** Tasks created or removed per service and iteration, so that the leader can serve heartbeats in between. */
@@ -92,8 +93,10 @@ function superviseSurplus(builder: PlanBuilder, view: StateView, { active }: Slo
   }
 }
 
-/** While a rollout is paused, a new slot runs what the latest of the others does. */
+/** A new slot runs the good version after a failed safe update, and the latest in use in a paused rollout. */
 function asScaled(view: StateView, service: Service, slots: readonly Slot[]): Service {
+  const good = taskToScale(view, service);
+  if (good !== undefined) return withSpecOf(view, service, good);
   if (!updatePolicy(service).isPaused) return service;
   const latest = slots
     .flatMap(({ active }) => active)

@@ -1,11 +1,6 @@
 /** How a safe update that fails gets back to the version that works (ADR 143). */
 import type { Service, Task } from '../../../model/objects.ts';
-import { portProblem } from '../../../model/status/port-wait.ts';
-import { crashingMember } from '../../../model/status/restarts.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
-import { hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
-import { updatesSafely } from '../../../model/workload/safe-update.ts';
-import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import type { StateView } from '../../state/view.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
@@ -17,13 +12,7 @@ import { dirtyCheck } from './dirty.ts';
 import { hasLastingVolumes } from '../../state/anonymous-volumes.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
-
-/** Whether the task shows a fault of its program, and not of its node. */
-function isBroken(task: Task): boolean {
-  const { status, origin } = task;
-  if (hasFailed(task) || isOverdue(task) || (!hasRun(task) && origin?.kind === 'ended')) return true;
-  return !isUp(task) && (crashingMember(status) !== undefined || portProblem(status) !== '');
-}
+import { isBroken } from '../replacement/trial.ts';
 
 /**
  * Whether a failure would roll the update back. It pauses instead if the old version fails too, or if the new
@@ -41,16 +30,6 @@ export function undoesFailure({ view, service, slots, isDirty }: Census): boolea
     ({ active, tasks }) => active.find(isPrevious) ?? tasks.findLast(isPrevious) ?? [],
   );
   return old.some((task) => !isBroken(task));
-}
-
-/** Whether the previous spec is still the last that worked, and so stays the target of a rollback. */
-export function isOnTrial({ spec, previousSpec, updateStatus }: Service, tasks: Iterable<Task>): boolean {
-  if (previousSpec === undefined || !updatesSafely(spec) || spec.canary !== undefined) return false;
-  if (updateStatus?.state === 'updating') return true;
-  if (updateStatus?.state === 'rollback_started' || isSameProgram(spec.task, previousSpec.task)) return false;
-  return [...tasks].some(
-    (task) => isActive(task) && !isBroken(task) && isSameProgram(task.spec, previousSpec.task),
-  );
 }
 
 /** In a paused update, the failed version would restart and get traffic whenever it listens. */

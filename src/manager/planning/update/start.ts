@@ -25,7 +25,7 @@ import { rejectionText, updateFailureText } from '../../../model/status/texts.ts
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
-import { isOnTrial } from './good-version.ts';
+import { isOnTrial } from '../replacement/trial.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
 
 /** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies or live files differ. */
@@ -184,7 +184,13 @@ export function rejectCanaries(service: Service, reason: string, nowMs: number):
   return rolledBack(service, rejectionText(reason), nowMs, reason);
 }
 
-function rolledBack(service: Service, message: string, nowMs: number, analysis?: string): Service | null {
+/** The service at its previous spec, with nothing left to roll back to. Null if it has none. */
+export function rolledBack(
+  service: Service,
+  message: string,
+  nowMs: number,
+  analysis?: string,
+): Service | null {
   if (service.previousSpec === undefined || isRestart(service)) return null;
   const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;
   return withRejectedDigest(service, {

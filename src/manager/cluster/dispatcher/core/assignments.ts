@@ -58,6 +58,7 @@ import { prepullsOf } from '../../../state/prepulls.ts';
 import { LEVEL_0_3, reportedLevel } from '../../../../base/feature-level.ts';
 import { reachIndex } from '../../../state/reach-index.ts';
 import { ownerRecordOf } from './reach-records.ts';
+import { withFormerPorts } from './former-ports.ts';
 import { servesWhileStarting } from './starting-endpoints.ts';
 import { stopTimeoutOf } from '../../../../model/stack/stop-timeout.ts';
 import { traitsOf } from '../../../../model/workload/traits.ts';
@@ -126,8 +127,9 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
     ...(isKnown && endpointNames(task, node)),
     ...(task.status.portFaults && { portFaults: task.status.portFaults }),
   };
+  const service = view.get('service', task.serviceId);
   const own = isReady
-    ? markedEndpoint(record, view.get('service', task.serviceId), task)
+    ? markedEndpoint(withFormerPorts(record, service, task), service, task)
     : { ...record, serviceId: `${task.serviceId}${UNREADY}` as ServiceId };
   return selectors.length === 0 ? own : { ...own, selectedBy: selectionsOf(view, task, record, selectors) };
 }

@@ -13,6 +13,10 @@ import { started, stopped } from '../../../../../src/model/stack/stopped.ts';
 import { AWAITS_PORT_MESSAGE, UNHEALTHY_ERROR } from '../../../../../src/model/status/texts.ts';
 import { dirtySetOf } from '../../../../../src/manager/state/dirty-set.ts';
 import { reportContainer } from '../../../../support/fixtures/volumes.ts';
+import { stoppedAtGoodVersion } from '../../../../../src/manager/planning/update/stopped-trial.ts';
+import { endpointOf } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import { formerPortsOf } from '../../../../../src/manager/cluster/dispatcher/core/former-ports.ts';
+import { ingressPortOf } from '../../../../../src/model/network/selected-endpoints.ts';
 
 const imageOf = (task: Task): string => task.spec.container.image;
 const goodTasks = (cluster: FakeCluster): Task[] => cluster.up().filter((task) => imageOf(task) === 'app');
@@ -239,4 +243,104 @@ test('below level 9 the label marks no task as late, and a failure pauses', () =
   cluster.report(badTask(cluster), 'failed');
   cluster.advance(1_000);
   assert.equal(cluster.service().updateStatus?.state, 'paused');
+});
+
+const scaledTo =
+  (count: number) =>
+  (spec: ServiceSpec): ServiceSpec => ({ ...spec, mode: replicated(count) });
+const undoneBy = (cluster: FakeCluster, stop: typeof stopped) =>
+  stoppedAtGoodVersion(cluster.store, cluster.service(), stop(cluster.service().spec), cluster.nowMs);
+
+for (const fate of ['failed', 'unhealthy'] as const)
+  test(`the good version starts after a stop in an unfinished update: ${fate}`, () => {
+    for (const [stop, start] of [
+      [stopped, started],
+      [scaledTo(0), scaledTo(1)],
+    ] as const) {
+      const cluster = failingSite(1, fate, ['bad', 'bad2']);
+      cluster.setService(undoneBy(cluster, stop) ?? assert.fail());
+      cluster.advance(12_000);
+      assert.deepEqual(wanted(cluster), []);
+      cluster.update(start);
+      cluster.advance(12_000);
+      assert.deepEqual(wanted(cluster), ['app']);
+    }
+  });
+
+test('a stop undoes neither a finished update, nor a rollback, nor one that takes over data', () => {
+  const cluster = site(1, 'hang');
+  deploy(cluster, 'next');
+  assert.equal(undoneBy(cluster, stopped), null);
+  cluster.rollback();
+  assert.equal(undoneBy(cluster, stopped), null);
+  cluster.advance(30_000);
+  reportContainer(cluster, goodTasks(cluster)[0] ?? assert.fail(), 'running');
+  cluster.updateImage('bad');
+  assert.equal(undoneBy(cluster, stopped), null);
+});
+
+test('new replicas get the good version after a pause', () => {
+  const cluster = failingSite(2, 'failed', ['bad']);
+  cluster.update(scaledTo(3));
+  cluster.advance(30_000);
+  assert.deepEqual(wanted(cluster), ['app', 'app', 'app']);
+});
+
+const routesTo = (ports: Record<string, number>): NonNullable<ServiceSpec['routes']> =>
+  Object.entries(ports).map(([host, targetPort]) => ({ scheme: 'http', host, path: '/', targetPort }));
+
+test("an old task gets a route's requests at its former port, and never those of another route", () => {
+  const cluster = site(1, 'hang', { routes: routesTo({ a: 80, b: 90 }) });
+  const good = goodTasks(cluster)[0] ?? assert.fail();
+  cluster.fate = (task) => (task.id === good.id ? 'run' : 'hang');
+  const reached = (ports: Record<string, number>, isSafe = true): unknown[] => {
+    const labels = { [SAFE_UPDATE_LABEL]: String(isSafe) };
+    cluster.update((spec) => ({ ...spec, labels, routes: routesTo(ports) }));
+    cluster.advance(1_000);
+    const record = endpointOf(cluster.store, good) ?? assert.fail();
+    return Object.values(ports).map((port) => ingressPortOf(record, 'tcp', port));
+  };
+  assert.deepEqual(reached({ a: 81, b: 90 }), [80, 90]);
+  assert.deepEqual(reached({ b: 92, a: 82 }), [90, 80]);
+  assert.deepEqual(reached({ a: 80, c: 91 }), [80, 91]);
+  assert.deepEqual(reached({ a: 81, b: 81 }), [81, 81]);
+  assert.deepEqual(reached({ a: 81 }, false), [81]);
+});
+
+test('an old task keeps the former target of a published port', () => {
+  const cluster = site(1, 'hang');
+  const port = { protocol: 'udp', publishedPort: 53, targetPort: 80, publishMode: 'ingress' } as const;
+  const service = {
+    ...cluster.service(),
+    endpoint: { ...cluster.service().endpoint, ports: [{ ...port, targetPort: 81 }] },
+  };
+  const task: Task = {
+    ...(goodTasks(cluster)[0] ?? assert.fail()),
+    endpointSpec: { mode: 'vip', ports: [port] },
+  };
+  assert.deepEqual(formerPortsOf(service, task), [{ protocol: 'udp', port: 81, target: 80, ingress: true }]);
+});
+
+test('the good container is kept although it stops before the one that tried a further route', () => {
+  const cluster = site(1, 'run', { routes: routesTo({ a: 80 }) });
+  cluster.update((spec) => ({ ...spec, routes: routesTo({ a: 80, b: 81 }) }));
+  cluster.advance(1_000);
+  const tasks = cluster.active().sort((a, b) => a.specVersion - b.specVersion);
+  assert.equal(tasks.length, 2);
+  const reportAll = (state: 'running' | 'shutdown'): void => {
+    for (const { id, nodeId, status } of tasks) {
+      assert.ok(nodeId !== '');
+      const container = { containerId: id, pid: 0, exitCode: 0 };
+      cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state, container } }]);
+    }
+  };
+  reportAll('running');
+  cluster.setService(undoneBy(cluster, stopped) ?? assert.fail());
+  cluster.turn();
+  reportAll('shutdown');
+  cluster.advance(12_000);
+  assert.deepEqual(
+    tasks.map(({ id }) => cluster.store.get('task', id)?.kept === true),
+    [true, false],
+  );
 });

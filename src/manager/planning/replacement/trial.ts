@@ -1,0 +1,57 @@
+/** Whether a safe update's version is still on trial, and which task is known to work (ADR 143). */
+import { isRollback, type Service, type Task } from '../../../model/objects.ts';
+import { portProblem } from '../../../model/status/port-wait.ts';
+import { crashingMember } from '../../../model/status/restarts.ts';
+import { isSameProgram } from '../../../model/task-currency.ts';
+import { hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
+import { updatesSafely } from '../../../model/workload/safe-update.ts';
+import { isOverdue } from '../../../model/workload/slow-start.ts';
+import type { StateView } from '../../state/view.ts';
+import { hasLastingVolumes } from '../../state/anonymous-volumes.ts';
+import { fitsService } from '../../state/kept-containers.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+
+/** Whether the task shows a fault of its program, and not of its node. */
+export function isBroken(task: Task): boolean {
+  const { status, origin } = task;
+  if (hasFailed(task) || isOverdue(task) || (!hasRun(task) && origin?.kind === 'ended')) return true;
+  return !isUp(task) && (crashingMember(status) !== undefined || portProblem(status) !== '');
+}
+
+/** Whether the previous spec is still the last that worked, and so stays the target of a rollback. */
+export function isOnTrial(service: Service, tasks: Iterable<Task>): boolean {
+  if (!mayBeOnTrial(service)) return false;
+  return service.updateStatus?.state === 'updating' || previousTasks(service, tasks).some(isSound);
+}
+
+function mayBeOnTrial({ spec, previousSpec, updateStatus }: Service): boolean {
+  const isSafe = updatesSafely(spec) && spec.canary === undefined;
+  return isSafe && previousSpec !== undefined && updateStatus?.state !== 'rollback_started';
+}
+
+/** The tasks that run the previous spec's program, and do not suit the current spec. */
+function previousTasks(service: Service, tasks: Iterable<Task>): Task[] {
+  const { task: previous } = service.previousSpec ?? service.spec;
+  return [...tasks].filter((task) => isSameProgram(task.spec, previous) && !fitsService(service, task));
+}
+
+function isSound(task: Task): boolean {
+  return isActive(task) && !isBroken(task);
+}
+
+/** A working task that an unfinished safe update has yet to replace, unless the update takes over data. */
+export function fallbackTask(view: StateView, service: Service): Task | undefined {
+  if (!mayBeOnTrial(service) || isRollback(service.updateStatus) || clusterLevel(view) < LEVEL_0_4)
+    return undefined;
+  const old = previousTasks(service, view.tasksOfService(service.id));
+  return old.some(hasLastingVolumes) ? undefined : old.find(isSound);
+}
+
+/** The task that new replicas are like, because the service's own version has failed beside it. */
+export function taskToScale(view: StateView, service: Service): Task | undefined {
+  const good = fallbackTask(view, service);
+  const hasFailedTrial = (task: Task): boolean =>
+    task.update?.failedAt !== undefined && fitsService(service, task);
+  return good && [...view.tasksOfService(service.id)].some(hasFailedTrial) ? good : undefined;
+}
