@@ -112,12 +112,18 @@ export function restartsInPlace(ledger: Ledger): PromiseCheck {
 export function slowStarts(ledger: Ledger): PromiseCheck {
   return {
     committed(_, changes) {
-      for (const { table, id, after } of changes) {
+      for (const { table, id, before, after } of changes) {
         if (table !== 'task' || after?.serviceAnnotations.labels[SLOW_START_LABEL] !== 'true') continue;
         const { state, error } = after.status;
         if (!error.includes(UNHEALTHY_ERROR) || ledger.records.get(id)?.main?.hasPassed === true) continue;
         ledger.count('check.slowStart');
-        if (state === 'failed')
+        // A safe update stops the task that failed it, which then ends with that reason.
+        const isSafe = after.serviceAnnotations.labels['swarmd.safe-update'] === 'true';
+        const wasWithdrawn =
+          isSafe &&
+          before?.update?.failedAt !== undefined &&
+          ['shutdown', 'remove'].includes(before.desiredState);
+        if (state === 'failed' && !wasWithdrawn)
           ledger.world.violation(`slow start: task ${id.slice(0, 5)} failed with: ${error}`);
       }
     },
