@@ -180,7 +180,9 @@ function findHome(
   const holders = first.candidates.flatMap(({ binding }) => [...(binding?.nodes ?? [])]);
   if (typeof first.home !== 'string' || first.untilMs !== null || holders.length === 0) return first;
   const second = search(holders);
-  return typeof second.home === 'string' ? first : second;
+  // A node that a member only prefers is no reason to give, since it may have no data at all.
+  const hasPreference = first.candidates.some(({ binding }) => binding?.neverWaits);
+  return typeof second.home === 'string' && !hasPreference ? first : second;
 }
 
 /** Holds a move back while the pending members that update a ready task lack their images. */

@@ -254,6 +254,19 @@ test('a group does not wait for the last node of a project task that has no volu
   assert.equal(cluster.nodes('gate', 'app'), 'b b');
 });
 
+test('a group that fits nowhere does not blame a volume that its project task lacks', () => {
+  const spec = { labels: { [PROJECT_LABEL]: 'true' } };
+  const cluster = new Cluster([8, 8, 8]);
+  cluster.stopsAt.set('true', 'complete');
+  const restart: TaskSpec['restart'] = { condition: 'none', delayMs: 0, maxAttempts: 0, windowMs: 0 };
+  cluster.deploy({ data: { spec, task: { restart, container: { image: 'true' } } } });
+  cluster.deploy({ app: { shares: [volumes('data')], cpus: 5 } });
+  assert.equal(
+    cluster.one('app').status.error,
+    'no suitable node (one node must take data.1, app.1; app.1: insufficient resources on 3 nodes)',
+  );
+});
+
 test('a paused update leaves no outdated refusal on a task whose slot has a newer one', () => {
   const spec = { update: { ...makeService('x').spec.update, order: 'start-first' } } as const;
   const app = { shares: [volumes('store')], spec };
