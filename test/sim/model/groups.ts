@@ -55,6 +55,17 @@ export function groupOf(state: State, task: Task): Task[] {
   return group;
 }
 
+/** The completed replicas that share with the group. They may start again, so its node must suit them. */
+export function restingSharers(state: State, group: readonly Task[]): Task[] {
+  const isMember = (task: Task | undefined): boolean =>
+    group.some(({ serviceId, slot }) => serviceId === task?.serviceId && slot === task.slot);
+  return state.services
+    .filter(({ spec }) => spec.mode.kind === 'replicated')
+    .flatMap((service) => currentTasks(state, service))
+    .filter((one) => !isWanted(one) && !isMember(one))
+    .filter((one) => providerNames(one).some((name) => isMember(providerOf(state, one, name))));
+}
+
 /** The other services that sharing connects the task's service to, whatever their slots. */
 export function linkedServices(state: State, { serviceId }: Pick<Task, 'serviceId'>): Service[] {
   const uses = (a: Service, b: Service): boolean =>

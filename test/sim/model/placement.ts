@@ -3,7 +3,7 @@
  */
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import { awaitsMove, hasVolume, type Home, homesOf, isAwaitedOn, mountsOf } from './homes.ts';
-import { groupOf, linkedServices, providerNames, providerOf } from './groups.ts';
+import { groupOf, linkedServices, providerNames, providerOf, restingSharers } from './groups.ts';
 import { brokenRules, isOpen, leavingTasks, selects } from './rules.ts';
 import {
   type Healed,
@@ -117,7 +117,7 @@ function takesGroup(state: Healed, group: readonly Task[], node: ClusterNode): b
   const isForJob = group.every((one) => one.nodeId !== '' || isJob(serviceOf(state, one)));
   if (moving.length > 0 && (isForJob || !moving.every(mayMove))) return false;
   let next = without(state, moving);
-  for (const member of group.filter((one) => one.nodeId !== node.id)) {
+  for (const member of [...group.filter((one) => one.nodeId !== node.id), ...restingSharers(state, group)]) {
     if (!takes(next, withoutInnerAffinities({ ...member, nodeId: '' }, group), node)) return false;
     next = withTasks(next, [placedOn({ ...member, desiredState: 'running' }, node)]);
   }

@@ -55,7 +55,7 @@ export function programBlocker(state: State, task: Task): Blocker {
   const { container, restart, pod } = task.spec;
   const service = serviceOf(state, task);
   const [program] = container.command ?? [];
-  if (program === 'exit') return 'Crashing';
+  if (program === 'exit') return hasUnpullableProvider(state, task) ? 'ProviderRestarts' : 'Crashing';
   if (program === 'unpullable') return 'Unpullable';
   if (program === 'work' && (pod?.restart === 'always' || (restart.condition === 'any' && !isJob(service))))
     return 'Repeating';
@@ -68,6 +68,13 @@ export function programBlocker(state: State, task: Task): Blocker {
   return providers.some((one) => one.desiredState !== 'shutdown' && programBlocker(state, one))
     ? 'ProviderRestarts'
     : null;
+}
+
+/** Such a sharer never starts, and so cannot crash. */
+function hasUnpullableProvider(state: State, { providers = [] }: Task): boolean {
+  return providers
+    .flatMap(({ taskId }) => state.tasks.find(({ id }) => id === taskId) ?? [])
+    .some((one) => one.spec.container.command?.[0] === 'unpullable' || hasUnpullableProvider(state, one));
 }
 
 /** A new task waits for its dependencies, and then for its addresses. */

@@ -85,7 +85,19 @@ export function staysDone(ledger: Ledger): PromiseCheck {
 
 export function restartsInPlace(ledger: Ledger): PromiseCheck {
   const attempts = new Map<string, number>();
+  /** The tasks that the managers have told to stop. */
+  const dismissed = new Set<string>();
+  /** Those of them that are wanted again, because that entry was lost. Each may start once more. */
+  const recalled = new Set<string>();
   return {
+    committed(_, changes) {
+      for (const { table, id, after } of changes)
+        if (table === 'task' && ['shutdown', 'remove'].includes(after?.desiredState ?? '')) dismissed.add(id);
+    },
+    rewound(store) {
+      for (const task of store.all('task'))
+        if (isWanted(task) && dismissed.delete(task.id)) recalled.add(task.id);
+    },
     started(run) {
       const { container, record } = run;
       const { id, spec } = record.task;
@@ -96,7 +108,9 @@ export function restartsInPlace(ledger: Ledger): PromiseCheck {
       // The exit may have overtaken the stop that a user, a provider or a sidecar caused.
       const hasOtherCause = ledger.restartedTasks.has(id) || (spec.shares ?? container.pod) !== undefined;
       if (container.revivedAfter === 'stop' && !hasOtherCause)
-        ledger.breach(`in place: ${describeRun(run)} was stopped and started unasked`);
+        ledger.breach(`in place: ${describeRun(run)} was stopped and started unasked`, {
+          lostEntries: recalled.delete(id),
+        });
       if (container.revivedAfter === 'stop') ledger.count('check.restartAfterStop');
       if (hasOtherCause) return;
       const { condition, maxAttempts, windowMs } = spec.restart;
