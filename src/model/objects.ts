@@ -353,7 +353,7 @@ export interface ContainerStatus {
   readonly containerId: string;
   readonly pid: number;
   readonly exitCode?: number;
-  /** Its host name, once it has started. Nodes before feature level 9 report none. */
+  /** In a project, its host name once it has started. Nodes before feature level 9 report none. */
   readonly hostname?: string;
   /** It mounts anonymous volumes that the next task of its slot takes over. */
   readonly hasLastingVolumes?: true;

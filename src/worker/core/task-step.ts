@@ -351,10 +351,12 @@ function withFacts({ task }: LocalTask, observed: Observation, state: TaskState)
   const { container, ports, health, members, startedAtMs, exposedPorts } = observed;
   // Only `compose ps` shows the last two, so they cause no report of their own.
   const isListed = task !== null && traitsOf(task.serviceAnnotations).hasComposeNames;
+  const keepsName = task !== null && traitsOf(task.serviceAnnotations).keepsHostname;
+  const { hostname: _unused, ...unnamed } = container;
   // A running task stays healthy while its checks start over after a worker restart.
   const healthy = health === 'healthy' || (health === 'starting' && state === 'running');
   return {
-    container,
+    container: keepsName ? container : unnamed,
     ...(members && { members }),
     ...(ports.length > 0 ? { ports } : {}),
     ...(health === undefined ? {} : { healthy }),
