@@ -301,11 +301,12 @@ test('compose stop and start keep the containers, with their files and logs', as
 test('pause, top, port and kill reach containers on all nodes', async () => {
   const states = (): Promise<string> =>
     succeeds('compose', 'ps', '-a', '--format', '{{.State}} {{.ExitCode}}', 'web');
+  // The engine's own `top` can hang on a paused container that has a health check.
+  assert.match(await succeeds('compose', 'top', 'web'), /^web +3 .*httpd/m);
   await succeeds('compose', 'pause', 'web');
   assert.equal(await states(), 'paused 0\n'.repeat(3));
   assert.match(await succeeds('audit'), /task\.control.*teamnotes_web.*pause/);
   assert.match(await succeeds('compose', 'ls'), /teamnotes +paused\(3\), running\(1\)/);
-  assert.match(await succeeds('compose', 'top', 'web'), /^web +3 .*httpd/m);
   assert.equal(await succeeds('compose', 'port', 'web', '80'), '0.0.0.0:8080\n');
   assert.match((await swarmd('compose', 'start')).stderr, /cannot start a paused container/);
   assert.match((await swarmd('compose', 'exec', 'web', 'true')).stderr, /_web\.\S+ is paused; unpause/);
