@@ -1,18 +1,20 @@
 /**
  * Reads the location record of a slot's anonymous volumes. They stay together, so one record has their common
- * prefix as its id and name. The records exist from feature level 9 on, except for global services.
+ * prefix as its id and name. The records exist from feature level 9 on. A global service has one for each
+ * node, which protects the data there and draws no task.
  */
-import type { ServiceId, VolumeId } from '../../model/ids.ts';
+import type { NodeId, ServiceId, VolumeId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task, VolumeLocation } from '../../model/objects.ts';
 import { constraintsHold } from '../../model/placement/constraint.ts';
-import { localVolumes, removedId, volumeName } from '../../model/placement/local-volumes.ts';
+import { isPerNodeRecord, perNodeId, removedId, volumeName } from '../../model/placement/local-volumes.ts';
 import { requiredOf } from '../../model/placement/requirements.ts';
 import { anonymousPrefix, serviceOfPrefix } from '../../model/stack/project.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
-import { hasAbandonedRecord, holderOf } from './volume-locations.ts';
+import { hasAbandonedRecord, holderOf, recordedVolumes } from './volume-locations.ts';
 import { nodesOfMachine } from './volume-index.ts';
+import { isGlobal } from '../../model/workload/service-mode.ts';
 
 const byService = reverseIndex('volume', (record) => {
   const serviceId = serviceOfPrefix(volumeName(record));
@@ -23,9 +25,26 @@ export function anonymousRecordsOf(view: StateView, id: ServiceId): VolumeLocati
   return [...view.derived(byService).ids.get(id)].flatMap((one) => view.get('volume', one) ?? []);
 }
 
-/** The slot's record, even if its node was removed or its data abandoned. */
-export function anonymousRecord(view: StateView, prefix: string): VolumeLocation | undefined {
-  return view.get('volume', prefix) ?? view.get('volume', removedId(prefix as VolumeId));
+export function anonymousRecordId(view: StateView, prefix: string, nodeId: string): VolumeId {
+  const service = view.get('service', serviceOfPrefix(prefix) ?? '');
+  return service && isGlobal(service) ? perNodeId(prefix, service.spec.name, nodeId) : (prefix as VolumeId);
+}
+
+/**
+ * The slot's record, even if its node was removed or its data abandoned.
+ * @param nodeId chooses among the records of a global service. Its machine may have had another id before.
+ */
+export function anonymousRecord(view: StateView, prefix: string, nodeId = ''): VolumeLocation | undefined {
+  const id = anonymousRecordId(view, prefix, nodeId);
+  const record = view.get('volume', id) ?? view.get('volume', removedId(id));
+  if (record !== undefined || id === prefix || nodeId === '') return record;
+  return anonymousRecordsOf(view, serviceOfPrefix(prefix) as ServiceId).find(
+    (one) => volumeName(one) === prefix && nodesOfMachine(view, one).includes(nodeId as NodeId),
+  );
+}
+
+export function slotRecord(view: StateView, task: Task): VolumeLocation | undefined {
+  return anonymousRecord(view, anonymousPrefix(task), task.nodeId);
 }
 
 /** The node that has the slot's recorded data. */
@@ -38,6 +57,7 @@ export function recordedHome(view: StateView, prefix: string): ClusterNode | und
  * Whether a new constraint excludes the record's node. A node that has lost a label is no request to move.
  */
 function isSentAway(view: StateView, task: Task, record: VolumeLocation): boolean {
+  if (isPerNodeRecord(record)) return false;
   const home = holderOf(view, record);
   const added = requiredOf(task).filter(({ text }) => !record.user?.constraints.includes(text));
   return home !== undefined && !constraintsHold(added, home);
@@ -45,7 +65,7 @@ function isSentAway(view: StateView, task: Task, record: VolumeLocation): boolea
 
 /** The slot's record, unless the task is asked to leave it. */
 export function bindingRecord(view: StateView, task: Task): VolumeLocation | undefined {
-  const record = anonymousRecord(view, anonymousPrefix(task));
+  const record = slotRecord(view, task);
   return record && isSentAway(view, task, record) ? undefined : record;
 }
 
@@ -53,7 +73,7 @@ export function bindingRecord(view: StateView, task: Task): VolumeLocation | und
 export function isMoving(view: StateView, { spec }: Service, task: Task): boolean {
   if (!traitsOf(spec).keepsAnonymousVolumes || spec.task.placement.volumeAffinity === 'preferred')
     return false;
-  const record = anonymousRecord(view, anonymousPrefix(task));
+  const record = slotRecord(view, task);
   return record !== undefined && holderOf(view, record)?.id !== task.nodeId && isSentAway(view, task, record);
 }
 
@@ -65,7 +85,7 @@ export function isMoveUndone(view: StateView, service: Service, task: Task): boo
 /** Whether the task waits for them without limit. Abandoning a named volume gives them up too. */
 export function requiresAnonymous(view: StateView, task: Task): boolean {
   const { volumeAffinity } = (view.get('service', task.serviceId)?.spec.task ?? task.spec).placement;
-  return volumeAffinity !== 'preferred' && !hasAbandonedRecord(view, localVolumes(task));
+  return volumeAffinity !== 'preferred' && !hasAbandonedRecord(view, recordedVolumes(view, task));
 }
 
 /** False for the first task after `up -V`, which is to get empty volumes. */
@@ -76,7 +96,7 @@ export function hasGeneration({ user }: VolumeLocation, { spec }: Task): boolean
 /** Whether the task's node must find the slot's anonymous volumes, and may not create them. */
 export function hasAnonymousData(view: StateView, task: Task): boolean {
   if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return false;
-  const record = anonymousRecord(view, anonymousPrefix(task));
+  const record = slotRecord(view, task);
   if (record === undefined || record.abandoned === true || !requiresAnonymous(view, task)) return false;
   return hasGeneration(record, task) && nodesOfMachine(view, record).some((id) => id === task.nodeId);
 }

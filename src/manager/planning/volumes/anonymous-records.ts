@@ -20,7 +20,13 @@ import { isDesired, isUp } from '../../../model/task-state.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import type { Action } from '../../state/actions.ts';
-import { anonymousRecord, isMoving, isMoveUndone } from '../../state/anonymous-records.ts';
+import {
+  anonymousRecord,
+  anonymousRecordId,
+  isMoving,
+  isMoveUndone,
+  slotRecord,
+} from '../../state/anonymous-records.ts';
 import {
   hasLastingVolumes,
   hasSurelyUsedVolumes,
@@ -48,12 +54,16 @@ export function planAnonymousRecords(view: StateView, context: PlanContext): Pla
   const builder = newPlanBuilder(context);
   for (const service of clusterLevel(view) >= LEVEL_0_4 ? servicesOf(view, context) : []) {
     const { id, spec, pendingDelete } = service;
-    if (pendingDelete || isGlobal(service) || !traitsOf(spec).keepsAnonymousVolumes) continue;
+    if (pendingDelete || !traitsOf(spec).keepsAnonymousVolumes) continue;
     builder.subject = id;
-    const users = [...view.tasksOfService(id)].filter(
-      (task) => hasSurelyUsedVolumes(task) && view.get('node', task.nodeId) !== undefined,
-    );
-    for (const tasks of Map.groupBy(users, ({ slot }) => slot).values()) {
+    const users = [...view.tasksOfService(id)].filter((task) => {
+      const node = view.get('node', task.nodeId);
+      // The machine of a node that is down may have rejoined, and taken that node's record along.
+      return hasSurelyUsedVolumes(task) && node !== undefined && (!isGlobal(service) || isNodeUp(node));
+    });
+    for (const tasks of Map.groupBy(users, ({ slot, nodeId }) =>
+      isGlobal(service) ? nodeId : slot,
+    ).values()) {
       const last = lastOf(tasks.filter((task) => isCurrent(view, task))) ?? lastOf(tasks);
       if (last !== undefined) follow(builder, view, service, last);
     }
@@ -63,7 +73,7 @@ export function planAnonymousRecords(view: StateView, context: PlanContext): Pla
 
 function follow(builder: PlanBuilder, view: StateView, service: Service, task: Task): void {
   const prefix = anonymousPrefix(task);
-  const record = anonymousRecord(view, prefix);
+  const record = slotRecord(view, task);
   const hasAny = hasLastingVolumes(task);
   const constraints = metConstraints(view, service, task);
   if (record !== undefined && !isNews(view, task, constraints, record)) return;
@@ -100,17 +110,19 @@ export function recordAnonymous(
   nodeId: NodeId,
   user: NonNullable<VolumeLocation['user']>,
 ): Action[] {
-  const before = anonymousRecord(view, prefix);
+  const before = anonymousRecord(view, prefix, nodeId);
+  const id = anonymousRecordId(view, prefix, nodeId);
   const createdAt = Math.max(user.createdAt, before?.user?.createdAt ?? 0);
   const record = {
-    id: prefix as VolumeId,
+    id,
     meta: NEW_META,
     nodeId,
     name: prefix,
+    required: true,
     user: { ...user, createdAt },
     ...(before?.displaced?.taskId === user.taskId && { displaced: before.displaced }),
   };
-  return before === undefined || before.id === prefix
+  return before === undefined || before.id === id
     ? [writeRecord(before, record)]
     : [deleteRecord(before), writeRecord(undefined, record)];
 }
@@ -154,7 +166,7 @@ function isNews(
 /** When the record follows the task; Infinity if the state must change first. */
 function followsAt(view: StateView, service: Service, task: Task, time: PlanTime): number {
   // The task of a failed move must not end the wait for the data of a removed node either.
-  const record = anonymousRecord(view, anonymousPrefix(task));
+  const record = slotRecord(view, task);
   const isLost = record !== undefined && record.abandoned !== true && holderOf(view, record) === undefined;
   const isFromBeforeRemoval = isLost && task.meta.createdAt <= record.meta.updatedAt;
   if (!isFromBeforeRemoval && !isMoving(view, service, task)) return -Infinity;

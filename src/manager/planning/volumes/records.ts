@@ -61,7 +61,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import { hostnameOf } from '../../state/hostname.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { anonymousPrefix } from '../../../model/stack/project.ts';
-import { anonymousRecord } from '../../state/anonymous-records.ts';
+import { anonymousRecord, slotRecord } from '../../state/anonymous-records.ts';
 
 export function writeRecord(before: VolumeLocation | undefined, object: VolumeLocation): Action {
   return before === undefined
@@ -191,7 +191,7 @@ function missingData(
 /** A warning for each volume whose data the task was placed away from. */
 export function volumeWarnings(view: StateView, task: Task): string[] {
   const named = recordedVolumes(view, task).map(({ id }) => view.get('volume', id));
-  return [...named, anonymousRecord(view, anonymousPrefix(task))].flatMap((record) => {
+  return [...named, slotRecord(view, task)].flatMap((record) => {
     const displaced = record?.displaced;
     return displaced?.taskId === task.id ? [displaced.warning] : [];
   });

@@ -79,7 +79,7 @@ function switchAnonymous(
 ): Action[] {
   const byPrefix = new Map(volumes.map(({ name }) => [parseAnonymous(name)?.prefix ?? '', name]));
   return [...byPrefix].flatMap(([prefix, name]) => {
-    const record = anonymousRecord(view, prefix);
+    const record = anonymousRecord(view, prefix, fromNode);
     if (record?.user === undefined) return [];
     const isCurrent = record.abandoned !== true && nodesOfMachine(view, record).includes(fromNode);
     if (!isCurrent && (kind === 'move' || isSlotPlaced(view, name))) return [];
