@@ -21,6 +21,7 @@ import {
 import type { NameTarget } from './record-names.ts';
 import type { Asker, KnownClient, NameScope, Names } from './table.ts';
 import { placeOf } from '../model/slots/slot.ts';
+import { NO_PORT, publishedFor } from '../model/network/entrances.ts';
 
 /** TTL of cluster DNS records, seconds. It is short because an address disappears with its task. */
 export const ANSWER_TTL_S = 1;
@@ -268,7 +269,9 @@ function resolveService(
         ({ name, targetPort }) =>
           service.port === null || [name?.toLowerCase(), String(targetPort)].includes(service.port),
       )
-      .flatMap(({ targetPort }) => {
+      .flatMap((config) => {
+        const { targetPort } = publishedFor(endpoint, config);
+        if (targetPort === NO_PORT) return [];
         const mapped = endpoint.ports.find(
           (port) => port.targetPort === targetPort && port.protocol === service.protocol,
         )?.hostPort;

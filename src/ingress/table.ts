@@ -13,6 +13,7 @@ import type { EndpointRecord, ServiceRecord } from '../model/session/messages.ts
 import type { PortConfig, PortProtocol } from '../model/spec.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { ingressPortOf } from '../model/network/selected-endpoints.ts';
+import { publishedFor } from '../model/network/entrances.ts';
 
 /** The address at which this node reaches a task's port. */
 export interface Backend {
@@ -88,7 +89,7 @@ export class IngressTable {
     for (const config of allPorts(service)) {
       if (config.publishMode !== 'ingress' || config.publishedPort === 0) continue;
       const backends = endpoints.flatMap((endpoint) =>
-        backendOf(service, endpoint, config, this.#ingressIds, this.#view),
+        backendOf(service, endpoint, publishedFor(endpoint, config), this.#ingressIds, this.#view),
       );
       for (const address of config.hostIps ?? [undefined]) {
         ports.getOrInsert(portKey(config.protocol, config.publishedPort, address), {

@@ -253,6 +253,16 @@ const keptTheme: readonly Feature[] = [
   'drain',
   'stopDaemon',
 ];
+
+export const portsTheme: readonly Feature[] = [
+  'servers',
+  'safeUpdate',
+  'dependency',
+  'up',
+  'scale',
+  'rollback',
+  'drain',
+];
 /** Containers are updated, rolled back and drained while they are paused, signalled or unhealthy. */
 const controlTheme: readonly Feature[] = [
   'checkedData',
@@ -304,6 +314,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     ...(seed % 27 === 6 && { tasksPerIteration: 2 }),
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     ...(seed % 40 === 18 && { theme: keptTheme }),
+    ...(seed % 40 === 23 && { theme: portsTheme }),
     ...(seed % 40 === 26 && { theme: [...controlTheme, 'backup', 'backUp', 'restore'] }),
     ...(seed % 40 === 27 && { theme: [...controlTheme, 'dependency', 'upOne'] }),
     ...(seed % 40 === 37 && { theme: anonymousTheme, workloadEveryMs: 1_000 }),

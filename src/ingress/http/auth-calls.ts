@@ -69,10 +69,10 @@ export class AuthCalls {
   /** The service's response, or a page with the cause of the failure. */
   call({ target, address }: AuthService, request: Forward, peer: CountedPeer): Promise<Page> {
     const inside = target.kind === 'service' ? target : undefined;
-    const upstream =
+    const upstreamOf = (): Upstream | undefined =>
       inside === undefined
         ? this.#outside.get(address.url.origin)
-        : this.#upstreams.get(inside.serviceId, inside.port);
+        : this.#upstreams.get(inside.serviceId, inside.port, inside.route);
     // The calls are demand on the service, which may scale by it, or start from zero.
     const own = this.#records
       .get(inside?.serviceId ?? '')
@@ -96,7 +96,7 @@ export class AuthCalls {
         ...this.#context,
         traffic: { unrouted: meter, meterOf: () => meter, log: ignore, fail: ignore },
         decide: () => ({ ...request, route: { ...request.route, record } }),
-        upstreamOf: () => upstream,
+        upstreamOf,
       }).start();
     });
   }

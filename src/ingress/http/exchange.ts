@@ -118,8 +118,9 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
   }
 
   wake(): boolean {
+    const upstream = this.#upstream;
     this.#attempt(this.#context.clock.monotonicMs());
-    return this.#phase !== 'held';
+    return this.#phase !== 'held' || this.#upstream !== upstream;
   }
 
   onRequestProgress(): void {
@@ -338,7 +339,7 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
   #attempt(nowMs: number): void {
     if (this.#phase !== 'choosing' && this.#phase !== 'held') return;
     try {
-      const upstream = this.#upstream as Upstream;
+      const upstream = this.#followRoute();
       const { peer } = this.#client;
       if (this.#forward.signsInConnection) peer.signIns ??= new SignIns();
       const token = peer.signIns?.tokenFor(this.#forward) ?? this.#token;
@@ -360,6 +361,19 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     } catch (error) {
       this.#crash(error);
     }
+  }
+
+  /** An update of the service may have given the route another upstream since the request was admitted. */
+  #followRoute(): Upstream {
+    const before = this.#upstream as Upstream;
+    const upstream = this.#context.upstreamOf(this.#forward.route) ?? before;
+    if (upstream === before) return before;
+    this.#endHold();
+    this.#phase = 'choosing';
+    before.requests.add(-1);
+    upstream.requests.add(1);
+    this.#upstream = upstream;
+    return upstream;
   }
 
   #hold(upstream: Upstream, nowMs: number): void {

@@ -121,7 +121,7 @@ export class HttpRouter {
       open: new Slab(),
       encoders: new Set(),
       decide: (request) => this.#table.decide(request),
-      upstreamOf: ({ service, record }) => this.#upstreams.get(service.id, record.targetPort),
+      upstreamOf: ({ service, record }) => this.#upstreams.get(service.id, record.targetPort, record),
     };
     this.#balancers = new Balancers(deps);
     this.#auth = new AuthCalls(this.#context, this.#upstreams);

@@ -102,5 +102,6 @@ function routedTarget(world: RouteWorld, { host, url }: AuthUrl): FoundTarget {
   }
   const { targetPort: port, backendProtocol: protocol } = route;
   const path = pathForTask(route, match.rest) + url.search;
-  return { kind: 'service', serviceId, port, path, ...(protocol && { protocol }) };
+  const place = { host: route.host, path: route.path };
+  return { kind: 'service', serviceId, port, route: place, path, ...(protocol && { protocol }) };
 }

@@ -8,6 +8,7 @@
 import type { EndpointRecord } from '../session/messages.ts';
 import type { PortProtocol } from '../spec.ts';
 import type { PortTarget, Selection } from './selector-records.ts';
+import { NO_PORT } from './entrances.ts';
 
 /** The suffix of `serviceId` in the record of a task that is not ready. */
 export const UNREADY = '.unready';
@@ -55,9 +56,9 @@ export function targetOf(
   protocol: PortProtocol,
   port: number,
 ): PortTarget | undefined {
-  const { targets, anyPort, formerPorts } = endpoint;
-  const listed = (targets ?? formerPorts)?.find((one) => one.protocol === protocol && one.port === port);
-  if (targets === undefined) return listed ?? { protocol, port, target: port, ingress: true };
+  const { targets, anyPort } = endpoint;
+  if (targets === undefined) return { protocol, port, target: port, ingress: true };
+  const listed = targets.find((one) => one.protocol === protocol && one.port === port);
   return listed ?? (anyPort === true ? { protocol, port, target: port } : undefined);
 }
 
@@ -67,6 +68,7 @@ export function ingressPortOf(
   protocol: PortProtocol,
   port: number,
 ): number | undefined {
+  if (port === NO_PORT) return undefined;
   const found = targetOf(endpoint, protocol, port);
   return found?.ingress === true ? found.target : undefined;
 }

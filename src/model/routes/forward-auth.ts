@@ -10,6 +10,8 @@ export type AuthTarget =
       readonly kind: 'service';
       readonly serviceId: ServiceId;
       readonly port: number;
+      /** The route that the URL names, unless it names the service. */
+      readonly route?: { readonly host: string; readonly path: string };
       readonly path: string;
       readonly protocol?: 'h2c' | 'https';
     }

@@ -2,11 +2,14 @@
 import type { EndpointSpec, PortConfig, ServiceSpec } from '../spec.ts';
 import { routeDefaults, targetPortsOf } from './route.ts';
 import type { ExposedPort } from '../network/selector.ts';
+import type { Entrances } from '../network/entrances.ts';
 
 /** A service's endpoint as its tasks record it. */
 export interface TaskEndpointSpec extends EndpointSpec {
   /** The target ports of the service's routes, in their order. Absent without routes. */
   readonly routedPorts?: readonly number[];
+  /** Those of the last spec that the task suited, if it keeps its targets. From feature level 9. */
+  readonly entrances?: Entrances;
   /** For the routes of selector services. Not stored: the dispatcher adds it to a stopping task. */
   readonly selectorDraining?: Draining;
 }

@@ -26,10 +26,11 @@ import { isDesired } from '../task-state.ts';
 import type { NetworkPolicy } from '../network/network-policy.ts';
 import type { PortFault } from '../routes/port-faults.ts';
 import type { Draining } from '../routes/task-ports.ts';
-import type { PortTarget, Selection, SelectorRecord } from '../network/selector-records.ts';
+import type { Selection, SelectorRecord } from '../network/selector-records.ts';
 import type { StopTimeout } from '../stack/stop-timeout.ts';
 import type { Reach, ServiceOffer } from '../network/reach.ts';
 import type { OverlayReport } from '../network/overlay-report.ts';
+import type { Entrances } from '../network/entrances.ts';
 
 export interface SessionRequest {
   readonly description: NodeDescription;
@@ -172,8 +173,8 @@ export interface EndpointRecord {
   readonly networks: Task['networks'];
   /** Ports on the node's address. If a target port has one, traffic must use it. */
   readonly ports: readonly PortMapping[];
-  /** Where an old task takes the targets that a safe update has changed; read them with `targetOf`. */
-  readonly formerPorts?: readonly PortTarget[];
+  /** They override the service's targets; read them with `portForRoute` and `publishedFor`. */
+  readonly entrances?: Entrances;
   /** DNS names of this task alone: its host name and short container id. */
   readonly names?: readonly string[];
   /** The task runs the new version of an update that is not promoted yet. */

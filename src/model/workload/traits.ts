@@ -39,6 +39,8 @@ export interface Traits {
   readonly keepsHostname: boolean;
   /** The names of a single replica lead to its own address, which its later tasks get too. */
   readonly keepsAddress: boolean;
+  /** An outdated task keeps the targets that its own spec gave to routes and published ports. */
+  readonly keepsTargets: boolean;
   /** A container's domain name is also the kernel's, which the command `domainname` prints. */
   readonly setsKernelDomain: boolean;
   /**
@@ -81,6 +83,7 @@ const SWARM: Traits = {
   resolvesOwnNames: false,
   keepsHostname: false,
   keepsAddress: false,
+  keepsTargets: false,
   setsKernelDomain: false,
   pinFollowsData: false,
   keepsFirstReplica: false,
@@ -107,6 +110,7 @@ const PROJECT: Traits = {
   resolvesOwnNames: true,
   keepsHostname: true,
   keepsAddress: true,
+  keepsTargets: true,
   setsKernelDomain: true,
   pinFollowsData: true,
   keepsFirstReplica: true,

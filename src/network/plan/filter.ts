@@ -209,9 +209,9 @@ export function exposedPorts(
 ): readonly [string, NftSet] {
   const elements = service.ports
     .filter(({ publishMode }) => publishMode === 'ingress')
-    .flatMap(({ protocol, targetPort }) =>
-      publishedTasks(ingress, tasks, { protocol, number: targetPort }, nodeId).backends.map(
-        ({ address, port = targetPort }) => `${address} . ${protocol} . ${port}`,
+    .flatMap((config) =>
+      publishedTasks(ingress, tasks, config, nodeId).backends.map(
+        ({ address, port = config.targetPort }) => `${address} . ${config.protocol} . ${port}`,
       ),
     );
   return exposedSet(ingress.family, elements);

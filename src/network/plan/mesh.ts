@@ -20,6 +20,7 @@ import type { RoutingEntry } from './operations.ts';
 import type { RuleSettings } from './types.ts';
 import { publishedTasks } from './selectors.ts';
 import { Memo } from './memo.ts';
+import { publishedFor } from '../../model/network/entrances.ts';
 
 /** The first octet of mesh connection marks. The rest identifies the entry node, and is 0 on the entry node itself. */
 export const MESH_MARK = 0x5d000000;
@@ -182,10 +183,11 @@ export function meshFrontends(
     if (publishers.get(id)?.[0] !== service) continue;
     const { protocol, publishedPort, targetPort, proxyProtocol, hostIps } = config;
     const port = { protocol, number: targetPort };
-    const { tasks, backends: all } = publishedTasks(ingress, group, port, settings.nodeId);
+    const { tasks, backends: all } = publishedTasks(ingress, group, config, settings.nodeId);
     // The proxy serves a port whose tasks are reached through a node port, or need the PROXY protocol.
     const isMapped = tasks.some(
-      ({ ports }) => ports.length > 0 && mappingOf(service, config, ports) !== undefined,
+      (task) =>
+        task.ports.length > 0 && mappingOf(service, publishedFor(task, config), task.ports) !== undefined,
     );
     const proxied = all.length < tasks.length || isMapped;
     const local = all.filter((backend) => backend.local);

@@ -6,11 +6,12 @@
 import { isIP } from 'node:net';
 import { ingressPortOf, type SelectedEndpoint, targetOf } from '../../model/network/selected-endpoints.ts';
 import type { EndpointRecord } from '../../model/session/messages.ts';
-import type { PortProtocol } from '../../model/spec.ts';
+import type { PortConfig, PortProtocol } from '../../model/spec.ts';
 import type { FamilyNetwork } from './family.ts';
 import { type Backend, backendsOn, type Frontend, frontendChain } from './frontends.ts';
 import { Memo } from './memo.ts';
 import type { NftChain } from './nft.ts';
+import { publishedFor } from '../../model/network/entrances.ts';
 
 type Tasks = readonly (EndpointRecord & Partial<SelectedEndpoint>)[];
 
@@ -88,18 +89,20 @@ export interface PublishedTasks {
 
 const publishedMemo = new Memo<Tasks, PublishedTasks>();
 
-/** For the port `number` of any service. Backends have ports of their own only if some task needs that. */
+/** For a published port of any service. Backends have ports of their own only if some task needs that. */
 export function publishedTasks(
   ingress: FamilyNetwork,
   all: Tasks,
-  { protocol, number }: ServicePort,
+  config: PortConfig,
   nodeId: string,
 ): PublishedTasks {
-  if (all.every(({ targets, formerPorts }) => (targets ?? formerPorts) === undefined))
+  const { protocol, publishedPort, targetPort } = config;
+  if (all.every((task) => task.targets === undefined && publishedFor(task, config) === config))
     return { tasks: all, backends: backendsOn(ingress, all, nodeId) };
-  return publishedMemo.of(all, `${ingress.family} ${ingress.id} ${protocol} ${number} ${nodeId}`, () => {
+  const key = `${ingress.family} ${ingress.id} ${protocol} ${publishedPort} ${targetPort} ${nodeId}`;
+  return publishedMemo.of(all, key, () => {
     const ports = new Map<string, number | undefined>(
-      all.map((task) => [task.taskId, ingressPortOf(task, protocol, number)]),
+      all.map((task) => [task.taskId, ingressPortOf(task, protocol, publishedFor(task, config).targetPort)]),
     );
     const backends = backendsOn(ingress, all, nodeId).flatMap((backend) => {
       const port = ports.get(backend.taskId);

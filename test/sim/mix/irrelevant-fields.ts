@@ -54,7 +54,7 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
       'service.routes',
       'guardPrefix rewrite alsoHttp requestHeaders responseHeaders compress proxyProtocol',
     ),
-    ...below('service.endpoint', 'sessionAffinity ports.name ports.proxyProtocol'),
+    ...below('service.endpoint', 'sessionAffinity ports.proxyProtocol'),
     ...below('service.canary.analysis', 'requestsMin errorMarginPercent latencyRatioMax'),
     ...['ingress', 'egress'].flatMap((direction) =>
       below(`service.networkPolicy.${direction}`, 'ports peers.cidr peers.except'),

@@ -37,6 +37,7 @@ import { doubtOf } from '../../../src/manager/state/volume-doubts.ts';
 import type { Store, StoreContents } from '../../../src/manager/state/store.ts';
 import { replicaIdentities } from './promises/addresses.ts';
 import { safeUpdates } from './promises/safe-updates.ts';
+import { ownTargets } from './promises/targets.ts';
 
 /** The events under faults, unless a run says otherwise. */
 export const MIX_EVENTS = 4_000;
@@ -88,6 +89,7 @@ export class Mix {
       replicaIdentities(this.ledger),
       rollouts(this.ledger),
       safeUpdates(this.ledger),
+      ownTargets(this.ledger),
       withheld(this.ledger),
       restartsInPlace(this.ledger),
       unhealthyData(this.ledger),

@@ -13,6 +13,7 @@ export const OCCASIONS = [
   'volumeKept',
   'updateStop',
   'safeUpdate',
+  'formerTarget',
   'updateUnpullable',
   'engineLost',
   'budget.drain',

@@ -336,6 +336,8 @@ export class Operator {
   /** With a new version, and sometimes another setting. */
   #released(name: string): Recipe<ServiceSpec> {
     const recipe = this.#dice.chance(300) ? this.#reconfigured(name) : this.#recipe(name);
+    if (recipe.has('servers'))
+      recipe.set('servers', serviceSettings.servers(this.#dice, this.#subject(name)));
     return recipe.set(
       'version',
       version(this.#dice, recipe.get('base')?.mode?.kind?.endsWith('job') === true || recipe.has('oneShot')),

@@ -41,6 +41,8 @@ export const TARGET: BackupTarget = {
 };
 /** Where a slot's own volume is mounted. */
 export const SLOT_PATH = '/slot';
+/** Each has a route and a published port, and listens where the variable of its name says. */
+export const SERVERS = ['site', 'admin'] as const;
 /** No machine has it. */
 export const FOREIGN_ARCHITECTURE = 's390x';
 
@@ -212,6 +214,29 @@ export const themeSettings = {
       mounts: [{ type: 'volume', source: `${name}-checked`, target: '/checked' }],
     }),
   }),
+  // Another draw moves, swaps, merges or splits the targets.
+  servers: (dice, { name }) => {
+    const servers = SERVERS.map((server) => ({ server, targetPort: dice.oneOf(81, 82, 83) }));
+    const host = `servers-${name.at(-1)}.example.com`;
+    const first = 9_000 + 2 * name.charCodeAt(name.length - 1);
+    const ports = servers.map(({ server, targetPort }, index) => ({
+      name: server,
+      targetPort,
+      publishedPort: first + index,
+    }));
+    return {
+      labels: OF_PROJECT,
+      routes: servers.map(({ server, targetPort }) => ({
+        scheme: 'http',
+        host,
+        path: `/${server}`,
+        targetPort,
+        drainMs: 2_000,
+      })),
+      endpoint: { ports },
+      ...container({ env: servers.map(({ server, targetPort }) => `${server}=${targetPort}`) }),
+    };
+  },
   commonVolume: () =>
     volume({ source: 'common-plugin-{{.Task.Slot}}', target: SLOT_PATH, volume: { driver: 'san' } }),
 } satisfies Record<string, Setting>;

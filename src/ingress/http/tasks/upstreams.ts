@@ -1,9 +1,12 @@
-/** Keeps an {@link Upstream} for each routed port of each service. An update rebuilds only those of changed services. */
-import { targetPortsOf } from '../../../model/routes/route.ts';
+/**
+ * Keeps an {@link Upstream} for each routed port of each service. An update rebuilds only those of changed
+ * services. A route has its own while some task takes it elsewhere than the other routes of its port.
+ */
+import { routeKey, type RoutePlace, targetPortsOf } from '../../../model/routes/route.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { changedKeys, NO_ENTRIES } from '../../../base/map-changes.ts';
 import { mappingOf } from '../../../model/network/port-addresses.ts';
-import type { RoutedService } from '../../../model/routes/records.ts';
+import type { RoutedService, RouteRecord } from '../../../model/routes/records.ts';
 import type { EndpointRecord, ServiceRecord } from '../../../model/session/messages.ts';
 import type { RoutingState } from '../../../worker/types.ts';
 import type { IngressView } from '../../table.ts';
@@ -12,6 +15,26 @@ import { NodeCounts } from '../node-counts.ts';
 import { Upstream, type UpstreamTask } from './upstream.ts';
 import { ownerOf } from '../../../model/canary/endpoints.ts';
 import { ingressPortOf, selectedEndpoints, UNREADY } from '../../../model/network/selected-endpoints.ts';
+import { NO_PORT, portForRoute } from '../../../model/network/entrances.ts';
+
+/** The task's port for all that leads to `port`, where its ports for those `routes` leave no doubt. */
+function commonPort(endpoint: EndpointRecord, port: number, routes: readonly RouteRecord[]): number {
+  if (routes.length === 0) return port;
+  const own = new Set(routes.map((route) => portForRoute(endpoint, route)));
+  if (own.has(port)) return port;
+  own.delete(NO_PORT);
+  const [only = NO_PORT] = own;
+  return own.size === 1 ? only : NO_PORT;
+}
+
+interface PortUpstreams {
+  readonly common: Upstream;
+  readonly byRoute: ReadonlyMap<string, Upstream>;
+}
+
+function allOf(byPort: ReadonlyMap<number, PortUpstreams> | undefined): Set<Upstream> {
+  return new Set(byPort?.values().flatMap(({ common, byRoute }) => [common, ...byRoute.values()]));
+}
 
 export class Upstreams {
   readonly #view: IngressView;
@@ -19,7 +42,7 @@ export class Upstreams {
   readonly #clock: Clock;
   readonly #counts: NodeCounts;
   /** By service and port. */
-  readonly #services = new Map<string, ReadonlyMap<number, Upstream>>();
+  readonly #services = new Map<string, ReadonlyMap<number, PortUpstreams>>();
   /** The endpoints of each service, by their ids. */
   readonly #endpoints = new Map<string, Map<string, EndpointRecord>>();
   #routing: RoutingState = { networks: NO_ENTRIES, services: NO_ENTRIES, endpoints: NO_ENTRIES };
@@ -33,8 +56,10 @@ export class Upstreams {
     this.#clock = clock;
   }
 
-  get(serviceId: string, port: number): Upstream | undefined {
-    return this.#services.get(serviceId)?.get(port);
+  get(serviceId: string, port: number, route?: RoutePlace): Upstream | undefined {
+    const found = this.#services.get(serviceId)?.get(port);
+    if (found === undefined || found.byRoute.size === 0 || route === undefined) return found?.common;
+    return found.byRoute.get(routeKey(route)) ?? found.common;
   }
 
   /** `authPorts` has, by service, the ports that are called for forward authentication. It need not have a route. */
@@ -68,7 +93,7 @@ export class Upstreams {
   #remove(serviceId: string): void {
     const byPort = this.#services.get(serviceId);
     this.#services.delete(serviceId);
-    for (const upstream of byPort?.values() ?? []) upstream.remove();
+    for (const upstream of allOf(byPort)) upstream.remove();
   }
 
   /** Returns the ids of the services whose endpoints have changed. */
@@ -96,7 +121,7 @@ export class Upstreams {
     record: ServiceRecord | undefined,
   ): void {
     const known = this.#services.get(routed.id);
-    const byPort = new Map<number, Upstream>();
+    const byPort = new Map<number, PortUpstreams>();
     this.#services.set(routed.id, byPort);
     const endpoints = [...(this.#endpoints.get(routed.id)?.values() ?? [])];
     // In a large cluster the weight can be gone before the endpoints of rolled-back canaries are.
@@ -105,17 +130,36 @@ export class Upstreams {
     const unready = [...(this.#endpoints.get(`${routed.id}${UNREADY}`)?.values() ?? [])];
     const faults = unready.flatMap(({ portFaults = [] }) => portFaults);
     const authPorts = this.#authPorts.get(routed.id) ?? [];
+    const routesByPort = Map.groupBy(routed.routes, ({ targetPort }) => targetPort);
+    const withOwnPorts = endpoints.filter(({ entrances }) => entrances !== undefined);
+    const tasks = new Map<Upstream, UpstreamTask[]>();
     for (const port of new Set([...targetPortsOf(routed.routes), ...authPorts])) {
-      const upstream =
-        known?.get(port) ?? new Upstream(routed.id, this.#limits, this.#clock, this.#counts, port);
-      byPort.set(port, upstream);
-      upstream.unreadyFault = faults.find((one) => one.port === port && one.cause === 'wrong-port');
-      upstream.set(
-        endpoints.flatMap((endpoint) => this.#taskOf(record, endpoint, port) ?? []),
-        weight,
-      );
+      const open = (kept: Upstream | undefined, portOf: (endpoint: EndpointRecord) => number): Upstream => {
+        const upstream = kept ?? new Upstream(routed.id, this.#limits, this.#clock, this.#counts, port);
+        upstream.unreadyFault = faults.find((one) => one.port === port && one.cause === 'wrong-port');
+        tasks.set(
+          upstream,
+          endpoints.flatMap((one) => this.#taskOf(record, one, portOf(one)) ?? []),
+        );
+        return upstream;
+      };
+      const before = known?.get(port);
+      const routes = routesByPort.get(port) ?? [];
+      const ports = new Map(withOwnPorts.map((one) => [one, commonPort(one, port, routes)]));
+      const byRoute = new Map<string, Upstream>();
+      for (const route of routes) {
+        if (withOwnPorts.every((one) => portForRoute(one, route) === ports.get(one))) continue;
+        const key = routeKey(route);
+        byRoute.set(
+          key,
+          open(before?.byRoute.get(key), (one) => portForRoute(one, route)),
+        );
+      }
+      byPort.set(port, { common: open(before?.common, (one) => ports.get(one) ?? port), byRoute });
     }
-    for (const [port, upstream] of known ?? []) if (!byPort.has(port)) upstream.remove();
+    // This wakes held requests, which look their upstream up again.
+    for (const [upstream, own] of tasks) upstream.set(own, weight);
+    for (const upstream of allOf(known)) if (!tasks.has(upstream)) upstream.remove();
   }
 
   /** The mapped port on the task's node if there is one, otherwise its address on the ingress network. */

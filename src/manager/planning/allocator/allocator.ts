@@ -27,6 +27,7 @@ import { unpublishedPorts, withRoutedPorts } from '../../../model/routes/task-po
 import { overlayIndex } from '../../state/overlay-index.ts';
 import { availableAddresses } from './lasting-addresses.ts';
 import { keeperFor } from '../../state/kept-containers.ts';
+import { publishedPortsFor } from '../../state/task-entrances.ts';
 
 /** Status message of a task that waits for the scheduler. */
 export const PENDING_MESSAGE = 'pending task scheduling';
@@ -88,8 +89,13 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   const attachments = planAttachmentActions(needs, pools);
   const reasons = new Map(ports.reasons);
   const services = allocateVirtualIps(ports.services, virtualIpNeeds, pools, reasons);
-  const portsOf = ({ serviceId: id, endpointSpec }: Task): Task['endpointPorts'] =>
-    withRoutedPorts((services.get(id) ?? connected.withPorts.get(id))?.endpoint.ports ?? NONE, endpointSpec);
+  const portsOf = (task: Task): Task['endpointPorts'] => {
+    const service = services.get(task.serviceId) ?? view.get('service', task.serviceId);
+    return withRoutedPorts(
+      service === undefined ? NONE : publishedPortsFor(service, task),
+      task.endpointSpec,
+    );
+  };
   const addressesOf = ({ task, requested }: WaitingTask): Result<Task['networks']> => {
     if (!requested.ok) return requested;
     const missing = reasons.get(task.serviceId);

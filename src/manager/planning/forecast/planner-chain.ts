@@ -36,6 +36,7 @@ import { planLastingAddresses } from '../allocator/lasting-addresses.ts';
 import { planLostAddresses } from '../orchestrator/lost-addresses.ts';
 import { planFormerAddresses } from '../allocator/former-addresses.ts';
 import { planAdoptedKeys } from '../update/adopted-keys.ts';
+import { planEntrances } from '../update/entrances.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -96,6 +97,7 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'lost-addresses', plan: planLostAddresses },
   // After the planners that create tasks, which may have an earlier template.
   { name: 'live-files', plan: planLiveFiles },
+  { name: 'entrances', plan: planEntrances },
   { name: 'rollout-progress', plan: planRolloutProgress },
   { name: 'sharing', plan: planFollowing },
   { name: 'delayed-starts', plan: planStarts },

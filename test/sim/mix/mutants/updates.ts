@@ -5,6 +5,7 @@ import { taskStateRank } from '../../../../src/model/task-state.ts';
 import { planWith, planWithSpecs, rewriteActions, together } from '../../patches.ts';
 import { calm, type Mutant } from './mutant.ts';
 import { SAFE_UPDATE_LABEL } from '../../../../src/model/workload/safe-update.ts';
+import { portsTheme } from '../../draws.ts';
 
 /** Has the updater misread the settings of updates and rollbacks. */
 function updateWith(change: (config: UpdateConfig) => Partial<UpdateConfig>): () => void {
@@ -124,6 +125,14 @@ export const updateMutants = {
         spec.task.container.command[0] === 'run' ? spec : withoutSafety(spec),
       ),
     stake: calm(['safeUpdate']),
+  },
+  'forget-targets': {
+    defect: 'an old task is reached at the ports of the new version',
+    promise: 'targets',
+    violation: /^targets: /,
+    skipsHealing: true,
+    patch: () => planWithSpecs(['entrances'], (spec) => ({ ...spec, labels: {} })),
+    stake: calm(portsTheme),
   },
   'overlap-in-slots': {
     defect: 'a stop-first update starts the new task first',

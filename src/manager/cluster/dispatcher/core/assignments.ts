@@ -58,7 +58,6 @@ import { prepullsOf } from '../../../state/prepulls.ts';
 import { LEVEL_0_3, reportedLevel } from '../../../../base/feature-level.ts';
 import { reachIndex } from '../../../state/reach-index.ts';
 import { ownerRecordOf } from './reach-records.ts';
-import { withFormerPorts } from './former-ports.ts';
 import { servesWhileStarting } from './starting-endpoints.ts';
 import { stopTimeoutOf } from '../../../../model/stack/stop-timeout.ts';
 import { traitsOf } from '../../../../model/workload/traits.ts';
@@ -66,6 +65,7 @@ import { hasAnonymousData } from '../../../state/anonymous-records.ts';
 import { isServed, servesAsLast } from '../../../state/last-endpoints.ts';
 import { runningState } from '../../../../model/workload/service-mode.ts';
 import { hasOneAddress } from '../../../../model/network/lasting-addresses.ts';
+import { servedEntrances } from '../../../state/task-entrances.ts';
 
 /**
  * Whether the task is sent to its node. A task that may still run waits until the node is attached to all its
@@ -128,8 +128,9 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
     ...(task.status.portFaults && { portFaults: task.status.portFaults }),
   };
   const service = view.get('service', task.serviceId);
+  const entrances = service && servedEntrances(service, task);
   const own = isReady
-    ? markedEndpoint(withFormerPorts(record, service, task), service, task)
+    ? markedEndpoint(entrances ? { ...record, entrances } : record, service, task)
     : { ...record, serviceId: `${task.serviceId}${UNREADY}` as ServiceId };
   return selectors.length === 0 ? own : { ...own, selectedBy: selectionsOf(view, task, record, selectors) };
 }

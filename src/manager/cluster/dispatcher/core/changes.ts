@@ -25,12 +25,11 @@ import { selectedTasks, selectorsOfTask } from '../../../state/selector-index.ts
 import { isRequiredData, volumeName } from '../../../../model/placement/local-volumes.ts';
 import { nodesOfMachine } from '../../../state/volume-index.ts';
 import { prepullingNode } from '../../../state/prepulls.ts';
-import { formerPortsOf } from './former-ports.ts';
-import { updatesSafely } from '../../../../model/workload/safe-update.ts';
 import { startingSiblings } from './starting-endpoints.ts';
 import { mountKeys } from '../../../state/volume-holds.ts';
 import { absentSiblings } from '../../../state/last-endpoints.ts';
 import { anonymousPrefix } from '../../../../model/stack/project.ts';
+import { keepsTargets, servedEntrances } from '../../../state/task-entrances.ts';
 
 /** Receives the effects of changes. A null item is a removal. */
 export interface ChangeSink {
@@ -179,9 +178,9 @@ function serviceChanged(
       if (holdsPlace(task)) volumesChanged(sink, view, task.nodeId, new Set([anonymousPrefix(task)]));
   if (!deepEqual(before?.spec.networkPolicy, after?.spec.networkPolicy))
     for (const { nodeId } of view.tasksOfService(id)) if (nodeId !== '') sink.rescope(nodeId);
-  if (before && after && (updatesSafely(before.spec) || updatesSafely(after.spec)))
+  if (before && after && (keepsTargets(before.spec) || keepsTargets(after.spec)))
     for (const task of view.tasksOfService(id))
-      if (!deepEqual(formerPortsOf(before, task), formerPortsOf(after, task)))
+      if (!deepEqual(servedEntrances(before, task), servedEntrances(after, task)))
         sink.records.refreshTask(view, task.id);
   if (deepEqual(frontScopes(before), frontScopes(after))) return;
   const selected = after?.spec.selector === undefined ? [] : selectedTasks(view, after.spec);

@@ -14,9 +14,6 @@ import { AWAITS_PORT_MESSAGE, UNHEALTHY_ERROR } from '../../../../../src/model/s
 import { dirtySetOf } from '../../../../../src/manager/state/dirty-set.ts';
 import { reportContainer } from '../../../../support/fixtures/volumes.ts';
 import { stoppedAtGoodVersion } from '../../../../../src/manager/planning/update/stopped-trial.ts';
-import { endpointOf } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
-import { formerPortsOf } from '../../../../../src/manager/cluster/dispatcher/core/former-ports.ts';
-import { ingressPortOf } from '../../../../../src/model/network/selected-endpoints.ts';
 
 const imageOf = (task: Task): string => task.spec.container.image;
 const goodTasks = (cluster: FakeCluster): Task[] => cluster.up().filter((task) => imageOf(task) === 'app');
@@ -288,38 +285,6 @@ test('new replicas get the good version after a pause', () => {
 
 const routesTo = (ports: Record<string, number>): NonNullable<ServiceSpec['routes']> =>
   Object.entries(ports).map(([host, targetPort]) => ({ scheme: 'http', host, path: '/', targetPort }));
-
-test("an old task gets a route's requests at its former port, and never those of another route", () => {
-  const cluster = site(1, 'hang', { routes: routesTo({ a: 80, b: 90 }) });
-  const good = goodTasks(cluster)[0] ?? assert.fail();
-  cluster.fate = (task) => (task.id === good.id ? 'run' : 'hang');
-  const reached = (ports: Record<string, number>, isSafe = true): unknown[] => {
-    const labels = { [SAFE_UPDATE_LABEL]: String(isSafe) };
-    cluster.update((spec) => ({ ...spec, labels, routes: routesTo(ports) }));
-    cluster.advance(1_000);
-    const record = endpointOf(cluster.store, good) ?? assert.fail();
-    return Object.values(ports).map((port) => ingressPortOf(record, 'tcp', port));
-  };
-  assert.deepEqual(reached({ a: 81, b: 90 }), [80, 90]);
-  assert.deepEqual(reached({ b: 92, a: 82 }), [90, 80]);
-  assert.deepEqual(reached({ a: 80, c: 91 }), [80, 91]);
-  assert.deepEqual(reached({ a: 81, b: 81 }), [81, 81]);
-  assert.deepEqual(reached({ a: 81 }, false), [81]);
-});
-
-test('an old task keeps the former target of a published port', () => {
-  const cluster = site(1, 'hang');
-  const port = { protocol: 'udp', publishedPort: 53, targetPort: 80, publishMode: 'ingress' } as const;
-  const service = {
-    ...cluster.service(),
-    endpoint: { ...cluster.service().endpoint, ports: [{ ...port, targetPort: 81 }] },
-  };
-  const task: Task = {
-    ...(goodTasks(cluster)[0] ?? assert.fail()),
-    endpointSpec: { mode: 'vip', ports: [port] },
-  };
-  assert.deepEqual(formerPortsOf(service, task), [{ protocol: 'udp', port: 81, target: 80, ingress: true }]);
-});
 
 test('the good container is kept although it stops before the one that tried a further route', () => {
   const cluster = site(1, 'run', { routes: routesTo({ a: 80 }) });
