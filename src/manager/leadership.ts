@@ -48,6 +48,7 @@ import type { PlanTime } from './state/planner.ts';
 import { TrafficSampler } from './controllers/traffic/sampler.ts';
 import { NodeNoter } from './controllers/nodes/noter.ts';
 import { reportedLevel } from '../base/feature-level.ts';
+import { HostnameReader } from './controllers/nodes/hostname-reader.ts';
 
 /** The part of the Raft node that the leader uses to confirm its term and to change membership. */
 export interface RaftCluster {
@@ -170,6 +171,7 @@ export class Leadership {
         ...acmeOrdering(store, clock, dependencies.log),
       }),
       new ImageKeeper({ ...dependencies, view: store, connectionOf }),
+      new HostnameReader({ ...dependencies, view: store, connectionOf }),
       new WebhookSender(this.stacks, dependencies),
       new NodeNoter(this.stacks, clock, raft.status()),
       new VolumeAlerter(this.stacks, dependencies),

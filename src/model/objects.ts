@@ -434,6 +434,8 @@ export interface Task {
   readonly origin?: TaskOrigin;
   /** The host name of its slot, where the spec has none. Absent before feature level 9. */
   readonly hostname?: string;
+  /** The host name that the leader has read from its container, on a node that is too old to report it. */
+  readonly foundHostname?: string;
   /** The ordinal of slot 1. Absent: 0. */
   readonly firstOrdinal?: number;
   /** The first task of its slot under ordered identity: its desired state stays `ready` until the lower slots are ready. */

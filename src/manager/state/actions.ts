@@ -30,6 +30,7 @@ export const patchableMembers = [
   'outage',
   'kept',
   'hostname',
+  'foundHostname',
 ] as const satisfies (keyof Task)[];
 
 export type TaskPatch = Partial<Pick<Task, (typeof patchableMembers)[number]>>;

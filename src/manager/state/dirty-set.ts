@@ -40,6 +40,7 @@ function isRelevant(before: Task, after: Task): boolean {
     before.specVersion !== after.specVersion ||
     before.prepull?.isDone !== after.prepull?.isDone ||
     before.outage !== after.outage ||
+    before.foundHostname !== after.foundHostname ||
     (before.networks.length !== after.networks.length && traitsOf(after.serviceAnnotations).keepsAddress) ||
     before.finished !== after.finished ||
     before.removedAt !== after.removedAt ||

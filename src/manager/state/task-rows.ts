@@ -54,6 +54,7 @@ export const taskMembers = [
   'outage',
   'hostname',
   'kept',
+  'foundHostname',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

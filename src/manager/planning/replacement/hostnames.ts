@@ -7,13 +7,13 @@ import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { earlyHostname, HOSTNAME_LENGTH } from '../../../model/network/endpoint-names.ts';
 import { usesNodeKernel } from '../../../model/network/engine-runtimes.ts';
-import type { Service, Task } from '../../../model/objects.ts';
+import { isNodeUp, type Service, type Task } from '../../../model/objects.ts';
 import { networkProvider } from '../../../model/placement/sharing.ts';
 import { earlySidecars, sharedMount } from '../../../model/pod.ts';
 import { containerIdOf } from '../../../model/slots/kept-container.ts';
 import { byCreation, placeOf } from '../../../model/slots/slot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
-import { compareTaskStates, hasRun, keepsRunning } from '../../../model/task-state.ts';
+import { compareTaskStates, hasRun, keepsRunning, hasEnded, isDesired } from '../../../model/task-state.ts';
 import { hasPlaceholder } from '../../../model/variables/node-ports.ts';
 import { memberId, PAUSE } from '../../../model/workload/member-id.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
@@ -29,6 +29,7 @@ import {
   type PlanBuilder,
   updateService,
 } from '../orchestrator/plan-builder.ts';
+import { stopTask } from './replace.ts';
 
 type Place = Pick<Task, 'slot' | 'nodeId'>;
 
@@ -76,7 +77,7 @@ export function lastingHostname(
 /** The name under which the task ran; undefined if it tells nothing new. */
 function nameOf(view: StateView, service: Service, task: Task): string | undefined {
   const { id, hostname, status, nodeId } = task;
-  const { hostname: reported, containerId = '' } = status.container ?? {};
+  const { hostname: reported = task.foundHostname, containerId = '' } = status.container ?? {};
   const recorded = service.formerHostnames?.[placeOf(task)];
   // Others resolve the name, so a node must not choose it freely.
   if (reported !== undefined && reported !== hostname) {
@@ -100,9 +101,8 @@ function hasInherited(view: StateView, task: Task): boolean {
 }
 
 /**
- * Stands in for the report of a node that still runs 0.3.0, in case the task is replaced meanwhile. Such a
- * node tells neither whether its kernel has nft's socket match, which this assumes, nor the id of any
- * container but the main one.
+ * Stands in while a container of 0.3.0 cannot be read, as when its node is lost. It assumes nft's socket
+ * match, and knows only the main container's id. A miss costs one new name, which 0.3.0 gave every task.
  */
 function likelyName(view: StateView, task: Task): string | undefined {
   const { id, spec, networks, nodeId, status } = task;
@@ -138,16 +138,18 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
       continue;
     }
     const found = inheritedNames(view, service);
-    const all = [...view.tasksOfService(service.id)].sort(byCreation);
-    for (const [key, tasks] of Map.groupBy(all, placeOf)) {
-      const task = namingTask(tasks);
+    for (const [key, tasks] of tasksByPlace(view, service)) {
+      const task = namingTask(service, tasks);
       if (task === undefined || !needsHostname(view, task.spec)) continue;
       const known = slotHostname(service, task);
       const hostname = nameOf(view, service, task) || known;
       if (hostname !== known) found[key] = hostname;
-      for (const next of tasks)
-        if (!isAssigned(next) && next.hostname !== hostname && needsHostname(view, next.spec))
-          patchTask(builder, next, { hostname });
+      for (const next of tasks) {
+        if (next.hostname === hostname || !needsHostname(view, next.spec)) continue;
+        if (!isAssigned(next)) patchTask(builder, next, { hostname });
+        else if (next.hostname !== undefined && isOnlyPrepared(next))
+          stopTask(builder, view, next, 'eviction');
+      }
     }
     if (Object.keys(found).length > 0)
       updateService(builder, { ...service, formerHostnames: { ...service.formerHostnames, ...found } });
@@ -156,18 +158,61 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
   return finishPlan(builder);
 }
 
+/** The tasks whose names their slots are to keep, on nodes that are too old to report them. */
+export function tasksWithUnknownName(view: StateView): Task[] {
+  const old = [...view.all('node')].filter((node) => isNodeUp(node) && reportedLevel(node) < LEVEL_0_4);
+  const unknown = new Set(
+    old
+      .flatMap(({ id }) => [...view.tasksOfNode(id)])
+      .filter(
+        (task) => (task.hostname ?? task.foundHostname ?? task.status.container?.hostname) === undefined,
+      ),
+  );
+  return [...new Set(unknown.values().map(({ serviceId }) => serviceId))]
+    .flatMap((id) => view.get('service', id) ?? [])
+    .filter((service) => keepsHostnames(view, service))
+    .flatMap((service) =>
+      [...tasksByPlace(view, service).values()].flatMap((tasks) => namingTask(service, tasks) ?? []),
+    )
+    .filter((task) => unknown.has(task) && needsHostname(view, task.spec));
+}
+
+/** The name in a container's `/etc/hostname`; undefined if a program or a mount has put other text there. */
+export function parseHostnameFile(text: string): string | undefined {
+  return DEFAULT_HOSTNAME.exec(text.trim())?.[0];
+}
+
+/** Oldest first. */
+function tasksByPlace(view: StateView, { id }: Service): Map<ReturnType<typeof placeOf>, Task[]> {
+  return Map.groupBy([...view.tasksOfService(id)].sort(byCreation), placeOf);
+}
+
+/** It may not start yet, and has taken over no container that has run. */
+function isOnlyPrepared(task: Task): boolean {
+  return task.desiredState === 'ready' && !hasEnded(task) && task.status.container?.hostname === undefined;
+}
+
 function isAssigned({ nodeId, status }: Task): boolean {
   return nodeId !== '' && compareTaskStates(status.state, 'assigned') >= 0;
 }
 
 /**
- * The task whose name the slot keeps. A successor that reached its node before its predecessor's name was
- * known may have written data under its own. Among tasks without a lasting name, the one that serves counts.
+ * The task whose name the slot keeps. A successor that was released before its predecessor's name was
+ * known may have written data under its own. It does not count if it ended without a run, or if its
+ * predecessor served on, as after a failed update. Among tasks without a lasting name, the one that serves
+ * counts.
  */
-function namingTask(oldestFirst: readonly Task[]): Task | undefined {
-  const newest = oldestFirst.findLast(isAssigned);
+function namingTask(service: Service, oldestFirst: readonly Task[]): Task | undefined {
+  const isServed = oldestFirst.some(keepsRunning);
+  const tasks = oldestFirst.filter((task) => {
+    if (task.hostname === undefined) return true;
+    if (isDesired(task) && !hasEnded(task)) return !isOnlyPrepared(task);
+    const mayHaveRun = hasRun(task) || !hasEnded(task) || task.status.state === 'orphaned';
+    return mayHaveRun && !isServed && task.hostname === slotHostname(service, task);
+  });
+  const newest = tasks.findLast(isAssigned);
   if (newest?.hostname !== undefined) return newest;
-  const started = oldestFirst.filter(hasRun);
+  const started = tasks.filter(hasRun);
   return started.find(keepsRunning) ?? started.at(-1);
 }
 

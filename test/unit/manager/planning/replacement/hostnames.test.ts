@@ -9,6 +9,8 @@ import { makeNetwork, makeTaskSpec } from '../../../../support/fixtures/planner.
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
 import { planFormerHostnames } from '../../../../../src/manager/planning/replacement/hostnames.ts';
 import { splitPod } from '../../../../../src/worker/core/pod.ts';
+import { HostnameReader } from '../../../../../src/manager/controllers/nodes/hostname-reader.ts';
+import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 
 function deploy(cluster: FakeCluster, spec = {}, networks = [makeNetwork('a')]): FakeCluster {
   cluster.apply(networks.map((object) => ({ kind: 'create', table: 'network', object })));
@@ -200,3 +202,57 @@ test('a pod on a node of 0.3.0 is named after the container that holds its netwo
     assert.deepEqual(cluster.service().formerHostnames, { 1: splitPod(object)[0].task.id.slice(0, 12) });
   }
 });
+
+test('the leader reads the name from a container of 0.3.0, until it gets a default one', async () => {
+  const { cluster, id } = halfUpgraded();
+  const [clock, asked, answers] = [new ManualClock(), [], [null, 'db', REAL]];
+  async function* frames(name: string | null) {
+    if (name === null) throw new Error('the engine is down');
+    for (const text of ['hostname', `${name}\n`])
+      yield { kind: 'data', bytes: Buffer.from(text.padEnd(512, '\0')) };
+  }
+  const openStream = (_method, { taskId }) => {
+    asked.push(taskId);
+    return Object.assign(frames(answers.shift()), { destroy() {} });
+  };
+  const reader = new HostnameReader({
+    view: cluster.store,
+    proposer: { propose: async (actions) => cluster.apply(actions) },
+    connectionOf: () => ({ openStream }),
+    clock,
+    log: { warn() {} },
+  });
+  for (let second = 0; second < 20; second++) {
+    await clock.advance(1_000);
+    await new Promise(setImmediate);
+  }
+  await reader.stop();
+  assert.deepEqual(asked, [id, id, id]);
+  reportName(cluster, id);
+  assert.deepEqual([namesIn(cluster), cluster.up()[0].id], [[undefined], id]);
+  assertLasting(cluster, [REAL]);
+});
+
+test('a failed successor with the assumed name does not outvote the task that served on', () => {
+  const { cluster, id } = halfUpgraded();
+  const task = cluster.store.get('task', id);
+  const status = { ...task.status, state: 'failed', container: { containerId: 'c', pid: 0, exitCode: 1 } };
+  const object = { ...task, id: 'zz', hostname: '0123456789ab', desiredState: 'shutdown', status };
+  cluster.apply([{ kind: 'create', table: 'task', object }]);
+  reportName(cluster, id, REAL);
+  assertLasting(cluster, [REAL]);
+});
+
+for (const cause of ['a crash', 'an update'])
+  test(`a successor that was only prepared under the assumed name is replaced, after ${cause}`, () => {
+    const { cluster, id } = halfUpgraded();
+    const { nodeId, status } = cluster.store.get('task', id);
+    if (cause === 'an update') cluster.updateImage('other');
+    else cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state: 'failed' } }]);
+    cluster.turn();
+    const next = cluster.tasks().find((one) => one.id !== id);
+    assert.deepEqual([next.desiredState, next.hostname, next.nodeId !== ''], ['ready', '0123456789ab', true]);
+    reportName(cluster, id, REAL);
+    assert.deepEqual(namesIn(cluster), [REAL]);
+    assert.equal(cluster.service().updateStatus?.state, cause === 'an update' ? 'completed' : undefined);
+  });
