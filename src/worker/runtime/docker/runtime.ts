@@ -7,48 +7,30 @@
  * - Every engine call has a timeout.
  * - An unreachable engine is an outage (`details.waits`), and never fails a task.
  */
-import type Dockerode from 'dockerode';
-import { latestMs, timesOf } from '../../../base/steady-time.ts';
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
-import { engineRequirements, unmetRequirement } from '../../../model/placement/engine-requirements.ts';
 import { parseId, type TaskId } from '../../../model/ids.ts';
 import type { AskHelper } from '../../../model/image-origin.ts';
 import { registryOf } from '../../../model/image-reference.ts';
 import { clusterDigest } from '../../../model/images/reference.ts';
 import type { ContainerStatus, NodeDescription, Task } from '../../../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
-import { STOP_REASONS, warningNote } from '../../../model/status/texts.ts';
-import { isNamedVolume } from '../../../model/volumes/mounts.ts';
+import { warningNote } from '../../../model/status/texts.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { type AnonymousVolumeEngine, lastingMounts } from './anonymous-volumes.ts';
-import type { TaskWithContainer } from '../../../model/slots/kept-container.ts';
 import { ApiMounts } from './api-mounts.ts';
 import { awaitsClient, containerAddress, DockerChannels } from './channels.ts';
-import { containerCreateOptions, containerFiles, networkJoins, NODE_LABEL } from './container-options.ts';
-import { DockerContainers, PARTIAL } from './containers.ts';
+import { containerFiles, networkJoins, NODE_LABEL } from './container-options.ts';
+import { DockerContainers } from './containers.ts';
 import { DockerEngine } from './engine.ts';
-import { engineOutage } from './errors.ts';
 import { DockerExits } from './exits.ts';
 import { GarbageCollector, type KeepTimes } from './garbage-collector.ts';
 import { rejoinNetworks, RevivedContainers } from './revival.ts';
 import { engineStatus } from './storage/helper.ts';
-import { misfitOf, newContainerText, asFirstTask, findKept, portMisfit } from './takeover.ts';
-import {
-  creatorOf,
-  isInherited,
-  isOfOtherTask,
-  startedName,
-  taskOfContainer,
-  taskOfListed,
-  unstartedSuffix,
-  firstTaskOf,
-  inheritedName,
-} from './ownership.ts';
+import { creatorOf, isOfOtherTask, startedName, taskOfContainer } from './ownership.ts';
 import { holderOf } from '../../core/pod.ts';
 import { memberId } from '../../../model/workload/member-id.ts';
-import { EARLY_CHECKS_LABEL, EarlyChecks } from './early-checks.ts';
+import { EarlyChecks } from './early-checks.ts';
 import { runProbe } from '../../tasks/probe-actions.ts';
 import { heldImages } from './held-images.ts';
 import { DockerImages } from './image.ts';
@@ -58,12 +40,11 @@ import { containerLogs } from './log-request.ts';
 import { PauseImage } from './pause-image.ts';
 import { eventLogPath } from './exit-recorder.ts';
 import { StartGates } from './start-gates.ts';
-import { isUp, listeningPort, taskState } from './state.ts';
+import { isUp, listeningPort } from './state.ts';
 import { ContainerDownloads } from './storage/artifacts.ts';
-import { recordBoundPaths } from './bound-paths.ts';
-import { type StoragePlan, TaskStorage } from './storage/task-storage.ts';
+import { TaskStorage } from './storage/task-storage.ts';
 import { DockerTaskFiles } from './task-files.ts';
-import { forgetUsedImages, recordUsedImage } from './used-images.ts';
+import { forgetUsedImages } from './used-images.ts';
 import { DockerVolumes } from './volumes.ts';
 import type { TaskApi } from '../api-socket.ts';
 import type {
@@ -71,20 +52,22 @@ import type {
   Needs,
   RunHistory,
   Runtime,
-  RuntimeTaskState,
   TaskAddress,
   TaskNetworking,
   TaskPurpose,
   TaskSetup,
 } from '../../types.ts';
-import { diedWithPidOwner, networkOwner } from './shared.ts';
-import { requireExistingVolumes } from '../existing-volumes.ts';
+import { networkOwner } from './shared.ts';
 import { DockerControl } from './control.ts';
 import { PauseTimes } from '../pause-times.ts';
 import { DockerFence } from './fence.ts';
-import { HostsFiles, type WithHosts } from './hosts-files.ts';
+import { HostsFiles } from './hosts-files.ts';
 import type { WatchdogTargets } from '../../fence/types.ts';
 import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
+import { ContainerIndex } from './container-index.ts';
+import { TaskNotes } from './task-notes.ts';
+import { ContainerCreation } from './creation.ts';
+import { ContainerObservation } from './observation.ts';
 
 export interface DockerRuntimeOptions {
   /** `unix:///var/run/docker.sock` or `tcp://host:port`. */
@@ -116,8 +99,6 @@ export interface DockerRuntimeDependencies {
   };
 }
 
-/** Concurrent inspections in `list`. */
-const INSPECT_CONCURRENCY = 8;
 /** Poll interval while a container is being removed. */
 const REMOVAL_POLL_MS = 100;
 /**
@@ -127,15 +108,10 @@ const REMOVAL_POLL_MS = 100;
 const ignoredActions =
   /^(create|start$|exec_|attach|detach|resize|top|rename|archive-path|extract-to-dir|export|commit|copy)/;
 
-/** Warnings that must outlast this process. An image can carry the label too, hence the limit. */
-const NOTE_LABEL = 'swarmd.note';
-const NOTE_LENGTH_MAX = 2_000;
-
 export class DockerRuntime implements Runtime {
   readonly kind = 'docker';
   readonly #options: DockerRuntimeOptions;
   readonly #clock: Clock;
-  readonly #sinceMs: number;
   readonly #engine: DockerEngine;
   readonly #containers: DockerContainers;
   readonly #exits: DockerExits;
@@ -158,15 +134,16 @@ export class DockerRuntime implements Runtime {
   readonly pauseImage: PauseImage;
   readonly #apiMounts: ApiMounts | null;
   readonly #revived = new RevivedContainers();
-  readonly #ids = new Map<TaskId, string>();
-  /** Warnings that are shown with a task's status. */
-  readonly #notes = new Map<TaskId, ReadonlySet<string>>();
+  readonly #index: ContainerIndex;
+  readonly #notes = new TaskNotes();
+  readonly #creation: ContainerCreation;
+  readonly #observation: ContainerObservation;
   readonly #listeners: ((taskId: TaskId) => void)[] = [];
 
   constructor(options: DockerRuntimeOptions, dependencies: DockerRuntimeDependencies) {
     this.#options = options;
     this.#clock = dependencies.clock;
-    this.#sinceMs = this.#clock.nowMs();
+    const sinceMs = this.#clock.nowMs();
     this.#pauses = new PauseTimes(this.#clock);
     this.#engine = new DockerEngine(options.engineHost, {
       ...dependencies,
@@ -182,7 +159,7 @@ export class DockerRuntime implements Runtime {
       // Events may have been missed: have every known task inspected again.
       onConnected: () => {
         this.#logRotation.forgetDefaults();
-        for (const taskId of this.#ids.keys()) this.#emit(taskId);
+        for (const taskId of this.#index.ids.keys()) this.#emit(taskId);
       },
       onDisconnected: () => {
         this.#logRotation.forgetDefaults();
@@ -190,7 +167,8 @@ export class DockerRuntime implements Runtime {
       },
     });
     this.#containers = new DockerContainers(this.#engine);
-    this.details = new DockerControl(this.#engine, this.#clock, (...args) => this.#required(...args));
+    this.#index = new ContainerIndex(this.#containers);
+    this.details = new DockerControl(this.#engine, this.#clock, (...args) => this.#index.required(...args));
     this.#logRotation = new LogRotation(this.#containers);
     const isConnected = (): boolean => this.#engine.factsNow !== null;
     this.#liveness = new DockerLiveness({ clock: this.#clock, isConnected, hasProcess });
@@ -218,6 +196,35 @@ export class DockerRuntime implements Runtime {
     });
     const { taskApi: api } = dependencies;
     this.#apiMounts = api === undefined ? null : new ApiMounts(options.engineHost, { ...dependencies, api });
+    const parts = {
+      options,
+      clock: this.#clock,
+      engine: this.#engine,
+      containers: this.#containers,
+      exits: this.#exits,
+      logRotation: this.#logRotation,
+      fence: this.#fence,
+      images: this.#images,
+      garbage: this.#garbage,
+      files: this.#files,
+      hosts: this.#hosts,
+      volumes: this.#volumes,
+      storage: this.#storage,
+      downloads: this.#downloads,
+      apiMounts: this.#apiMounts,
+      index: this.#index,
+      notes: this.#notes,
+      sinceMs,
+      liveness: this.#liveness,
+      pauses: this.#pauses,
+      gates: this.#gates,
+      earlyChecks: this.#earlyChecks,
+      revived: this.#revived,
+      details: this.details,
+      nodeId: options.nodeId,
+    };
+    this.#creation = new ContainerCreation({ ...parts, remove: (...args) => this.remove(...args) });
+    this.#observation = new ContainerObservation({ ...parts, stop: (...args) => this.stop(...args) });
   }
 
   canFence(): boolean {
@@ -228,6 +235,9 @@ export class DockerRuntime implements Runtime {
     return this.#engine.directories;
   }
 
+  readonly create: ContainerCreation['create'] = (...args) => this.#creation.create(...args);
+  readonly inspect: ContainerObservation['inspect'] = (...args) => this.#observation.inspect(...args);
+  readonly list: ContainerObservation['list'] = (...args) => this.#observation.list(...args);
   readonly control: DockerControl['control'] = (...args) => this.details.control(...args);
   readonly wasPaused: PauseTimes['wasPaused'] = (...args) => this.#pauses.wasPaused(...args);
 
@@ -248,7 +258,7 @@ export class DockerRuntime implements Runtime {
       // The credentials are for the registry of the container's image, and must not reach that of a mount.
       const auth = registryOf(name) === registryOf(image) ? registryAuth : undefined;
       const { note } = await this.#images.ensure(name, signal, auth, onProgress, pullPolicy);
-      if (note !== undefined) this.#addNotes(task.id, [warningNote(note)]);
+      if (note !== undefined) this.#notes.add(task.id, [warningNote(note)]);
     }
     await this.#downloads.fetch(task, signal, onProgress);
   }
@@ -272,177 +282,8 @@ export class DockerRuntime implements Runtime {
     await this.#garbage?.freeSpace(needs, isLow, signal);
   }
 
-  async #trackVolumes(task: Task, names: readonly string[]): Promise<void> {
-    const { serviceId } = task;
-    const neededAt = latestMs(timesOf(this.#clock));
-    if (names.length > 0)
-      await this.#garbage?.track(names.map((name) => ({ kind: 'volume', name, serviceId, neededAt })));
-  }
-
-  async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
-    try {
-      await this.#create(task, setup, signal);
-    } catch (error) {
-      await this.#dropUnusedFiles(task.id, AbortSignal.timeout(5_000)).catch(() => {});
-      throw error;
-    }
-  }
-
-  /** Cleans up after a failed create, since `remove` is never called for a task without a container. */
-  async #dropUnusedFiles(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    if (!this.#storage.has(taskId) || (await this.#containers.find(taskId, signal)) !== null) return;
-    await this.#files.remove(taskId, signal);
-    await this.#storage.remove(taskId, signal);
-  }
-
-  async #create(task: TaskWithContainer, setup: TaskSetup, signal: AbortSignal): Promise<void> {
-    this.#requireVersion(task);
-    const found = await this.#containers.find(task.id, signal);
-    if (found?.partial === false && found.creator === task.id) return;
-    if (found?.partial === true) await this.#containers.delete(found.id, signal);
-    const kept = await findKept(this.#containers, task, setup, signal);
-    const keptId = found?.partial === false ? found.id : kept.id;
-    if (keptId !== undefined && (await this.#takeOver(task, keptId, setup, signal))) return;
-    if (kept.joins !== undefined && setup.pod !== undefined) {
-      // Its replacement has the same labels and files.
-      if (keptId !== undefined) await this.#containers.delete(keptId, signal);
-      // The engine creates a container only if its permit exists.
-      const holder = memberId(setup.pod.shape, holderOf(setup.pod.shape));
-      this.#fence.beforeStart(holder, await this.#required(holder, signal));
-    }
-    const { storage, hosts, warnings } = await this.#plan(...asFirstTask(task, setup, kept.joins), signal);
-    const name = kept.joins === undefined ? hosts.plan.name : inheritedName(task, setup.pod);
-    const plan = this.#fence.withPermit(task.id, { ...hosts.plan, name }, this.#engine.remapsUsers);
-    const simple = plan.furtherNetworks.length === 0 && storage.fill === null && hosts.fill === undefined;
-    let id: string;
-    try {
-      const created = await this.#containers.create(plan, simple ? plan.name : plan.name + PARTIAL, signal);
-      id = created.id;
-      // The engine warns of limits that the host cannot enforce; show them in the task's status.
-      this.#addNotes(task.id, created.warnings);
-    } catch (error) {
-      const isUnseen = this.#apiMounts?.disableAfter(error) === true || this.#hosts.disableAfter(error);
-      if (!isUnseen && !this.#fence.disableAfter(task.id, error)) throw error;
-      return await this.#create(task, setup, signal);
-    }
-    this.#addNotes(task.id, warnings.map(warningNote));
-    try {
-      this.#addNotes(task.id, ((await storage.fill?.()) ?? []).map(warningNote));
-      await hosts.fill?.(id);
-      if (!simple) await this.#containers.complete(id, plan, signal);
-    } catch (error) {
-      // If this fails too, the next attempt finds the partial container and removes it.
-      await this.#containers.delete(id, AbortSignal.timeout(5_000)).catch(() => {});
-      throw error;
-    }
-    this.#ids.set(task.id, id);
-    this.#exits.forget(task.id);
-  }
-
-  /** Makes the volumes and files that the task's container mounts, and its options. */
-  async #plan(
-    task: Task,
-    setup: TaskSetup,
-    signal: AbortSignal,
-  ): Promise<{ storage: StoragePlan; hosts: WithHosts; warnings: readonly string[] }> {
-    await requireExistingVolumes(task, async (name) => (await this.#volumes.find(name, signal)) !== null);
-    // A remapped user cannot access the data directory, which holds the socket for tasks.
-    const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
-    const runnable = await this.#images.runnable(redirected ?? task, signal);
-    const storage = await this.#storage.plan(runnable, setup, this.#downloads.directory, signal);
-    const nanoCpus = this.#engine.factsNow?.resources?.nanoCpus;
-    const bare = containerCreateOptions(storage.task, setup, this.#options, nanoCpus);
-    Object.assign(bare.body.HostConfig ?? {}, storage.hostConfig);
-    if (traitsOf(task.serviceAnnotations).checksHealthEarly)
-      bare.body.Labels = { ...bare.body.Labels, [EARLY_CHECKS_LABEL]: 'true' };
-    if (storage.warnings.length > 0)
-      bare.body.Labels = { ...bare.body.Labels, [NOTE_LABEL]: storage.warnings.map(warningNote).join('; ') };
-    if (traitsOf(task.serviceAnnotations).keepsAnonymousVolumes && setup.pod === undefined)
-      await this.#keepAnonymousVolumes(task, bare.body, signal);
-    const named = task.spec.container.mounts.filter(isNamedVolume).map(({ source = '' }) => source);
-    await this.#trackVolumes(task, named);
-    if (this.#options.dataDir !== undefined) {
-      await recordBoundPaths(this.#options.dataDir, task);
-      await recordUsedImage(this.#options.dataDir, task);
-    }
-    const warnings = await this.#volumes.warnings(task.spec.container.mounts, signal);
-    const mounted = await this.#files.mount({
-      taskId: task.id,
-      plan: await this.#logRotation.apply(bare, signal),
-      helperName: bare.name + PARTIAL,
-      signal,
-    });
-    const hosts = await this.#hosts.mount(task.id, mounted, setup.networking);
-    return { storage, hosts, warnings };
-  }
-
-  /** Makes a kept container the task's, ready to start. False if the task needs a new container. */
-  async #takeOver(task: Task, id: string, setup: TaskSetup, signal: AbortSignal): Promise<boolean> {
-    const info = await this.#containers.inspect(id, signal);
-    if (info === null || info.State.Dead || info.State.Status === 'removing') {
-      this.#addNotes(task.id, [warningNote(newContainerText(task))]);
-      return false;
-    }
-    const isOwn = !isOfOtherTask(task.id, info);
-    if (isOwn && !isInherited(info)) return true;
-    if (isUp(info)) throw new SwarmdError('CONFLICT', `container ${info.Name.slice(1)} has not stopped yet`);
-    // A reboot or a prune may have removed what it mounts, and that is named after its first task.
-    const { hosts } = await this.#plan(...asFirstTask(task, setup, firstTaskOf(info.Config.Labels)), signal);
-    const { body } = this.#fence.withPermit(task.id, hosts.plan, this.#engine.remapsUsers);
-    const misfit =
-      misfitOf(info.HostConfig, body.HostConfig ?? {}, hosts.fill !== undefined) ??
-      portMisfit(info.Config.Labels, body.Labels);
-    if (misfit !== null) {
-      if (isOwn) await this.remove(task.id, signal);
-      this.#addNotes(task.id, [warningNote(newContainerText(task, misfit))]);
-      return false;
-    }
-    await hosts.fill?.(id);
-    await rejoinNetworks(this.#containers, info, setup.networking, signal);
-    await this.#apiMounts?.revive(info);
-    // Only its last task keeps the id, so that the cache does not grow with each start.
-    for (const [taskId, known] of this.#ids)
-      if (known === id && isOfOtherTask(taskId, info)) this.#ids.delete(taskId);
-    if (!isOwn)
-      await this.#containers.rename(id, inheritedName(task, setup.pod) + unstartedSuffix(info), signal);
-    this.#ids.set(task.id, id);
-    return true;
-  }
-
-  async #keepAnonymousVolumes(
-    task: Task,
-    { Image = '', HostConfig = {} }: Dockerode.ContainerCreateOptions,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const engine: AnonymousVolumeEngine = {
-      find: (name) => this.#volumes.find(name, signal),
-      search: (text) => this.#volumes.search(text, signal),
-      create: async (name, labels) => {
-        await this.#trackVolumes(task, [name]);
-        await this.#volumes.create(name, labels, signal);
-      },
-      containers: () => this.#containers.search([`com.docker.swarm.service.id=${task.serviceId}`], signal),
-    };
-    HostConfig.Mounts = await lastingMounts(
-      engine,
-      task,
-      HostConfig,
-      await this.#images.volumesOf(Image, signal),
-    );
-  }
-
-  /** The scheduler checks the engine's version, but the engine may have been replaced since. */
-  #requireVersion(task: Task): void {
-    const version = this.#engine.factsNow?.engineVersion ?? '';
-    const need = unmetRequirement(engineRequirements(task.spec, this.#storage.mountsSubpaths), version);
-    if (need === undefined) return;
-    throw failedPrecondition(
-      `the engine of this node is version ${version}, but ${need.what} needs ${need.major} or later`,
-    );
-  }
-
   async start(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    const found = await this.#known(taskId, signal);
+    const found = await this.#index.known(taskId, signal);
     if (found === null || found.partial) {
       throw new SwarmdError(
         'NOT_FOUND',
@@ -450,7 +291,7 @@ export class DockerRuntime implements Runtime {
       );
     }
     await this.#gates.pass(taskId, signal);
-    const info = await this.#required(taskId, signal);
+    const info = await this.#index.required(taskId, signal);
     await this.#files.require(creatorOf(info), found.id, signal);
     using _starting = await this.#storage.admit(found.id, signal);
     await this.#storage.beforeStart(creatorOf(info), found.id, signal);
@@ -466,7 +307,7 @@ export class DockerRuntime implements Runtime {
   }
 
   async revive(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
-    const info = await this.#required(task.id, signal);
+    const info = await this.#index.required(task.id, signal);
     if (isUp(info)) return;
     await this.restoreFiles(task, setup, signal);
     await this.#apiMounts?.revive(info);
@@ -484,33 +325,33 @@ export class DockerRuntime implements Runtime {
 
   /** Lets a container start whose pod's network has ended with its holder. */
   async leaveNetwork(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    const info = await this.#required(taskId, signal);
+    const info = await this.#index.required(taskId, signal);
     if (info.HostConfig.NetworkMode?.startsWith('container:') === true)
-      this.#ids.set(taskId, await this.#containers.withoutNetwork(info, signal));
+      this.#index.ids.set(taskId, await this.#containers.withoutNetwork(info, signal));
   }
 
   /** Replaces a container that has exited by one for its next run. */
   async renew(taskId: TaskId, history: RunHistory, signal: AbortSignal): Promise<void> {
     // What is remembered of a container that was pruned must not stand in for its next run.
     if (history.replaces === '') this.#exits.forget(taskId);
-    const info = await this.#required(taskId, signal);
-    this.#ids.set(taskId, await this.#containers.renew(taskId, info, history, signal));
+    const info = await this.#index.required(taskId, signal);
+    this.#index.ids.set(taskId, await this.#containers.renew(taskId, info, history, signal));
     this.#exits.forget(taskId);
     this.#pauses.forget(taskId);
   }
 
   readonly rewriteFiles: NonNullable<Runtime['rewriteFiles']> = async (task, contents, signal) => {
-    const info = await this.#existing(task.id, signal);
+    const info = await this.#index.existing(task.id, signal);
     if (info !== null) await this.#files.rewrite(creatorOf(info), info, containerFiles(task, contents));
   };
 
   async restoreFiles(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
-    const info = await this.#existing(task.id, signal);
+    const info = await this.#index.existing(task.id, signal);
     if (info !== null) await this.#files.restore(creatorOf(info), info, containerFiles(task, setup));
   }
 
   readonly groupVolumes: NonNullable<Runtime['groupVolumes']> = async (taskId, ...rest) =>
-    this.#addNotes(taskId, (await this.#storage.groups.apply(taskId, ...rest)).map(warningNote));
+    this.#notes.add(taskId, (await this.#storage.groups.apply(taskId, ...rest)).map(warningNote));
 
   readonly release: TaskStorage['release'] = (...args) => this.#storage.release(...args);
 
@@ -520,7 +361,7 @@ export class DockerRuntime implements Runtime {
     names: readonly string[],
     signal: AbortSignal,
   ): Promise<void> {
-    const { Id: id, NetworkSettings: now } = await this.#required(taskId, signal);
+    const { Id: id, NetworkSettings: now } = await this.#index.required(taskId, signal);
     for (const one of networkJoins(networking)) {
       if (names.includes(one.network) && !Object.hasOwn(now.Networks, one.network))
         await this.#containers.connect(id, one, signal);
@@ -531,7 +372,7 @@ export class DockerRuntime implements Runtime {
   async stop(taskId: TaskId, signal: AbortSignal, graceOf?: GraceOf, isFailure = false): Promise<void> {
     this.#storage.groups.forget(taskId);
     const leftMs = await graceOf?.('');
-    const found = await this.#known(taskId, signal);
+    const found = await this.#index.known(taskId, signal);
     if (found === null) return;
     const info = await this.#containers.inspect(found.id, signal);
     if (info === null || !isUp(info) || isOfOtherTask(taskId, info)) return;
@@ -556,8 +397,8 @@ export class DockerRuntime implements Runtime {
       await this.#storage.remove(creator, signal);
     }
     await this.#downloads.release(taskId);
-    this.#ids.delete(taskId);
-    this.#notes.delete(taskId);
+    this.#index.ids.delete(taskId);
+    this.#notes.forget(taskId);
     this.#exits.forget(taskId);
     this.#pauses.forget(taskId);
     this.details.forget(taskId);
@@ -565,81 +406,6 @@ export class DockerRuntime implements Runtime {
     this.#revived.forget(taskId);
     this.#earlyChecks.forget(taskId);
     this.#liveness.observe(taskId, null);
-  }
-
-  async inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
-    const state = await this.#currentState(taskId, signal);
-    this.#liveness.observe(taskId, state);
-    if (state === null) this.#earlyChecks.forget(taskId);
-    if (state?.phase === 'exited' && state.pod === undefined) await this.release(taskId, [taskId]);
-    return state;
-  }
-
-  async #currentState(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
-    const known = this.#ids.get(taskId);
-    if (known !== undefined) {
-      const info = await this.#containers.inspect(known, signal);
-      // The id stays, for a reader of the log that has yet to learn of the container's next task.
-      if (info !== null)
-        return isOfOtherTask(taskId, info) ? null : await this.#stateOf(taskId, info, signal);
-      this.#ids.delete(taskId);
-    }
-    const found = await this.#containers.find(taskId, signal);
-    const info = found === null || found.partial ? null : await this.#containers.inspect(found.id, signal);
-    if (info === null) return this.#exits.pruned(taskId);
-    this.#ids.set(taskId, info.Id);
-    await this.#apiMounts?.adopt(info, (stopSignal) => this.stop(taskId, stopSignal));
-    return await this.#stateOf(taskId, info, signal);
-  }
-
-  /** The task's state. A container stopped by another program has not finished, whatever its exit code. */
-  async #stateOf(
-    taskId: TaskId,
-    found: Dockerode.ContainerInspectInfo,
-    signal: AbortSignal,
-  ): Promise<RuntimeTaskState> {
-    const info = this.#revived.shown(taskId, found);
-    this.#fence.observe(taskId, info);
-    this.#pauses.observe(taskId, info.State.Paused);
-    if (awaitsClient(info)) this.#gates.add(taskId);
-    const stored = info.Config.Labels?.[NOTE_LABEL]?.slice(0, NOTE_LENGTH_MAX) ?? [];
-    const note = [...(this.#notes.get(taskId) ?? []), stored].flat().join('; ');
-    const state = this.details.withActions(
-      {
-        ...this.#earlyChecks.apply(taskState(taskId, info, this.wasPaused(taskId, 0)), info),
-        ...(note === '' ? {} : { note }),
-        ...(this.#exits.wasInterrupted(taskId, info, this.#sinceMs) && { wasInterrupted: true as const }),
-        ...(isInherited(found) && { isInherited: true as const }),
-      },
-      info,
-    );
-    if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;
-    const error =
-      this.#apiMounts?.stopReason(info.Id, state.finishedAtMs) ??
-      (await this.#exits.interruption(taskId, info, signal));
-    if (error !== '' || this.#exits.isOwnStop(taskId)) return { ...state, error };
-    const hasLostOwner = await diedWithPidOwner(
-      info,
-      (id) => this.#containers.inspect(id, signal),
-      this.#clock,
-      signal,
-    );
-    return hasLostOwner ? { ...state, error: STOP_REASONS.provider } : state;
-  }
-
-  async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {
-    // Fail fast: the engine connection is already retrying.
-    if (this.#engine.isDown) throw engineOutage(this.#engine.host, 'it does not answer');
-    const found = await this.#containers.search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
-    const ids = found.flatMap((one) => parseId<TaskId>(taskOfListed(one) ?? '') ?? []);
-    const states: RuntimeTaskState[] = [];
-    for (let i = 0; i < ids.length; i += INSPECT_CONCURRENCY) {
-      const some = await Promise.all(
-        ids.slice(i, i + INSPECT_CONCURRENCY).map((id) => this.inspect(id, signal)),
-      );
-      for (const state of some) if (state !== null) states.push(state);
-    }
-    return states;
   }
 
   onEvent(listener: (taskId: TaskId) => void): void {
@@ -652,44 +418,26 @@ export class DockerRuntime implements Runtime {
   }
 
   async *logs(request: LogRequest & { readonly run?: number }, signal: AbortSignal): AsyncIterable<LogBatch> {
-    const info = await this.#required(request.taskId, signal, request.run);
+    const info = await this.#index.required(request.taskId, signal, request.run);
     yield* containerLogs(this.#engine, this.#clock, info, request, signal);
   }
 
   async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
-    const info = await this.#required(taskId, signal);
+    const info = await this.#index.required(taskId, signal);
     const channel = await this.#channels.open(info, purpose, signal, () => this.#exits.abandoned(taskId));
     if (purpose.kind === 'attach' && awaitsClient(info)) this.#gates.open(taskId, channel.closed);
     return channel;
   }
 
   async addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress> {
-    const info = await this.#required(taskId, signal);
+    const info = await this.#index.required(taskId, signal);
     const owner = await networkOwner(info, (id) => this.#containers.inspect(id, signal));
     return containerAddress(owner, listeningPort(info, port));
   }
 
   async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {
-    const info = await this.#required(taskId, signal);
+    const info = await this.#index.required(taskId, signal);
     return info.State.Running ? await this.#channels.stats(taskId, info, signal) : null;
-  }
-
-  async #existing(taskId: TaskId, signal: AbortSignal): Promise<Dockerode.ContainerInspectInfo | null> {
-    const found = await this.#known(taskId, signal);
-    return found === null || found.partial ? null : await this.#containers.inspect(found.id, signal);
-  }
-
-  async #required(
-    taskId: TaskId,
-    signal: AbortSignal,
-    run?: number,
-  ): Promise<Dockerode.ContainerInspectInfo> {
-    const found = await (run === undefined
-      ? this.#known(taskId, signal)
-      : this.#containers.findRun(taskId, run, signal));
-    const info = found === null ? null : await this.#containers.inspect(found.id, signal);
-    if (info !== null) return info;
-    throw new SwarmdError('NOT_FOUND', `task ${taskId} has no container on this node`);
   }
 
   async describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
@@ -709,15 +457,5 @@ export class DockerRuntime implements Runtime {
 
   #emit(taskId: TaskId): void {
     for (const listener of this.#listeners) listener(taskId);
-  }
-
-  #addNotes(taskId: TaskId, notes: readonly string[]): void {
-    if (notes.length > 0) this.#notes.set(taskId, new Set([...(this.#notes.get(taskId) ?? []), ...notes]));
-  }
-
-  /** A task's container, from the cache if possible. */
-  async #known(taskId: TaskId, signal: AbortSignal): Promise<{ id: string; partial: boolean } | null> {
-    const id = this.#ids.get(taskId);
-    return id === undefined ? this.#containers.find(taskId, signal) : { id, partial: false };
   }
 }
