@@ -41,6 +41,7 @@ function isRelevant(before: Task, after: Task): boolean {
     before.prepull?.isDone !== after.prepull?.isDone ||
     before.outage !== after.outage ||
     before.foundHostname !== after.foundHostname ||
+    was.container?.hostname !== is.container?.hostname ||
     (before.networks.length !== after.networks.length && traitsOf(after.serviceAnnotations).keepsAddress) ||
     before.finished !== after.finished ||
     before.removedAt !== after.removedAt ||

@@ -11,6 +11,7 @@ import { planFormerHostnames } from '../../../../../src/manager/planning/replace
 import { splitPod } from '../../../../../src/worker/core/pod.ts';
 import { HostnameReader } from '../../../../../src/manager/controllers/nodes/hostname-reader.ts';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
+import { dirtySetOf } from '../../../../../src/manager/state/dirty-set.ts';
 
 function deploy(cluster: FakeCluster, spec = {}, networks = [makeNetwork('a')]): FakeCluster {
   cluster.apply(networks.map((object) => ({ kind: 'create', table: 'network', object })));
@@ -256,3 +257,15 @@ for (const cause of ['a crash', 'an update'])
     assert.deepEqual(namesIn(cluster), [REAL]);
     assert.equal(cluster.service().updateStatus?.state, cause === 'an update' ? 'completed' : undefined);
   });
+
+test('a name that comes without any other change is planned at once', () => {
+  const { cluster, id } = halfUpgraded();
+  const { status, serviceId } = cluster.store.get('task', id);
+  const dirty = cluster.store.derived(dirtySetOf);
+  const reported = { ...status, container: { ...status.container, hostname: REAL } };
+  for (const patch of [{ foundHostname: REAL }, { status: reported }]) {
+    dirty.services.clear();
+    cluster.apply([{ kind: 'patch-task', id, patch, expect: null }]);
+    assert.ok(dirty.services.has(serviceId));
+  }
+});
