@@ -212,6 +212,8 @@ export interface StackInventory {
     readonly slot: number;
     /** Whether that service no longer exists. */
     readonly isOrphaned: boolean;
+    /** It is a global service's, and so draws no task to its node. */
+    readonly isPerNode?: true;
   }[];
   /** The volumes that a service outside the stack mounts. */
   readonly shared: readonly string[];

@@ -8,7 +8,7 @@ import { isInScope } from '../../../model/access/caller.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
 import { imageReferenceProblem, withoutDigest } from '../../../model/image-reference.ts';
 import { type ClusterNode, STACK_IMAGE_LABEL, type VolumeLocation } from '../../../model/objects.ts';
-import { volumeName } from '../../../model/placement/local-volumes.ts';
+import { volumeName, isPerNodeRecord } from '../../../model/placement/local-volumes.ts';
 import {
   INVENTORY_METHOD,
   type InventoryQuery,
@@ -77,6 +77,7 @@ export async function stackInventory(
         service: service.startsWith(`${stack}_`) ? service : '',
         slot,
         isOrphaned: ownerOf(view, record) === undefined,
+        ...(isPerNodeRecord(record) && { isPerNode: true as const }),
       };
     });
   const shared = names.filter((name) =>

@@ -14,6 +14,7 @@ import { dataFindings, type Findings, hostsOf } from './data-checks.ts';
 import { holdersOf, type Location, type Member, memberOf, type ProjectFacts, tiesOf } from './members.ts';
 import { groupsOf, hostTies, nodeVolumes, pathSharers, replicasOf } from './ties.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
+import { nameDependency } from '../../../model/volumes/mounts.ts';
 
 export interface PlacedProject extends Findings {
   readonly services: readonly ServiceSpec[];
@@ -87,10 +88,17 @@ function nodesWithAll({ nodes }: ProjectFacts, locations: readonly Location[]): 
   return nodes.filter(({ id }) => locations.every(({ nodeIds }) => nodeIds.includes(id)));
 }
 
+/** The nodes to which the records of these volumes draw tasks. */
+function recordedNodes({ records }: ProjectFacts['inventory'], volumes: readonly string[]): string[] {
+  return records.flatMap(({ name, nodeId, isPerNode }) =>
+    volumes.includes(name) && isPerNode !== true ? nodeId : [],
+  );
+}
+
 /** Volume affinity is enough for a single task whose volumes are new or recorded, and it follows a node that rejoins. */
 function needsConstraint({ inventory, bound }: ProjectFacts, group: readonly Member[]): boolean {
   const isUnrecorded = (volume: string): boolean =>
-    holdersOf(inventory, volume).length > 0 && !inventory.records.some(({ name }) => name === volume);
+    holdersOf(inventory, volume).length > 0 && recordedNodes(inventory, [volume]).length === 0;
   return group.some(({ spec, volumes, images, pins }) => {
     if (bound.has(spec.name) || hostTies(spec).length > 0 || images.length > 0) return true;
     return (
@@ -122,7 +130,7 @@ function chooseNode(facts: ProjectFacts, part: readonly Member[]): string | unde
   // Most important first. A wish that none of the remaining nodes meets is skipped.
   const wishes: (readonly string[])[] = [
     ...part.flatMap(({ keeps }) => keeps.map(({ nodeIds }) => nodeIds)),
-    facts.inventory.records.flatMap(({ name, nodeId }) => (volumes.includes(name) ? nodeId : [])),
+    recordedNodes(facts.inventory, volumes),
     part.filter(usesHost).flatMap(({ pins }) => pins),
     ...part.flatMap(({ images }) => images.map(({ nodeIds }) => nodeIds)),
     facts.nodes.filter((node) => part.every(({ spec }) => takes(node, spec))).map(({ id }) => id),
@@ -235,11 +243,11 @@ function homeNotes(facts: ProjectFacts, homes: Homes): string[] {
 
 function placedSpec(spec: ServiceSpec, home: string | undefined): ServiceSpec {
   let { placement } = spec.task;
-  if (
-    !isGlobal({ spec }) &&
-    placement.volumeAffinity === undefined &&
-    localVolumeSources(spec.task).length > 0
-  )
+  // In a global service, a slot in the name stands for the node's id, and no record follows such a volume.
+  const sources = localVolumeSources(spec.task).filter(
+    (one) => !isGlobal({ spec }) || nameDependency(one) !== 'slot',
+  );
+  if (placement.volumeAffinity === undefined && sources.length > 0)
     placement = { ...placement, volumeAffinity: 'required' };
   if (home !== undefined && !isPinnedTo(spec.task, home))
     placement = { ...placement, constraints: [...placement.constraints, PIN + home] };

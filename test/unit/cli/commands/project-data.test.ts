@@ -1131,3 +1131,12 @@ test('up says at once that a task waits for the node with its data', async (t) =
     /^shop_db: waiting for its node, which is down/m,
   );
 });
+
+test('a global service requires its named volumes too', async (t) => {
+  const { write, up } = await site(t);
+  const deploy = { mode: 'global' };
+  write({ agent: { ...DATA, deploy: { ...deploy, placement: { 'x-volume-affinity': 'required' } } } });
+  await up();
+  write({ agent: { ...DATA, deploy } });
+  assert.doesNotMatch(await up(), /^[~+-] /m);
+});
