@@ -10,7 +10,7 @@ import type { Task } from '../../../model/objects.ts';
 import type { ChannelFrame, ChannelRequest } from '../../../model/task-io.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import type { RpcConnection } from '../../../rpc/types.ts';
-import { parseHostnameFile, tasksWithUnknownName } from '../../planning/replacement/hostnames.ts';
+import { parseHostnameFile, tasksWithUnknownName } from '../../planning/replacement/former-hostnames.ts';
 import type { Change } from '../../state/actions.ts';
 import type { Proposer } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -49,10 +49,10 @@ export class HostnameReader {
 
   changed(changes: readonly Change[]): void {
     for (const { table, after } of changes) {
-      const isOfProject =
+      const keepsName =
         table === 'task' && after !== null && traitsOf(after.serviceAnnotations).keepsHostname;
       if (table === 'cluster') this.#rounds.runWithin(0);
-      else if (table === 'node' || table === 'service' || isOfProject) this.#rounds.runWithin(BATCH_MS);
+      else if (table === 'node' || table === 'service' || keepsName) this.#rounds.runWithin(BATCH_MS);
     }
   }
 

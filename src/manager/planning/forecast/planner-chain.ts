@@ -31,7 +31,7 @@ import { planVolumeHolds } from '../volumes/hold.ts';
 import { planLiveFiles } from '../update/live-files.ts';
 import { planAnonymousRecords } from '../volumes/anonymous-records.ts';
 import { planRecalls } from '../orchestrator/recall.ts';
-import { planFormerHostnames } from '../replacement/hostnames.ts';
+import { planFormerHostnames } from '../replacement/former-hostnames.ts';
 import { planLastingAddresses } from '../allocator/lasting-addresses.ts';
 import { planLostAddresses } from '../orchestrator/lost-addresses.ts';
 import { planFormerAddresses } from '../allocator/former-addresses.ts';
