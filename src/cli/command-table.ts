@@ -27,3 +27,13 @@ export async function loadCommands(
     for (const register of registers) register(parent, run);
   };
 }
+
+/** The arguments from the first that is not one of the command's flags with its value. */
+export function withoutFlagsOf({ options }: SwarmdCommand, args: readonly string[]): readonly string[] {
+  const flags = options.filter(({ required }) => required).flatMap(({ long, short }) => [long, short]);
+  for (let at = 0; ; at++) {
+    const arg = args[at] ?? '';
+    if (flags.includes(arg)) at++;
+    else if (!arg.startsWith('--') || !flags.includes(arg.split('=', 1)[0])) return args.slice(at);
+  }
+}

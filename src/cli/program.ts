@@ -1,6 +1,6 @@
 /** Builds the command tree. */
 import { SwarmdCommand, type Run } from './command.ts';
-import { type CommandEntry, loadCommands } from './command-table.ts';
+import { type CommandEntry, loadCommands, withoutFlagsOf } from './command-table.ts';
 import { withConfigFile, withConfigFlag } from './daemon/config-file.ts';
 import { formatHelp } from './help/format.ts';
 import { withConnectionFlags } from './connection/host.ts';
@@ -26,7 +26,7 @@ const commands: readonly CommandEntry[] = [
   [['node'], async () => (await import('./commands/node/node.ts')).registerNode],
   [['up'], async () => (await import('./commands/project/up.ts')).registerUp],
   [['down'], async () => (await import('./commands/project/down.ts')).registerDown],
-  [['compose'], async () => (await import('./commands/project/compose.ts')).registerCompose],
+  [['compose'], async (args) => (await import('./commands/project/compose.ts')).loadCompose(args)],
   [['service'], async (args) => (await import('./commands/service/service.ts')).loadService(args)],
   [['task'], async () => (await import('./commands/service/explain.ts')).registerTask],
   [['volume'], async () => (await import('./commands/volume/index.ts')).registerVolume],
@@ -61,20 +61,10 @@ const commands: readonly CommandEntry[] = [
   [['completion'], async () => (await import('./commands/completion.ts')).registerCompletion],
 ];
 
-/** The arguments from the first that is not a global flag with its value. */
-function withoutGlobalFlags(args: readonly string[]): readonly string[] {
-  const { options } = withConfigFlag(withConnectionFlags(new SwarmdCommand()));
-  const flags = options.flatMap(({ long, short }) => [long, short]);
-  for (let at = 0; ; at++) {
-    const arg = args[at] ?? '';
-    if (flags.includes(arg)) at++;
-    else if (!arg.startsWith('--') || !flags.includes(arg.split('=', 1)[0])) return args.slice(at);
-  }
-}
-
 /** Loads the commands that `args` need, or all of them. The result builds the command tree for one run. */
 export async function loadProgram(args: readonly string[] = []): Promise<(run: Run) => SwarmdCommand> {
-  const register = await loadCommands(commands, withoutGlobalFlags(args));
+  const root = withConfigFlag(withConnectionFlags(new SwarmdCommand()));
+  const register = await loadCommands(commands, withoutFlagsOf(root, args));
   return (run) => {
     const program = emptyProgram(run);
     register(program, run);

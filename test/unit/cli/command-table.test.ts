@@ -40,7 +40,7 @@ it('every command has the same help, global flags and hooks by each of its names
 it('only the commands that read the whole tree load it', async () => {
   const loadAll: string[] = [];
   for (const path of pathsBelow(whole).filter(
-    (one) => one.length === 1 || /^(service|stack)$/.test(one[0] ?? ''),
+    (one) => one.length === 1 || /^(service|stack|compose)$/.test(one[0] ?? ''),
   )) {
     const parent = path.slice(0, -1);
     if (find(await treeFor(...path), parent).commands.length === find(whole, parent).commands.length)
@@ -59,6 +59,13 @@ it("a global flag's value is not taken for the command", async () => {
     const program = await treeFor(...flags, 'service', 'ls', 'ps');
     assert.deepEqual([listOf(program), listOf(find(program, ['service']))], [['service'], ['ls']]);
   }
+});
+
+it('the flags before a verb of compose do not hide it', async () => {
+  const verbsFor = async (...args: string[]): Promise<string[]> =>
+    listOf(find(await treeFor('compose', ...args), ['compose']));
+  assert.deepEqual(await verbsFor('-p', 'down', '--file=ps', 'up', 'logs'), ['up']);
+  assert.ok((await verbsFor('--compatibility', 'up', 'logs')).includes('up'));
 });
 
 it('help, a typo and an unknown flag get every command', async () => {
