@@ -159,7 +159,13 @@ export function record<T>(item: z.ZodType<T>): z.ZodType<Readonly<Record<string,
       z.map(z.string(), item),
     )
     .transform((entries) => Object.fromEntries(entries))
-    .meta({ type: 'object', additionalProperties: jsonSchemaOf(item) });
+    .meta({
+      type: 'object',
+      // Only the API's description reads it, so no command pays for it at its start.
+      get additionalProperties(): JsonSchema {
+        return jsonSchemaOf(item);
+      },
+    });
 }
 
 /** An object with exactly the fields of `T`. Unknown fields are rejected, because they are usually typos. */

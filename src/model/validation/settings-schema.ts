@@ -32,12 +32,15 @@ function withDefault(schema: z.ZodType, fallback: unknown): z.ZodType {
   return fallback === undefined ? schema.optional() : schema.default(fallback);
 }
 
+const flag = z.boolean();
+const texts = list(text);
+const textMap = record(text);
 const percentage = text.regex(/^\d{1,4}(\.\d{1,4})?%$/, 'must be a whole number or a percentage such as 25%');
 
 function schemaOf(type: ValueType): z.ZodType {
   switch (type.kind) {
     case 'boolean':
-      return z.boolean();
+      return flag;
     case 'text':
       return text;
     case 'non-empty text':
@@ -64,9 +67,9 @@ function schemaOf(type: ValueType): z.ZodType {
         amount: integer(1).optional(),
       });
     case 'list':
-      return list(text);
+      return texts;
     case 'map':
-      return record(text);
+      return textMap;
     case 'options':
       return optionsSchema(type);
   }
