@@ -1,12 +1,13 @@
 /** Bundles the source and its dependencies into CommonJS chunks, split where the source imports lazily. */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { type Plugin, rolldown, type RolldownOptions } from 'rolldown';
+import { type OutputChunk, type Plugin, rolldown, type RolldownOptions } from 'rolldown';
 import { threadModules } from '../../src/system/program.ts';
 import { unusedPackages } from '../../src/worker/runtime/docker/dockerode.ts';
 import { bundleDashboard, bundleText } from '../dashboard/bundle.ts';
 import { addons } from './addons.ts';
 import { DATA_PLANE_CHUNK, MAIN_CHUNK } from './assets.ts';
+import { compiledAhead } from './compiled-ahead.ts';
 import { root } from './project.ts';
 
 /** The JavaScript of the executable; the same for every architecture. */
@@ -15,6 +16,8 @@ export interface Bundle {
   readonly loader: string;
   /** Source by chunk name; each evaluates to a function of `exports`, `require` and `module`. */
   readonly chunks: ReadonlyMap<string, string>;
+  /** The chunks whose functions are all compiled at build time. */
+  readonly compiledAhead: ReadonlySet<string>;
   /** The files that browsers load, as one JSON object. */
   readonly dashboard: string;
   /** Absolute paths of all files that went in. */
@@ -42,7 +45,6 @@ const UNUSED_BUILTINS: Readonly<Record<string, string>> = {
   'node:child_process': 'commander',
   'node:http2': 'fastify',
 };
-
 const chunkOf = (name: string): string => name.replace('@', '').replaceAll('/', '-');
 const runtime = (file: string): string => join(import.meta.dirname, 'runtime', file);
 
@@ -70,17 +72,18 @@ const singleExecutable: Plugin = {
   },
 };
 
-async function generate(
-  input: RolldownOptions['input'] & object,
-): Promise<Pick<Bundle, 'chunks' | 'inputs'>> {
+async function generate(input: RolldownOptions['input'] & object): Promise<OutputChunk[]> {
   const build = await rolldown({
     input,
     cwd: root,
     platform: 'node',
     external: OPTIONAL_PACKAGES,
     plugins: [singleExecutable],
-    // A module of Node that a chunk does not use is not loaded for it.
-    treeshake: { moduleSideEffects: 'no-external' },
+    // A module of Node that a chunk does not use is not loaded for it. Neither is one of zod's, which
+    // declares them free of side effects: an unused one would keep all the others whole.
+    treeshake: {
+      moduleSideEffects: (id, isExternal) => !isExternal && !id.includes('/node_modules/zod/v4/'),
+    },
     // Read only by src/system/program.ts, and there only in the other forms of the program.
     transform: { define: { 'import.meta.url': 'undefined' } },
     onLog(level, log) {
@@ -104,11 +107,7 @@ async function generate(
         codegen: { removeWhitespace: false, asciiOnly: true },
       },
     });
-    const chunks = output.filter((file) => file.type === 'chunk');
-    return {
-      chunks: new Map(chunks.map(({ fileName, code }) => [fileName, code])),
-      inputs: new Set(chunks.flatMap(({ moduleIds }) => moduleIds)),
-    };
+    return output.filter((file) => file.type === 'chunk');
   } finally {
     await build.close();
   }
@@ -118,18 +117,19 @@ async function generate(
 export async function bundle(): Promise<Bundle> {
   const threads = threadModules.map((name) => [chunkOf(name), join(root, `src/${name}.ts`)]);
   const packages = LAZY_PACKAGES.map((name) => [chunkOf(name), fileURLToPath(import.meta.resolve(name))]);
-  const { chunks, inputs } = await generate({
+  const chunks = await generate({
     [MAIN_CHUNK.replace(/\.js$/, '')]: runtime('main.ts'),
     [DATA_PLANE_CHUNK.replace(/\.js$/, '')]: runtime('data-plane.ts'),
     ...(Object.fromEntries([...threads, ...packages]) as Record<string, string>),
   });
-  const [loader = ''] = (await generate([runtime('loader.ts')])).chunks.values();
+  const [loader = ''] = (await generate([runtime('loader.ts')])).map(({ code }) => code);
   const wrap = (code: string): string => `(function (exports, require, module) {${code}\n})`;
   const browser = await bundleDashboard();
   return {
     loader,
-    chunks: new Map([...chunks].map(([name, code]) => [name, wrap(code)])),
+    chunks: new Map(chunks.map(({ fileName, code }) => [fileName, wrap(code)])),
+    compiledAhead: compiledAhead(chunks),
     dashboard: bundleText(browser),
-    inputs: new Set([...inputs, ...browser.inputs]),
+    inputs: new Set([...chunks.flatMap(({ moduleIds }) => moduleIds), ...browser.inputs]),
   };
 }

@@ -31,11 +31,13 @@ export interface Target {
 const nodeOf = (arch: string): string => join(packageDirectory(`node-linux-${arch}`), 'bin/node');
 
 /** V8's code cache by chunk name; none for an architecture that this machine cannot run. */
-function codeCaches({ chunks }: Bundle, arch: Architecture): Map<string, Buffer> {
+function codeCaches({ chunks, compiledAhead }: Bundle, arch: Architecture): Map<string, Buffer> {
   if (process.platform !== 'linux' || arch !== process.arch) return new Map();
   using work = mkdtempDisposableSync(join(tmpdir(), 'swarmd-chunks-'));
   for (const [name, code] of chunks) writeFileSync(join(work.path, name), code);
-  execFileSync(nodeOf(arch), [join(import.meta.dirname, 'code-cache.ts'), work.path], { env: {} });
+  execFileSync(nodeOf(arch), [join(import.meta.dirname, 'code-cache.ts'), work.path, ...compiledAhead], {
+    env: {},
+  });
   return new Map([...chunks.keys()].map((name) => [name, readFileSync(join(work.path, `${name}.cache`))]));
 }
 
