@@ -239,8 +239,10 @@ test('a failed successor with the assumed name does not outvote the task that se
   const task = cluster.store.get('task', id);
   const status = { ...task.status, state: 'failed', container: { containerId: 'c', pid: 0, exitCode: 1 } };
   const object = { ...task, id: 'zz', hostname: '0123456789ab', desiredState: 'shutdown', status };
+  cluster.advance(1_000);
   cluster.apply([{ kind: 'create', table: 'task', object }]);
   reportName(cluster, id, REAL);
+  assert.equal(cluster.tasks().length, 2);
   assertLasting(cluster, [REAL]);
 });
 
