@@ -67,8 +67,12 @@ export function verifiedText(backup: VolumeBackupView, nowMs: number): string {
   return isDamaged(backup) ? 'damaged' : ageText(backup.verified, nowMs);
 }
 
-export function backupNote({ preBackup }: VolumeBackupView): string {
-  return preBackup === 'skipped' ? 'pre_backup did not run' : '';
+export function backupNote({ preBackup, isManual, excluded }: VolumeBackupView): string {
+  return [
+    ...(isManual ? ['manual'] : []),
+    ...(preBackup === 'skipped' ? ['pre_backup did not run'] : []),
+    ...(excluded ? [`without ${excluded.join(', ')}`] : []),
+  ].join('; ');
 }
 
 /** Whether only backups or copies are left. */

@@ -19,6 +19,10 @@ import {
   printWarnings,
 } from '../output/format.ts';
 import { readContent } from './secret-config.ts';
+import { compact } from '../../base/compact.ts';
+import { DEFAULT_BACKUP_SCHEDULE, DEFAULT_RETENTION } from '../../model/volumes/policy.ts';
+import { backupText, retentionText } from '../../presentation/volume-policy.ts';
+import { parseRetention } from '../flags/volume-policy.ts';
 
 export function registerBackupTarget(program: SwarmdCommand, run: Run): void {
   const group = program.sub('backup-target', 'manage the places that take backups');
@@ -41,6 +45,15 @@ export async function confirmRecoverable(api: ApiConnection, cli: CliEnv): Promi
 
 function withSettings(command: SwarmdCommand): SwarmdCommand {
   return command
+    .flag(
+      '--default',
+      'back up all present and future data that has no policy of its own; --no-default ends that',
+    )
+    .value(
+      '--schedule <cron>',
+      `when the default target does so, in UTC; at first "${DEFAULT_BACKUP_SCHEDULE}"`,
+    )
+    .value('--keep <rules>', `how many of those backups stay; at first ${retentionText(DEFAULT_RETENTION)}`)
     .value('--credentials <secret>', 'copy the KEY=VALUE lines of this secret')
     .value(
       '--cluster-schedule <cron>',
@@ -60,11 +73,20 @@ function settingsOf(command: SwarmdCommand): Omit<ApiParams<'backup-target.updat
       'give either --cluster-schedule with a cron expression, or --no-cluster',
       fullName(command),
     );
+  const flags = command.opts<{ default?: boolean; schedule?: string; keep?: string }>();
+  const keep = flags.keep === undefined ? undefined : parseRetention('keep', flags.keep);
   return {
+    ...compact({ default: flags.default, schedule: flags.schedule, keep }),
     ...(credentials !== undefined && { credentials }),
     ...(clusterSchedule !== undefined && { clusterSchedule }),
     ...(cluster === false && { clusterSchedule: '' }),
   };
+}
+
+function printDefault(cli: CliEnv, { id: to, default: policy }: BackupTargetView): void {
+  if (policy === undefined) return;
+  printError(cli, `The data of all services is backed up to ${backupText({ to, ...policy })}.`);
+  printError(cli, 'To see the backups, and any data that is left out: swarmd volume ls');
 }
 
 function registerCreate(group: SwarmdCommand, run: Run): void {
@@ -75,7 +97,7 @@ function registerCreate(group: SwarmdCommand, run: Run): void {
   runWithApi(command, run, async (api, cli, [name = '', url = '']) => {
     const { keyFile } = command.opts<{ keyFile?: string }>();
     const key = keyFile === undefined ? {} : { key: decodeText(await readContent(cli, keyFile)).trim() };
-    const { warnings } = await api.call('backup-target.create', {
+    const { warnings, ...target } = await api.call('backup-target.create', {
       name,
       url,
       ...settingsOf(command),
@@ -83,6 +105,7 @@ function registerCreate(group: SwarmdCommand, run: Run): void {
     });
     printLine(cli, name);
     printWarnings(cli, warnings);
+    printDefault(cli, target);
     printError(
       cli,
       `No backup can be read without the key. Keep it outside the cluster: swarmd backup-target key ${name}`,
@@ -110,8 +133,20 @@ function registerReads(group: SwarmdCommand, run: Run): void {
   runWithApi(list, run, async (api, cli) => {
     const rows = (await api.call('backup-target.list', {}))
       .toSorted((a, b) => naturalCompare(a.id, b.id))
-      .map((one) => ({ Name: one.id, URL: one.url ?? '', ClusterSaved: savedText(one, cli.clock.nowMs()) }));
-    printList(cli, rows, columnsOf('Name', 'URL', 'ClusterSaved'), list.opts<ListOptions>(), 'Name');
+      .map((one) => ({
+        Name: one.id,
+        URL: one.url ?? '',
+        Default: one.default?.schedule ?? '',
+        ClusterSaved: savedText(one, cli.clock.nowMs()),
+      }));
+    const defaults = rows.some(({ Default }) => Default !== '') ? (['Default'] as const) : [];
+    printList(
+      cli,
+      rows,
+      columnsOf('Name', 'URL', 'ClusterSaved', ...defaults),
+      list.opts<ListOptions>(),
+      'Name',
+    );
   });
   const inspect = group
     .sub('inspect', 'show backup targets, without their secrets')
@@ -124,16 +159,15 @@ function registerReads(group: SwarmdCommand, run: Run): void {
 }
 
 function registerUpdate(group: SwarmdCommand, run: Run): void {
-  const command = withSettings(group.sub('update', "replace a target's credentials or schedule")).argument(
-    '<name>',
-    'name',
-  );
+  const command = withSettings(group.sub('update', "change a target's settings")).argument('<name>', 'name');
   runWithApi(command, run, async (api, cli, [name = '']) => {
     const settings = settingsOf(command);
     if (Object.keys(settings).length === 0)
-      throw new UsageError('give --credentials, --cluster-schedule or --no-cluster', fullName(command));
-    await api.call('backup-target.update', { name, ...settings });
+      throw new UsageError('give --credentials, --default or another setting to change', fullName(command));
+    const { warnings = [], ...target } = await api.call('backup-target.update', { name, ...settings });
     printLine(cli, name);
+    printWarnings(cli, warnings);
+    printDefault(cli, target);
   });
 }
 

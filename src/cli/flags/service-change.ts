@@ -45,6 +45,7 @@ import { withSelectorFlags } from './selector.ts';
 import { runtimeOf } from '../../stacks/compose/service/engine.ts';
 import { changedList, withPlainFlags } from './settings.ts';
 import { compact } from '../../base/compact.ts';
+import { volumePoliciesOf } from './volume-policy.ts';
 
 export interface ChangeInput {
   readonly flags: FlagReader;
@@ -75,6 +76,7 @@ export function withSharedFlags(input: ChangeInput): ServiceSpec {
     canary: canaryOf(flags, spec.canary),
     preemption: preemptionOf(flags.text('preemption') ?? spec.preemption),
     networkPolicy: policyOf(flags, spec.networkPolicy),
+    volumePolicies: volumePoliciesOf(flags, spec.volumePolicies),
     routes: routesOf(flags, spec.routes, ids),
     schedule: scheduleOf(flags, spec.schedule),
     mode: withinAutoscale(input, spec.autoscale),

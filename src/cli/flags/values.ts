@@ -183,7 +183,7 @@ export function commaPairs(flag: string, text: string): Map<string, string> {
   return pairs;
 }
 
-function splitPairs(text: string): [string, string][] {
+export function splitPairs(text: string): [string, string][] {
   return (text.match(/(?:"[^"]*"|[^,])+/g) ?? []).map((field) => {
     const clean =
       field.startsWith('"') && field.endsWith('"') ? field.slice(1, -1) : field.replaceAll('"', '');

@@ -8,6 +8,8 @@ import { isFenced } from '../../model/workload/exclusivity.ts';
 import { servicesWithPolicies } from '../state/managed-volumes.ts';
 import type { StateView } from '../state/view.ts';
 import type { Proposal } from './proposal.ts';
+import { effectiveBackup } from '../state/volume-policy.ts';
+import { type BackupPolicy } from '../../model/volumes/policy.ts';
 
 type User = Pick<Service, 'spec'> & { readonly id: string };
 
@@ -38,7 +40,7 @@ export function checkVolumePolicies({ view, changes }: Proposal): SwarmdError | 
       const nameOf = ({ spec }: User): string =>
         spec.labels[STACK_LABEL] === cause.spec.labels[STACK_LABEL] ? spec.name : "another stack's service";
       const problem =
-        targetProblem(view, holder, policy.backup?.to) ??
+        targetProblem(view, holder, policy.backup) ??
         policyConflict(all, holder, policy, nameOf) ??
         (policy.singleWriter === true ? formerWriterProblem(view, all, names) : null);
       if (problem === null) continue;
@@ -53,9 +55,13 @@ export function checkVolumePolicies({ view, changes }: Proposal): SwarmdError | 
 }
 
 /** A target that has gone since does not block updates: the backup becomes overdue. */
-function targetProblem(view: StateView, { id }: Service, target: string | undefined): string | null {
-  if (target === undefined || view.get('backupTarget', target) !== undefined) return null;
-  if (view.get('service', id)?.spec.volumePolicies?.some(({ backup }) => backup?.to === target)) return null;
+function targetProblem(view: StateView, { id }: Service, policy: BackupPolicy | undefined): string | null {
+  if (policy === undefined || view.get('backupTarget', effectiveBackup(view, policy)?.to ?? '')) return null;
+  const target = policy.to;
+  if (view.get('service', id)?.spec.volumePolicies?.some(({ backup }) => backup && backup.to === target))
+    return null;
+  if (target === undefined)
+    return 'its backup names no target, and none is the default; name one with "to", or an admin runs "swarmd backup-target update NAME --default"';
   return `backup target ${target} not found; an admin creates it with "swarmd backup-target create"`;
 }
 

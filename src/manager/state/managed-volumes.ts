@@ -133,7 +133,10 @@ function namesVolume(view: StateView, service: Service, source: string, name: st
 }
 
 /** What the services that mount a volume ask for together; undefined once none asks for anything. */
-export function policyOf(view: StateView, { name }: Pick<ManagedVolume, 'name'>): VolumePolicy | undefined {
+export function statedPolicy(
+  view: StateView,
+  { name }: Pick<ManagedVolume, 'name'>,
+): VolumePolicy | undefined {
   const policies = [...new Set([...services(view, name), ...services(view, TEMPLATE)])].flatMap(
     (service) =>
       service.spec.volumePolicies?.find(({ source }) => namesVolume(view, service, source, name)) ?? [],

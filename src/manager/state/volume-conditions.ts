@@ -17,19 +17,19 @@ import {
   type OperationKind,
   type StandbyCopy,
 } from '../../model/volumes/objects.ts';
-import { type BackupPolicy, type CopiesPolicy, protectsData } from '../../model/volumes/policy.ts';
+import { type EffectiveBackup, type CopiesPolicy } from '../../model/volumes/policy.ts';
 import {
   backupsOf,
   lastGoodBackup,
   liveVolumesOn,
   managedVolume,
   managedVolumesNamed,
-  policyOf,
 } from './managed-volumes.ts';
 import { dataOf, type TaskData } from './task-data.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
 import { doubtOf, doubtText } from './volume-doubts.ts';
+import { policyOf, hasOwnProtection } from './volume-policy.ts';
 
 /** A backup or copy may be late by one period, within these limits. */
 const GRACE_MS_MIN = 60_000;
@@ -200,7 +200,7 @@ function overdue(
 function backupRisks(
   view: StateView,
   volume: ManagedVolume,
-  { to, schedule, timeZone = 'UTC' }: BackupPolicy,
+  { to, schedule, timeZone = 'UTC' }: EffectiveBackup,
   nowMs: number,
 ): Risk[] {
   if (schedule === undefined) return [];
@@ -251,11 +251,10 @@ function copyRisk(
   };
 }
 
-/** Without a policy, nothing is displaced. */
+/** Without a policy of its own, nothing is suspended. */
 export function contentLoss(view: StateView, volume: ManagedVolume): VolumeCondition | undefined {
   const { id, name, hostname, content } = volume;
-  const policy = content?.loss && policyOf(view, volume);
-  if (content?.loss === undefined || policy === undefined || !protectsData(policy)) return undefined;
+  if (content?.loss === undefined || !hasOwnProtection(view, volume)) return undefined;
   const what = {
     Emptied: 'found empty',
     Recreated: 'deleted and created again',
@@ -273,7 +272,7 @@ export function contentLoss(view: StateView, volume: ManagedVolume): VolumeCondi
   return {
     type: 'VolumeLost',
     reason: content.loss,
-    message: `volume ${name} on ${hostname} was ${what}, so its ${isRefilled ? 'moves' : 'backups'} and copies are suspended`,
+    message: `volume ${name} on ${hostname} was ${what}, so its ${isRefilled ? 'moves' : 'backups'} and copies are suspended, as are those of any volume that its tasks also use`,
     hint: `run ${ways.join(', or ')}`,
   };
 }

@@ -4,6 +4,7 @@ import type { BackupTarget } from '../volumes/objects.ts';
 import { about, onLeader, onManager } from './contract.ts';
 import type { Keyed, Warned } from './views.ts';
 import type { VolumeCondition } from '../status/conditions.ts';
+import { type Retention } from '../volumes/policy.ts';
 
 export type BackupTargetView = Omit<BackupTarget, 'key' | 'credentials'> & {
   readonly credentialNames: readonly string[];
@@ -20,8 +21,11 @@ export interface RepositoryAccess {
   readonly at: number;
 }
 
+/** `schedule` and `keep` are those of the volumes that the default target takes. */
+export type DefaultSettings = { default?: boolean; schedule?: string; keep?: Retention };
+
 /** `credentials` names a secret. An empty `clusterSchedule` means that the target takes volumes only. */
-type Settings = { name: string; credentials?: string; clusterSchedule?: string };
+type Settings = { name: string; credentials?: string; clusterSchedule?: string } & DefaultSettings;
 
 export const backupTargetContracts = about('backupTarget', {
   // These wait for the target, so they hold no lock.
@@ -30,7 +34,9 @@ export const backupTargetContracts = about('backupTarget', {
     'change',
     { locks: 'none', level: [LEVEL_0_3, 'a backup target'] },
   ),
-  'backup-target.update': onLeader<Settings, BackupTargetView>('admin', 'change', { locks: 'none' }),
+  'backup-target.update': onLeader<Settings, BackupTargetView & Partial<Warned>>('admin', 'change', {
+    locks: 'none',
+  }),
   'backup-target.save': onLeader<{ name: string; newRepository?: boolean }, BackupTargetView & Warned>(
     'admin',
     'change',

@@ -167,5 +167,12 @@ export const serviceUses: readonly Use<ServiceSpec>[] = [
     'an option of a route': ({ routes = [] }) =>
       routes.some((route) => hasNewerOptions(route) || route.compress !== undefined),
   }),
+  ...usesAt<ServiceSpec>(LEVEL_0_4, {
+    'opting out of backups': ({ volumePolicies = [] }) => volumePolicies.some(({ noBackup }) => noBackup),
+    'a backup to the default target': ({ volumePolicies = [] }) =>
+      volumePolicies.some(({ backup }) => backup !== undefined && backup.to === undefined),
+    'excluding paths from a backup': ({ volumePolicies = [] }) =>
+      volumePolicies.some(({ backup }) => backup?.exclude !== undefined),
+  }),
   ...workerUses.map((use) => ({ ...use, isUsed: ({ task }: ServiceSpec) => use.isUsed(task) })),
 ];

@@ -373,6 +373,12 @@ export const serviceSettings = {
   },
   // An older client must not end backups.
   volumePolicies: {
+    flag: flag(
+      'containers',
+      '--volume-policy <policy>',
+      'how a volume is backed up: source=NAME[,backup=false][,exclude=PATH]...[,capture=MODE][,max-pause=1m]',
+      'as-is',
+    ),
     key: 'volumes',
     line: { label: 'Volume policy', group: 'Files and storage' },
     since: { level: LEVEL_0_3, name: "a volume's policy" },

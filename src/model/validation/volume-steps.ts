@@ -23,7 +23,13 @@ const remote = z.object({
   credentials: record(text),
 });
 const destination = remote.extend({ mayCreate: z.boolean() });
-const item = z.object({ volume, key: nonEmptyText, remote: destination.exactOptional(), keep: snapshots });
+const item = z.object({
+  volume,
+  key: nonEmptyText,
+  remote: destination.exactOptional(),
+  keep: snapshots,
+  exclude: list(nonEmptyText).exactOptional(),
+});
 const stage = z.object({
   volume,
   source: z.union([remote, z.object({ key: nonEmptyText })]),

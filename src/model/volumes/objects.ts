@@ -1,7 +1,7 @@
 /** The replicated records of backups, standby copies and moves (ADR 101). Times are the leader's wall-clock milliseconds. */
 import type { NodeId } from '../ids.ts';
 import type { Labels, Meta } from '../meta.ts';
-import type { CapturePolicy, Retention } from './policy.ts';
+import type { CapturePolicy, DefaultBackup, Retention } from './policy.ts';
 
 export interface Failure {
   readonly at: number;
@@ -10,6 +10,8 @@ export interface Failure {
   readonly count?: number;
   /** The operation failed before it stopped any task. */
   readonly isEarly?: true;
+  /** The `max_pause` within which the capture did not end. */
+  readonly exceededPauseMs?: number;
 }
 
 /** A place for restic repositories. Only `backupTarget.key` returns `key`, and no method returns `credentials`. */
@@ -25,6 +27,8 @@ export interface BackupTarget {
   readonly credentials: Labels;
   /** When the credentials were last replaced. */
   readonly rotatedAt?: number;
+  /** At most one target has it. */
+  readonly default?: DefaultBackup;
   /** Absent: it takes volumes only. */
   readonly cluster?: { readonly schedule: string; readonly keep: Retention };
   /** `index` is the log index of the saved state. */
@@ -170,6 +174,12 @@ export interface VolumeBackup extends Capture {
   readonly path: string;
   /** The log index at which it was recorded, which orders backups whatever the clocks did. */
   readonly index?: number;
+  /** A person asked for it. */
+  readonly isManual?: true;
+  /** It was made under the default target's `keep`, which expires no other backups. */
+  readonly hasDefaultKeep?: true;
+  /** The paths that it omits. */
+  readonly excluded?: readonly string[];
   /** Absent: the volume had no such hook. */
   readonly preBackup?: HookOutcome;
   /** `error` is '' if it was intact. */

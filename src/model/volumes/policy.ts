@@ -11,14 +11,25 @@ export interface Retention {
 }
 
 export interface BackupPolicy {
-  /** The name of a backup target. */
-  readonly to: string;
+  /** The name of a backup target. Absent: the default target, whose schedule and `keep` fill in the rest. */
+  readonly to?: string;
   /** A cron expression. Absent: on demand only. */
   readonly schedule?: string;
   /** Of the schedule. Absent: UTC. */
   readonly timeZone?: string;
   /** Absent: {@link DEFAULT_RETENTION}. */
   readonly keep?: Retention;
+  /** Paths below the volume's top that backups omit. `*` and `**` are wildcards. Moves and copies take all. */
+  readonly exclude?: readonly string[];
+}
+
+/** What the default target does for data without a policy of its own (ADR 146). */
+export interface DefaultBackup {
+  /** A cron expression, in UTC. */
+  readonly schedule: string;
+  readonly keep: Retention;
+  /** When the target became the default. */
+  readonly since: number;
 }
 
 export interface CopiesPolicy {
@@ -40,6 +51,8 @@ export interface VolumePolicy {
   /** The source of one of the service's mounts, with its templates not yet expanded. */
   readonly source: string;
   readonly backup?: BackupPolicy;
+  /** The default target skips it, and nothing reports it as unprotected. */
+  readonly noBackup?: true;
   readonly copies?: CopiesPolicy;
   /** Absent: {@link DEFAULT_CAPTURE}. */
   readonly capture?: CapturePolicy;
@@ -47,6 +60,18 @@ export interface VolumePolicy {
   readonly singleWriter?: true;
 }
 
+export interface EffectiveBackup extends BackupPolicy {
+  readonly to: string;
+  /** No service names the target. */
+  readonly isDefault?: true;
+}
+
+/** A volume's own policy, completed by the default target. */
+export interface EffectivePolicy extends VolumePolicy {
+  readonly backup?: EffectiveBackup;
+}
+
+export const DEFAULT_BACKUP_SCHEDULE = '0 3 * * *';
 export const DEFAULT_CAPTURE: CapturePolicy = { mode: 'pause', maxPauseMs: 10_000 };
 export const DEFAULT_RETENTION: Retention = { last: 10, daily: 7, weekly: 4, monthly: 6 };
 
@@ -64,10 +89,16 @@ export const PAUSE_MS_MAX = 10 * 60_000;
 export const VOLUME_POLICIES_MAX = 32;
 /** The most backups that one policy keeps. Each is a replicated record. */
 export const KEPT_BACKUPS_MAX = 500;
+/** How long retention spares a backup that a person asked for. */
+export const MANUAL_BACKUP_DAYS = 30;
+/** The most such backups that it spares for one volume. */
+export const MANUAL_BACKUPS_MAX = 100;
+/** The most paths that one policy excludes. */
+export const EXCLUDED_PATHS_MAX = 32;
 /** The most backups of removed volumes that a cluster lists. */
 export const LEFTOVER_BACKUPS_MAX = 5_000;
 
-/** Whether swarmd keeps the volume's data somewhere else too. */
+/** Whether a stated policy keeps the data somewhere else too, whatever the default target is. */
 export function protectsData({ backup, copies }: VolumePolicy): boolean {
-  return (backup ?? copies) !== undefined;
+  return (backup?.to ?? copies) !== undefined;
 }

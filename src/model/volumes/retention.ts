@@ -7,6 +7,8 @@ import {
   KEPT_BACKUPS_MAX,
   type Retention,
   type VolumePolicy,
+  MANUAL_BACKUP_DAYS,
+  MANUAL_BACKUPS_MAX,
 } from './policy.ts';
 
 const DAY_MS = 86_400_000;
@@ -21,17 +23,32 @@ const periodOf: Readonly<Record<keyof Retention, (at: number, rank: number) => n
   yearly: (at) => utcText(at).slice(0, 4),
 };
 
+export const retentionRules = Object.keys(periodOf) as readonly (keyof Retention)[];
+
 /** Those that stay, which the first one always does. */
 export function retained<T extends { readonly at: number }>(
   newestFirst: readonly T[],
   keep: Retention,
 ): Set<T> {
   const kept = new Set(newestFirst.slice(0, 1));
-  for (const rule of Object.keys(periodOf) as (keyof Retention)[]) {
+  for (const rule of retentionRules) {
     const periods = Map.groupBy(newestFirst, ({ at }, rank) => periodOf[rule](at, rank));
     for (const [newest] of periods.values().take(keep[rule] ?? 0)) kept.add(newest as T);
   }
   return kept;
+}
+
+/**
+ * The recent manual backups, which later ones of the same day or week do not replace. Age counts back from the
+ * newest backup. A `keep` with only `last` has no periods, and asks for that number of them.
+ */
+export function retainedManual<T extends { readonly at: number; readonly isManual?: true }>(
+  newestFirst: readonly T[],
+  keep: Retention,
+): T[] {
+  const fromMs = (newestFirst[0]?.at ?? 0) - MANUAL_BACKUP_DAYS * DAY_MS;
+  const count = keep.last === keptTotal(keep) ? keep.last : MANUAL_BACKUPS_MAX;
+  return newestFirst.filter(({ at, isManual }) => isManual && at >= fromMs).slice(0, count);
 }
 
 export function keptTotal(keep: Retention): number {
@@ -47,6 +64,14 @@ export function loweredRules(
     .filter(({ from, to }) => to < from);
 }
 
+/** What a lower `keep` means for a volume; null if no rule is lower. */
+export function loweredText(before: BackupPolicy, after: BackupPolicy): string | null {
+  const rules = loweredRules(before, after).map(({ rule, from, to }) => `${rule} from ${from} to ${to}`);
+  return rules.length === 0
+    ? null
+    : `keeps fewer backups (${rules.join(', ')}); its next backup deletes the others`;
+}
+
 /** The first policy of `specs` for the same volume and target. Retention applies only at a policy's own target. */
 export function policyAtTarget(
   specs: readonly ServiceSpec[],
@@ -54,7 +79,7 @@ export function policyAtTarget(
 ): BackupPolicy | undefined {
   return specs
     .flatMap(({ volumePolicies = [] }) => volumePolicies)
-    .find((one) => one.source === source && one.backup?.to === backup?.to)?.backup;
+    .find((one) => one.source === source && one.backup && one.backup.to === backup?.to)?.backup;
 }
 
 /** The target of a rollback, with no rule lower than it last was: nobody has asked to delete backups. */

@@ -32,7 +32,11 @@ export interface CaptureItem {
   readonly remote?: RemoteRepository & { readonly mayCreate: boolean };
   /** Snapshots of the node's repository that recorded copies name. Other earlier ones may go. */
   readonly keep: readonly string[];
+  /** Paths that the snapshot omits. Only a backup has any. */
+  readonly exclude?: readonly string[];
 }
+
+export type RemoteItem = CaptureItem & Required<Pick<CaptureItem, 'remote'>>;
 
 export interface Captured {
   readonly snapshot: string;
@@ -70,7 +74,7 @@ export interface Steps {
     }
   >;
   /** Copies a snapshot of the node's repository to a target, where it gets the returned id. */
-  upload: Step<{ item: Required<CaptureItem>; snapshot: string }, { snapshot: string }>;
+  upload: Step<{ item: RemoteItem; snapshot: string }, { snapshot: string }>;
   /** Mirrors another node's repository, durably. The snapshots in `keep` stay whole, whatever that node has. */
   pull: Step<{
     volume: VolumeRef;

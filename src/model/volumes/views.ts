@@ -8,7 +8,7 @@ import type {
   VolumeBackup,
   VolumeOperation,
 } from './objects.ts';
-import type { VolumePolicy } from './policy.ts';
+import type { EffectivePolicy } from './policy.ts';
 import type { StepProgress } from './steps.ts';
 
 export interface VolumeOperationView
@@ -29,7 +29,7 @@ export interface ManagedVolumeView extends Pick<ManagedVolume, 'id' | 'stack' | 
   readonly isRemoved: boolean;
   /** Nodes whose data of this name is not the current one, and has yet to be set aside. */
   readonly formerNodes: readonly string[];
-  readonly policy?: VolumePolicy;
+  readonly policy?: EffectivePolicy;
   readonly conditions: readonly VolumeCondition[];
   /** For each kind, the last failure since a success. */
   readonly failures: readonly (Failure & { readonly kind: FailureKind })[];

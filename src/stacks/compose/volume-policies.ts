@@ -33,6 +33,7 @@ import {
   optional,
   type Reader,
   text,
+  textList,
   warn,
   type Warnings,
   wrongKind,
@@ -51,9 +52,11 @@ export function readVolumePolicy(
     'x-capture',
     fields(warnings, { mode: choice(captureModes), maxPause: durationMs }),
   );
+  const backup = optional(node, path, 'x-backup', backupReader(warnings));
   const value = compact({
     source,
-    backup: optional(node, path, 'x-backup', backupReader(warnings)),
+    backup: backup || undefined,
+    noBackup: backup === false || undefined,
     copies: optional(node, path, 'x-copies', copiesReader(warnings)),
     capture: capture && {
       mode: capture.mode ?? DEFAULT_CAPTURE.mode,
@@ -66,7 +69,7 @@ export function readVolumePolicy(
   return Object.keys(value).length === 1 ? undefined : { value, mark: node.mark };
 }
 
-function backupReader(warnings: Warnings): Reader<BackupPolicy> {
+function backupReader(warnings: Warnings): Reader<BackupPolicy | false> {
   const count = integer(0);
   const keep = fields(warnings, {
     last: count,
@@ -77,13 +80,19 @@ function backupReader(warnings: Warnings): Reader<BackupPolicy> {
     yearly: count,
   });
   return (node, path) => {
-    const { to = '', ...rest } = fields(warnings, { to: text, schedule: text, timeZone: text, keep })(
-      node,
-      path,
-    );
-    if (to === '')
+    if (node.kind === 'scalar' && /^(true|false)$/i.test(String(node.value))) return bool(node, path) && {};
+    if (node.kind !== 'mapping')
+      throw wrongKind(node, path, 'true, false, or a policy such as { to: offsite }');
+    const policy = fields(warnings, {
+      to: text,
+      schedule: text,
+      timeZone: text,
+      keep,
+      exclude: textList,
+    })(node, path);
+    if (policy.to === '')
       throw composeError(node.mark, `${path} needs the name of a backup target, such as to: offsite`);
-    return { to, ...rest };
+    return policy;
   };
 }
 

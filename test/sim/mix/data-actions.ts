@@ -6,8 +6,9 @@ import type { Archive } from '../world/archive.ts';
 import type { Ledger } from './ledger.ts';
 import type { Patch } from './recipe.ts';
 import { TARGET } from './service-settings.ts';
-import { backupsOf, openOperationOf, policyOf } from '../../../src/manager/state/managed-volumes.ts';
+import { backupsOf, openOperationOf } from '../../../src/manager/state/managed-volumes.ts';
 import { holdsTasks, type ManagedVolume } from '../../../src/model/volumes/objects.ts';
+import { policyOf } from '../../../src/manager/state/volume-policy.ts';
 
 export const dataActionNames = [
   'backUp',

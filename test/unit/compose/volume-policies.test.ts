@@ -68,7 +68,12 @@ test('a volume that binds a directory can have backups', () => {
 });
 
 const refused: [error: RegExp, volume: string, services?: string][] = [
-  [/:2.*x-backup needs the name of a backup target/, 'x-backup: { schedule: "@daily" }'],
+  [/:2.*x-backup needs the name of a backup target/, 'x-backup: { to: "", schedule: "@daily" }'],
+  [/true, false, or a policy/, 'x-backup: offsite'],
+  [/name a path inside the volume/, 'x-backup: { exclude: [a/../../b] }'],
+  [/name a path inside the volume/, 'x-backup: { exclude: ["!a"] }'],
+  [/nothing to back up/, 'x-backup: { exclude: ["./"] }'],
+  [/nothing to back up/, 'x-backup: { exclude: ["**/*"] }'],
   [/:2.*x-backup: .*hour/, 'x-backup: { to: a, schedule: "0 25 * * *" }'],
   [/did you mean Europe\/Paris/, 'x-backup: { to: a, schedule: "@daily", time_zone: Paris }'],
   [/from 1 to 500 backups, not 0/, 'x-backup: { to: a, keep: { last: 0 } }'],

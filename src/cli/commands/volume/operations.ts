@@ -56,7 +56,7 @@ export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void 
   runOperation(
     sub('backup', 'back up a volume now').value(
       '--to <backup-target>',
-      'the target (default: that of x-backup)',
+      'the target (default: that of x-backup, or the default target)',
     ),
     run,
     (api, choice, { to }) => api.call('volume.backup', { ...choice, ...compact({ target: to }) }),

@@ -12,10 +12,11 @@ import { reported } from '../../access/shown.ts';
 import { ProposedState } from '../../admission/proposed-state.ts';
 import { reachingStack } from '../../admission/volume-access.ts';
 import type { CallerScope } from '../../access/caller-scope.ts';
-import { backupsOf, lastGoodBackup, openOperationOf, policyOf } from '../../state/managed-volumes.ts';
+import { backupsOf, lastGoodBackup, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import { volumeConditions } from '../../state/volume-conditions.ts';
 import { hostnameOf } from '../../state/hostname.ts';
+import { policyOf } from '../../state/volume-policy.ts';
 
 export function operationView(view: StateView, operation: VolumeOperation): VolumeOperationView {
   const { id, kind, cause, phase, phaseSince, error, notes, volumes } = operation;

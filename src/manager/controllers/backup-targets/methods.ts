@@ -32,6 +32,8 @@ import type { StateView } from '../../state/view.ts';
 import type { ClusterSaver } from './saver.ts';
 import { unsavedSince } from './schedule.ts';
 import { targetConditions } from '../../state/volume-conditions.ts';
+import { defaultWarnings, takeOverDefault, withDefault } from './default-target.ts';
+import { defaultTarget } from '../../state/volume-policy.ts';
 
 export interface TargetContext extends ApiContext {
   /** Only on the leader. */
@@ -102,12 +104,17 @@ async function createTarget(
   const credentials = params.credentials === undefined ? {} : credentialsIn(view, params.credentials);
   const { kind } = required(checkTarget(params.url, credentials));
   const url = params.url.replace(/\/$/, '');
-  const object = withSchedule({ id: name, meta: NEW_META, url, key, credentials }, clusterSchedule);
+  const plain = withSchedule({ id: name, meta: NEW_META, url, key, credentials }, clusterSchedule);
+  const object = withDefault(view, plain, params, context.nowMs());
   requireNew(view, object);
   const wasUsed = await saverOf(context).archive.open(object, signal).catch(targetFailed);
+  const warnings = defaultWarnings(view, object);
+  const build = (): Action[] => {
+    requireNew(view, object);
+    return [{ kind: 'create', table: 'backupTarget', object }, ...takeOverDefault(view, object)];
+  };
   // Not cancellable: nothing else has the key of the new repository.
-  await commit(context, [{ kind: 'create', table: 'backupTarget', object }], new AbortController().signal);
-  const warnings: string[] = [];
+  await commitLatest(context, build, new AbortController().signal);
   if (kind === 'directory')
     warnings.push(
       `${url} must be shared storage that every node mounts at this path; on a node's own disk, backups are lost with that node`,
@@ -121,13 +128,13 @@ async function createTarget(
 
 async function updateTarget(
   context: TargetContext,
-  { name, credentials: secret, clusterSchedule }: ApiParams<'backup-target.update'>,
+  { name, credentials: secret, clusterSchedule, ...settings }: ApiParams<'backup-target.update'>,
   signal: AbortSignal,
-): Promise<BackupTargetView> {
+): Promise<ApiResult<'backup-target.update'>> {
   const { view } = context;
   const credentials = secret === undefined ? undefined : credentialsIn(view, secret);
   const updated = (): BackupTarget => ({
-    ...withSchedule(findTarget(view, name), clusterSchedule),
+    ...withDefault(view, withSchedule(findTarget(view, name), clusterSchedule), settings, context.nowMs()),
     ...(credentials && { credentials, rotatedAt: context.nowMs() }),
   });
   if (credentials !== undefined) {
@@ -136,10 +143,14 @@ async function updateTarget(
   }
   const build = (): Action[] => {
     const object = updated();
-    return [{ kind: 'update', table: 'backupTarget', object, expect: object.meta.version }];
+    return [
+      { kind: 'update', table: 'backupTarget', object, expect: object.meta.version },
+      ...takeOverDefault(view, object),
+    ];
   };
+  const warnings = defaultWarnings(view, updated());
   await commitLatest(context, build, signal);
-  return inspectTarget(context, { name });
+  return { ...inspectTarget(context, { name }), warnings };
 }
 
 async function removeTarget(
@@ -149,6 +160,10 @@ async function removeTarget(
 ): Promise<null> {
   const { view } = context;
   const { id, cluster, clusterBackup } = findTarget(view, name);
+  if (defaultTarget(view)?.id === id)
+    throw failedPrecondition(
+      `backup target ${id} is the default; make another the default, or run "swarmd backup-target update ${id} --no-default"`,
+    );
   const users = servicesWithPolicies(view)
     .filter(({ spec }) => spec.volumePolicies?.some(({ backup }) => backup?.to === id))
     .map(({ spec }) => spec.name);
@@ -264,7 +279,10 @@ async function flush(
 function listTargets(context: ApiContext): ApiResult<'backup-target.list'> {
   return Array.from(context.view.all('backupTarget'), (target) => {
     const [{ id }, conditions] = [target, targetConditions(target, context.nowMs())];
-    const shown = context.caller.role === 'admin' ? inspectTarget(context, { name: id }) : { id };
+    const shown =
+      context.caller.role === 'admin'
+        ? inspectTarget(context, { name: id })
+        : { id, ...(target.default && { default: target.default }) };
     return { ...shown, ...(conditions.length > 0 && { conditions }) };
   });
 }

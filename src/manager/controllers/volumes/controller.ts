@@ -4,7 +4,7 @@
  */
 import { backoffMs } from '../../../base/backoff.ts';
 import { sleep } from '../../../base/clock.ts';
-import { errorMessage } from '../../../base/errors.ts';
+import { errorMessage, toSwarmdError } from '../../../base/errors.ts';
 import {
   hasEnded,
   type ManagedVolume,
@@ -37,6 +37,7 @@ import { Run } from './run.ts';
 import { backUp, copy, verify } from './saving.ts';
 import { failOver, move, resolveDoubt, restore } from './switching.ts';
 import { isRecovering } from '../../state/volume-doubts.ts';
+import { defaultTarget } from '../../state/volume-policy.ts';
 
 const flows: Readonly<Record<OperationKind, (run: Run) => Promise<void>>> = {
   backup: backUp,
@@ -115,6 +116,7 @@ export class VolumeController {
     const isUsed =
       view.count('managedVolume') + view.count('volumeOperation') > 0 ||
       servicesWithPolicies(view).length > 0 ||
+      defaultTarget(view) !== undefined ||
       isRecovering(view) ||
       hasMovingNodes(view);
     if (isUsed) this.#rounds.runWithin(delayMs);
@@ -246,6 +248,7 @@ export class VolumeController {
       const fault = {
         message,
         isUntouched: run.isUntouched,
+        isPauseTooShort: toSwarmdError(error).details['isPauseTooShort'] === true,
         ownerEpoch: hasData ? laterEpoch(error, fromNode) : undefined,
       };
       await this.#write(() => {

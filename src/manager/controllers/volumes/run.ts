@@ -189,7 +189,7 @@ export class Run extends Job {
 
   /** A volume that may have been refilled displaces its standby copy only once that has become kept data. */
   async #afterCapture(volume: ManagedVolume, captured: Captured): Promise<ReturnType<typeof afterCapture>> {
-    const changes = afterCapture(this.view, volume, captured);
+    const changes = afterCapture(this.view, volume, captured, this.dependencies.nowMs());
     const [{ refill, ...rest }, [copy]] = [changes, copiesOf(this.view, volume)];
     const { name, nodeId, key, content } = volume;
     if (!copy || !content || !refill || refill.alertedAt === volume.refill?.alertedAt) return changes;

@@ -4,16 +4,18 @@ import { errorMessage, failedPrecondition, hasCode } from '../../../base/errors.
 import { newId, type NodeId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import { holdsTasks, type ManagedVolume, type VolumeBackup } from '../../../model/volumes/objects.ts';
-import type { CaptureItem } from '../../../model/volumes/steps.ts';
+import type { CaptureItem, RemoteItem } from '../../../model/volumes/steps.ts';
 import { volumePath } from '../../../model/volumes/target.ts';
-import { backupsOf, policyOf } from '../../state/managed-volumes.ts';
+import { backupsOf } from '../../state/managed-volumes.ts';
 import { nextEpoch } from './core/adoption.ts';
 import { copiesWanted, nextHolder } from './core/copies.ts';
 import { readerOf } from './core/drafts.ts';
 import { skippedHookNote } from './core/hooks.ts';
 import { changeVolume, MESSAGE_LENGTH_MAX, put, refOf, withNodes } from './core/records.ts';
-import { isInherited, planRetention } from './core/retention.ts';
+import { expiryNotes, isInherited, planRetention } from './core/retention.ts';
 import { itemOf, type Run, type Taken } from './run.ts';
+import { policyOf } from '../../state/volume-policy.ts';
+import { backupMarks, exclusionNotes } from './core/backup-marks.ts';
 
 /** Nodes that may fail to take a copy before a round gives up. */
 const FAILED_HOLDERS_MAX = 3;
@@ -25,12 +27,12 @@ function byRepository<T extends Place>(snapshots: readonly T[]): [T, ...T[]][] {
 }
 
 /** The first pass leaves little to read while the tasks are stopped. */
-async function captureStopped(run: Run, runsHooks: boolean): Promise<Taken[]> {
-  if (!holdsTasks(run.operation)) await run.capture('live', itemOf, runsHooks);
+async function captureStopped(run: Run, runsHooks: boolean, item = itemOf): Promise<Taken[]> {
+  if (!holdsTasks(run.operation)) await run.capture('live', item, runsHooks);
   let taken: Taken[];
   {
     using _held = await run.hold();
-    taken = await run.capture('stop');
+    taken = await run.capture('stop', item);
   }
   await run.enter('working');
   return taken;
@@ -53,7 +55,9 @@ export async function backUp(run: Run): Promise<void> {
       `${errorMessage(error)}; if earlier backups are lost, "swarmd volume verify" records that, and the next one starts a new repository`,
     );
   }
+  const earlier = run.volumes.flatMap(({ id }) => backupsOf(view, id));
   await run.write(() => planRetention(view, run.volumes));
+  run.note(...expiryNotes(view, earlier));
   for (const volume of run.volumes) await forgetExpired(run, volume);
   if (run.hookFailures.length > 0)
     throw failedPrecondition(
@@ -73,17 +77,23 @@ async function takeBackups(run: Run): Promise<void> {
     if (target === undefined) throw failedPrecondition(`volume ${volume.name} no longer has x-backup`);
     return { target, path: volumePath(volume) };
   };
-  const remoteItem = (volume: ManagedVolume): Required<CaptureItem> => {
+  const marks = new Map(run.volumes.map((one) => [one.id, backupMarks(view, operation, one)]));
+  run.note(...run.volumes.flatMap((one) => exclusionNotes(view, one)));
+  const localItem = (volume: ManagedVolume): CaptureItem => ({
+    ...itemOf(volume),
+    ...compact({ exclude: marks.get(volume.id)?.excluded }),
+  });
+  const remoteItem = (volume: ManagedVolume): RemoteItem => {
     const place = placeOf(volume);
     // A repository that has vanished is an error, such as a disk that is not mounted.
     const mayCreate = !backupsOf(view, volume.id).some(
       ({ target, path }) => target === place.target && path === place.path,
     );
-    return { ...itemOf(volume), remote: { ...run.repository(place), mayCreate } };
+    return { ...localItem(volume), remote: { ...run.repository(place), mayCreate } };
   };
   const taken: Taken[] = [];
   if (operation.capture.mode === 'stop') {
-    for (const { volume, capture } of await captureStopped(run, true)) {
+    for (const { volume, capture } of await captureStopped(run, true, localItem)) {
       const { snapshot } = await run.step(volume.nodeId, 'upload', {
         item: remoteItem(volume),
         snapshot: capture.snapshot,
@@ -110,6 +120,7 @@ async function takeBackups(run: Run): Promise<void> {
         index: view.index + 1,
         ...place,
         ...capture,
+        ...marks.get(volume.id),
         ...compact({ preBackup: preBackup[volume.id] }),
       });
     }),

@@ -3,7 +3,7 @@ import type { Service } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import { DEFAULT_RETENTION, type VolumePolicy } from '../../../model/volumes/policy.ts';
 import { namesOf } from '../../../model/volumes/policy-rules.ts';
-import { loweredRules, policyAtTarget, retained } from '../../../model/volumes/retention.ts';
+import { loweredRules, policyAtTarget, retained, loweredText } from '../../../model/volumes/retention.ts';
 import { backupsOf, liveVolumes, servicesWithPolicies } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -24,12 +24,9 @@ const PROTECTIONS: readonly (readonly [text: string, of: (policy: VolumePolicy) 
 function weakenings(before: VolumePolicy, after: VolumePolicy): string[] {
   const texts: string[] = [];
   // Retention applies only at the policy's target.
-  if (before.backup !== undefined && before.backup.to === after.backup?.to) {
-    const lowered = loweredRules(before.backup, after.backup).map(
-      ({ rule, from, to }) => `${rule} from ${from} to ${to}`,
-    );
-    if (lowered.length > 0)
-      texts.push(`keeps fewer backups (${lowered.join(', ')}); its next backup deletes the others`);
+  if (before.backup && after.backup && before.backup.to === after.backup.to) {
+    const lowered = loweredText(before.backup, after.backup);
+    if (lowered !== null) texts.push(lowered);
   }
   if (after.capture?.mode === 'live' && before.capture?.mode !== 'live')
     texts.push('is now captured while its writers run, so its files may disagree');

@@ -1,5 +1,6 @@
 /** The parameters of the methods that manage backup targets. The methods validate the values. */
 import * as z from 'zod';
+import { retentionSchema } from '../workload/volume-policies.ts';
 
 const optional = (about: string): z.ZodType<string | undefined> => z.string().describe(about).optional();
 const name = z.string().describe('The name of the backup target.');
@@ -7,6 +8,9 @@ const settings = {
   name,
   credentials: optional('A secret with KEY=VALUE lines, which are copied.'),
   clusterSchedule: optional('When the cluster is saved, as a cron expression in UTC; empty for never.'),
+  default: z.boolean().describe('Whether it backs up all data that has no policy of its own.').optional(),
+  schedule: optional('When the default target does so, as a cron expression in UTC.'),
+  keep: retentionSchema.describe('How many of those backups stay.').optional(),
 };
 
 const texts = z.record(z.string(), z.string());
@@ -43,7 +47,7 @@ export const backupTargetShapes = (once: z.ZodType<string | null>) => ({
     parameters: {},
   },
   'backup-target.list': {
-    summary: 'Lists backup targets. Only admins get more than names and conditions.',
+    summary: 'Lists backup targets. Only admins get more than names, conditions and the default policy.',
     parameters: {},
   },
   'backup-target.inspect': { summary: 'Returns a backup target without its secrets.', parameters: { name } },

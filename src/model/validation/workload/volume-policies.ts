@@ -16,7 +16,7 @@ import {
   VOLUME_POLICIES_MAX,
   type VolumePolicy,
 } from '../../volumes/policy.ts';
-import { integer, nonEmptyText, object, type Problems } from '../schema.ts';
+import { integer, nonEmptyText, object, type Problems, list } from '../schema.ts';
 import { containersOf } from '../../pod.ts';
 import { formatDuration } from '../../quantities.ts';
 import type { ServiceSpec } from '../../spec.ts';
@@ -33,11 +33,12 @@ import { timeZoneProblem } from '../schedule.ts';
 import { parseCron } from '../../cron.ts';
 import { classifyMount, followsSlot, isLocalStorage } from '../../volumes/mounts.ts';
 import { bindsDirectory } from '../../workload/volumes.ts';
+import { exclusionProblem } from '../../volumes/exclusions.ts';
 
 const kept = integer(0, KEPT_BACKUPS_MAX).optional();
 const duration = z.number().min(0);
 
-const retentionSchema = object<Retention>({
+export const retentionSchema = object<Retention>({
   last: kept,
   hourly: kept,
   daily: kept,
@@ -49,11 +50,13 @@ const retentionSchema = object<Retention>({
 export const volumePolicySchema = object<VolumePolicy>({
   source: nonEmptyText,
   backup: object<BackupPolicy>({
-    to: nonEmptyText,
+    to: nonEmptyText.optional(),
     schedule: nonEmptyText.optional(),
     timeZone: nonEmptyText.optional(),
     keep: retentionSchema.optional(),
+    exclude: list(nonEmptyText).optional(),
   }).optional(),
+  noBackup: z.literal(true).optional(),
   copies: object<CopiesPolicy>({
     count: integer(1, COPIES_MAX),
     everyMs: duration,
@@ -74,7 +77,7 @@ function rangeProblem(what: string, ms: number | undefined, min: number, max: nu
   return `${what} must be from ${formatDuration(min)} to ${formatDuration(max)}, not ${formatDuration(ms)}`;
 }
 
-function backupProblem({ schedule, timeZone, keep }: BackupPolicy): string | null {
+export function backupProblem({ schedule, timeZone, keep }: BackupPolicy): string | null {
   const total = keep && keptTotal(keep);
   if (total !== undefined && (total < 1 || total > KEPT_BACKUPS_MAX))
     return `it must keep from 1 to ${KEPT_BACKUPS_MAX} backups, not ${total}`;
@@ -97,7 +100,7 @@ function copiesProblem({ count, everyMs, failover }: CopiesPolicy): string | nul
 /** What is wrong with the policy's own values. */
 export function policyProblems({ backup, copies, capture }: VolumePolicy): [part: string, problem: string][] {
   return Object.entries({
-    backup: backup && backupProblem(backup),
+    backup: backup && (backupProblem(backup) ?? exclusionProblem(backup.exclude ?? [])),
     copies: copies && copiesProblem(copies),
     capture: rangeProblem('the longest pause', capture?.maxPauseMs, 1, PAUSE_MS_MAX),
   }).filter((entry): entry is [string, string] => typeof entry[1] === 'string');
@@ -110,10 +113,11 @@ function mountProblem(spec: ServiceSpec, policy: VolumePolicy): string | null {
   if (mounts[0] === undefined) return 'is not a named volume that the service mounts';
   const volumes = mounts.map(({ volume = {} }) => volume);
   const facts = classifyMount(mounts[0]);
+  if (policy.noBackup && policy.backup) return 'cannot both have backups and opt out of them';
   // Without replicas, the slot may be the node's id.
   if (!followsSlot(facts) || (spec.mode.kind !== 'replicated' && facts.nameDependsOn === 'slot'))
     return 'has another name on each node or in each task, so it cannot have a policy';
-  if (protectsData(policy) || policy.capture !== undefined) {
+  if ((policy.backup ?? policy.copies ?? policy.capture) !== undefined) {
     const unbound = volumes.filter(({ driverOptions }) => !bindsDirectory(driverOptions));
     if (policy.copies !== undefined && unbound.length < volumes.length)
       return 'binds a directory of its node, so no other node could take a copy over; use a backup';

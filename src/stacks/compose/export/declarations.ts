@@ -143,15 +143,16 @@ export class Declarations {
   }
 }
 
-function policyKeys({ backup, copies, capture, singleWriter }: Partial<VolumePolicy>): Keys {
+function policyKeys({ backup, noBackup, copies, capture, singleWriter }: Partial<VolumePolicy>): Keys {
+  const { to, schedule, timeZone, keep, exclude } = backup ?? {};
   const failover = copies?.failover && {
     after: duration(copies.failover.afterMs),
     max_loss: duration(copies.failover.maxLossMs),
   };
   return {
-    'x-backup':
-      backup &&
-      section({ to: backup.to, schedule: backup.schedule, time_zone: backup.timeZone, keep: backup.keep }),
+    'x-backup': backup
+      ? (section({ to, schedule, time_zone: timeZone, keep, exclude }) ?? true)
+      : noBackup && false,
     'x-copies': copies && section({ count: copies.count, every: duration(copies.everyMs), failover }),
     'x-capture': capture && { mode: capture.mode, max_pause: duration(capture.maxPauseMs) },
     'x-single-writer': singleWriter,

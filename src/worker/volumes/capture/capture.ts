@@ -108,8 +108,8 @@ export class Capture {
       })
       .catch((error: unknown) => {
         if (this.#hookFailures.length === 0) throw error;
-        const { code, message } = toSwarmdError(error, 'RUNTIME');
-        throw new SwarmdError(code, [message, ...this.#hookFailures].join('; '));
+        const { code, message, details } = toSwarmdError(error, 'RUNTIME');
+        throw new SwarmdError(code, [message, ...this.#hookFailures].join('; '), { details });
       });
     return {
       captured,
@@ -211,12 +211,13 @@ export class Capture {
       series: new Series(one.item, homeOf(one.item.volume.id), isDirect, this.#context),
     }));
     let neededBytes = 0;
-    for (const { series, directory } of this.#parts) {
+    for (const { series, directory, item } of this.#parts) {
       const damage = await series.open(this.#params.capture.mode !== 'stop', signal);
       if (damage !== '') throw new SwarmdError('CORRUPT', damage);
       if (series.isLocal && (await localSnapshots(series.local.directory)).length === 0) {
         await removeTree(series.local.directory);
-        neededBytes += await usedBytes(directory, signal);
+        // Excluded paths may be most of the volume. The work still stops before the disk is full.
+        if (item.exclude === undefined) neededBytes += await usedBytes(directory, signal);
       }
     }
     const local = this.#parts.filter(({ series }) => series.isLocal);

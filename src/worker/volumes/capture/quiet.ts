@@ -1,7 +1,7 @@
 /** Runs work while nothing writes some volumes, and fails if something did. */
 import { abortable, timeLimit } from '../../../base/abort.ts';
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { failedPrecondition } from '../../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { formatDuration } from '../../../model/quantities.ts';
 import type { CapturePolicy } from '../../../model/volumes/policy.ts';
 import type { ReadableVolume, VolumeStore, VolumeUser } from '../stores/types.ts';
@@ -44,8 +44,10 @@ export async function whileQuiet(
   const volumes = sets.flatMap((set) => set.volumes);
   const subject = `volume ${volumes.map(({ name }) => name).join(', ')}`;
   const tooLong = (): Error =>
-    failedPrecondition(
+    new SwarmdError(
+      'FAILED_PRECONDITION',
       `${subject} could not be captured within max_pause (${formatDuration(maxPauseMs)}), and its writers run again; ${work.advice}`,
+      { details: { isPauseTooShort: true } },
     );
   let signal = outer;
   let reading: Promise<unknown> | undefined;

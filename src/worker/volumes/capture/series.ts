@@ -132,11 +132,12 @@ export class Series {
     options: { readonly isLive?: boolean; readonly ignoresInodes?: boolean; readonly signal: AbortSignal },
   ): Promise<void> {
     const { restic, onProgress } = this.#context;
-    const { remote } = this.#item;
+    const { remote, exclude } = this.#item;
     const direct = this.isLocal ? undefined : remote;
     const isFirst = (await localSnapshots(this.local.directory)).length === 0;
     const { snapshot, sizeBytes, addedBytes } = await restic.backup(direct ?? this.local, directory, {
       ...options,
+      exclude,
       ...(this.#parent === null ? { readsAll: true } : { parent: this.#parent.snapshot }),
       // With the target's way of splitting files, a new repository uploads only what the target lacks.
       ...(this.isLocal && remote?.mayCreate === false && { like: remote }),

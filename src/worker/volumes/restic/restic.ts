@@ -29,6 +29,7 @@ import {
 } from './repository.ts';
 import { requireConfinement, runRestic } from './run.ts';
 import { CHANGES_MAX, deleteSparse, markChanged, unlinkShared } from './staging.ts';
+import { exclusionPattern } from '../../../model/volumes/exclusions.ts';
 
 export type { Repository };
 
@@ -57,6 +58,7 @@ export interface BackupOptions extends CreateOptions {
   /** Whether writers are running, so that files may vanish. */
   readonly isLive?: boolean | undefined;
   readonly readsAll?: boolean | undefined;
+  readonly exclude?: readonly string[] | undefined;
   readonly tags?: readonly string[];
 }
 
@@ -165,6 +167,7 @@ export class Restic {
   ): Promise<Omit<Captured, 'labels' | 'createdAt'>> {
     const { parent, ignoresInodes, readsAll, isLive, tags = [] } = options;
     const args = ['backup', '/data', '--json', '--host=swarmd', ...tags.map((tag) => `--tag=${tag}`)];
+    for (const path of options.exclude ?? []) args.push(`--exclude=${exclusionPattern('/data', path)}`);
     if (ignoresInodes) args.push('--ignore-inode');
     if (readsAll) args.push('--force');
     else if (parent !== undefined) args.push(`--parent=${checkedId(parent)}`);

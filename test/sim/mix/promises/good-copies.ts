@@ -1,12 +1,13 @@
 /** What a protected volume has after it was emptied or created again becomes no copy or backup until a person accepts it. */
 import type { Change } from '../../../../src/manager/state/actions.ts';
-import { backupsOf, managedVolume, policyOf } from '../../../../src/manager/state/managed-volumes.ts';
+import { backupsOf, managedVolume } from '../../../../src/manager/state/managed-volumes.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ManagedVolume } from '../../../../src/model/volumes/objects.ts';
 import type { Wipe } from '../../world/runtime.ts';
 import { type VolumeSteps, wipeOf } from '../../world/volume-steps.ts';
 import type { Ledger, PromiseCheck } from '../ledger.ts';
 import { backupContent, countMeetings, endedOperations } from './data.ts';
+import { policyOf } from '../../../../src/manager/state/volume-policy.ts';
 
 interface Loss {
   readonly wipe: Wipe;

@@ -1,10 +1,10 @@
 /** Volume policies through the API: what keeps them, what ends them, and what they refuse. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { policyOf } from '../../../../src/manager/state/managed-volumes.ts';
 import { composePath } from '../../../../src/presentation/stack-changes.ts';
 import { clusterWithTarget, withVolume } from '../../../support/fixtures/backed-up-stack.ts';
 import { deriveEvents } from '../../../../src/manager/records/events/core/derive.ts';
+import { policyOf } from '../../../../src/manager/state/volume-policy.ts';
 
 const BACKUP = 'x-backup: { to: offsite, schedule: "@daily" }';
 const SINGLE = 'driver: rclone, x-single-writer: true';

@@ -8,16 +8,14 @@ import { NEW_META, STACK_LABEL } from '../../../../model/meta.ts';
 import { type ClusterNode, stateSince, type Task, type VolumeLocation } from '../../../../model/objects.ts';
 import { volumeName } from '../../../../model/placement/local-volumes.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
-import { protectsData } from '../../../../model/volumes/policy.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
-import { holderOf, locatesData, ownerOf, namedRecords } from '../../../state/volume-locations.ts';
+import { holderOf, locatesData, ownerOf, namedRecords, isDeleted } from '../../../state/volume-locations.ts';
 import type { Action } from '../../../state/actions.ts';
 import { joinedSince } from '../../../state/join-order.ts';
 import {
   managedVolume,
   managedVolumesNamed,
   openOperationOf,
-  policyOf,
   servicesWithPolicies,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -25,6 +23,7 @@ import { mountKeysOn } from '../../../state/volume-holds.ts';
 import { currentHolder, hasLeftFor, reportsVolume, volumeIndex } from '../../../state/volume-index.ts';
 import { put } from './records.ts';
 import { isRecovering, seemsMoved } from '../../../state/volume-doubts.ts';
+import { policyOf } from '../../../state/volume-policy.ts';
 
 /** 256 bits. */
 const KEY_LENGTH = 50;
@@ -80,7 +79,14 @@ export function presentVolume(view: StateView, { name, nodeId }: Place): Managed
 
 export function isProtected(view: StateView, volume: Pick<ManagedVolume, 'name'>): boolean {
   const policy = policyOf(view, volume);
-  return policy !== undefined && protectsData(policy);
+  return (policy?.backup ?? policy?.copies) !== undefined;
+}
+
+/** Whether a volume under the default policy was deleted, as by a prune. The backups of its group go on. */
+export function hasVanished(view: StateView, volume: ManagedVolume, nowMs: number): boolean {
+  const node = view.get('node', volume.nodeId);
+  if (node === undefined || policyOf(view, volume)?.backup?.isDefault !== true) return false;
+  return recordsAt(view, volume).some((one) => isDeleted(one, node, nowMs)) && !runningUser(view, volume);
 }
 
 export function nextEpoch(volumes: readonly ManagedVolume[], nowMs: number): number {

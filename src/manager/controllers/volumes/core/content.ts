@@ -6,10 +6,12 @@ import {
   type VolumeBackup,
 } from '../../../../model/volumes/objects.ts';
 import type { Captured } from '../../../../model/volumes/steps.ts';
-import { backupsOf, lastGoodBackup, policyOf } from '../../../state/managed-volumes.ts';
+import { backupsOf, lastGoodBackup } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { isProtected } from './adoption.ts';
 import { compact } from '../../../../base/compact.ts';
+import { policyOf, hasOwnProtection } from '../../../state/volume-policy.ts';
+import { excludedPaths } from './backup-marks.ts';
 
 /** Programs replace fewer files than this all at once in their normal work, as Redis does. */
 const REFILLED_FILES_MIN = 8;
@@ -18,34 +20,38 @@ export function afterCapture(
   view: StateView,
   volume: ManagedVolume,
   { createdAt, sizeBytes, files }: Captured,
+  nowMs: number,
 ): Pick<ManagedVolume, 'content' | 'keptBackup' | 'refill'> {
   const { id, content: known, copies, isRewritten, refill: last } = volume;
   const before = known?.files;
   const haveLasted = files && before && files.oldestAt <= before.newestAt;
   const found = {
     createdAt,
-    hasData: sizeBytes > 0,
+    // Everything that it has may be excluded.
+    hasData: sizeBytes > 0 || (files !== undefined && excludedPaths(view, volume).length > 0),
     ...(files && { files: { count: files.count, newestAt: files.newestAt, ...compact({ haveLasted }) } }),
   };
   if (!known?.hasData || copies.length + backupsOf(view, id).length === 0) return { content: found };
-  if (!isProtected(view, volume)) {
+  const isGuarded = hasOwnProtection(view, volume);
+  if (!isProtected(view, volume) || (!isGuarded && known.loss !== undefined)) {
     if (known.loss === undefined) return { content: found };
     // Taking the policy away accepts nothing.
     const keptBackup = hasBackupsAfterLoss(volume) ? undefined : lastGoodBackup(view, id)?.id;
     return { content: { ...known, hasLaterBackups: true }, ...compact({ keptBackup }) };
   }
   const lost = { ...known, ...(hasBackupsAfterLoss(volume) && ({ hasLaterBackups: true } as const)) };
-  if (createdAt !== '' && ![createdAt, ''].includes(known.createdAt))
+  if (isGuarded && createdAt !== '' && ![createdAt, ''].includes(known.createdAt))
     return { content: { ...lost, loss: 'Recreated' } };
-  if (!found.hasData) return { content: { ...lost, loss: 'Emptied' } };
+  if (isGuarded && !found.hasData) return { content: { ...lost, loss: 'Emptied' } };
   if (known.loss !== undefined) return { content: known };
-  if (!files || !before || haveLasted) return { content: found };
-  const isRepeated = before.haveLasted === false;
+  // Under the default policy it may be a cache, so nothing stops. Retention keeps the backup from before.
+  if (found.hasData && (!files || !before || haveLasted)) return { content: found };
+  const isRepeated = before?.haveLasted === false;
   const backup = isRepeated ? undefined : lastGoodBackup(view, id, policyOf(view, volume)?.backup?.to);
   const kept = compact({ keptBackup: backup?.id });
-  if (!isRewritten && before.haveLasted && before.count >= REFILLED_FILES_MIN)
+  if (isGuarded && !isRewritten && before?.haveLasted && before.count >= REFILLED_FILES_MIN)
     return { content: { ...known, loss: 'Refilled' }, ...kept };
-  const at = files.newestAt;
+  const at = files?.newestAt ?? nowMs;
   const isRoutine = last && (isRepeated || at - last.at < REFILL_ROUTINE_DAYS * 86_400_000);
   return { content: found, ...kept, refill: isRoutine ? { ...last, at } : { at, alertedAt: at } };
 }

@@ -5,11 +5,12 @@ import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { chooseDestination } from '../../../planning/volumes/destination.ts';
 import { volumeGroup } from '../../../planning/volumes/group.ts';
-import { openOperationOf, policyOf } from '../../../state/managed-volumes.ts';
+import { openOperationOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { copiesOf } from '../../../state/volume-conditions.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
 import { nodeRefusal } from './records.ts';
+import { policyOf } from '../../../state/volume-policy.ts';
 
 /** Volumes that tasks use together have the same holders. */
 export function copiesWanted(view: StateView, names: readonly string[]): number {

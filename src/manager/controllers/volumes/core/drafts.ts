@@ -40,6 +40,7 @@ import { type BackupChoice, findBackup, predecessorsOf, recoveryBackup } from '.
 import { nodeRefusal } from './records.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
 import { dataOf, homeOf } from '../../../state/task-data.ts';
+import { omissionNotes } from './backup-marks.ts';
 
 export interface Drafting {
   readonly view: StateView;
@@ -265,6 +266,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   if (backup.verified?.error)
     notes.push('its repository was found damaged; if that affects it, nothing is replaced');
   if (backup.preBackup === 'skipped') notes.push(skippedHookNote(view, backup.volumeId, volume.name));
+  notes.push(...omissionNotes(volume.name, backup));
   if (choice.as !== undefined) return { ...draftNew(drafting, backup, choice.as, choice.to), notes };
 
   const isOwnerLost = isLost(view.get('node', volume.nodeId));
@@ -289,6 +291,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   for (const one of volumes) {
     const source = view.get('volumeBackup', backupIds.get(one.id) ?? '');
     if (source?.preBackup === 'skipped') notes.push(skippedHookNote(view, source.volumeId, one.name));
+    notes.push(...omissionNotes(one.name, source));
     const [copy] = copiesOf(view, one);
     const refills = refillNotes(view, one, backup);
     notes.push(...refills);

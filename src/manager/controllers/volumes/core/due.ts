@@ -3,23 +3,29 @@ import { nextTime, parseCron } from '../../../../model/cron.ts';
 import { stateSince } from '../../../../model/objects.ts';
 import { volumeName } from '../../../../model/placement/local-volumes.ts';
 import type { ManagedVolume, OperationKind } from '../../../../model/volumes/objects.ts';
-import type { BackupPolicy, CopiesPolicy } from '../../../../model/volumes/policy.ts';
+import type { CapturePolicy, CopiesPolicy, EffectiveBackup } from '../../../../model/volumes/policy.ts';
 import { isDue, surelyDueAt } from '../../../state/deadline.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { recordsOn, volumeGroup } from '../../../planning/volumes/group.ts';
-import { lastGoodBackup, openOperations, policyOf } from '../../../state/managed-volumes.ts';
+import { lastGoodBackup, openOperations } from '../../../state/managed-volumes.ts';
 import type { PlanTime } from '../../../state/planner.ts';
 import type { StateView } from '../../../state/view.ts';
 import { usableCopies } from '../../../state/volume-conditions.ts';
-import { nodesWith, presentVolume, recordsAt } from './adoption.ts';
+import { nodesWith, presentVolume, recordsAt, hasVanished } from './adoption.ts';
 import { recoveryBackup } from './lookup.ts';
 import type { VolumeRequest } from './requests.ts';
+import { policyOf, captureOf, policyStart } from '../../../state/volume-policy.ts';
+import { deepEqual } from '../../../../base/deep-equal.ts';
 
 /** The delay after a failure. It doubles with each further one. */
 const RETRY_MIN_MS = 10_000;
 export const RETRY_MAX_MS = 30 * 60_000;
 /** How far the clocks of two leaders may differ before a time in the future counts as wrong. */
 const SKEW_MS = 60_000;
+/** The default policy's first backup waits this long, for the task's start and its node's report of all volumes. */
+const FIRST_BACKUP_MS = 20_000;
+/** After this many failures, a backup whose pause was too short is tried only at its scheduled times. */
+const LONG_PAUSES_MAX = 3;
 
 export interface Due {
   readonly at: number;
@@ -87,12 +93,36 @@ function recoveryDue(view: StateView, volume: ManagedVolume, nowMs: number): Due
 }
 
 /** Missed times are made up for by one backup. */
-function backupDueAt(view: StateView, volume: ManagedVolume, policy: BackupPolicy, nowMs: number): number {
+function backupDueAt(view: StateView, volume: ManagedVolume, policy: EffectiveBackup, nowMs: number): number {
   const cron = policy.schedule === undefined ? undefined : parseCron(policy.schedule);
   if (cron?.ok !== true) return Infinity;
-  const lastAt = lastGoodBackup(view, volume.id, policy.to)?.at ?? volume.meta.createdAt;
-  const dueAt = lastAt > nowMs + SKEW_MS ? -Infinity : nextTime(cron.value, policy.timeZone ?? 'UTC', lastAt);
-  return Math.max(dueAt, retryAt(view, volume, 'backup', nowMs));
+  if (hasVanished(view, volume, nowMs)) return Infinity;
+  const after = (at: number): number =>
+    at > nowMs + SKEW_MS ? -Infinity : nextTime(cron.value, policy.timeZone ?? 'UTC', at);
+  const capture = (): CapturePolicy => groupCapture(view, volume);
+  const last = lastGoodBackup(view, volume.id, policy.to);
+  const startAt = policyStart(view, volume, policy);
+  // A capture that stops tasks waits for its scheduled time.
+  const isFirst =
+    policy.isDefault && (last?.at ?? -Infinity) < startAt - SKEW_MS && startAt <= nowMs + SKEW_MS;
+  const scheduledAt = after(isFirst ? startAt : (last?.at ?? startAt));
+  const dueAt =
+    isFirst && capture().mode !== 'stop' ? Math.min(scheduledAt, startAt + FIRST_BACKUP_MS) : scheduledAt;
+  const { at = 0, count = 1, exceededPauseMs } = volume.failures.backup ?? {};
+  // Each further attempt would freeze the application for the whole pause again.
+  const isInVain =
+    count >= LONG_PAUSES_MAX &&
+    exceededPauseMs !== undefined &&
+    deepEqual(capture(), { mode: 'pause', maxPauseMs: exceededPauseMs });
+  return Math.max(dueAt, retryAt(view, volume, 'backup', nowMs), isInVain ? after(at) : -Infinity);
+}
+
+function groupCapture(view: StateView, { name, nodeId }: ManagedVolume): CapturePolicy {
+  const group = volumeGroup(view, [name], nodeId).names.map((one) => ({ name: one }));
+  return captureOf(
+    view,
+    group.filter((one) => policyOf(view, one)?.backup !== undefined),
+  );
 }
 
 function copyDueAt(

@@ -33,6 +33,8 @@ import { confirmed, possibleRivals } from '../../../state/volume-doubts.ts';
 import { compact } from '../../../../base/compact.ts';
 import type { Placed } from '../../../../model/volumes/steps.ts';
 import { currentHolder } from '../../../state/volume-index.ts';
+import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { clusterLevel } from '../../../state/feature-levels.ts';
 
 const NOTES_MAX = 32;
 
@@ -91,6 +93,7 @@ export function mayHaveActivated(view: StateView, operation: VolumeOperation): b
 export interface Fault {
   readonly message: string;
   readonly isCancelled?: boolean;
+  readonly isPauseTooShort?: boolean;
   /** The destination is known to be as it was. */
   readonly isUntouched?: boolean;
   /** The owner has the data at this later epoch, which a recovered cluster has forgotten. */
@@ -122,13 +125,18 @@ export function planFailure(
   const isOvertaken = mayHaveActivated(view, operation) && !fault.isUntouched && !isStale(view, operation);
   const isEarly =
     operation.capture.mode === 'stop' && operation.heldSince === undefined && !fault.isCancelled;
+  const isTooBusy = fault.isPauseTooShort && clusterLevel(view) >= LEVEL_0_4;
+  const facts = {
+    ...(isEarly && { isEarly }),
+    ...(isTooBusy && { exceededPauseMs: operation.capture.maxPauseMs }),
+  };
   const changes = volumesOf(view, operation).flatMap((before) => {
     // Upkeep deletes it once its node is tidy.
     if (operation.isNew === true) return changeVolume(before, { removed: true });
     let volume =
       fault.isCancelled && operation.cause === 'user'
         ? before
-        : withFailure(before, operation.kind, message, nowMs, isEarly);
+        : withFailure(before, operation.kind, message, nowMs, facts);
     if (isOvertaken || isChoice) volume = atEpoch(volume, (operation.epoch ?? volume.epoch) + 1);
     if (fault.isUntouched)
       volume = { ...volume, formerNodes: volume.formerNodes.filter((id) => id !== operation.toNode) };

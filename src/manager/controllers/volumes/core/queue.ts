@@ -3,9 +3,16 @@ import type { VolumeOperation } from '../../../../model/volumes/objects.ts';
 import type { StateView } from '../../../state/view.ts';
 import { isStale } from '../../../state/volume-holds.ts';
 import { obstacle } from './outcomes.ts';
+import { hasOwnProtection } from '../../../state/volume-policy.ts';
 
 /** Backups and copies at once on a node. As many moves, restores and failovers run beside them. */
 const OPERATIONS_PER_NODE_MAX = 2;
+/** Backups by the default policy at once in the cluster. A node runs one, which leaves room for other work. */
+const DEFAULT_BACKUPS_MAX = 8;
+
+function isByDefault(view: StateView, { kind, cause, volumes }: VolumeOperation): boolean {
+  return kind === 'backup' && cause === 'policy' && !volumes.some((one) => hasOwnProtection(view, one));
+}
 
 /** With the volumes whose backups it reads, since retention locks their repositories. */
 function volumeIds(view: StateView, { volumes }: VolumeOperation): string[] {
@@ -26,6 +33,9 @@ export function mayBegin(
   if (running.some((one) => volumeIds(view, one).some((id) => ids.includes(id)))) return false;
   if (operation.phase !== 'queued' || isStale(view, operation) || obstacle(view, operation) !== null)
     return true;
+  const peers = isByDefault(view, operation) ? running.filter((one) => isByDefault(view, one)) : [];
+  if (peers.length >= DEFAULT_BACKUPS_MAX || peers.some(({ toNode }) => toNode === operation.toNode))
+    return false;
   const busy = running
     .filter(({ epoch }) => (epoch === undefined) === (operation.epoch === undefined))
     .flatMap(busyNodes);

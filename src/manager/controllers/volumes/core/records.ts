@@ -7,6 +7,7 @@ import {
   type FailureKind,
   type ManagedVolume,
   type VolumeOperation,
+  type Failure,
 } from '../../../../model/volumes/objects.ts';
 import type { VolumeRef } from '../../../../model/volumes/steps.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
@@ -69,12 +70,12 @@ export function withFailure(
   kind: FailureKind,
   message: string,
   at: number,
-  isEarly = false,
+  facts: Pick<Failure, 'isEarly' | 'exceededPauseMs'> = {},
 ): ManagedVolume {
   const before = volume.failures[kind];
   const count = before === undefined ? 1 : (before.count ?? 1) + 1;
   return {
     ...volume,
-    failures: { ...volume.failures, [kind]: { at, message, count, ...(isEarly && { isEarly }) } },
+    failures: { ...volume.failures, [kind]: { at, message, count, ...facts } },
   };
 }

@@ -9,7 +9,7 @@ import { VOLUME_CONDITIONS } from '../../../../model/status/conditions.ts';
 import { mayHaveStarted } from '../../../../model/task-state.ts';
 import { anonymousOn } from '../../../state/anonymous-volumes.ts';
 import { mayHaveCurrentCopy } from '../../../state/volume-holds.ts';
-import { lastGoodBackup, managedVolumesOn, policyOf } from '../../../state/managed-volumes.ts';
+import { lastGoodBackup, managedVolumesOn } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import {
   holding,
@@ -20,6 +20,7 @@ import {
   volumeRisks,
 } from '../../../state/volume-conditions.ts';
 import { namedRecords } from '../../../state/volume-locations.ts';
+import { policyOf } from '../../../state/volume-policy.ts';
 
 export function volumeMetrics(view: StateView, nowMs: number): MetricValues {
   const backups: Sample[] = [];

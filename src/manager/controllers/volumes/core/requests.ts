@@ -9,14 +9,14 @@ import { ok, refuse, type Result } from '../../../../base/result.ts';
 import { newId, type NodeId } from '../../../../model/ids.ts';
 import { NEW_META } from '../../../../model/meta.ts';
 import { holdsTasks, type ManagedVolume, type VolumeOperation } from '../../../../model/volumes/objects.ts';
-import { type CapturePolicy, DEFAULT_CAPTURE, KEPT_BACKUPS_MAX } from '../../../../model/volumes/policy.ts';
+import { KEPT_BACKUPS_MAX } from '../../../../model/volumes/policy.ts';
 import { unfencedNotes } from '../../../planning/volumes/hold.ts';
 import type { Action } from '../../../state/actions.ts';
 import { requireLevel } from '../../../state/feature-levels.ts';
-import { backupsOf, isRoutine, openOperationOf, policyOf } from '../../../state/managed-volumes.ts';
+import { backupsOf, isRoutine, openOperationOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { captureRefusal, contentLoss } from '../../../state/volume-conditions.ts';
-import { nextEpoch } from './adoption.ts';
+import { nextEpoch, hasVanished } from './adoption.ts';
 import { accepted } from './content.ts';
 import {
   type Draft,
@@ -33,6 +33,7 @@ import { findVolume, type VolumeChoice } from './lookup.ts';
 import { ended, planFailure, withNotes } from './outcomes.ts';
 import { put, withNodes, REMOVAL_TIMEOUT_MS } from './records.ts';
 import { draftConfirmation, findUnconfirmed } from './confirmation.ts';
+import { policyOf, captureOf, defaultTarget } from '../../../state/volume-policy.ts';
 
 export type VolumeRequest = VolumeChoice & { readonly cause?: VolumeOperation['cause'] } & (
     | { readonly kind: 'backup'; readonly target?: string | undefined }
@@ -190,15 +191,18 @@ function draftAcceptance(drafting: Drafting): Draft {
   };
 }
 
-function draftBackup(drafting: Drafting, named: string | undefined): Draft {
+function draftBackup(drafting: Drafting, requested: string | undefined): Draft {
   const { view, volume } = drafting;
   const [only, second] = view.all('backupTarget');
   const stated = (one: ManagedVolume): string | undefined => policyOf(view, one)?.backup?.to;
+  const named = requested ?? (stated(volume) === undefined ? defaultTarget(view)?.id : undefined);
   if (named === undefined && stated(volume) === undefined)
     throw invalidArgument(
       `volume ${volume.name} has no x-backup in a deployed service; ${only ? `name a target with --to${second ? '' : ` ${only.id}`}` : 'create a target with "swarmd backup-target create", and name it with --to'}`,
     );
-  const group = groupOf(drafting);
+  const group = groupOf(drafting).filter(
+    (one) => one === volume || !(policyOf(view, one)?.noBackup ?? hasVanished(view, one, drafting.nowMs)),
+  );
   const volumes = group.filter((one) => stated(volume) === undefined || stated(one) !== undefined);
   for (const target of volumes.map((one) => named ?? stated(one) ?? ''))
     if (view.get('backupTarget', target) === undefined)
@@ -220,15 +224,4 @@ function draftBackup(drafting: Drafting, named: string | undefined): Draft {
       return note;
     });
   return { volumes, target: named, notes: [...omission, ...notes] };
-}
-
-/** The safest mode and the shortest pause that any of the volumes asks for. One without a policy is not read live. */
-function captureOf(view: StateView, volumes: readonly ManagedVolume[]): CapturePolicy {
-  const stated = volumes.map((one) => policyOf(view, one)?.capture);
-  const modes = new Set(stated.map((capture = DEFAULT_CAPTURE) => capture.mode));
-  const limits = stated.flatMap((capture) => (capture?.mode === 'pause' ? capture.maxPauseMs : []));
-  return {
-    mode: (['stop', 'pause', 'live'] as const).find((mode) => modes.has(mode)) ?? DEFAULT_CAPTURE.mode,
-    maxPauseMs: limits.length === 0 ? DEFAULT_CAPTURE.maxPauseMs : Math.min(...limits),
-  };
 }

@@ -1,28 +1,36 @@
 /** Which backups go. */
 import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
 import { DEFAULT_RETENTION, LEFTOVER_BACKUPS_MAX } from '../../../../model/volumes/policy.ts';
-import { retained } from '../../../../model/volumes/retention.ts';
+import { retained, retainedManual } from '../../../../model/volumes/retention.ts';
 import type { Action } from '../../../state/actions.ts';
 import {
   backupsOf,
   lastGoodBackup,
   lastPreparedBackup,
   openOperations,
-  policyOf,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { changeVolume, remove } from './records.ts';
+import { policyOf, usesDefaultKeep } from '../../../state/volume-policy.ts';
+import { utcText } from '../../../../model/cron.ts';
+import { counted } from '../../../../base/counted.ts';
 
 /** The most snapshots that wait for a target to delete them. Beyond it, their records stay too. */
 const EXPIRED_MAX = 200;
+/** The most backups that fit in one note. */
+const NAMED_MAX = 15;
 
 function keptBackups(view: StateView, volume: ManagedVolume): VolumeBackup[] {
   const all = backupsOf(view, volume.id);
   const policy = policyOf(view, volume)?.backup;
   // Only a policy gives backups up, and only at its own target.
   if (policy === undefined) return all;
-  const { to, keep = DEFAULT_RETENTION } = policy;
-  const ruled = all.filter(({ target }) => target === to);
+  const { to, schedule, keep = DEFAULT_RETENTION } = policy;
+  // Neither a new default nor the removal of a policy deletes what was kept under other rules.
+  const isDefaultKeep = usesDefaultKeep(view, volume);
+  const isRuled = ({ target, hasDefaultKeep }: VolumeBackup): boolean =>
+    target === to && (hasDefaultKeep ?? !isDefaultKeep);
+  const ruled = all.filter(isRuled);
   const good = ruled.filter(({ verified }) => !verified?.error);
   const inUse = new Set(
     openOperations(view).flatMap(({ volumes }) => volumes.map(({ backupId }) => backupId)),
@@ -33,14 +41,17 @@ function keptBackups(view: StateView, volume: ManagedVolume): VolumeBackup[] {
     good.find(({ meta }) => meta.version <= index),
   ]);
   const complete = good.filter(({ preBackup }) => preBackup !== 'skipped');
+  // A manual backup after a bad migration must not replace that of the night before.
+  const scheduled = schedule === undefined ? [] : complete.filter(({ isManual }) => !isManual);
   const kept = new Set([
-    ...[ruled, good, complete].flatMap((backups) => [...retained(backups, keep)]),
+    ...[ruled, good, complete, scheduled].flatMap((backups) => [...retained(backups, keep)]),
+    ...retainedManual(ruled, keep),
     // The service with the hook may have gone, while another still mounts the volume.
     good.find(({ preBackup }) => preBackup === 'passed'),
     ...saved,
   ]);
   return all.filter(
-    (one) => one.target !== to || kept.has(one) || inUse.has(one.id) || one.id === volume.keptBackup,
+    (one) => !isRuled(one) || kept.has(one) || inUse.has(one.id) || one.id === volume.keptBackup,
   );
 }
 
@@ -70,6 +81,19 @@ export function planRetention(view: StateView, volumes: readonly ManagedVolume[]
       ...changeVolume(volume, { expired: [...waiting, ...added] }),
     ];
   });
+}
+
+/** Names those of the `earlier` backups that retention has given up since. */
+export function expiryNotes(view: StateView, earlier: readonly VolumeBackup[]): string[] {
+  const gone = earlier.filter(({ id }) => view.get('volumeBackup', id) === undefined);
+  return Array.from(
+    Map.groupBy(gone, ({ volumeId }) => view.get('managedVolume', volumeId)?.name),
+    ([name, backups]) => {
+      const named = backups.slice(0, NAMED_MAX).map(({ id, at }) => `${id.slice(0, 12)} from ${utcText(at)}`);
+      const more = backups.length > NAMED_MAX ? `, and ${backups.length - NAMED_MAX} older` : '';
+      return `deleting ${counted(backups.length, 'expired backup')} of ${name}: ${named.join(', ')}${more}`;
+    },
+  );
 }
 
 /** Whether an operation uses the volume, or restores another from its backups. */

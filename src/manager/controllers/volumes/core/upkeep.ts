@@ -26,6 +26,8 @@ import { changeVolume, put, nodeRefusal, remove, withNodes } from './records.ts'
 import { compareJoins, joinedSince } from '../../../state/join-order.ts';
 import { confirmed, doubtOf } from '../../../state/volume-doubts.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
+import { policyOf } from '../../../state/volume-policy.ts';
+import { accepted } from './content.ts';
 
 /** Removed nodes whose machines are still expected back. */
 const REMOVED_NODES_MAX = 8;
@@ -48,6 +50,13 @@ export function planUpkeep(view: StateView, volume: ManagedVolume, nowMs: number
       failures: {},
       scratchNodes: withNodes(volume.scratchNodes, volume.nodeId),
     });
+  if (hasIdleRepository(view, volume))
+    return [
+      put('managedVolume', {
+        ...accepted(volume),
+        scratchNodes: withNodes(volume.scratchNodes, volume.nodeId),
+      }),
+    ];
 
   const isMember = (id: NodeId): boolean => view.get('node', id) !== undefined;
   const dropped = wantsNoCopies(view, volume) ? [volume, ...volume.copies].map(({ nodeId }) => nodeId) : [];
@@ -80,6 +89,16 @@ export function planUpkeep(view: StateView, volume: ManagedVolume, nowMs: number
     ...((volume.scratchNodes ?? scratchNodes[0]) && { scratchNodes }),
     ...(volume.formerMachines && { formerMachines: Object.fromEntries<FormerMachine>(machines) }),
   });
+}
+
+/** Opting out frees the room that captures have taken on the node. Forgetting them makes this happen once. */
+function hasIdleRepository(view: StateView, volume: ManagedVolume): boolean {
+  const { name, nodeId, content, failures, copies } = volume;
+  if ((content ?? failures.backup) === undefined || content?.loss || copies.length > 0) return false;
+  return (
+    policyOf(view, volume)?.noBackup === true &&
+    copiesWanted(view, volumeGroup(view, [name], nodeId).names) === 0
+  );
 }
 
 /** A prune deletes the volumes from before `up -V`. The backups and moves of their group must go on. */

@@ -57,7 +57,9 @@ export function volumeEvents(entry: Entry, before: ManagedVolume | null, after: 
   }
   if (refill === undefined || refill.alertedAt === before.refill?.alertedAt) return;
   const parts = [
-    `every file of volume ${name} on ${hostname} is new, so it may have been emptied`,
+    after.content?.hasData === false
+      ? `volume ${name} on ${hostname} was found empty, and its backups go on`
+      : `every file of volume ${name} on ${hostname} is new, so it may have been emptied`,
     ...(refill.keptAs ? [`its last copy is kept as volume ${refill.keptAs}`] : []),
     ...(keptBackup ? [`backup ${keptBackup} is kept`] : []),
     `if this recurs within ${REFILL_ROUTINE_DAYS} days, it counts as its program's normal work`,

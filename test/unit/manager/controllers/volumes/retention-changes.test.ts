@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newVolume } from '../../../../../src/manager/controllers/volumes/core/adoption.ts';
 import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
-import { policyOf } from '../../../../../src/manager/state/managed-volumes.ts';
 import { clusterWithTarget, withVolume } from '../../../../support/fixtures/backed-up-stack.ts';
 import { backupCreation } from '../backup-targets/fixtures.ts';
+import { policyOf } from '../../../../../src/manager/state/volume-policy.ts';
 
 type Cluster = ReturnType<typeof clusterWithTarget>;
 

@@ -1,0 +1,44 @@
+/** What a backup's record says about how it was made. Retention and restores read it. */
+import { LEVEL_0_4, reportedLevel } from '../../../../base/feature-level.ts';
+import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../model/volumes/objects.ts';
+import { clusterLevel } from '../../../state/feature-levels.ts';
+import { statedPolicy } from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { usesDefaultKeep } from '../../../state/volume-policy.ts';
+
+/** They apply at any target, and so also while none is the default. */
+export function excludedPaths(view: StateView, volume: ManagedVolume): readonly string[] {
+  return statedPolicy(view, volume)?.backup?.exclude ?? [];
+}
+
+function canExclude(view: StateView, { nodeId }: ManagedVolume): boolean {
+  const node = view.get('node', nodeId);
+  return node !== undefined && reportedLevel(node) >= LEVEL_0_4;
+}
+
+export function backupMarks(
+  view: StateView,
+  { cause }: VolumeOperation,
+  volume: ManagedVolume,
+): Pick<VolumeBackup, 'isManual' | 'hasDefaultKeep' | 'excluded'> {
+  if (clusterLevel(view) < LEVEL_0_4) return {};
+  const excluded = canExclude(view, volume) ? excludedPaths(view, volume) : [];
+  return {
+    ...(cause === 'user' && { isManual: true }),
+    ...(usesDefaultKeep(view, volume) && { hasDefaultKeep: true }),
+    ...(excluded.length > 0 && { excluded }),
+  };
+}
+
+export function exclusionNotes(view: StateView, volume: ManagedVolume): string[] {
+  if (excludedPaths(view, volume).length === 0 || canExclude(view, volume)) return [];
+  return [`this backup has all of ${volume.name}; upgrade node ${volume.hostname} to exclude paths`];
+}
+
+/** For a restore. */
+export function omissionNotes(name: string, backup: VolumeBackup | undefined): string[] {
+  if (backup?.excluded === undefined) return [];
+  return [
+    `the backup of ${name} excludes ${backup.excluded.join(', ')}, so the restored data lacks these paths`,
+  ];
+}
