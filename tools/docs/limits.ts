@@ -328,6 +328,8 @@ const blocks: readonly string[] = [
     ['namespaces and `volumes_from` entries that a service shares', count(SHARES_MAX), 'rejected'],
     ['volumes of a service that have a policy', count(volumePolicy.VOLUME_POLICIES_MAX), 'rejected'],
     ['backups that a policy keeps', count(volumePolicy.KEPT_BACKUPS_MAX), 'rejected'],
+    ['recent manual backups of a volume that retention spares', count(volumePolicy.MANUAL_BACKUPS_MAX), '`keep` decides on older ones'],
+    ['paths that a policy excludes', count(volumePolicy.EXCLUDED_PATHS_MAX), 'rejected'],
     ['backups of a volume at a target without a policy', count(volumePolicy.KEPT_BACKUPS_MAX), 'rejected'],
     [
       'backups of all removed volumes',
