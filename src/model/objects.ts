@@ -527,6 +527,8 @@ export interface VolumeLocation {
     /** The generations of the slot's anonymous volumes that have had data, in the order of their last use. */
     readonly generations?: readonly number[];
   };
+  /** The project's directory that the volume stands for. */
+  readonly directory?: Directory;
   /** No task has started on the volume yet, so it has no data. */
   readonly unused?: true;
   /** The last task that was placed away from its data. */
@@ -625,6 +627,7 @@ export const tableNames = [
 
 export { STACK_LABEL } from './meta.ts';
 import type { Election, Slowness } from './status/slowness.ts';
+import type { Directory } from './volumes/home.ts';
 
 /** Whether the node may be running tasks: its daemon is connected or restarting. */
 export function isNodeUp({ status }: Pick<ClusterNode, 'status'>): boolean {

@@ -31,6 +31,10 @@ export interface VolumeView {
   readonly nodes: number;
   /** For each node on which it has a policy or had an operation, also if only backups are left. */
   readonly managed?: readonly ManagedVolumeView[];
+  /** Of a host path, or of a project's directory on its home machine. */
+  readonly path?: string;
+  /** It is no directory of a project: it never moves, and is backed up only on request. */
+  readonly isHostPath?: true;
   /** For an anonymous volume: the nodes that its task has left. */
   readonly formerNodes?: readonly string[];
   /** It holds data of that volume, which a move, a restore or a failover set aside. */

@@ -28,6 +28,7 @@ import type { VolumePolicy } from './volumes/policy.ts';
 
 export type * from './container-spec.ts';
 export type { Labels } from './meta.ts';
+import type { Directory } from './volumes/home.ts';
 
 /** Name and labels, common to all specs. */
 export interface Annotations {
@@ -101,6 +102,8 @@ export interface Placement {
   readonly tolerations?: readonly Toleration[];
   readonly spreadLimits?: readonly SpreadLimit[];
   readonly replicaLimits?: readonly ReplicaLimit[];
+  /** The host paths among its mounts that are volumes too (ADR 144). */
+  readonly directories?: readonly Directory[];
 }
 
 /**

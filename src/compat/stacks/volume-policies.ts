@@ -7,6 +7,9 @@ import type { StackDefinition } from '../../model/stack/definition.ts';
 import { validateServiceSpec } from '../../model/validation/service.ts';
 import { mountsOfVolume, withImpliedSettings } from '../../model/volumes/policy-rules.ts';
 
+/** The sources of policies that a mount states. No client sends an origin for them. */
+const OF_MOUNT = /:\/|_(?:bind|files)\./;
+
 /** The definition with the deployed policies that its client could not read, and what now contradicts them. */
 export function keepUnreadPolicies(
   definition: StackDefinition,
@@ -23,7 +26,10 @@ export function keepUnreadPolicies(
     const volumePolicies = (
       holders.find((one) => one.spec.name === spec.name)?.spec.volumePolicies ?? []
     ).filter(
-      ({ source }) => origins[`volume/${source}`] === undefined && mountsOfVolume(spec, source).length > 0,
+      ({ source }) =>
+        !OF_MOUNT.test(source) &&
+        origins[`volume/${source}`] === undefined &&
+        mountsOfVolume(spec, source).length > 0,
     );
     if (volumePolicies.length === 0) return spec;
     const kept = validateServiceSpec(withImpliedSettings({ ...spec, volumePolicies }));

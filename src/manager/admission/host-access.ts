@@ -22,7 +22,7 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from '../../model/spec.ts';
-import { filePaths, lentMountNeeds, mountNeeds, podBorrowers } from './mounts.ts';
+import { filePaths, lentMountNeeds, mountNeeds, podBorrowers, bindNeeds } from './mounts.ts';
 import { below, classify, each, need, type Need, type Rules, settingRules } from './needs.ts';
 import { literalPath } from './patterns.ts';
 import { isNodeOnly, readAuthUrl } from '../../model/routes/forward-auth.ts';
@@ -123,6 +123,7 @@ const podRules: Rules<PodContainer, Annotations> = {
 };
 
 const placementRules: Rules<Placement, null> = settingRules(placementSettings, {
+  directories: (all) => each(all, ({ path }) => bindNeeds(literalPath(path), false)),
   tolerations: (list) =>
     each(list, ({ key = '*', effect }) => when(effect !== 'prefer-no-schedule', need('toleration', key))),
 });

@@ -24,7 +24,7 @@ const SOCKETS = [
 /** Options of a tmpfs volume. Others, such as `bind`, are flags that make the kernel ignore the type. */
 const TMPFS_OPTION = /^(?:(?:size|uid|gid|mode|nr_inodes)=\w+%?|r[ow]|(?:no)?(?:exec|atime)|nosuid|nodev|)$/;
 
-function bindNeeds(path: string, readOnly: boolean): Need[] {
+export function bindNeeds(path: string, readOnly: boolean): Need[] {
   if (ENGINE_SOCKETS.includes(path)) return [need('engine-socket')];
   const tree: Grant = { kind: 'bind', value: path.endsWith('/*') ? path : cleanPath(`${path}/*`) };
   const hasSocket =

@@ -14,7 +14,7 @@ import { filesOfRoute } from '../../model/routes/files.ts';
 import { readAuthUrl } from '../../model/routes/forward-auth.ts';
 import type { ForwardAuth } from '../../model/routes/route.ts';
 import { ONE_OFF_LABEL, originOf } from '../../model/stack/one-off.ts';
-import { isNamedVolume } from '../../model/volumes/mounts.ts';
+import { namedForms } from '../../model/volumes/directories.ts';
 
 function inContainers({ task }: ServiceSpec, needsOf: (container: ContainerSpec) => Need[]): Need[] {
   return [
@@ -39,12 +39,13 @@ export function inVolumes(
   return inContainers(spec, ({ mounts }) =>
     below(
       'mounts',
-      each(mounts, (mount) => {
-        if (!isNamedVolume(mount)) return [];
-        return volumePatterns(mount.source ?? '', spec).flatMap((volume) =>
-          needsOf(volume, mount, keptLineage(volume).at(-1) ?? volume),
-        );
-      }),
+      each(mounts, (stated) =>
+        namedForms(spec.task, stated).flatMap((mount) =>
+          volumePatterns(mount.source ?? '', spec).flatMap((volume) =>
+            needsOf(volume, mount, keptLineage(volume).at(-1) ?? volume),
+          ),
+        ),
+      ),
     ),
   );
 }

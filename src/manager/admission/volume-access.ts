@@ -12,9 +12,11 @@ import type { ProposedState } from './proposed-state.ts';
 import { indirectAccess } from './references.ts';
 import { refusalOf } from './refusal.ts';
 import { ServiceNeeds } from './service-needs.ts';
+import { bindNeeds } from './mounts.ts';
+import { literalPath } from './patterns.ts';
 
 /** With an empty `stack`, the name decides whose it is. */
-export type OwnedVolume = Pick<ManagedVolume, 'name' | 'stack'>;
+export type OwnedVolume = Pick<ManagedVolume, 'name' | 'stack' | 'directory'>;
 
 /** The caller's stack that owns the volume, or else one that has a grant for it. */
 export function reachingStack(
@@ -53,6 +55,22 @@ export function admitVolumeContent(state: ProposedState, caller: Caller, stack: 
     ...state.ungranted(stack, indirectAccess(state, spec)),
     ...new ServiceNeeds(state, caller.stacks !== null).ofAdditions(null, spec),
   ].map((one) => ({ ...one, setting: 'its content' }));
+  const refusal = refusalOf(caller, needs.length === 0 ? [] : [{ object: `volume ${name}`, stack, needs }]);
+  if (refusal !== null) throw refusal;
+}
+
+/** Throws unless `stack` could bind the host path that the volume stands for. */
+export function admitDirectory(
+  state: ProposedState,
+  caller: Caller,
+  stack: string,
+  { name, directory }: OwnedVolume,
+  isWrite: boolean,
+): void {
+  if (caller.role === 'admin' || directory === undefined) return;
+  const needs = state
+    .ungranted(stack, bindNeeds(literalPath(directory.path), !isWrite))
+    .map((one) => ({ ...one, setting: 'its path' }));
   const refusal = refusalOf(caller, needs.length === 0 ? [] : [{ object: `volume ${name}`, stack, needs }]);
   if (refusal !== null) throw refusal;
 }

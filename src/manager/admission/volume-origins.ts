@@ -8,28 +8,30 @@ import { grantText, type VolumeOrigin } from '../../model/access/grant.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { isNamedVolume } from '../../model/volumes/mounts.ts';
 import type { Action } from '../state/actions.ts';
 import { clusterLevel } from '../state/feature-levels.ts';
 import { emptyPlan, type Plan, type PlanContext, servicesOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { volumeNeeds } from './mounts.ts';
 import { namePattern, stackOf } from './patterns.ts';
+import { namedForms } from '../../model/volumes/directories.ts';
 
 export type Origin = Pick<VolumeOrigin, 'volume' | 'stack' | 'access'>;
 
 export function originsOf(spec: ServiceSpec): Origin[] {
   const stack = stackOf(spec);
   return containersOf(spec.task).flatMap(({ mounts }) =>
-    mounts.filter(isNamedVolume).flatMap((mount) => {
-      const volume = namePattern(mount.source ?? '', spec);
-      const accesses = volumeNeeds(mount.volume ?? {}).flatMap(({ grant }) =>
-        grant === null ? [] : [grantText(grant)],
-      );
-      // `shop_db_data` could be of `shop` or of `shop_db`.
-      const isAmbiguous = stack !== '' && volume.startsWith(`${stack}_`) && /\*|_.*_/.test(volume);
-      return [...accesses, ...(isAmbiguous ? [''] : [])].map((access) => ({ volume, stack, access }));
-    }),
+    mounts
+      .flatMap((one) => namedForms(spec.task, one))
+      .flatMap((mount) => {
+        const volume = namePattern(mount.source ?? '', spec);
+        const accesses = volumeNeeds(mount.volume ?? {}).flatMap(({ grant }) =>
+          grant === null ? [] : [grantText(grant)],
+        );
+        // `shop_db_data` could be of `shop` or of `shop_db`.
+        const isAmbiguous = stack !== '' && volume.startsWith(`${stack}_`) && /\*|_.*_/.test(volume);
+        return [...accesses, ...(isAmbiguous ? [''] : [])].map((access) => ({ volume, stack, access }));
+      }),
   );
 }
 

@@ -7,13 +7,14 @@ import {
   type VolumeBackup,
   type VolumeOperation,
 } from '../../model/volumes/objects.ts';
-import { nameInSlot } from '../../model/volumes/policy-rules.ts';
+import { nameInSlot, isMountSource } from '../../model/volumes/policy-rules.ts';
 import type { VolumePolicy } from '../../model/volumes/policy.ts';
 import { newMemo } from './memo.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
 import { anonymousPattern, parseAnonymous } from '../../model/stack/project.ts';
+import { isMountedAs } from './mount-policies.ts';
 
 /** Finds the objects of a table that have a key, ordered by id. */
 function lookup<T extends keyof Tables>(
@@ -44,7 +45,10 @@ const operations = lookup('volumeOperation', (one) =>
 const services = lookup('service', ({ spec, pendingDelete }) =>
   pendingDelete
     ? []
-    : (spec.volumePolicies ?? []).flatMap(({ source }) => [ANY, isTemplate(source) ? TEMPLATE : source]),
+    : (spec.volumePolicies ?? []).flatMap(({ source }) => [
+        ANY,
+        isTemplate(source) || isMountSource(source) ? TEMPLATE : source,
+      ]),
 );
 
 /** By name, or by a prefix or pattern of anonymous volumes. */
@@ -122,6 +126,7 @@ export function servicesWithPolicies(view: StateView): Service[] {
 }
 
 function namesVolume(view: StateView, service: Service, source: string, name: string): boolean {
+  if (isMountSource(source)) return isMountedAs(service, source, name);
   if (!isTemplate(source)) return source === name;
   if (!name.startsWith(source.slice(0, source.indexOf(TEMPLATE)))) return false;
   const isIts = (slot: number): boolean => nameInSlot(source, service, slot) === name;

@@ -22,6 +22,7 @@ import { isInForce } from './volume-locations.ts';
 import { doubtOf, doubtText, pendingDoubt, seemsMoved } from './volume-doubts.ts';
 import { hostnameOf } from './hostname.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from './task-data.ts';
+import { hostData } from '../../model/placement/host-paths.ts';
 
 /** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
 export function mountKeys(task: Task): string[] {
@@ -29,10 +30,12 @@ export function mountKeys(task: Task): string[] {
   return traitsOf(task.serviceAnnotations).keepsAnonymousVolumes ? [...names, anonymousPrefix(task)] : names;
 }
 
-/** {@link mountKeys} on a given node, which adds the volumes that are named after it. */
+/** {@link mountKeys} on a given node, which adds its host paths and the volumes that are named after it. */
 export function mountKeysOn(view: StateView, task: Task, nodeId: string): string[] {
   const node = view.get('node', nodeId);
-  return node === undefined ? mountKeys(task) : [...mountKeys(task), ...nodeBoundVolumes(task, node)];
+  if (node === undefined) return mountKeys(task);
+  const paths = hostData(task.serviceAnnotations, task.spec).map(({ name }) => name);
+  return [...mountKeys(task), ...nodeBoundVolumes(task, node), ...paths];
 }
 
 export function mountKey(name: string): string {

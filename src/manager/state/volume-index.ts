@@ -17,6 +17,7 @@ import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 import { compareJoins, joinedSince, type Loss, nodeLoss } from './join-order.ts';
 import { compact } from '../../base/compact.ts';
+import { isHome } from '../../model/volumes/directories.ts';
 
 /** Values by volume name and key. */
 class ByName<K, V> {
@@ -143,13 +144,16 @@ export function offersVolume(node: ClusterNode, name: string): boolean {
  * requires the data would take the new volume for it, also on a machine that has rejoined.
  */
 export function existingVolumes(view: StateView, task: Task): string[] {
-  return localVolumes(task).flatMap(({ name }) => {
+  return localVolumes(task).flatMap(({ name, directory }) => {
     const [index, node] = [view.derived(volumeIndex), view.get('node', task.nodeId)];
+    if (isHome(directory?.home, node)) return [];
     const former = index
       .records(name)
       .filter((one) => node !== undefined && isRequiredData(one) && isLaterNode(view, one, node));
     const records = [...index.requiredOn(name, task.nodeId), ...former];
-    return records.some(({ unused }) => unused !== true) ? name : [];
+    return records.some((one) => one.unused !== true && (directory ?? !isHome(one.directory?.home, node)))
+      ? name
+      : [];
   });
 }
 

@@ -34,6 +34,8 @@ import { holdsPlace, isTerminalState } from '../../model/task-state.ts';
 import type { StateView } from './view.ts';
 import { waitingTasks } from './waiting-tasks.ts';
 import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from './volume-index.ts';
+import { isHome } from '../../model/volumes/directories.ts';
+import { isOfOtherCheckout } from './directories.ts';
 
 /** After this long, a node has certainly reported a volume that a task created. */
 const REPORTED_MS = 30_000;
@@ -48,9 +50,9 @@ export function recordedVolumes(view: StateView, task: Task): readonly LocalVolu
   const volumes = localVolumes(task);
   const service = volumes.length === 0 ? undefined : view.get('service', task.serviceId);
   if (service === undefined || !isGlobal(service)) return volumes;
-  return volumes.map(({ name }) => ({
-    name,
-    id: perNodeId(name, service.spec.name, task.nodeId),
+  return volumes.map((volume) => ({
+    ...volume,
+    id: perNodeId(volume.name, service.spec.name, task.nodeId),
     isPerSlot: false,
   }));
 }
@@ -100,6 +102,8 @@ export function placedAt(record: VolumeLocation): number {
 /** Whether the node's report shows that the record's volume was deleted there. */
 export function isDeleted(record: VolumeLocation, node: ClusterNode, nowMs: number): boolean {
   if (record.unused === true || reportsVolume(node, volumeName(record))) return false;
+  // As under Compose, a user may delete a directory to start anew.
+  if (isHome(record.directory?.home, node)) return false;
   const isReportWhole = (node.description.volumes?.local.length ?? Infinity) < REPORTED_VOLUMES_MAX;
   return isReportWhole && nowMs - record.meta.updatedAt > REPORTED_MS;
 }
@@ -122,7 +126,7 @@ export function ownerOf(view: StateView, { user }: VolumeLocation): Service | un
 /** Whether the record's data is required, given the current spec of a service that mounts it. */
 export function isRequiredBy(view: StateView, service: Service, record: VolumeLocation): boolean {
   const affinity = service.spec.task.placement.volumeAffinity;
-  if (affinity === 'required') return true;
+  if (affinity === 'required' || record.directory !== undefined) return true;
   if (affinity === undefined) return isRequiredData(record) || isPerSlotRecord(record);
   if (record.required !== true) return false;
   return (
@@ -174,6 +178,11 @@ export function launchObstacle(view: StateView, task: Task): string | null {
 
 /** The record of the data that the task must find in this volume; undefined if it may start on an empty one. */
 export function requiredData(view: StateView, task: Task, volume: LocalVolume): VolumeLocation | undefined {
+  const record = requiredRecord(view, task, volume);
+  return record && isOfOtherCheckout(view, record, volume) ? undefined : record;
+}
+
+function requiredRecord(view: StateView, task: Task, volume: LocalVolume): VolumeLocation | undefined {
   const service = view.get('service', task.serviceId);
   if (service === undefined) return undefined;
   const own = dataRecord(view, volume.id);

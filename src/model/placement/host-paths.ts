@@ -1,7 +1,9 @@
 /** The files and devices of its machine that a service uses. */
 import { containersOf } from '../pod.ts';
-import type { ServiceSpec } from '../spec.ts';
+import type { ServiceSpec, Annotations, TaskSpec } from '../spec.ts';
 import { classifyMount, isSystemPath } from '../volumes/mounts.ts';
+import { allMounts, asVolumes, boundPath, DATA_NAME_MAX, escapedPath } from '../volumes/directories.ts';
+import { STACK_LABEL } from '../meta.ts';
 
 export interface HostPath {
   readonly path: string;
@@ -25,5 +27,22 @@ export function hostPaths(spec: ServiceSpec): HostPath[] {
 
 /** One of them that another machine cannot be expected to have. */
 export function immovablePath(spec: ServiceSpec): string | undefined {
-  return hostPaths(spec).find(({ path }) => path.startsWith('/dev/') || !isSystemPath(path))?.path;
+  return hostPaths({ ...spec, task: asVolumes(spec.task) }).find(
+    ({ path }) => path.startsWith('/dev/') || !isSystemPath(path),
+  )?.path;
+}
+
+/** `shop_host.srv.data` for `/srv/data`. The owner is a stack, or else a service. */
+export function hostVolume(owner: string, path: string): string {
+  const prefix = `${owner}_host.`;
+  return prefix + (escapedPath(path.slice(1)) || '_').slice(prefix.length - DATA_NAME_MAX);
+}
+
+/** The written binds that are no directories of a project, with their names as volumes. */
+export function hostData(service: Annotations, spec: TaskSpec): { name: string; path: string }[] {
+  return allMounts(asVolumes(spec)).flatMap((mount) => {
+    const path = mount.type === 'bind' && !mount.readOnly ? boundPath(mount) : undefined;
+    if (path === undefined || isSystemPath(path)) return [];
+    return { name: hostVolume(service.labels[STACK_LABEL] || service.name, path), path };
+  });
 }

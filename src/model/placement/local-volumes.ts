@@ -12,6 +12,7 @@ import type { Mount, ServiceSpec, TaskSpec } from '../spec.ts';
 import { serviceOfPrefix } from '../stack/project.ts';
 import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../task-template.ts';
 import { classifyMount, followsSlot, type MountClass } from '../volumes/mounts.ts';
+import { asVolumes, type Directory } from '../volumes/directories.ts';
 
 /** How long a task waits for the node that has its data, unless its affinity is `required`. */
 export const VOLUME_WAIT_MS = 5 * 60_000;
@@ -25,6 +26,7 @@ export interface LocalVolume {
   readonly id: VolumeId;
   /** Whether the name contains the slot. */
   readonly isPerSlot: boolean;
+  readonly directory?: Directory;
 }
 
 const NO_NODE = { hostname: '', platform: { os: '', architecture: '' } };
@@ -39,7 +41,8 @@ function hasSlotInName({ nameDependsOn }: MountClass): boolean {
   return nameDependsOn === 'slot' || nameDependsOn === 'ordinal';
 }
 
-function mountsOf(spec: TaskSpec): readonly Mount[] {
+function mountsOf(stated: TaskSpec): readonly Mount[] {
+  const spec = asVolumes(stated);
   return isPod(spec) ? containersOf(spec).flatMap((one) => one.mounts) : spec.container.mounts;
 }
 
@@ -107,7 +110,8 @@ function expandLocalVolumes(task: Task): readonly LocalVolume[] {
     const isPerSlot = hasSlotInName(facts);
     const name = expanded.value;
     const id = isPerSlot ? (name as VolumeId) : locationId(name, task.serviceAnnotations.name, task.slot);
-    volumes.set(name, { name, id, isPerSlot });
+    const directory = task.spec.placement.directories?.find((one) => one.name === name);
+    volumes.set(name, { name, id, isPerSlot, ...(directory && { directory }) });
   }
   return [...volumes.values()];
 }

@@ -22,6 +22,7 @@ import { clusterDigestsOf } from '../images/reference.ts';
 import { isBound } from '../network/port-addresses.ts';
 import { allEntries, valueAt } from './entries.ts';
 import { hasShortOptions } from '../workload/mount-options.ts';
+import { isMountSource } from '../volumes/policy-rules.ts';
 
 /** Tests of whether something uses a setting, by the setting's name in messages. */
 type Tests<T> = Readonly<Record<string, (subject: T) => boolean>>;
@@ -173,6 +174,10 @@ export const serviceUses: readonly Use<ServiceSpec>[] = [
       volumePolicies.some(({ backup }) => backup !== undefined && backup.to === undefined),
     'excluding paths from a backup': ({ volumePolicies = [] }) =>
       volumePolicies.some(({ backup }) => backup?.exclude !== undefined),
+  }),
+  ...usesAt<ServiceSpec>(LEVEL_0_4, {
+    'a policy on a mount': ({ volumePolicies = [] }) =>
+      volumePolicies.some(({ source }) => isMountSource(source)),
   }),
   ...workerUses.map((use) => ({ ...use, isUsed: ({ task }: ServiceSpec) => use.isUsed(task) })),
 ];

@@ -1,5 +1,5 @@
 /** The settings that choose the node of a task, and its resources there. */
-import { WORKLOADS_LEVEL } from '../../base/feature-level.ts';
+import { WORKLOADS_LEVEL, LEVEL_0_4 } from '../../base/feature-level.ts';
 import type { Placement, ResourceAmount, ResourceRequirements } from '../spec.ts';
 import { flag, safeInDocker, type Settings } from './setting.ts';
 import { bytes, choice, cpus, integer, textList } from './values.ts';
@@ -77,6 +77,7 @@ export const placementSettings = {
     since: { level: 2, name: 'volume affinity' },
     access: 'safe',
   },
+  directories: { since: { level: LEVEL_0_4, name: 'a directory as a volume' }, access: 'grant' },
   preferredConstraints: {
     value: textList,
     flag: flag(

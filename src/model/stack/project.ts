@@ -2,6 +2,7 @@
 import type { ClusterNode, Task } from '../objects.ts';
 import type { Annotations, ServiceSpec } from '../spec.ts';
 import { LEVEL_0_3, reportedLevel } from '../../base/feature-level.ts';
+import type { Directory } from '../volumes/home.ts';
 
 /** Marks a service that `up` deployed. It is a label of the service, so adding it replaces no task. */
 export const PROJECT_LABEL = 'swarmd.project';
@@ -200,7 +201,17 @@ export interface NodeInventory extends EngineInventory {
   readonly isCurrent: boolean;
 }
 
+/** A directory that a project has, or had before `down`. */
+export interface KnownDirectory {
+  readonly directory: Directory;
+  /** The node that has its data. It may have been removed. */
+  readonly nodeId: string;
+  /** Whether swarmd has ever taken the data to another node. */
+  readonly hasMoved: boolean;
+}
+
 export interface StackInventory {
+  readonly directories?: readonly KnownDirectory[];
   /** The volumes of the query that the caller may know about. */
   readonly searched: readonly string[];
   readonly nodes: readonly NodeInventory[];

@@ -43,6 +43,7 @@ import { updateSettings } from '../settings/update.ts';
 import { settingsSchema, valueSchema } from './settings-schema.ts';
 import { PORT_MAX } from '../network/port-syntax.ts';
 import { volumePolicySchema } from './workload/volume-policies.ts';
+import { directorySchema } from './workload/directories.ts';
 
 const texts = list(text);
 const labels = record(text);
@@ -101,6 +102,7 @@ const placement = settingsSchema<Placement, typeof placementSettings>(placementS
   tolerations: list(workload.tolerationSchema).optional(),
   spreadLimits: list(workload.spreadLimitSchema).optional(),
   replicaLimits: list(workload.replicaLimitSchema).optional(),
+  directories: list(directorySchema).optional(),
 });
 
 const attachment = object<NetworkAttachmentConfig>({

@@ -9,12 +9,15 @@ import { integer, list, nonEmptyText, number, parse, record, text } from './sche
 const name = z.string().max(255).regex(SAFE_VOLUME_NAME, 'is not a valid name');
 const snapshot = z.string().regex(/^\w[\w-]*$/, 'is not the id of a snapshot');
 const snapshots = list(snapshot);
+const hostPath = z.string().startsWith('/');
 const volume = z.object({
   id: name,
   name,
   runtime: z.enum(['docker', 'process']),
   labels: record(text),
   epoch: integer(0),
+  path: hostPath.exactOptional(),
+  isFile: z.literal(true).exactOptional(),
 });
 const remote = z.object({
   url: nonEmptyText,
@@ -62,6 +65,7 @@ const schemas: { readonly [N in StepName]: z.ZodType<Steps[N]['params']> } = {
   measure: z.object({
     names: list(text).transform((names) => names.filter((one) => name.safeParse(one).success)),
     withinMs: number(0),
+    paths: record(hostPath).exactOptional(),
   }),
 };
 

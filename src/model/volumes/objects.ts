@@ -2,6 +2,7 @@
 import type { NodeId } from '../ids.ts';
 import type { Labels, Meta } from '../meta.ts';
 import type { CapturePolicy, DefaultBackup, Retention } from './policy.ts';
+import type { Directory } from './home.ts';
 
 export interface Failure {
   readonly at: number;
@@ -106,6 +107,10 @@ export interface ManagedVolume {
   readonly nodeId: NodeId;
   readonly hostname: string;
   readonly runtime: 'docker' | 'process';
+  /** The path that has the data while the owner is that path's machine. */
+  readonly directory?: Directory;
+  /** That path is no directory of a project, so its tasks would not follow it to another node. */
+  readonly isHostPath?: true;
   /** Of the engine's volume, which another node creates with them. */
   readonly labels: Labels;
   /** Raised by each move, restore and failover, to at least the time in seconds, so a recovered cluster reuses none. */

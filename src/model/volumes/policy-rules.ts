@@ -4,13 +4,13 @@
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { writtenSources } from '../placement/local-volumes.ts';
-import { containersOf } from '../pod.ts';
 import type { Mount, ServiceSpec } from '../spec.ts';
 import { expandTemplate, isTemplate } from '../task-template.ts';
 import { isFenced } from '../workload/exclusivity.ts';
 import { protectsData, type VolumePolicy } from './policy.ts';
 import { taskOrdinal } from '../workload/identity.ts';
 import { isNamedVolume } from './mounts.ts';
+import { allMounts, asVolumes } from './directories.ts';
 
 interface User {
   readonly id: string;
@@ -20,14 +20,25 @@ interface User {
 /** The slots whose volumes' names are compared. */
 const COMPARED_SLOTS_MAX = 1_000;
 
-export function mountsOfVolume({ task }: ServiceSpec, source: string): Mount[] {
-  return containersOf(task).flatMap(({ mounts }) =>
-    mounts.filter((one) => isNamedVolume(one) && one.source === source),
-  );
+/** How a policy names a mount that has no volume's name: `shop_db:/data`. */
+export function mountSource({ name }: ServiceSpec, { target }: Pick<Mount, 'target'>): string {
+  return `${name}:${target}`;
 }
 
-export function writesSource({ task }: ServiceSpec, source: string): boolean {
-  return writtenSources(task).some(({ name }) => name === source);
+export function isMountSource(source: string): boolean {
+  return source.includes(':/');
+}
+
+export function mountsOfVolume(spec: ServiceSpec, source: string): Mount[] {
+  const task = asVolumes(spec.task);
+  return isMountSource(source)
+    ? task.container.mounts.filter((one) => mountSource(spec, one) === source)
+    : allMounts(task).filter((one) => isNamedVolume(one) && one.source === source);
+}
+
+export function writesSource(spec: ServiceSpec, source: string): boolean {
+  if (isMountSource(source)) return mountsOfVolume(spec, source).some(({ readOnly }) => !readOnly);
+  return writtenSources(spec.task).some(({ name }) => name === source);
 }
 
 /** Whether every writer of the volume must stop when its node is cut off. */

@@ -48,7 +48,7 @@ export interface CapturePolicy {
 }
 
 export interface VolumePolicy {
-  /** The source of one of the service's mounts, with its templates not yet expanded. */
+  /** The source of one of the service's mounts, with its templates not yet expanded, or a `mountSource`. */
   readonly source: string;
   readonly backup?: BackupPolicy;
   /** The default target skips it, and nothing reports it as unprotected. */

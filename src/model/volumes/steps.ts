@@ -14,7 +14,11 @@ export const MIRROR_METHOD = 'volumes.read';
 /** A node to the leader, with `{ volumeId, reader }`. It fails unless an operation has that node pull from the caller. */
 export const ADMIT_READER_METHOD = 'volumes.admit';
 
-export type VolumeRef = Pick<ManagedVolume, 'id' | 'name' | 'runtime' | 'labels' | 'epoch'>;
+export type VolumeRef = Pick<ManagedVolume, 'id' | 'name' | 'runtime' | 'labels' | 'epoch'> & {
+  /** On this node the data is this host path, and no volume of the runtime. */
+  readonly path?: string;
+  readonly isFile?: true;
+};
 
 /** A repository at a target. */
 export interface RemoteRepository {
@@ -119,7 +123,7 @@ export interface Steps {
   >;
   /** Sizes on disk, as far as they can be found within the time. Volumes that the node lacks are omitted. */
   measure: Step<
-    { names: readonly string[]; withinMs: number },
+    { names: readonly string[]; withinMs: number; paths?: Labels },
     {
       volumes: readonly { name: string; sizeBytes: number | null; unmovable?: string }[];
       freeBytes: number | null;

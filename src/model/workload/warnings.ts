@@ -42,7 +42,7 @@ function contradictions(spec: ServiceSpec): string[] {
       warnings.push(
         `the volume affinity of global service ${name} has no effect on volume ${byNodeId}. Give it a fixed name: each node has its own`,
       );
-    if (sources.length === 0 && shared.length === 0)
+    if (sources.length === 0 && shared.length === 0 && spec.volumePolicies === undefined)
       warnings.push(
         `the volume affinity of ${name} has no effect: it protects only named local volumes whose names contain neither the node nor the task's id`,
       );

@@ -44,7 +44,7 @@ const PLACES: readonly Place[] = [
   [volumeOptionKeys, 'volumes[].volume.', ['x-gid', 'x-memory', 'x-mode', 'x-scope', 'x-uid']],
   [portKeys, 'ports[].', ['x-dynamic', 'x-proxy-protocol']],
   [fileReferenceKeys, 'secrets[].', ['x-on-change', 'x-variable']],
-  [volumeMountKeys, 'volumes[].', ['x-group', 'x-group-when']],
+  [volumeMountKeys, 'volumes[].', ['x-backup', 'x-capture', 'x-copies', 'x-group', 'x-group-when']],
   [volumeKeys, '', ['x-backup', 'x-capture', 'x-copies', 'x-single-writer']],
 ];
 

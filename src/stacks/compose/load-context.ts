@@ -47,6 +47,8 @@ export interface StackBind {
   readonly origin: string;
   /** Whether the file gives the path relative to itself or to the home directory. */
   readonly isRelative: boolean;
+  /** `~/data`, if the file gives it so. */
+  readonly inHome?: string;
   /** Whether Compose creates the directory if it is missing: in the short syntax, or with `create_host_path`. */
   readonly isCreated: boolean;
   /** Whether the task's node creates it, which it does only with `create_host_path`. */

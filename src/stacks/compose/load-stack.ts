@@ -397,7 +397,7 @@ function readServices(
   }
   readClassicPlacement(read, context);
   linkSharingServices(read, context);
-  applyVolumePolicies(read, declared, root, { warnings: context.warnings, hasDisabled });
+  applyVolumePolicies(read, declared, root, { ...context, hasDisabled });
   const specs = withSelectedPorts(withDependencies(read, context), mapping(node, 'services'), context);
   const named = withAuthServices(
     withNamesAtOwners(withExtraNames(specs, mapping(node, 'services'), context)),

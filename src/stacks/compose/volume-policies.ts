@@ -10,6 +10,7 @@ import {
   policyConflict,
   withImpliedSettings,
   writersOf,
+  mountSource,
 } from '../../model/volumes/policy-rules.ts';
 import {
   type BackupPolicy,
@@ -21,7 +22,7 @@ import {
 } from '../../model/volumes/policy.ts';
 import { checkSpec } from './check-specs.ts';
 import { composeError } from './compose-error.ts';
-import type { Declared, StackVolume } from './load-context.ts';
+import type { Declared, StackVolume, LoadContext } from './load-context.ts';
 import type { ReadService } from './service/sharing.ts';
 import {
   bool,
@@ -37,8 +38,12 @@ import {
   warn,
   type Warnings,
   wrongKind,
+  itemsOf,
 } from './yaml/reader.ts';
 import type { MappingNode } from './yaml/tree.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { PROJECT_LABEL } from '../../model/stack/project.ts';
+import { isNamedVolume } from '../../model/volumes/mounts.ts';
 
 export function readVolumePolicy(
   source: string,
@@ -116,13 +121,50 @@ function copiesReader(warnings: Warnings): Reader<CopiesPolicy> {
   };
 }
 
+const MOUNT_KEYS = ['x-backup', 'x-capture', 'x-copies'];
+
+/** A bind or an anonymous volume has no declaration, so its mount states its policy. */
+function withMountPolicies({ key, node, spec }: ReadService, warnings: Warnings): ServiceSpec {
+  const list = get(node, 'volumes');
+  const volumePolicies = [...(list === undefined ? [] : itemsOf(list, `services.${key}.volumes`))].flatMap(
+    ([item, at]) => {
+      if (item.kind !== 'mapping') return [];
+      const entries = new Map(
+        MOUNT_KEYS.flatMap((name) => {
+          const entry = item.entries.get(name);
+          return entry ? [[name, entry] as const] : [];
+        }),
+      );
+      const source = mountSource(spec, { target: optional(item, at, 'target', text) ?? '' });
+      if (!mountsOfVolume(spec, source).some(isNamedVolume))
+        return readVolumePolicy(source, { ...item, entries }, at, warnings)?.value ?? [];
+      for (const [name, { mark }] of entries)
+        warn(warnings, mark, `${at}.${name}`, `ignored here; write ${name} of the top-level volume`);
+      return [];
+    },
+  );
+  return volumePolicies.length === 0 ? spec : withImpliedSettings({ ...spec, volumePolicies });
+}
+
 /** Changes the specs of `services`, whose shares must be linked. */
 export function applyVolumePolicies(
   services: readonly ReadService[],
   { volumes }: Declared,
   root: MappingNode,
-  { warnings, hasDisabled }: { readonly warnings: Warnings; readonly hasDisabled: boolean },
+  {
+    warnings,
+    hasDisabled,
+    isProject,
+  }: Pick<LoadContext, 'warnings' | 'isProject'> & { readonly hasDisabled: boolean },
 ): void {
+  const change = (service: ReadService, spec: ServiceSpec): void => {
+    // `up` adds the label later.
+    const labels = { ...spec.labels, ...(isProject && { [PROJECT_LABEL]: 'true' }) };
+    if (spec !== service.spec)
+      checkSpec(parseServiceSpec({ ...spec, labels }), root, ['services', service.key], spec.task);
+    service.spec = spec;
+  };
+  for (const service of services) change(service, withMountPolicies(service, warnings));
   const users = () => services.map(({ key, spec }) => ({ id: key, spec }));
   const seen = new Map<string, VolumePolicy>();
   // By name, so that the order of the declarations is no change.
@@ -152,9 +194,7 @@ export function applyVolumePolicies(
         spec = { ...spec, task: { whenCutOff: 'stop', ...spec.task } };
       if (holders.some(({ id }) => id === service.key))
         spec = withImpliedSettings({ ...spec, volumePolicies: [...(spec.volumePolicies ?? []), value] });
-      if (spec !== service.spec)
-        checkSpec(parseServiceSpec(spec), root, ['services', service.key], spec.task);
-      service.spec = spec;
+      change(service, spec);
     }
     const [conflict] = holders.flatMap((one) => policyConflict(users(), one, value, ({ id }) => id) ?? []);
     if (conflict !== undefined) throw error(conflict);

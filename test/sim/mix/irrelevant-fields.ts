@@ -6,7 +6,10 @@ const below = (parent: string, names: string): string[] =>
   names.split(/\s+/).map((name) => `${parent}.${name}`);
 
 export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
-  "the operator's `up` sets it, and no recipe": ['service.task.volumeGeneration'],
+  "the operator's `up` sets it, and no recipe": [
+    'service.task.volumeGeneration',
+    'service.task.placement.directories',
+  ],
   'only the runtime reads it, and every simulated engine supports it': [
     ...below(
       'container',

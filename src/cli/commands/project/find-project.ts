@@ -54,6 +54,11 @@ export async function findProject(cli: CliEnv, command: SwarmdCommand): Promise<
   );
 }
 
+/** The project of the working directory, for a command without a project's flags. */
+export function findNearestProject(cli: CliEnv): Promise<Project> {
+  return readProject(withPwd(cli), { file: [], envFile: [] });
+}
+
 /** Files use `${PWD}`, which `sudo` and systemd do not set. */
 function withPwd(cli: CliEnv): CliEnv {
   return { ...cli, env: { ...cli.env, PWD: cli.env['PWD'] ?? cli.cwd } };

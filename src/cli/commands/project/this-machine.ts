@@ -2,7 +2,7 @@
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { imagesOfServices, withExactImages, withExactMounts } from '../../../model/images/resolve.ts';
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { type ConstraintNode, parseConstraint } from '../../../model/placement/constraint.ts';
 import { predatesProjects } from '../../../model/stack/project.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
@@ -26,6 +26,8 @@ import { registryCheck, shareImages, withOrigins } from './local-images.ts';
 import type { ProjectPlan } from './selection.ts';
 import { outdatedServices, withoutImages } from '../../../stacks/plan/project/local-images.ts';
 import { withNewDefaults } from '../../../stacks/plan/project/defaults.ts';
+import { withDirectories, withMovedDirectories, withoutDirectories } from './binds/directories.ts';
+import { pathKind } from './binds/path-kind.ts';
 
 export interface PlacedPlan extends StackPlan {
   /** The services whose containers have an image that has lost its name. Their specs may not show that. */
@@ -62,9 +64,11 @@ export async function keepWithData(
     listPushed(api, imagesOfServices(loaded.services)),
     inventoryFor(api, loaded, level),
   ]);
-  const { plan, lines, roots } = replaceBinds(loaded, {
+  const paths = { inventory: found, nodes, local: isRemote(endpoint) ? undefined : here, kindOf: pathKind };
+  const moved = withMovedDirectories(loaded, paths);
+  const { plan, lines, roots } = replaceBinds(moved.plan, {
     deployed: deployed.map(({ spec }) => spec),
-    inventory: withoutStaleRecords(found),
+    inventory: withoutDirectories(withoutStaleRecords(found)),
     inactive: inactive === undefined ? [] : bindUses(inactive),
     reader: bindReader(),
     isRemote: isRemote(endpoint),
@@ -90,7 +94,8 @@ export async function keepWithData(
     await rejectRunningCompose(cli, endpoint, stack);
   if (!dryRun && errors.length > 0) throw failedPrecondition(errors.map(escapeValue).join('\n'));
   printWarnings(cli, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
-  for (const line of [...lines, ...newVolumeLines(roots, services, found)]) printError(cli, line);
+  for (const line of [...moved.lines, ...lines, ...newVolumeLines(roots, services, found)])
+    printError(cli, line);
   for (const [service, binds] of Map.groupBy(relativeBinds, (bind) => bind.service)) {
     const sources = [...new Set(binds.map(({ source }) => source))].join(', ');
     printError(cli, `note: ${service} mounts ${sources}, so it stays on this node`);
@@ -105,7 +110,8 @@ export async function keepWithData(
     const images = shared.byService.get(spec.name) ?? [];
     return withExactImages(withExactMounts(spec, images), images);
   });
-  return { ...fitted.plan, services: exact, outdated: outdatedServices(known) };
+  const described = level < LEVEL_0_4 ? exact : withDirectories({ ...plan, services: exact }, paths);
+  return { ...fitted.plan, services: described, outdated: outdatedServices(known) };
 }
 
 function inventoryFor(

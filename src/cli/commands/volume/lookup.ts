@@ -8,6 +8,7 @@ import { withNearestName } from '../../connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printWarnings } from '../../output/format.ts';
 import { clusterLevel } from '../stack/managers.ts';
+import { volumeNameOf } from './path-name.ts';
 
 export function withNodeFlag(command: SwarmdCommand): SwarmdCommand {
   return command.value('--node <node>', 'host name or id of the node, if several have the volume');
@@ -43,9 +44,10 @@ export async function readVolumes(
 export async function findVolumes(
   cli: CliEnv,
   api: ApiConnection,
-  name: string,
+  given: string,
   { node, withSizes = false }: { readonly node?: string | undefined; readonly withSizes?: boolean },
 ): Promise<NodeVolume[]> {
+  const name = await volumeNameOf(cli, api, given);
   const all = await readVolumes(cli, api, name, withSizes);
   if (all.length === 0) {
     const { volumes } = await api.call('volume.list', { name: null });

@@ -14,6 +14,7 @@ import { printError, printLine } from '../../output/format.ts';
 import { confirmRecoverable } from '../backup-target.ts';
 import { withNodeFlag } from './lookup.ts';
 import { continuationText, waitForOperation } from './wait.ts';
+import { volumeNameOf } from './path-name.ts';
 
 type Flags = Partial<
   Record<'node' | 'to' | 'from' | 'at' | 'backup' | 'as', string> & Record<'detach' | 'dryRun', boolean>
@@ -32,10 +33,11 @@ function runOperation(command: SwarmdCommand, run: Run, start: Start): void {
   withNodeFlag(command)
     .flag('-d, --detach', 'do not wait for it to end')
     .flag('--dry-run', 'say what it would do, and change nothing');
-  withConnectionFlags(command).run(run, ([name = '', ...args]) =>
+  withConnectionFlags(command).run(run, ([given = '', ...args]) =>
     withApi(command, run.cli, async (api) => {
       const [{ cli }, flags] = [run, command.opts<Flags>()];
       const { node, dryRun = false, detach = false } = flags;
+      const name = await volumeNameOf(cli, api, given);
       const started = await start(api, { name, dryRun, ...compact({ node }) }, flags, args);
       printLine(cli, escapeValue(`${dryRun ? 'Would start' : 'Started'} the ${operationTitle(started)}`));
       if (dryRun || detach) {
@@ -52,7 +54,7 @@ function runOperation(command: SwarmdCommand, run: Run, start: Start): void {
 
 export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void {
   const sub = (verb: string, text: string): SwarmdCommand =>
-    parent.sub(verb, text).argument('<volume>', 'name');
+    parent.sub(verb, text).argument('<volume>', 'name, or a path such as ./data');
   runOperation(
     sub('backup', 'back up a volume now').value(
       '--to <backup-target>',
@@ -97,7 +99,8 @@ export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void 
   const cancel = withNodeFlag(
     sub('cancel', "end a volume's operation; its tasks go on with the data that they had"),
   );
-  runForEach(cancel, run, async (api, cli, name) => {
+  runForEach(cancel, run, async (api, cli, given) => {
+    const name = await volumeNameOf(cli, api, given);
     const ended = await api.call('volume.cancel', { name, ...compact({ node: cancel.opts<Flags>().node }) });
     printLine(cli, escapeValue(`Cancelled the ${operationTitle(ended)}`));
     if (ended.notes.includes(CHOICE_NOTE)) printLine(cli, `  ${CHOICE_NOTE}`);

@@ -9,6 +9,7 @@ import { printLine } from '../../output/format.ts';
 import { deleteVolume } from '../project/delete-volumes.ts';
 import { waitUntilUnreported } from '../project/inventory.ts';
 import { findVolumes, withNodeFlag } from './lookup.ts';
+import { volumeNameOf } from './path-name.ts';
 
 function theOnly(name: string, found: readonly NodeVolume[]): NodeVolume {
   const [one] = found;
@@ -55,7 +56,8 @@ export function registerVolumeRemoval(parent: SwarmdCommand, run: Run): void {
       '--leftovers <kind>',
       'leave the volume; of its removed or abandoned data, delete the "copies" or forget the "backups"',
     );
-  runForEach(withNodeFlag(remove), run, async (api, cli, name) => {
+  runForEach(withNodeFlag(remove), run, async (api, cli, given) => {
+    const name = await volumeNameOf(cli, api, given, true);
     const { leftovers } = remove.opts<{ leftovers?: string }>();
     if (leftovers !== undefined && leftovers !== 'copies' && leftovers !== 'backups')
       throw new UsageError('--leftovers must be copies or backups', fullName(remove));
@@ -73,7 +75,8 @@ export function registerVolumeRemoval(parent: SwarmdCommand, run: Run): void {
   const abandon = parent
     .sub('abandon', 'stop waiting for the data of volumes, so that their tasks may start empty')
     .argument('<volume...>', 'names, as "service ps" shows them');
-  runForEach(withNodeFlag(abandon), run, async (api, cli, name) => {
+  runForEach(withNodeFlag(abandon), run, async (api, cli, given) => {
+    const name = await volumeNameOf(cli, api, given, true);
     await api.call('volume.abandon', { name, node: abandon.opts<{ node?: string }>().node ?? null });
     printLine(cli, name);
   });

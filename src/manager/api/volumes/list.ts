@@ -24,12 +24,19 @@ import { namedRecords } from '../../state/volume-locations.ts';
 import { lastNodeOf } from '../../state/anonymous-volumes.ts';
 import { recordedHome } from '../../state/anonymous-records.ts';
 import { mountKey } from '../../state/volume-holds.ts';
+import { asVolumes } from '../../../model/volumes/directories.ts';
+import { listData } from '../../state/data-list.ts';
+import { compact } from '../../../base/compact.ts';
+import { hostData } from '../../../model/placement/host-paths.ts';
+import { maskTaskSpec } from '../../../model/access/masks.ts';
 
 interface Found {
   isLocal: boolean;
   driver: string;
   managed?: ManagedVolumeView[];
   formerNodes?: string[];
+  path?: string;
+  isHostPath?: true;
   keptFrom?: string;
   keptAs?: string[];
   readonly services: Set<string>;
@@ -41,6 +48,7 @@ type Entry = (name: string) => Found | undefined;
 
 function namedMounts(service: Service): Mount[] {
   return taskSpecsInUse(service)
+    .map(asVolumes)
     .flatMap(containersOf)
     .flatMap(({ mounts }) => mounts)
     .filter(isNamedVolume);
@@ -99,6 +107,11 @@ function nodesLeft(view: StateView, service: Service, name: string, { nodes }: F
   return current === undefined ? [] : [...nodes].filter((id) => id !== current.id && id !== home?.id);
 }
 
+/** A path may have the value of a variable, which viewers do not see. */
+function showsPath({ role }: Authority, { spec }: Service, name: string): boolean {
+  return role !== 'viewer' || hostData(spec, maskTaskSpec(spec.task)).some((one) => one.name === name);
+}
+
 export function listVolumes(
   view: StateView,
   caller: Authority,
@@ -124,6 +137,16 @@ export function listVolumes(
     const found = isPerSlot ? entry(name) : all.get(name);
     if (isPerSlot) found?.services.add(service.id);
     if (found?.services.has(service.id) === true) found.nodes.add(record.nodeId);
+  }
+  for (const { name, nodeId, kind, path, serviceIds } of listData(view)) {
+    const users = serviceIds.map((id) => view.get('service', id)).filter(isOwn);
+    const found = users.some((one) => kind !== 'host' || showsPath(caller, one, name))
+      ? entry(name)
+      : undefined;
+    if (found === undefined) continue;
+    Object.assign(found, compact({ path, isHostPath: kind === 'host' || undefined }));
+    for (const { id } of users) found.services.add(id);
+    if (view.get('node', nodeId) !== undefined) found.nodes.add(nodeId);
   }
   for (const [name, managed] of managedViews(view, caller, only, nowMs)) {
     const found = entry(name) as Found;

@@ -7,6 +7,7 @@ import type { VolumeSize } from '../../../model/volumes/views.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { callStep } from '../../controllers/volumes/call-step.ts';
 import { listVolumes } from './list.ts';
+import { withPaths } from '../../controllers/volumes/core/paths.ts';
 
 const NODES_IN_FLIGHT_MAX = 128;
 
@@ -22,7 +23,12 @@ export async function measureVolumes(
   const ask = async (nodeId: string, names: readonly string[]): Promise<VolumeSize[]> => {
     const connection = connectionOf(nodeId as NodeId);
     if (connection === null) return [];
-    const { volumes } = await callStep(connection, 'measure', { names, withinMs: MEASURE_MS }, until);
+    const { volumes } = await callStep(
+      connection,
+      'measure',
+      withPaths(view, nodeId, { names, withinMs: MEASURE_MS }),
+      until,
+    );
     return volumes.flatMap(({ name, sizeBytes }) =>
       sizeBytes !== null && names.includes(name) ? { name, nodeId, sizeBytes } : [],
     );

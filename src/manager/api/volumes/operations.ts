@@ -14,6 +14,7 @@ import {
   type OwnedVolume,
   reachesName,
   reachingStack,
+  admitDirectory,
 } from '../../admission/volume-access.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext, NodeApiContext } from '../../calls/context.ts';
@@ -51,6 +52,9 @@ function admitPlan(
         'PERMISSION_DENIED',
         `the ${operation.kind} of ${request.name} includes a volume of another stack, for which ${caller.name} has no grant; ask an operator`,
       );
+    // An operator looks after all data, and only a restore would show or change it.
+    if (request.kind === 'restore' || caller.role !== 'operator')
+      admitDirectory(state, caller, stack, volume, request.kind === 'restore' && request.as === undefined);
     if (request.kind === 'restore') admitVolumeContent(state, caller, stack, volume.name);
   }
 }

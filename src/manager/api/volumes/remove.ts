@@ -33,6 +33,7 @@ import { mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { reportsVolume } from '../../state/volume-index.ts';
 import { isBeingRead } from '../../controllers/volumes/core/retention.ts';
 import { recordedHome } from '../../state/anonymous-records.ts';
+import { hostPathsNamed } from '../../state/data-list.ts';
 
 /** The pattern of `data-{{.Task.Slot}}` would also fit the names of its kept data. */
 function fits(pattern: string, name: string): boolean {
@@ -87,6 +88,7 @@ function obstacleOf(view: StateView, name: string, nodeId: NodeId, isChosen: boo
     isUnusedGeneration(view, name) ? undefined : view.get('service', parseAnonymous(name)?.serviceId ?? ''),
   ].find((one) => one?.pendingDelete === false && !(isChosen && doesWithout(view, one, name, nodeId)));
   if (user !== undefined) return `service ${user.spec.name} mounts it`;
+  if (hostPathsNamed(view, name).some((one) => one.nodeId === nodeId)) return 'a service binds that path';
   const open = operationsOn(view, name, nodeId).find((one) => !isRoutine(one));
   return open === undefined
     ? null

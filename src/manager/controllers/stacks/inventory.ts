@@ -25,6 +25,9 @@ import { ProposedState } from '../../admission/proposed-state.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { holderOf, locatesData, ownerOf } from '../../state/volume-locations.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
+import { movedDirectories } from '../../state/directories.ts';
+import { isBindName, stackOfBind } from '../../../model/volumes/directories.ts';
+import type { StateView } from '../../state/view.ts';
 
 const ANSWER_TIMEOUT_MS = 10_000;
 const QUERIES_IN_FLIGHT_MAX = 128;
@@ -85,7 +88,35 @@ export async function stackInventory(
       .volumeUses()(name)
       .some(({ service }) => !service.pendingDelete && stackOf(service.spec) !== stack),
   );
-  return { searched, nodes, records, shared };
+  return withKnownDirectories(view, stack, { searched, nodes, records, shared });
+}
+
+/** A node reports its directories like volumes, but no client may take them for volumes of the engine. */
+function withKnownDirectories(view: StateView, stack: string, inventory: StackInventory): StackInventory {
+  const moved = movedDirectories(view, stack, inventory.searched).map(({ directory, nodeId }) => ({
+    directory,
+    nodeId,
+    hasMoved: true,
+  }));
+  const recorded = [...view.all('volume')].flatMap((record) => {
+    const { directory } = record;
+    if (directory === undefined) return [];
+    const isOwn = stackOfBind(directory.name) === stack || inventory.searched.includes(directory.name);
+    return isOwn ? { directory, nodeId: holderOf(view, record)?.id ?? record.nodeId, hasMoved: false } : [];
+  });
+  const all = [...recorded, ...moved];
+  if (all.length === 0) return inventory;
+  const binds = new Set(all.map(({ directory }) => directory.name).filter(isBindName));
+  const isVolume = ({ name }: { readonly name: string }): boolean => !binds.has(name);
+  return {
+    ...inventory,
+    searched: inventory.searched.filter((name) => !binds.has(name)),
+    nodes: inventory.nodes.map((one) =>
+      one.isCurrent ? one : { ...one, volumes: one.volumes.filter(isVolume) },
+    ),
+    records: inventory.records.filter(isVolume),
+    directories: [...new Map(all.map((one) => [one.directory.name, one])).values()],
+  };
 }
 
 /** Null if the node is away, has no engine or is too old. */

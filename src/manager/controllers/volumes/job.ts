@@ -17,6 +17,7 @@ import type { PlanTime } from '../../state/planner.ts';
 import { hostnameOf } from '../../state/hostname.ts';
 import { callStep, type StepConnection } from './call-step.ts';
 import { nodeRefusal } from './core/records.ts';
+import { withPaths } from './core/paths.ts';
 
 export interface VolumeDependencies extends ApiContext {
   readonly clock: Clock;
@@ -152,7 +153,7 @@ export class Job {
       const connection = connected();
       if (connection === null) throw new SwarmdError('UNAVAILABLE', 'the connection was lost');
       return await abortable(abort.signal, (signal) =>
-        callStep(connection, step, params, signal, (progress) => {
+        callStep(connection, step, withPaths(view, nodeId, params), signal, (progress) => {
           if (signal.aborted) return;
           timer.cancel();
           timer = clock.setTimer(SILENCE_MAX_MS, onSilence);

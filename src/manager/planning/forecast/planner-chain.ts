@@ -37,6 +37,7 @@ import { planLostAddresses } from '../orchestrator/lost-addresses.ts';
 import { planFormerAddresses } from '../allocator/former-addresses.ts';
 import { planAdoptedKeys } from '../update/adopted-keys.ts';
 import { planEntrances } from '../update/entrances.ts';
+import { planDirectories } from '../volumes/directories.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -68,6 +69,7 @@ export const planners: readonly NamedPlanner[] = [
   // Before all that ask whether a task is up.
   { name: 'unreachable', plan: planUnreachable },
   { name: 'recalls', plan: planRecalls },
+  { name: 'directories', plan: planDirectories },
   { name: 'rejoined', plan: planRejoined },
   // Before the reaper deletes the tasks that show where volumes are.
   { name: 'volumes', plan: planVolumeRecords },

@@ -95,7 +95,7 @@ function mayBeSuperseded(view: StateView, volume: ManagedVolume, id: string): bo
 }
 
 /** The same object if `change` changes none of them. */
-function withTaskSpecs(service: Service, change: (spec: TaskSpec) => TaskSpec): Service {
+export function withTaskSpecs(service: Service, change: (spec: TaskSpec) => TaskSpec): Service {
   const { spec, previousSpec, dependencyStatus: { hold } = {} } = service;
   if ([spec, previousSpec, hold?.released].every((one) => one === undefined || change(one.task) === one.task))
     return service;

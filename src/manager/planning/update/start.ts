@@ -27,11 +27,16 @@ import { runSameTasks } from '../../../model/task-currency.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
 import { isOnTrial } from '../replacement/trial.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
+import { withDirectoriesOf } from '../../../model/volumes/directories.ts';
 
 /** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies or live files differ. */
 function rerun({ jobRuns, ...plain }: Service, spec: ServiceSpec, nowMs: number): Service {
   const service = spec.job === undefined || jobRuns === undefined ? plain : { ...plain, jobRuns };
-  const runOf = (one: ServiceSpec): ServiceSpec => ({ ...one, task: lastingPart(one.task), dependsOn: [] });
+  const runOf = (one: ServiceSpec): ServiceSpec => ({
+    ...one,
+    task: withDirectoriesOf(lastingPart(one.task), []),
+    dependsOn: [],
+  });
   if (!isJob(spec) || deepEqual(runOf(service.spec), runOf(spec))) return service;
   if (service.spec.schedule === undefined && spec.schedule === undefined)
     return hasSameTemplate(runOf(service.spec), runOf(spec)) ? service : runAgain(service, nowMs);

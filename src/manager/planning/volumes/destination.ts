@@ -5,14 +5,14 @@ import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
-import { withPins } from '../../../model/stack/project.ts';
+import { withPins, isPinnedTo } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import { managedFor, mayHaveCurrentCopy, mountKey, mountKeysOn } from '../../state/volume-holds.ts';
-import { isRejoined } from '../../state/volume-index.ts';
+import { isRejoined, volumeIndex } from '../../state/volume-index.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { eligibilityFilters } from '../scheduler/filters.ts';
 import { compareIds, type NodeInfo } from '../scheduler/node-info.ts';
@@ -23,6 +23,15 @@ import { holderOf, locatesData } from '../../state/volume-locations.ts';
 import { missingGlobalProvider, withoutInnerAffinities } from '../sharing/group-fit.ts';
 import { Groups } from '../replacement/groups.ts';
 import { namedAfter, recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
+import {
+  allMounts,
+  boundPath,
+  directoryAt,
+  isHome,
+  isOfSystem,
+  overlaps,
+} from '../../../model/volumes/directories.ts';
+import { hostPathsNamed } from '../../state/data-list.ts';
 
 /** The most nodes whose refusals an error quotes. */
 const QUOTED_MAX = 3;
@@ -45,6 +54,35 @@ function tieOf(view: StateView, { nodeId, users }: VolumeGroup): string | null {
       return `${spec.name} is a framework's task, which cannot change its node`;
   }
   return null;
+}
+
+/** A host path stays. So does a directory that a service sees through a bind which would not follow it. */
+function pathTieOf(view: StateView, { nodeId, names }: VolumeGroup): string | null {
+  const source = view.get('node', nodeId);
+  for (const name of names) {
+    const known = [...liveVolumes(view, name), ...view.derived(volumeIndex).records(name)];
+    if (isHostPathOn(view, name, nodeId))
+      return `${name} is a path of its node, which no task would follow; a backup can be restored with --as`;
+    const { home, path = '' } = known.find((one) => one.nodeId === nodeId)?.directory ?? {};
+    if (isLost(source) || !isHome(home, source)) continue;
+    const running = new Set([...view.tasksOfNode(nodeId)].filter(isLive).map(({ serviceId }) => serviceId));
+    for (const { id, spec, pendingDelete } of view.all('service')) {
+      if (pendingDelete || !(running.has(id) || isPinnedTo(spec.task, nodeId))) continue;
+      const other = allMounts(spec.task)
+        .flatMap((one) => (directoryAt(spec.task, one)?.name === name ? [] : (boundPath(one) ?? [])))
+        .find((one) => !isOfSystem(one) && overlaps(one, path));
+      if (other !== undefined)
+        return `${spec.name} also uses ${other}, and would keep seeing the outdated ${path}: remove that from the service first`;
+    }
+  }
+  return null;
+}
+
+function isHostPathOn(view: StateView, name: string, nodeId: NodeId): boolean {
+  return (
+    liveVolumes(view, name).some((one) => one.isHostPath && one.nodeId === nodeId) ||
+    hostPathsNamed(view, name).some((one) => one.nodeId === nodeId)
+  );
 }
 
 /** No task follows a volume that is named after its node or task, and one that returned there would start empty. */
@@ -163,7 +201,8 @@ export function destinationRefusal(
   const { node } = info;
   const subject = `node ${node.description.hostname}`;
   if (nodeId === group.nodeId) return `it is on ${subject} already`;
-  const tie = tieOf(view, group) ?? (isInPlace ? null : nameTieOf(view, group, node));
+  const tie =
+    pathTieOf(view, group) ?? tieOf(view, group) ?? (isInPlace ? null : nameTieOf(view, group, node));
   if (tie !== null) return tie;
   if (node.status.state !== 'ready') return `${subject} is ${node.status.state}`;
   if (!info.takesTasks && !isInPlace) return `${subject} has the availability ${node.spec.availability}`;

@@ -19,7 +19,9 @@ import { namedAfter, recordsOn, volumeGroup, volumesOn } from './group.ts';
 
 /** The groups that services have or had on the node. Volumes that no task ever used are not swarmd's to move. */
 export function* drainedGroups(view: StateView, node: ClusterNode): Generator<DrainedGroup> {
-  const managed = managedVolumesOn(view, node.id).filter(({ removed }) => removed !== true);
+  const managed = managedVolumesOn(view, node.id).filter(
+    ({ removed, isHostPath }) => !removed && !isHostPath,
+  );
   const known = new Set([
     ...managed.map(({ name }) => name),
     ...namedAfter(view, node).keys(),

@@ -62,6 +62,7 @@ import { hostnameOf } from '../../state/hostname.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { anonymousPrefix } from '../../../model/stack/project.ts';
 import { anonymousRecord, slotRecord } from '../../state/anonymous-records.ts';
+import { isBindName, isHome } from '../../../model/volumes/directories.ts';
 
 export function writeRecord(before: VolumeLocation | undefined, object: VolumeLocation): Action {
   return before === undefined
@@ -84,7 +85,8 @@ export function userOf(task: Task): NonNullable<VolumeLocation['user']> {
 }
 
 function recordOf(view: StateView, volume: LocalVolume, task: Task, nodeId: NodeId): VolumeLocation {
-  const record = { id: volume.id, meta: NEW_META, nodeId, name: volume.name, user: userOf(task) };
+  const { id, name, directory } = volume;
+  const record = { id, meta: NEW_META, nodeId, name, user: userOf(task), ...(directory && { directory }) };
   const service = view.get('service', task.serviceId);
   if (service === undefined) return record;
   if (isRequiredBy(view, service, record)) return { ...record, required: true };
@@ -155,11 +157,12 @@ function recordOutdatedCopy(view: StateView, task: Task, node: ClusterNode): Act
 function missingData(
   view: StateView,
   task: Task,
-  { id, name }: LocalVolume,
+  { id, name, directory }: LocalVolume,
   node: ClusterNode,
   nowMs: number,
 ): string | null {
   if (node.description.volumes?.other.includes(name) === true) return null;
+  if (isHome(directory?.home, node) && isBindName(name)) return null;
   const isHere = reportsVolume(node, name);
   const lead = `starts on ${isHere ? 'another copy of' : 'an empty'} volume ${name}`;
   const own = view.get('volume', id);
@@ -276,7 +279,8 @@ function mountedRecords(view: StateView, { spec, pendingDelete }: Service): Volu
  */
 function lastStarted(view: StateView, { id, spec }: Service): Iterable<Task> {
   const isPerNode = isGlobal({ spec });
-  if (isPerNode && spec.task.placement.volumeAffinity !== 'required') return [];
+  const { volumeAffinity, directories } = spec.task.placement;
+  if (isPerNode && volumeAffinity !== 'required' && directories === undefined) return [];
   if (localVolumeSources(spec.task).length === 0) return [];
   const slots = new Map<number | string, Task>();
   const running = new Set<Task>();
@@ -297,7 +301,11 @@ function recordStart(view: StateView, volume: LocalVolume, task: Task): Action |
   const before = view.get('volume', volume.id);
   const former = view.get('volume', removedId(volume.id));
   const known = before ?? former;
-  if (known !== undefined && !isNews(view, task, known, former !== undefined)) return null;
+  const hasOtherPath =
+    before?.nodeId === task.nodeId &&
+    !deepEqual(before.directory, volume.directory) &&
+    (placedAt(before) < task.meta.createdAt || before.user?.taskId === task.id);
+  if (known !== undefined && !hasOtherPath && !isNews(view, task, known, former !== undefined)) return null;
   const { displaced } = before ?? {};
   const record = recordOf(view, volume, task, task.nodeId as NodeId);
   return writeRecord(before, displaced === undefined ? record : { ...record, displaced });

@@ -62,6 +62,7 @@ export function switchOwner(view: StateView, operation: VolumeOperation): Action
         meta: NEW_META,
         nodeId: toNode,
         name: volumeName(record),
+        ...(record.directory && { directory: record.directory }),
         required: !isPreferred || record.required === true,
         ...(record.keptAtSpecVersion !== undefined && { keptAtSpecVersion: record.keptAtSpecVersion }),
         ...(user && { user: { ...user, createdAt: Math.max(user.createdAt, lastTaskAt) } }),

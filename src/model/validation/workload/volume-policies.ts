@@ -17,7 +17,7 @@ import {
   type VolumePolicy,
 } from '../../volumes/policy.ts';
 import { integer, nonEmptyText, object, type Problems, list } from '../schema.ts';
-import { containersOf } from '../../pod.ts';
+import { containersOf, isPod } from '../../pod.ts';
 import { formatDuration } from '../../quantities.ts';
 import type { ServiceSpec } from '../../spec.ts';
 import {
@@ -26,6 +26,7 @@ import {
   needsFence,
   secondWriterProblem,
   writesSource,
+  isMountSource,
 } from '../../volumes/policy-rules.ts';
 import { keptTotal } from '../../volumes/retention.ts';
 import { isFenced } from '../../workload/exclusivity.ts';
@@ -34,6 +35,7 @@ import { parseCron } from '../../cron.ts';
 import { classifyMount, followsSlot, isLocalStorage } from '../../volumes/mounts.ts';
 import { bindsDirectory } from '../../workload/volumes.ts';
 import { exclusionProblem } from '../../volumes/exclusions.ts';
+import { traitsOf } from '../../workload/traits.ts';
 
 const kept = integer(0, KEPT_BACKUPS_MAX).optional();
 const duration = z.number().min(0);
@@ -114,12 +116,25 @@ function mountProblem(spec: ServiceSpec, policy: VolumePolicy): string | null {
   const volumes = mounts.map(({ volume = {} }) => volume);
   const facts = classifyMount(mounts[0]);
   if (policy.noBackup && policy.backup) return 'cannot both have backups and opt out of them';
-  // Without replicas, the slot may be the node's id.
-  if (!followsSlot(facts) || (spec.mode.kind !== 'replicated' && facts.nameDependsOn === 'slot'))
+  const { keepsAnonymousVolumes, pinFollowsData } = traitsOf(spec);
+  if (isMountSource(source)) {
+    const lasts =
+      facts.kind === 'anonymous'
+        ? facts.lifetime === 'slot' && keepsAnonymousVolumes && !isPod(spec.task)
+        : facts.lifetime === 'unlimited';
+    if (!lasts || facts.locality !== 'node' || !facts.isWritten)
+      return 'keeps no data that the service writes, so it cannot have a policy';
+    if (policy.singleWriter) return 'needs a name to have a single writer';
+  } else if (!followsSlot(facts) || (spec.mode.kind !== 'replicated' && facts.nameDependsOn === 'slot'))
+    // Without replicas, the slot may be the node's id.
     return 'has another name on each node or in each task, so it cannot have a policy';
   if ((policy.backup ?? policy.copies ?? policy.capture) !== undefined) {
     const unbound = volumes.filter(({ driverOptions }) => !bindsDirectory(driverOptions));
-    if (policy.copies !== undefined && unbound.length < volumes.length)
+    if (
+      policy.copies !== undefined &&
+      !pinFollowsData &&
+      (facts.kind === 'bind' || unbound.length < volumes.length)
+    )
       return 'binds a directory of its node, so no other node could take a copy over; use a backup';
     if (!volumes.every(isLocalStorage) || unbound.some((one) => one.driverOptions?.['device'] !== undefined))
       return 'has a driver or device of its own, and only plain local volumes are backed up or copied';

@@ -21,6 +21,7 @@ import { Declarations } from './declarations.ts';
 import type { ExportedStack } from './running-stack.ts';
 import { followedTag, serviceKeys } from './service.ts';
 import { escapeDollars, section } from './values.ts';
+import { withDirectoriesOf } from '../../../model/volumes/directories.ts';
 
 export interface StackExport {
   /** The compose file. */
@@ -92,7 +93,7 @@ function comparable(spec: ServiceSpec, unversioned: ReadonlyMap<string, string>)
       }),
     };
   };
-  const { placement, container, ...task } = mapContainers(spec.task, byName);
+  const { placement, container, ...task } = mapContainers(withDirectoriesOf(spec.task, []), byName);
   const isPinned =
     spec.autoUpdate !== undefined || containersOf(spec.task).some(({ image }) => image.includes('@'));
   return {

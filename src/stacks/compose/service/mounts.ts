@@ -72,8 +72,10 @@ function describeBind(
   path: string,
 ): Omit<StackBind, 'service' | 'directory'> {
   const written = item.kind === 'mapping' ? get(item, 'source') : item;
+  const [inHome] = written?.kind === 'scalar' ? (/^~\/[^:]*[^:/]/.exec(written.text) ?? []) : [];
   return {
     source,
+    ...compact({ inHome }),
     origin: `${item.mark.file}:${item.mark.line}: ${path}`,
     isRelative:
       written?.kind === 'scalar' && (written.wasRelative === true || !written.text.startsWith(source)),

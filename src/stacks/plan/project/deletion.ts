@@ -9,7 +9,7 @@ import {
   type StackInventory,
 } from '../../../model/stack/project.ts';
 import { keptFrom } from '../../../model/volumes/kept.ts';
-import { directoryOf } from './directory-volumes.ts';
+import { directoryOf, pathOfName } from './directory-volumes.ts';
 import { engineVolumes } from './ties.ts';
 
 export interface VolumeFate {
@@ -43,7 +43,9 @@ export function volumeFates(
     const { name, anonymousOf, isLocal } = volume;
     if (external.some((one) => isNamedBy(one.name, name))) return 'it is external';
     if (keptFrom(name) !== null) return 'it has data that was set aside; `swarmd volume rm` deletes it';
-    if (directoryOf(stack, name) !== null) return 'it stands for a bind, which Compose never deletes';
+    const isDirectory = inventory.directories?.some((one) => one.hasMoved && one.directory.name === name);
+    if (isDirectory || (directoryOf(stack, name) ?? pathOfName(stack, name)) !== null)
+      return 'it stands for a bind, which Compose never deletes';
     if (inventory.shared.includes(name)) return 'a service outside the stack mounts it';
     // A report names no owners. The node checks again before it deletes.
     const foreign = isCurrent ? foreignReason(stack, volume) : null;

@@ -14,6 +14,7 @@ import { isActive } from '../../../model/task-state.ts';
 import { asksForNodes, hostTies, nodeVolumes, replicasOf } from './ties.ts';
 import { type HostPath, hostPaths } from '../../../model/placement/host-paths.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
+import { asVolumes } from '../../../model/volumes/directories.ts';
 
 export interface ProjectFacts {
   readonly nodes: readonly ClusterNode[];
@@ -119,7 +120,8 @@ function keptData(
   // While it was no part of the project, the service may have run elsewhere, on volumes that end with their task.
   const left = traitsOf(before.spec).keepsAnonymousVolumes ? [] : holders(true);
   const written = hostPaths(before.spec).filter(
-    ({ path, isWritten }) => isWritten && hostPaths(spec).some((one) => one.path === path),
+    ({ path, isWritten }) =>
+      isWritten && hostPaths({ ...spec, task: asVolumes(spec.task) }).some((one) => one.path === path),
   );
   // During an upgrade, nodes cannot be asked.
   const unasked = nodesWith(
@@ -175,17 +177,22 @@ export function memberOf(facts: ProjectFacts, spec: ServiceSpec): Member {
   // A deployment that shares no image keeps the cluster image that runs.
   const running = before?.spec.task.container.image ?? '';
   const isBound = facts.bound.has(spec.name);
+  // So far, a spec names only the directories that have moved.
+  const moved = (inventory.directories ?? [])
+    .filter(({ directory }) => spec.task.placement.directories?.some(({ name }) => name === directory.name))
+    .map(({ directory, nodeId }) => ({ what: `volume ${directory.name}`, nodeIds: [nodeId] }));
   const isSpread = asksForNodes(spec) || isScattered || allowed.length === 0;
   return {
     spec,
     volumes,
     paths: hostPaths(spec),
     needs: [
+      ...moved,
       ...(isBound ? [{ what: "the project's directory", nodeIds: [facts.here] }] : []),
       ...(allowed.length < nodes.length
         ? [{ what: 'a node that its placement allows', nodeIds: allowed }]
         : []),
-      ...(asksForNodes(spec) ? [] : copies),
+      ...(asksForNodes(spec) ? [] : copies.filter(({ what }) => !moved.some((one) => one.what === what))),
     ].filter(({ nodeIds }) => nodeIds.length > 0),
     keeps,
     images: containersOf(spec.task)
@@ -194,7 +201,7 @@ export function memberOf(facts: ProjectFacts, spec: ServiceSpec): Member {
       .filter(({ nodeIds }) => nodeIds.length > 0),
     pins: before === undefined ? [] : pinsOf(before.spec),
     current,
-    isSpread: isSpread && !isBound,
+    isSpread: isSpread && !isBound && moved.length === 0,
   };
 }
 

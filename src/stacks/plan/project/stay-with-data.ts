@@ -15,6 +15,7 @@ import { holdersOf, type Location, type Member, memberOf, type ProjectFacts, tie
 import { groupsOf, hostTies, nodeVolumes, pathSharers, replicasOf } from './ties.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { nameDependency } from '../../../model/volumes/mounts.ts';
+import { withDirectoriesOf } from '../../../model/volumes/directories.ts';
 
 export interface PlacedProject extends Findings {
   readonly services: readonly ServiceSpec[];
@@ -244,7 +245,7 @@ function homeNotes(facts: ProjectFacts, homes: Homes): string[] {
 function placedSpec(spec: ServiceSpec, home: string | undefined): ServiceSpec {
   let { placement } = spec.task;
   // In a global service, a slot in the name stands for the node's id, and no record follows such a volume.
-  const sources = localVolumeSources(spec.task).filter(
+  const sources = localVolumeSources(withDirectoriesOf(spec.task, [])).filter(
     (one) => !isGlobal({ spec }) || nameDependency(one) !== 'slot',
   );
   if (placement.volumeAffinity === undefined && sources.length > 0)

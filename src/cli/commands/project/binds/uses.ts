@@ -7,6 +7,7 @@ import type { ContainerSpec, Mount, ServiceSpec } from '../../../../model/spec.t
 import type { BundleEntry } from '../../../../model/stack/bundle.ts';
 import type { StackBind } from '../../../../stacks/compose/load-context.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
+import { overlaps, pathInside } from '../../../../model/volumes/directories.ts';
 
 export interface BindUse {
   readonly bind: StackBind;
@@ -47,16 +48,7 @@ export function bindUses({ services, relativeBinds }: StackPlan): BindUse[] {
   );
 }
 
-/** The rest of `path` after `directory`; null if it is outside. */
-export function pathInside(directory: string, path: string): string | null {
-  if (path === directory) return '';
-  const prefix = directory === '' ? '' : directory.replace(/\/?$/, '/');
-  return path.startsWith(prefix) ? path.slice(prefix.length) : null;
-}
-
-export function overlaps(one: string, other: string): boolean {
-  return (pathInside(one, other) ?? pathInside(other, one)) !== null;
-}
+export { overlaps, pathInside };
 
 export function isBlank(kind: ReturnType<BindReader['kindOf']>): boolean {
   return kind === 'missing' || kind === 'empty';

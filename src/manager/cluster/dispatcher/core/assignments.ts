@@ -66,6 +66,7 @@ import { isServed, servesAsLast } from '../../../state/last-endpoints.ts';
 import { runningState } from '../../../../model/workload/service-mode.ts';
 import { hasOneAddress } from '../../../../model/network/lasting-addresses.ts';
 import { servedEntrances } from '../../../state/task-entrances.ts';
+import { specOnNode } from '../../../state/directories.ts';
 
 /**
  * Whether the task is sent to its node. A task that may still run waits until the node is attached to all its
@@ -397,8 +398,10 @@ export function assignedTask(view: StateView, task: Task): TaskWithVolumes {
     view,
     withDefaultUser(view, withHostname(withInPlace(view, withKeptContainer(view, desired)))),
   );
+  const spec = specOnNode(view, assigned);
+  const local = spec === assigned.spec ? assigned : { ...assigned, spec };
   const names = existingVolumes(view, task);
-  const guarded = names.length === 0 ? assigned : { ...assigned, existingVolumes: names };
+  const guarded = names.length === 0 ? local : { ...local, existingVolumes: names };
   return hasAnonymousData(view, task) ? { ...guarded, hasAnonymousData: true } : guarded;
 }
 

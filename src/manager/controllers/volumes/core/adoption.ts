@@ -9,7 +9,14 @@ import { type ClusterNode, stateSince, type Task, type VolumeLocation } from '..
 import { volumeName } from '../../../../model/placement/local-volumes.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
-import { holderOf, locatesData, ownerOf, namedRecords, isDeleted } from '../../../state/volume-locations.ts';
+import {
+  holderOf,
+  locatesData,
+  ownerOf,
+  namedRecords,
+  isDeleted,
+  placedAt,
+} from '../../../state/volume-locations.ts';
 import type { Action } from '../../../state/actions.ts';
 import { joinedSince } from '../../../state/join-order.ts';
 import {
@@ -24,6 +31,10 @@ import { currentHolder, hasLeftFor, reportsVolume, volumeIndex } from '../../../
 import { put } from './records.ts';
 import { isRecovering, seemsMoved } from '../../../state/volume-doubts.ts';
 import { policyOf } from '../../../state/volume-policy.ts';
+import { homeAt, stackOfBind } from '../../../../model/volumes/directories.ts';
+import { hostPathsNamed } from '../../../state/data-list.ts';
+import { compact } from '../../../../base/compact.ts';
+import { parseAnonymous } from '../../../../model/stack/project.ts';
 
 /** 256 bits. */
 const KEY_LENGTH = 50;
@@ -54,7 +65,23 @@ export function nodesWith(view: StateView, name: string): ClusterNode[] {
   const index = view.derived(volumeIndex);
   const recorded = index.records(name).flatMap((one) => (one.unused ? [] : (holderOf(view, one) ?? [])));
   const reporting = index.reporters.get(name).filter((node) => reportsVolume(node, name));
-  return [...new Set([...recorded, ...reporting.map((node) => currentHolder(view, node, name))])];
+  const hosts = hostPathsNamed(view, name).flatMap(({ nodeId }) => view.get('node', nodeId) ?? []);
+  return [...new Set([...recorded, ...hosts, ...reporting.map((node) => currentHolder(view, node, name))])];
+}
+
+/** The path that the name stands for on the node, as its latest user has it. */
+export function directoryOn(
+  view: StateView,
+  name: string,
+  node: ClusterNode,
+): Pick<ManagedVolume, 'directory' | 'isHostPath'> {
+  const place = { name, nodeId: node.id };
+  const path = hostPathsNamed(view, name).find(({ nodeId }) => nodeId === node.id)?.path;
+  if (path !== undefined) return { directory: { name, path, home: homeAt(node) }, isHostPath: true };
+  const records = recordsAt(view, place).sort((a, b) => placedAt(b) - placedAt(a));
+  const used = records.filter((one) => ownerOf(view, one) !== undefined);
+  const latest = used.find((one) => one.directory) ?? used[0] ?? records[0] ?? presentVolume(view, place);
+  return compact({ directory: latest?.directory });
 }
 
 export function displacedTasks(view: StateView, places: readonly Place[]): string[] {
@@ -105,7 +132,12 @@ export function newVolume(
   random: Random,
 ): ManagedVolume {
   const place = { name, nodeId: node.id };
-  const [service = view.get('service', runningUser(view, place)?.serviceId ?? '')] = recordsAt(view, place)
+  const userId =
+    runningUser(view, place)?.serviceId ??
+    parseAnonymous(name)?.serviceId ??
+    hostPathsNamed(view, name)[0]?.serviceIds[0];
+  const found = directoryOn(view, name, node);
+  const [service = view.get('service', userId ?? '')] = recordsAt(view, place)
     .sort((a, b) => a.meta.createdAt - b.meta.createdAt)
     .flatMap((one) => ownerOf(view, one) ?? []);
   const epoch = nextEpoch([], nowMs);
@@ -116,7 +148,8 @@ export function newVolume(
     id: newId(random),
     meta: NEW_META,
     ...place,
-    stack: service?.spec.labels[STACK_LABEL] ?? '',
+    ...found,
+    stack: service?.spec.labels[STACK_LABEL] ?? (found.directory && stackOfBind(name)) ?? '',
     hostname: node.description.hostname,
     runtime: service?.spec.task.runtime ?? (isOfEngine ? 'docker' : 'process'),
     // The first capture reads them.

@@ -41,6 +41,9 @@ import { nodeRefusal } from './records.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
 import { dataOf, homeOf } from '../../../state/task-data.ts';
 import { omissionNotes } from './backup-marks.ts';
+import { isOfSystem } from '../../../../model/volumes/directories.ts';
+import { requireLevel } from '../../../state/feature-levels.ts';
+import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 
 export interface Drafting {
   readonly view: StateView;
@@ -109,6 +112,9 @@ export function groupOf(drafting: Drafting): ManagedVolume[] {
 
 /** Refuses unless the owner can read the volume's data. */
 export function requireData({ view, volume }: Drafting): void {
+  if (volume.isHostPath) requireLevel(view, LEVEL_0_4, 'a backup of a host path');
+  if (volume.directory?.path === '/')
+    reject(`${volume.name} is the whole file system of its node; bind only the data`);
   if (volume.removed === true || isSuperseded(view, volume))
     reject(`the data of volume ${volume.name} on node ${volume.hostname} was removed or given up`);
   reject(nodeRefusal(view, volume.nodeId, volume.hostname));
@@ -268,6 +274,8 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   if (backup.preBackup === 'skipped') notes.push(skippedHookNote(view, backup.volumeId, volume.name));
   notes.push(...omissionNotes(volume.name, backup));
   if (choice.as !== undefined) return { ...draftNew(drafting, backup, choice.as, choice.to), notes };
+  if (volume.directory !== undefined && isOfSystem(volume.directory.path))
+    reject(`${volume.directory.path} belongs to the system, and is never replaced; restore it with --as`);
 
   const isOwnerLost = isLost(view.get('node', volume.nodeId));
   const backupIds = new Map([[volume.id, backup.id]]);
@@ -276,6 +284,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   const unused = managedVolumesOn(view, volume.nodeId).filter(
     (one) =>
       one.removed === volume.removed &&
+      !one.isHostPath &&
       !group.some(({ name }) => name === one.name) &&
       !runningUser(view, one),
   );

@@ -9,7 +9,7 @@ import { volumeGroup } from '../../../planning/volumes/group.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf, managedVolumesNamed, openOperationOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { currentHolder, isKnownAs, reportsVolume } from '../../../state/volume-index.ts';
+import { currentHolder, isKnownAs, reportsVolume, volumeIndex } from '../../../state/volume-index.ts';
 import {
   isLeftBehind,
   isProtected,
@@ -18,6 +18,7 @@ import {
   recordsAt,
   rejoinedOwner,
   runningUser,
+  directoryOn,
 } from './adoption.ts';
 import { copiesWanted } from './copies.ts';
 import { needsRecovery } from './due.ts';
@@ -28,6 +29,9 @@ import { confirmed, doubtOf } from '../../../state/volume-doubts.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
 import { policyOf } from '../../../state/volume-policy.ts';
 import { accepted } from './content.ts';
+import { type Directory, isBindName, isHome } from '../../../../model/volumes/directories.ts';
+import { hasMoved } from '../../../state/directories.ts';
+import { hostPathsNamed } from '../../../state/data-list.ts';
 
 /** Removed nodes whose machines are still expected back. */
 const REMOVED_NODES_MAX = 8;
@@ -41,9 +45,22 @@ export function planUpkeep(view: StateView, volume: ManagedVolume, nowMs: number
   const owner = rejoinedOwner(view, volume);
   if (owner !== undefined)
     return changeVolume(volume, { nodeId: owner.id, hostname: owner.description.hostname });
+  const node = volume.removed ? undefined : view.get('node', volume.nodeId);
+  const { directory } = node === undefined ? volume : directoryOn(view, volume.name, node);
+  // A volume with `o: bind` may have had backups before `up` recorded its directory.
+  if (
+    directory !== undefined &&
+    volume.directory === undefined &&
+    !isBindName(volume.name) &&
+    !hostPathsNamed(view, volume.name)[0]
+  )
+    return changeVolume(volume, { directory });
   if (
     volume.removed !== true &&
-    (isSuperseded(view, volume) || isLeftBehind(view, volume) || isPruned(view, volume, nowMs))
+    (hasOtherPath(view, volume, directory) ||
+      isSuperseded(view, volume) ||
+      isLeftBehind(view, volume) ||
+      isPruned(view, volume, nowMs))
   )
     return changeVolume(volume, {
       removed: true,
@@ -98,6 +115,21 @@ function hasIdleRepository(view: StateView, volume: ManagedVolume): boolean {
   return (
     policyOf(view, volume)?.noBackup === true &&
     copiesWanted(view, volumeGroup(view, [name], nodeId).names) === 0
+  );
+}
+
+/** Whether its name has come to mean other files, as after an `up` in another checkout. */
+function hasOtherPath(view: StateView, volume: ManagedVolume, used: Directory | undefined): boolean {
+  const node = view.get('node', volume.nodeId);
+  const pathOf = (one?: Directory): string | undefined => (isHome(one?.home, node) ? one?.path : undefined);
+  const own = pathOf(volume.directory);
+  if (own === undefined && hasMoved(volume)) return false;
+  if (used === undefined && !isBindName(volume.name)) return false;
+  if (own !== pathOf(used)) return true;
+  const records = own === undefined ? [] : view.derived(volumeIndex).records(volume.name);
+  return (
+    records.length > 0 &&
+    records.every((one) => one.directory && !isHome(one.directory.home, node) && !one.unused)
   );
 }
 

@@ -1,0 +1,18 @@
+/** What specs and records store of a project's directories. The rules are in directories.ts. */
+
+/** A machine, which may join again under another node id. */
+export interface Home {
+  readonly nodeId: string;
+  readonly hostname: string;
+  readonly engineId: string;
+}
+
+export interface Directory {
+  /** Its name as a volume. */
+  readonly name: string;
+  /** Absolute, on its home machine. Every mount of this path, or of one below it, belongs to it. */
+  readonly path: string;
+  readonly home: Home;
+  /** It is a single file, which a volume or a snapshot has as `FILE_ENTRY`. */
+  readonly isFile?: true;
+}
