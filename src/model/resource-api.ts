@@ -1,5 +1,5 @@
 /** The API methods that tell what uses a network, secret, config or volume, and that give up a volume's data. */
-import type { ManagedVolumeView } from './volumes/views.ts';
+import type { ManagedVolumeView, Unprotected } from './volumes/views.ts';
 
 /** How long a node may count the sizes of its volumes. */
 export const MEASURE_MS = 2_000;
@@ -35,6 +35,8 @@ export interface VolumeView {
   readonly path?: string;
   /** It is no directory of a project: it never moves, and is backed up only on request. */
   readonly isHostPath?: true;
+  /** For each node on which nothing protects a service's data. */
+  readonly unprotected?: readonly Unprotected[];
   /** For an anonymous volume: the nodes that its task has left. */
   readonly formerNodes?: readonly string[];
   /** It holds data of that volume, which a move, a restore or a failover set aside. */

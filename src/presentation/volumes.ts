@@ -4,6 +4,7 @@ import type { VolumeView } from '../model/resource-api.ts';
 import { hasEnded } from '../model/volumes/objects.ts';
 import type {
   ManagedVolumeView,
+  Unprotected,
   VolumeBackupView,
   VolumeOperationView,
   VolumeSize,
@@ -80,11 +81,24 @@ export function isDeleted({ volume, nodeId, managed }: NodeVolume): boolean {
   return managed?.isRemoved === true && !volume.nodeIds.includes(nodeId);
 }
 
+export function unprotectedOf({ volume, nodeId }: NodeVolume): Unprotected | undefined {
+  return volume.unprotected?.find((one) => one.nodeId === nodeId);
+}
+
+/** The names of the volumes that nothing protects, by their remedy. */
+export function unprotectedByRemedy(all: readonly NodeVolume[]): [remedy: string, names: string[]][] {
+  return [...Map.groupBy(all, (one) => unprotectedOf(one)?.remedy ?? '')]
+    .filter(([remedy]) => remedy !== '')
+    .map(([remedy, volumes]) => [remedy, [...new Set(volumes.map(({ volume }) => volume.name))]]);
+}
+
 /** Empty for a volume of which there is nothing to say. */
 export function statusText(one: NodeVolume): string {
   const { volume, managed } = one;
   const open = openOperation(one);
+  const gap = unprotectedOf(one);
   return [
+    ...(gap === undefined ? [] : [gap.reason === 'OptedOut' ? 'opted out' : 'unprotected']),
     ...(isDeleted(one) && managed?.leftovers?.backups[0] ? ['only backups'] : []),
     ...(managed?.leftovers?.copies[0] ? ['leftover copies'] : []),
     ...([volume, ...(volume.managed ?? [])].some(({ formerNodes }) => formerNodes?.includes(one.nodeId))

@@ -29,11 +29,15 @@ import { dataOf, type TaskData } from './task-data.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
 import { doubtOf, doubtText } from './volume-doubts.ts';
-import { policyOf, hasOwnProtection } from './volume-policy.ts';
+import { policyOf, hasOwnProtection, captureOf, dataAt, policyStart } from './volume-policy.ts';
+import { backupCommand, longerPause, policyAdvice } from './policy-advice.ts';
+import { formatDuration } from '../../model/quantities.ts';
 
 /** A backup or copy may be late by one period, within these limits. */
 const GRACE_MS_MIN = 60_000;
 export const GRACE_MS_MAX = 3_600_000;
+/** The default policy's first backup is overdue once it has failed this often. */
+const FIRST_FAILURES_MAX = 3;
 
 /** A condition that holds from `fromMs` on, unless the state changes. */
 export interface Risk {
@@ -197,21 +201,23 @@ function overdue(
       };
 }
 
-function backupRisks(
-  view: StateView,
-  volume: ManagedVolume,
-  { to, schedule, timeZone = 'UTC' }: EffectiveBackup,
-  nowMs: number,
-): Risk[] {
+function backupRisks(view: StateView, volume: ManagedVolume, policy: EffectiveBackup, nowMs: number): Risk[] {
+  const { to, schedule, timeZone = 'UTC', isDefault } = policy;
   if (schedule === undefined) return [];
-  const { id, name, hostname, meta } = volume;
+  const tooBusy = pauseCondition(view, volume);
+  if (tooBusy !== undefined) return [{ fromMs: -Infinity, condition: tooBusy }];
+  const { id, name, hostname, failures } = volume;
   const good = backupsOf(view, id).filter(({ target, verified }) => target === to && !verified?.error);
   const lastMs = good.find(({ preBackup }) => preBackup !== 'skipped')?.at;
   const late = overdue(`volume ${name} on ${hostname}`, to, lastMs, nowMs);
-  const hint = `run "swarmd volume backup ${name}" to try now and see any error`;
+  const hint = `run "${backupCommand(view, volume)}" to try now and see any error`;
+  const startMs = policyStart(view, volume, policy);
+  const sinceMs = isDefault ? Math.max(lastMs ?? 0, startMs) : (lastMs ?? startMs);
+  const hasNeverWorked =
+    isDefault && lastMs === undefined && (failures.backup?.count ?? 0) >= FIRST_FAILURES_MAX;
   return [
     {
-      fromMs: overdueAt(schedule, timeZone, lastMs ?? meta.createdAt),
+      fromMs: hasNeverWorked ? -Infinity : overdueAt(schedule, timeZone, sinceMs),
       condition:
         good[0]?.preBackup === 'skipped'
           ? {
@@ -223,6 +229,20 @@ function backupRisks(
           : { ...late, hint },
     },
   ];
+}
+
+/** The shortest pause of a group counts, so only the volumes that have that pause get the advice. */
+function pauseCondition(view: StateView, volume: ManagedVolume): VolumeCondition | undefined {
+  const { name, hostname, failures } = volume;
+  const { mode, maxPauseMs } = captureOf(view, [volume]);
+  const data = mode === 'pause' && failures.backup?.exceededPauseMs === maxPauseMs && dataAt(view, volume);
+  if (!data) return undefined;
+  return {
+    type: 'BackupOverdue',
+    reason: 'PauseTooShort',
+    message: `the backup of volume ${name} on ${hostname} failed: its tasks change more than can be read within max_pause (${formatDuration(maxPauseMs)})`,
+    hint: `${policyAdvice(view, data, longerPause(maxPauseMs))}; on XFS or btrfs the pause stays short`,
+  };
 }
 
 function copyRisk(

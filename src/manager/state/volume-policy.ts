@@ -11,8 +11,11 @@ import {
 } from '../../model/volumes/policy.ts';
 import { statedPolicy } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
+import { type DataItem, dataNamed } from './data-list.ts';
+import { compact } from '../../base/compact.ts';
 
-type Named = Pick<ManagedVolume, 'name'>;
+/** Without a node: the volume of that name on any. */
+type Named = Pick<ManagedVolume, 'name'> & Partial<Pick<ManagedVolume, 'nodeId'>>;
 type DefaultTarget = BackupTarget & { readonly default: DefaultBackup };
 
 export function defaultTarget(view: StateView): DefaultTarget | undefined {
@@ -28,13 +31,27 @@ export function effectiveBackup(view: StateView, stated: BackupPolicy): Effectiv
   return { schedule, keep, ...stated, to: target.id, isDefault: true };
 }
 
+export function dataAt(view: StateView, { name, nodeId }: Named): DataItem | undefined {
+  return dataNamed(view, name).find((one) => one.nodeId === (nodeId ?? one.nodeId));
+}
+
+/** For data without a policy. If its service's other backups stop the tasks, it adds no times to theirs. */
+function impliedBackup(view: StateView, volume: Named): BackupPolicy | undefined {
+  const data = defaultTarget(view) && dataAt(view, volume);
+  if (data?.isDefault !== true) return undefined;
+  const stopping = data.serviceIds
+    .flatMap((id) => view.get('service', id)?.spec.volumePolicies ?? [])
+    .find(({ capture, backup }) => capture?.mode === 'stop' && backup?.schedule !== undefined)?.backup;
+  return compact({ schedule: stopping?.schedule, timeZone: stopping?.timeZone });
+}
+
 /** Undefined if no service states anything for the volume, and the default target does not take it. */
 export function policyOf(view: StateView, volume: Named): EffectivePolicy | undefined {
   const stated = statedPolicy(view, volume);
   const { backup: own, noBackup, ...rest } = stated ?? { source: volume.name };
   // Of two services that disagree, the one that wants backups wins.
   if (noBackup && own === undefined) return { ...rest, noBackup };
-  const wanted = own;
+  const wanted = own ?? impliedBackup(view, volume);
   const backup = wanted && effectiveBackup(view, wanted);
   return backup === undefined ? stated && rest : { ...rest, backup };
 }

@@ -145,6 +145,7 @@ export interface VolumeCondition
     | 'Missing'
     | 'TooOld'
     | 'HookSkipped'
+    | 'PauseTooShort'
     | 'VerificationFailed'
     | 'NodeDown'
     | 'NodeRemoved'

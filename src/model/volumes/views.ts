@@ -50,3 +50,11 @@ export interface VolumeSize {
   readonly nodeId: string;
   readonly sizeBytes: number;
 }
+
+/** Why no policy backs up or copies one node's data. */
+export interface Unprotected {
+  readonly nodeId: string;
+  /** `OnRequest`: the default policy takes no path of the host. `OptedOut` is a choice, and has no remedy. */
+  readonly reason: 'NoDefault' | 'NoSchedule' | 'OnRequest' | 'OptedOut';
+  readonly remedy: string;
+}

@@ -9,6 +9,8 @@ import {
   statusText,
   storageText,
   verifiedText,
+  unprotectedByRemedy,
+  unprotectedOf,
 } from '../../../presentation/volumes.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { findEach } from '../../connection/lookup.ts';
@@ -16,9 +18,10 @@ import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection } from '../../context.ts';
 import { matchesFilter, parseFilters } from '../../flags/filters.ts';
 import { localTimeText } from '../../flags/time.ts';
-import { columnsOf, type ListOptions, printInspect, printList } from '../../output/format.ts';
+import { columnsOf, type ListOptions, printInspect, printList, printError } from '../../output/format.ts';
 import { withListFlags } from '../service/list.ts';
 import { findVolumes, isOnNode, readVolumes, withNodeFlag } from './lookup.ts';
+import { escapeValue } from '../../../base/control-characters.ts';
 
 type Flags = ListOptions & { readonly filter: string[]; readonly node?: string };
 
@@ -36,21 +39,22 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     const isQuiet = options.quiet === true && options.format === undefined;
     const [all, usersOf] = await Promise.all([readVolumes(cli, api, null, !isQuiet), readUsers(api)]);
     const nowMs = cli.clock.nowMs();
-    const rows = all
-      .filter(
-        (one) =>
-          matchesFilter(filters, 'name', (value) => one.volume.name.includes(value)) &&
-          matchesFilter(filters, 'node', (value) => isOnNode(one, value)) &&
-          matchesFilter(filters, 'service', (value) => usersOf(one).includes(value)) &&
-          matchesFilter(filters, 'driver', (value) => (one.volume.driver || 'local') === value) &&
-          matchesFilter(
-            filters,
-            'dangling',
-            (value) => value.toLowerCase() === String(one.volume.serviceIds.length === 0),
-          ),
-      )
+    const shown = all.filter(
+      (one) =>
+        matchesFilter(filters, 'name', (value) => one.volume.name.includes(value)) &&
+        matchesFilter(filters, 'node', (value) => isOnNode(one, value)) &&
+        matchesFilter(filters, 'service', (value) => usersOf(one).includes(value)) &&
+        matchesFilter(filters, 'driver', (value) => (one.volume.driver || 'local') === value) &&
+        matchesFilter(
+          filters,
+          'dangling',
+          (value) => value.toLowerCase() === String(one.volume.serviceIds.length === 0),
+        ),
+    );
+    const rows = shown
       .map((one) => ({
         Name: one.volume.name,
+        Path: one.volume.path ?? '',
         Node: one.hostname,
         Storage: storageText(one.volume),
         Size: one.sizeBytes === null ? '' : formatBytes(one.sizeBytes),
@@ -61,7 +65,13 @@ function registerList(parent: SwarmdCommand, run: Run): void {
       }))
       .filter(({ Name }, at, sorted) => !isQuiet || sorted[at - 1]?.Name !== Name);
     const columns = columnsOf('Name', 'Node', 'Size', 'UsedBy', 'LastCopy', 'LastBackup', 'Status');
-    printList(cli, rows, columns, options, 'Name');
+    const paths = rows.some(({ Path }) => Path !== '') ? columnsOf('Path') : [];
+    printList(cli, rows, [...columns, ...paths], options, 'Name');
+    if (isQuiet || options.format !== undefined) return;
+    for (const [remedy, names] of unprotectedByRemedy(shown)) {
+      const subject = names.length === 1 ? `${names[0]} is` : `${names.length} volumes are`;
+      printError(cli, escapeValue(`${subject} unprotected; ${remedy}`));
+    }
   });
 }
 
@@ -79,7 +89,17 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
       const { volume, managed, ...place } = one;
       const { name, driver, isLocal, keptFrom, keptAs = [] } = volume;
       const state = managed ?? { conditions: [], failures: [], copies: [], backups: [], operations: [] };
-      return { name, ...place, driver, isLocal, usedBy: usersOf(one), keptFrom, keptAs, ...state };
+      return {
+        name,
+        ...place,
+        driver,
+        isLocal,
+        usedBy: usersOf(one),
+        keptFrom,
+        keptAs,
+        unprotected: unprotectedOf(one),
+        ...state,
+      };
     });
     printInspect(cli, details, format);
     return exitCode;

@@ -14,7 +14,7 @@ import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
 import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../../../model/task-template.ts';
 import { LISTED_HOLDERS_MAX, LISTED_VOLUMES_MAX } from '../../../model/resource-api.ts';
 import { keptFrom } from '../../../model/volumes/kept.ts';
-import type { ManagedVolumeView } from '../../../model/volumes/views.ts';
+import type { ManagedVolumeView, Unprotected } from '../../../model/volumes/views.ts';
 import { ProposedState } from '../../admission/proposed-state.ts';
 import { reachesName } from '../../admission/volume-access.ts';
 import type { StateView } from '../../state/view.ts';
@@ -29,6 +29,7 @@ import { listData } from '../../state/data-list.ts';
 import { compact } from '../../../base/compact.ts';
 import { hostData } from '../../../model/placement/host-paths.ts';
 import { maskTaskSpec } from '../../../model/access/masks.ts';
+import { whyUnprotected } from '../../state/unprotected-data.ts';
 
 interface Found {
   isLocal: boolean;
@@ -37,6 +38,7 @@ interface Found {
   formerNodes?: string[];
   path?: string;
   isHostPath?: true;
+  unprotected?: Unprotected[];
   keptFrom?: string;
   keptAs?: string[];
   readonly services: Set<string>;
@@ -138,7 +140,8 @@ export function listVolumes(
     if (isPerSlot) found?.services.add(service.id);
     if (found?.services.has(service.id) === true) found.nodes.add(record.nodeId);
   }
-  for (const { name, nodeId, kind, path, serviceIds } of listData(view)) {
+  for (const data of listData(view)) {
+    const { name, nodeId, kind, path, serviceIds } = data;
     const users = serviceIds.map((id) => view.get('service', id)).filter(isOwn);
     const found = users.some((one) => kind !== 'host' || showsPath(caller, one, name))
       ? entry(name)
@@ -146,6 +149,8 @@ export function listVolumes(
     if (found === undefined) continue;
     Object.assign(found, compact({ path, isHostPath: kind === 'host' || undefined }));
     for (const { id } of users) found.services.add(id);
+    const gap = whyUnprotected(view, { ...data, serviceIds: users.map(({ id }) => id) });
+    if (gap !== null) (found.unprotected ??= []).push(gap);
     if (view.get('node', nodeId) !== undefined) found.nodes.add(nodeId);
   }
   for (const [name, managed] of managedViews(view, caller, only, nowMs)) {

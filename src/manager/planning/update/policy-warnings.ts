@@ -2,16 +2,26 @@
 import type { Service } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import { DEFAULT_RETENTION, type VolumePolicy } from '../../../model/volumes/policy.ts';
-import { namesOf } from '../../../model/volumes/policy-rules.ts';
-import { loweredRules, policyAtTarget, retained, loweredText } from '../../../model/volumes/retention.ts';
-import { backupsOf, liveVolumes, servicesWithPolicies } from '../../state/managed-volumes.ts';
+import { namesOf, mountsOfVolume } from '../../../model/volumes/policy-rules.ts';
+import {
+  loweredRules,
+  policyAtTarget,
+  retained,
+  loweredText,
+  retainedManual,
+} from '../../../model/volumes/retention.ts';
+import { backupsOf, liveVolumes, servicesWithPolicies, statedPolicy } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
+import { dataAt, defaultTarget, effectiveBackup, policyOf } from '../../state/volume-policy.ts';
+import { compact } from '../../../base/compact.ts';
+
+const ENDED = 'is no longer backed up (x-backup); its backups stay';
 
 /** Of each list, only the first loss is reported. */
 const PROTECTIONS: readonly (readonly [text: string, of: (policy: VolumePolicy) => unknown])[][] = [
   [
-    ['is no longer backed up (x-backup); its backups stay', ({ backup }) => backup],
+    [ENDED, ({ backup }) => backup],
     ['is no longer backed up on a schedule', ({ backup }) => backup?.schedule],
   ],
   [
@@ -38,15 +48,45 @@ function surplusWarnings(view: StateView, service: Service): string[] {
   return (service.spec.volumePolicies ?? []).flatMap((policy) => {
     const current = servicesWithPolicies(view).map(({ spec }) => spec);
     if (policy.backup === undefined || policyAtTarget(current, policy) !== undefined) return [];
-    const { to, keep = DEFAULT_RETENTION } = policy.backup;
+    if ((policy.backup.to ?? policy.backup.keep) === undefined) return [];
+    const { to, keep = DEFAULT_RETENTION } = effectiveBackup(view, policy.backup) ?? {};
     const volumes = [...namesOf(service, policy.source)].flatMap((name) => liveVolumes(view, name));
     return volumes.flatMap(({ id, name }) => {
       const backups = backupsOf(view, id).filter(({ target }) => target === to);
-      const { size } = retained(backups, keep);
+      const { size } = new Set([...retained(backups, keep), ...retainedManual(backups, keep)]);
       if (size === backups.length) return [];
       return `volume ${name} has ${backups.length} backups at ${to}, and "keep" covers ${size}; its next backup deletes the others`;
     });
   });
+}
+
+function completed(view: StateView, policy: VolumePolicy): VolumePolicy {
+  return compact({ ...policy, backup: policy.backup && effectiveBackup(view, policy.backup) });
+}
+
+/** The default policy, if it takes over a volume whose own backups end. */
+function fallbackOf(
+  view: StateView,
+  services: readonly Service[],
+  { source, backup }: VolumePolicy,
+): VolumePolicy | undefined {
+  if (backup === undefined || defaultTarget(view) === undefined) return undefined;
+  const isTaken = services
+    .filter(({ spec }) => mountsOfVolume(spec, source).length > 0)
+    .some((one) =>
+      namesOf(one, source)
+        .values()
+        .some((name) => dataAt(view, { name })?.isDefault),
+    );
+  return isTaken ? completed(view, { source, backup: {} }) : undefined;
+}
+
+/** No spec shows that the default policy had the volume. */
+function optOutWarnings(view: StateView, service: Service): string[] {
+  return (service.spec.volumePolicies ?? [])
+    .flatMap(({ source, noBackup }) => (noBackup ? [...namesOf(service, source)] : []))
+    .filter((name) => policyOf(view, { name })?.backup && !statedPolicy(view, { name })?.backup)
+    .map((name) => `volume ${name} ${ENDED}`);
 }
 
 /** For services that are about to be stored or removed. */
@@ -58,17 +98,27 @@ export function policyWarnings(
   const before = [...services, ...removed].flatMap(
     ({ id }) => view.get('service', id)?.spec.volumePolicies ?? [],
   );
-  const surplus = new Set(services.flatMap((one) => surplusWarnings(view, one)));
+  const surplus = new Set(
+    services.flatMap((one) => [...surplusWarnings(view, one), ...optOutWarnings(view, one)]),
+  );
   if (before.length === 0) return [...surplus];
   const next = new Map([...servicesWithPolicies(view), ...services].map((one) => [one.id, one]));
   const after = [...next.values()].flatMap((one) =>
     removed.some(({ id }) => id === one.id) ? [] : (one.spec.volumePolicies ?? []),
   );
-  const warnings = before.flatMap((policy) => {
-    const left = after.filter(({ source }) => source === policy.source);
+  const warnings = before.flatMap((stated) => {
+    const policy = completed(view, stated);
+    const left = after.filter(({ source }) => source === policy.source).map((one) => completed(view, one));
+    const fallback = left.some((one) => one.backup ?? one.noBackup)
+      ? undefined
+      : fallbackOf(view, services, policy);
     const ended = PROTECTIONS.flatMap(
-      (list) => list.find(([, of]) => of(policy) !== undefined && !left.some(of))?.[0] ?? [],
+      (list) =>
+        list.find(
+          ([, of]) => of(policy) !== undefined && ![...left, ...(fallback ? [fallback] : [])].some(of),
+        )?.[0] ?? [],
     );
+    if (fallback) ended.push(`falls back to the default policy of ${fallback.backup?.to}; its backups stay`);
     return [...ended, ...left.flatMap((one) => weakenings(policy, one))].map(
       (text) => `volume ${policy.source} ${text}`,
     );

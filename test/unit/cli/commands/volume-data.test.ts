@@ -119,7 +119,7 @@ test('lists show users, ages and kept data, and no key', async (t) => {
   await mount('shop_db', ['shop_data']);
   assert.match(
     await run(0, 'volume ls'),
-    /^shop_data +vm +shop_db +2 hours ago +3 hours ago\n\S+ +vm +kept data$/m,
+    /^shop_data +vm +shop_db +2 hours ago +3 hours ago +unprotected\n\S+ +vm +kept data$/m,
   );
   assert.equal(await run(0, 'volume ls -q -f dangling=true -f name=shop'), `${KEPT}\n`);
   assert.equal(await run(0, 'volume ls -q -f node=far'), '');
@@ -424,7 +424,10 @@ test('an anonymous volume is not current where its slot no longer runs', async (
   await mount('shop_db', ['shop_data'], ` --constraint node.id==${nodeId}`);
   const local = [`swarmd-anonymous-${store.all('service')[0].id}-1-0123456789ab`];
   for (const id of [nodeId, 'far']) describe(id, { volumes: { engineId: id, local, other: [] } });
-  assert.match(await run(0, `volume ls -f name=${local[0]}`), /far +shop_db +not current\n.* vm +shop_db\n/);
+  assert.match(
+    await run(0, `volume ls -f name=${local[0]}`),
+    /far +shop_db +not current\n.* vm +shop_db +unprotected\n/,
+  );
 });
 
 test('the anonymous volume that a failed move would return to is neither outdated nor deletable', async (t) => {
@@ -440,7 +443,7 @@ test('the anonymous volume that a failed move would return to is neither outdate
     { kind: 'create', table: 'volume', object: { id: prefix, meta, nodeId, name: prefix, user } },
     { kind: 'report-task', id, nodeId: 'far', status: { ...status, state: 'running' } },
   ]);
-  assert.match(await run(0, `volume ls -f name=${prefix}`), /far +shop_db\n.* vm +shop_db\n/);
+  assert.match(await run(0, `volume ls -f name=${prefix}`), /far +shop_db +unprotected\n.* vm +shop_db\n/);
   assert.match(await run(1, `volume rm ${prefix}-ab --node vm`), /shop_db mounts it/);
 });
 

@@ -3,18 +3,7 @@ import type { JSX } from 'preact';
 import { hasEnded } from '../../../../model/volumes/objects.ts';
 import type { VolumeBackupView, VolumeOperationView } from '../../../../model/volumes/views.ts';
 import { capitalized, shortId } from '../../../../presentation/format.ts';
-import {
-  ageText,
-  isDeleted,
-  lastBackup,
-  type NodeVolume,
-  openOperation,
-  operationTitle,
-  progressText,
-  statusText,
-  backupNote,
-  verifiedText,
-} from '../../../../presentation/volumes.ts';
+import { ageText, isDeleted, lastBackup, type NodeVolume, openOperation, operationTitle, progressText, statusText, backupNote, verifiedText, unprotectedByRemedy } from '../../../../presentation/volumes.ts';
 import { useQuery } from '../../api/query.ts';
 import { useNow } from '../../app/location.ts';
 import { ActionButton } from '../../ui/dialog.tsx';
@@ -32,6 +21,8 @@ import {
   RestoreDialog,
   VERBS,
 } from './volume-actions.tsx';
+import { counted } from '../../../../base/counted.ts';
+import { Link } from '../../ui/links.tsx';
 
 interface Props {
   readonly one: NodeVolume;
@@ -111,6 +102,19 @@ function backupColumns(one: NodeVolume, nowMs: number): Column<VolumeBackupView>
   ];
 }
 
+export function UnprotectedNotices({ all }: { readonly all: readonly NodeVolume[] }): JSX.Element {
+  return (
+    <>
+      {unprotectedByRemedy(all).map(([remedy, names]) => (
+        <Notice key={remedy} severity="troubled" title={counted(names.length, 'unprotected volume')}>
+          No backup is scheduled for {names.map((name, at) => [at > 0 && ', ', <Link key={name} kind="volume" name={name} />])}.{' '}
+          {sentence(remedy)}
+        </Notice>
+      ))}
+    </>
+  );
+}
+
 export function VolumeData({ one }: Props): JSX.Element {
   const nowMs = useNow();
   const {
@@ -130,11 +134,13 @@ export function VolumeData({ one }: Props): JSX.Element {
           {sentence(hint)}
         </Notice>
       ))}
+      <UnprotectedNotices all={[one]} />
       {open !== undefined && <Progress operation={open} />}
       <Card title={`Data on ${one.hostname}`} actions={<Actions one={one} />}>
         <Facts
           facts={[
             ['Status', statusText(one)],
+            ['Path', one.volume.path ?? false],
             ['Size', one.sizeBytes !== null && bytesText(one.sizeBytes)],
             ['Backed up to', to !== undefined && `${to} (${schedule})`],
             ['Last backup', ageText(lastBackup(one), nowMs) || 'none'],

@@ -18,14 +18,8 @@ import { Age, Badge, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { useUnusedFilter } from './objects.tsx';
 import { Names, UsersCard } from './users.tsx';
-import { VolumeData } from './volume-data.tsx';
-import {
-  lastBackup,
-  type NodeVolume,
-  nodeVolumes,
-  statusText,
-  storageText,
-} from '../../../../presentation/volumes.ts';
+import { VolumeData, UnprotectedNotices } from './volume-data.tsx';
+import { lastBackup, type NodeVolume, nodeVolumes, statusText, storageText, unprotectedOf } from '../../../../presentation/volumes.ts';
 
 /** Conditions change without an event. */
 const REFRESH_MS = 60_000;
@@ -38,7 +32,7 @@ function readVolumes(name: string | null, signal: AbortSignal): Promise<ApiResul
   });
 }
 
-function useVolumes(name: string | null): { query: Query<ApiResult<'volume.list'>>; all: NodeVolume[] } {
+function useVolumes(name: string | null, withSizes = true): { query: Query<ApiResult<'volume.list'>>; all: NodeVolume[] } {
   const period = Math.floor(useNow(REFRESH_MS) / REFRESH_MS);
   const changes = useServiceChanges(({ id, specVersion, running }): string =>
     query.data?.volumes.some(({ serviceIds }) => serviceIds.includes(id))
@@ -52,9 +46,15 @@ function useVolumes(name: string | null): { query: Query<ApiResult<'volume.list'
   );
   const { volumes = [] } = query.data ?? {};
   const places = volumes.map(({ nodeIds }) => nodeIds.join()).join();
-  const sizes = useQuery('volume.measure', volumes.length === 0 ? null : { name }, [places]);
+  const sizes = useQuery('volume.measure', volumes.length === 0 || !withSizes ? null : { name }, [places]);
   const nodes = useCluster().data?.nodes;
   return { query, all: nodeVolumes(volumes, (id) => nodes?.get(id)?.name, sizes.data) };
+}
+
+/** The data of these services that nothing protects. */
+export function UnprotectedData({ services }: { readonly services: readonly { readonly id: string }[] }): JSX.Element {
+  const { all } = useVolumes(null, false);
+  return <UnprotectedNotices all={all.filter(({ volume }) => services.some(({ id }) => volume.serviceIds.includes(id)))} />;
 }
 
 const isUnused = ({ serviceIds }: VolumeView): boolean => serviceIds.length === 0;
@@ -107,7 +107,7 @@ export function VolumesPage(): JSX.Element {
       title: 'Status',
       value: statusText,
       cell: (one) =>
-        one.managed?.conditions.length ? (
+        one.managed?.conditions.length || unprotectedOf(one)?.remedy ? (
           <Status severity="troubled">{statusText(one)}</Status>
         ) : (
           statusText(one)

@@ -24,6 +24,7 @@ import { Revisions } from './revisions.tsx';
 import { ObjectsCard, QuotaCards, SourceCard, StackNotices } from './stack-cards.tsx';
 import { type StackRow, stackRow } from './stack-rows.ts';
 import { useDeployments } from './use-deployments.ts';
+import { UnprotectedData } from '../resources/volumes.tsx';
 
 const NO_NODES = [] as const;
 
@@ -130,10 +131,13 @@ function Subtitle({ row }: { readonly row: StackRow }): JSX.Element {
 }
 
 function Overview({ row: { name: stack, services, view } }: { readonly row: StackRow }): JSX.Element {
+  // History has no volumes.
+  const isPresent = useAt().at === undefined;
   return (
     <>
       <Findings nodes={NO_NODES} services={services} />
       {view !== undefined && <StackNotices view={view} />}
+      {isPresent && <UnprotectedData services={services} />}
       {services.length > 0 && <Graph stack={stack} version={specVersions(services)} />}
       <Card title="Services" flush>
         <ServiceTable services={services} />

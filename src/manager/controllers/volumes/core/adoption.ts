@@ -29,10 +29,10 @@ import type { StateView } from '../../../state/view.ts';
 import { mountKeysOn } from '../../../state/volume-holds.ts';
 import { currentHolder, hasLeftFor, reportsVolume, volumeIndex } from '../../../state/volume-index.ts';
 import { put } from './records.ts';
-import { isRecovering, seemsMoved } from '../../../state/volume-doubts.ts';
-import { policyOf } from '../../../state/volume-policy.ts';
+import { isRecovering, seemsMoved, isContested } from '../../../state/volume-doubts.ts';
+import { policyOf, defaultTarget } from '../../../state/volume-policy.ts';
 import { homeAt, stackOfBind } from '../../../../model/volumes/directories.ts';
-import { hostPathsNamed } from '../../../state/data-list.ts';
+import { hostPathsNamed, type DataItem, listData } from '../../../state/data-list.ts';
 import { compact } from '../../../../base/compact.ts';
 import { parseAnonymous } from '../../../../model/stack/project.ts';
 
@@ -164,6 +164,13 @@ export function newVolume(
   };
 }
 
+/** An engine's volume may have been deleted since its record was written. */
+function exists(view: StateView, data: DataItem, node: ClusterNode): boolean {
+  if (data.kind === 'host' || data.kind === 'directory' || reportsVolume(node, data.name)) return true;
+  const isOfProcess = data.serviceIds.some((id) => view.get('service', id)?.spec.task.runtime === 'process');
+  return isOfProcess || runningUser(view, data) !== undefined;
+}
+
 /** Manages the volumes that have a policy and data, or that may have moved before a recovery. */
 export function planAdoptions(view: StateView, nowMs: number, random: Random): Action[] {
   const actions = new Map<string, Action>();
@@ -175,18 +182,16 @@ export function planAdoptions(view: StateView, nowMs: number, random: Random): A
     actions.set(node.id, put('node', node));
   }
   if (actions.size > 0) return [...actions.values()];
-  for (const { spec } of servicesWithPolicies(view)) {
-    for (const record of view.derived(volumeIndex).ofService.get(spec.name)) {
-      const node = holderOf(view, record);
-      if (node === undefined || record.unused === true || actions.size >= ADOPTIONS_MAX) continue;
-      const name = volumeName(record);
-      const place = { name, nodeId: node.id };
-      if (presentVolume(view, place) !== undefined || !isProtected(view, place)) continue;
-      if (managedVolumesNamed(view, name).some((one) => accountsFor(view, one, node, nowMs))) continue;
-      if (spec.task.runtime === 'docker' && !reportsVolume(node, name) && !runningUser(view, place)) continue;
-      actions.set(`${name} ${node.id}`, put('managedVolume', newVolume(view, name, node, nowMs, random)));
-      actions.set(node.id, put('node', node));
-    }
+  const hasPolicies = defaultTarget(view) !== undefined || servicesWithPolicies(view).length > 0;
+  for (const data of hasPolicies ? listData(view) : []) {
+    const { name, nodeId } = data;
+    const node = view.get('node', nodeId);
+    if (node === undefined || actions.size >= ADOPTIONS_MAX) continue;
+    if (presentVolume(view, data) !== undefined || !isProtected(view, data)) continue;
+    if (managedVolumesNamed(view, name).some((one) => accountsFor(view, one, node, nowMs))) continue;
+    if (!exists(view, data, node) || isContested(view, data)) continue;
+    actions.set(`${name} ${node.id}`, put('managedVolume', newVolume(view, name, node, nowMs, random)));
+    actions.set(node.id, put('node', node));
   }
   return [...actions.values()];
 }

@@ -10,9 +10,11 @@ import type { StateView } from '../../../state/view.ts';
 import { GRACE_MS_MAX, type Risk, targetRisks, volumeRisks } from '../../../state/volume-conditions.ts';
 import { put } from './records.ts';
 import { isFlapping } from '../../../../model/status/node-status.ts';
+import { isByDefault } from './queue.ts';
 
 /** The others follow in the next round. */
 const ACTIONS_MAX = 200;
+const TURN_MS_MAX = 5 * 3_600_000;
 
 /** `wakeAtMs` is Infinity if only a change of the state can raise an alert. */
 export function planAlerts(view: StateView, nowMs: number): { actions: Action[]; wakeAtMs: number } {
@@ -50,6 +52,10 @@ function afterFirstAttempt(view: StateView, volume: ManagedVolume, risk: Risk): 
   const { type, reason } = risk.condition;
   const kind = type === 'CopyStale' ? 'copy' : 'backup';
   const operation = openOperationOf(view, volume.id);
+  // The default policy's backups all become due at once, and take turns.
+  const isInTurn =
+    operation && isByDefault(view, operation) && reason === 'TooOld' && !volume.failures.backup;
+  if (isInTurn && !volume.alerted?.includes(type)) return { ...risk, fromMs: risk.fromMs + TURN_MS_MAX };
   const isFirst =
     reason === 'Missing' &&
     (kind === 'backup' || volume.copies.length === 0) &&

@@ -14,7 +14,7 @@ import { usableCopies } from '../../../state/volume-conditions.ts';
 import { nodesWith, presentVolume, recordsAt, hasVanished } from './adoption.ts';
 import { recoveryBackup } from './lookup.ts';
 import type { VolumeRequest } from './requests.ts';
-import { policyOf, captureOf, policyStart } from '../../../state/volume-policy.ts';
+import { policyOf, captureOf, policyStart, dataAt } from '../../../state/volume-policy.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 
 /** The delay after a failure. It doubles with each further one. */
@@ -51,7 +51,8 @@ function retryAt(
 export function nextDue(view: StateView, volume: ManagedVolume, time: PlanTime): Due | null {
   if (needsRecovery(view, volume)) return recoveryDue(view, volume, time.nowMs);
   const { backup, copies } = policyOf(view, volume) ?? {};
-  if (volume.removed === true || recordsAt(view, volume).length === 0) return null;
+  if (volume.removed === true || (backup ?? copies) === undefined) return null;
+  if (recordsAt(view, volume).length === 0 && dataAt(view, volume) === undefined) return null;
   if (isLost(view.get('node', volume.nodeId)))
     return copies?.failover ? failoverDue(view, volume, copies.failover, time) : null;
   const backupAt = backup ? backupDueAt(view, volume, backup, time.nowMs) : Infinity;
@@ -118,7 +119,7 @@ function backupDueAt(view: StateView, volume: ManagedVolume, policy: EffectiveBa
 }
 
 function groupCapture(view: StateView, { name, nodeId }: ManagedVolume): CapturePolicy {
-  const group = volumeGroup(view, [name], nodeId).names.map((one) => ({ name: one }));
+  const group = volumeGroup(view, [name], nodeId).names.map((one) => ({ name: one, nodeId }));
   return captureOf(
     view,
     group.filter((one) => policyOf(view, one)?.backup !== undefined),

@@ -10,7 +10,7 @@ const OPERATIONS_PER_NODE_MAX = 2;
 /** Backups by the default policy at once in the cluster. A node runs one, which leaves room for other work. */
 const DEFAULT_BACKUPS_MAX = 8;
 
-function isByDefault(view: StateView, { kind, cause, volumes }: VolumeOperation): boolean {
+export function isByDefault(view: StateView, { kind, cause, volumes }: VolumeOperation): boolean {
   return kind === 'backup' && cause === 'policy' && !volumes.some((one) => hasOwnProtection(view, one));
 }
 

@@ -21,6 +21,11 @@ import {
 } from '../../../state/volume-conditions.ts';
 import { namedRecords } from '../../../state/volume-locations.ts';
 import { policyOf } from '../../../state/volume-policy.ts';
+import { listData } from '../../../state/data-list.ts';
+import { whyUnprotected } from '../../../state/unprotected-data.ts';
+
+/** The most volumes that one check names. */
+const NAMED_MAX = 20;
 
 export function volumeMetrics(view: StateView, nowMs: number): MetricValues {
   const backups: Sample[] = [];
@@ -48,7 +53,22 @@ export function volumeMetrics(view: StateView, nowMs: number): MetricValues {
   };
 }
 
-/** None if no backup or copy is scheduled and no volume is lost. */
+/** One warning for each remedy. */
+function unprotectedChecks(view: StateView): Check[] {
+  const byRemedy = Map.groupBy(listData(view), (data) => whyUnprotected(view, data)?.remedy ?? '');
+  byRemedy.delete('');
+  return Array.from(byRemedy, ([remedy, items]): Check => {
+    const names = [
+      ...new Set(items.map(({ name, path }) => (path === undefined ? name : `${name} (${path})`))),
+    ];
+    const more =
+      names.length > NAMED_MAX ? `, and ${names.length - NAMED_MAX} more in "swarmd volume ls"` : '';
+    const message = `no backup is scheduled for ${names.slice(0, NAMED_MAX).join(', ')}${more}`;
+    return { id: 'cluster.data', status: 'warning', message, remedy };
+  });
+}
+
+/** None if the cluster has no data, and no backup is scheduled. */
 export function dataChecks(view: StateView, nowMs: number): Check[] {
   const risks = [
     ...[...view.all('backupTarget')].flatMap((target) => targetRisks(target, nowMs)),
@@ -63,6 +83,7 @@ export function dataChecks(view: StateView, nowMs: number): Check[] {
       remedy: hint,
     }),
   );
+  checks.push(...unprotectedChecks(view));
   if (risks.length === 0 || checks.length > 0) return checks;
   return [{ id, status: 'ok', message: 'no scheduled backup or standby copy is overdue', remedy: '' }];
 }

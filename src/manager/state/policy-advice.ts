@@ -1,0 +1,42 @@
+/** How a person changes the policy of a piece of data. That depends on its kind, and on what deployed it. */
+import { STACK_LABEL } from '../../model/meta.ts';
+import { formatDuration } from '../../model/quantities.ts';
+import { PAUSE_MS_MAX } from '../../model/volumes/policy.ts';
+import type { DataItem } from './data-list.ts';
+import type { StateView } from './view.ts';
+import { managedVolumesNamed } from './managed-volumes.ts';
+
+/** One change, as a compose key without its `x-`, and as an option of `--volume-policy`. */
+export interface PolicyChange {
+  readonly key: 'backup' | 'capture';
+  readonly value: string;
+  readonly option: string;
+}
+
+export const OPT_IN: PolicyChange = { key: 'backup', value: 'true', option: 'backup=true' };
+export const OPT_OUT: PolicyChange = { key: 'backup', value: 'false', option: 'backup=false' };
+
+/** A much longer pause or, at the limit, the mode that has none. */
+export function longerPause(exceededMs: number): PolicyChange {
+  if (exceededMs >= PAUSE_MS_MAX) return { key: 'capture', value: '{ mode: stop }', option: 'capture=stop' };
+  const pause = formatDuration(Math.min(Math.max(6 * exceededMs, 60_000), PAUSE_MS_MAX));
+  return { key: 'capture', value: `{ max_pause: ${pause} }`, option: `max-pause=${pause}` };
+}
+
+export function policyAdvice(
+  view: StateView,
+  { name, kind, serviceIds }: DataItem,
+  { key, value, option }: PolicyChange,
+): string {
+  const spec = view.get('service', serviceIds[0] ?? '')?.spec;
+  if (spec?.labels[STACK_LABEL] === undefined)
+    return `run "swarmd service update --volume-policy source=${name},${option} ${spec?.name}"`;
+  const place = kind === 'volume' ? 'the top-level volume' : `its mount in ${spec.name}, in the long syntax`;
+  return `set "x-${key}: ${value}" on ${place}, and deploy`;
+}
+
+/** It names the node only if several have a volume of the name. */
+export function backupCommand(view: StateView, { name, nodeId }: Pick<DataItem, 'name' | 'nodeId'>): string {
+  const isShared = managedVolumesNamed(view, name).some((one) => !one.removed && one.nodeId !== nodeId);
+  return `swarmd volume backup ${name}${isShared ? ` --node ${nodeId}` : ''}`;
+}

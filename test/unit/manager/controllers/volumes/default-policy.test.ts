@@ -1,0 +1,189 @@
+/** The default target's policy, exclusions, and what retention spares. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SwarmdError } from '../../../../../src/base/errors.ts';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { withDefault } from '../../../../../src/manager/controllers/backup-targets/default-target.ts';
+import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
+import { dataChecks } from '../../../../../src/manager/controllers/volumes/core/reports.ts';
+import { openOperations } from '../../../../../src/manager/state/managed-volumes.ts';
+import type { DefaultSettings } from '../../../../../src/model/api/backup-targets.ts';
+import type { VolumePolicy } from '../../../../../src/model/volumes/policy.ts';
+import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import {
+  mountOf,
+  N1,
+  N2,
+  N3,
+  type Policy,
+  VolumeRig,
+} from '../../../../support/fixtures/volume-controller.ts';
+
+const DAY_MS = 86_400_000;
+const BACKUP = { kind: 'backup', name: 'data' } as const;
+
+async function start(policy?: Policy, upgraded = [N1, N2, N3]): Promise<VolumeRig> {
+  const rig = await VolumeRig.start(policy, ['data', 'cache']);
+  rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  for (const id of upgraded)
+    rig.changeNode(id, ({ description }) => ({ description: { ...description, featureLevel: LEVEL_0_4 } }));
+  return rig;
+}
+
+async function setDefault(rig: VolumeRig, settings: DefaultSettings = {}): Promise<void> {
+  const { view, cluster } = rig;
+  const target = view.get('backupTarget', 'offsite') ?? assert.fail();
+  cluster.apply([
+    put('backupTarget', withDefault(view, target, { default: true, ...settings }, cluster.nowMs)),
+  ]);
+  await rig.pass(30_000);
+}
+
+function state({ view, cluster }: VolumeRig, ...volumePolicies: VolumePolicy[]): void {
+  const service = view.byName('service', 'svc') ?? assert.fail();
+  cluster.apply([put('service', { ...service, spec: { ...service.spec, volumePolicies } })]);
+}
+
+function findings({ view, cluster }: VolumeRig): string[] {
+  return dataChecks(view, cluster.nowMs)
+    .filter(({ status }) => status !== 'ok')
+    .map(({ message, remedy }) => `${message}; ${remedy}`);
+}
+
+test('the default backs a group up soon and then daily, and changes no service or task', async () => {
+  const rig = await start();
+  const workload = () => [rig.view.all('service'), rig.view.all('task'), rig.view.all('volume')];
+  await rig.pass(DAY_MS);
+  const before = workload();
+  assert.equal(rig.view.count('managedVolume'), 0);
+  assert.deepEqual(findings(rig), [
+    'no backup is scheduled for cache, data; as an admin, run "swarmd backup-target update offsite --default"',
+  ]);
+  await setDefault(rig);
+  assert.equal(rig.backups().length, 1);
+  await rig.pass(2 * DAY_MS);
+  const captures = (name: string) => rig.backups(name).map(({ operationId }) => operationId);
+  assert.equal(captures('data').length, 3);
+  assert.deepEqual(captures('cache'), captures('data'));
+  assert.deepEqual([findings(rig), workload()], [[], before]);
+  await setDefault(rig, { default: false });
+  await rig.pass(DAY_MS);
+  assert.deepEqual([captures('data').length, findings(rig).length], [3, 1]);
+});
+
+test('later data is taken too, also of a global service, with one backup at a time on a node', async () => {
+  const rig = await start();
+  await setDefault(rig);
+  const { promise, resolve } = Promise.withResolvers<void>();
+  rig.nodes.before = () => promise;
+  for (const name of ['a', 'b']) {
+    const task = makeTaskSpec({ container: { mounts: [mountOf(name)] } });
+    rig.cluster.create({ name, task, mode: { kind: 'global' } }, name);
+  }
+  await rig.pass(30_000);
+  const working = openOperations(rig.view).filter(({ phase }) => phase === 'working');
+  assert.deepEqual(working.map(({ toNode }) => toNode).sort(), [N1, N2, N3]);
+  resolve();
+  await rig.pass(10_000);
+  assert.equal(rig.view.count('volumeBackup'), 2 + 6);
+});
+
+test('a cache that empties itself stops no backup, and its earlier backup is kept', async () => {
+  const rig = await start();
+  await setDefault(rig, { keep: { last: 1 } });
+  const [full] = rig.backups('cache');
+  rig.nodes.disk(N1).volumes.set('cache', '');
+  await rig.pass(3 * DAY_MS);
+  assert.ok((rig.backups()[0]?.at ?? 0) > rig.cluster.nowMs - DAY_MS);
+  assert.equal(rig.backups('cache')[1]?.id, full?.id);
+  assert.ok(rig.volume('cache').refill?.alertedAt);
+  assert.deepEqual(findings(rig), []);
+});
+
+test('the default adds no outage to a service whose backups stop it', async () => {
+  const rig = await start();
+  const backup = { to: 'offsite', schedule: '0 3 29 2 *' };
+  state(rig, { source: 'data', backup, capture: { mode: 'stop', maxPauseMs: 1_000 } });
+  await setDefault(rig);
+  await rig.pass(2 * DAY_MS);
+  assert.deepEqual([rig.steps, findings(rig)], [[], []]);
+});
+
+test('a volume that opts out is left out without a warning, and its node frees its repository', async () => {
+  const rig = await start();
+  await setDefault(rig);
+  state(rig, { source: 'cache', noBackup: true });
+  const { volumes, notes } = await rig.run(BACKUP);
+  assert.deepEqual([volumes.map(({ name }) => name), findings(rig)], [['data'], []]);
+  assert.doesNotMatch(notes.join(), /leaves out/);
+  assert.deepEqual(
+    rig.steps.filter((one) => one.startsWith('discard')),
+    ['discard n1'],
+  );
+});
+
+for (const mode of ['pause', 'stop'] as const)
+  test(`in the mode ${mode} a backup excludes paths, its restore says so, and a move takes all`, async () => {
+    const rig = await start();
+    state(rig, {
+      source: 'data',
+      backup: { to: 'offsite', exclude: ['tmp'] },
+      capture: { mode, maxPauseMs: 1 },
+    });
+    const sent = new Set<string | undefined>();
+    rig.nodes.before = (_node, { step, params }) => {
+      if (step === 'capture') for (const { exclude } of params.items) sent.add(exclude?.join());
+    };
+    await rig.run(BACKUP);
+    assert.deepEqual([...sent], ['tmp']);
+    assert.match((await rig.run({ kind: 'restore', name: 'data' })).notes.join(), /of data excludes tmp/);
+    sent.clear();
+    await rig.run({ kind: 'move', name: 'data', to: N2 });
+    assert.deepEqual([...sent], [undefined]);
+  });
+
+test('an older node excludes nothing, and the backup says so', async () => {
+  const rig = await start(undefined, []);
+  state(rig, { source: 'data', backup: { to: 'offsite', exclude: ['tmp'] } });
+  assert.match((await rig.run(BACKUP)).notes.join(), /has all of data; upgrade node/);
+  assert.equal(rig.backups()[0]?.excluded, undefined);
+});
+
+test('manual backups displace neither each other nor the scheduled one, and expire by name', async () => {
+  const rig = await start();
+  await setDefault(rig, { keep: { daily: 1 }, schedule: '0 3 29 2 *' });
+  for (let round = 0; round < 3; round++) await rig.run(BACKUP);
+  const [last, ...others] = rig.backups();
+  assert.equal(others.length, 3);
+  await rig.pass(31 * DAY_MS);
+  const { notes } = await rig.run(BACKUP);
+  assert.match(notes.join(), new RegExp(`deleting 3 expired backups of data: ${last?.id.slice(0, 12)} from`));
+});
+
+test('the default deletes no backup of a policy that was removed', async () => {
+  const rig = await start({ backup: { to: 'offsite', schedule: '@daily' } });
+  await rig.pass(3 * DAY_MS);
+  const { length } = rig.backups();
+  state(rig);
+  await setDefault(rig, { keep: { last: 1 } });
+  await rig.pass(3 * DAY_MS);
+  assert.equal(rig.backups().length, length + 1);
+});
+
+test('a pause that is too short is reported at once, is not repeated all day, and ends with the remedy', async () => {
+  const rig = await start();
+  rig.nodes.before = (_node, { step, params }) => {
+    if (step === 'capture' && params.capture.maxPauseMs < 60_000)
+      throw new SwarmdError('FAILED_PRECONDITION', 'too long', { details: { isPauseTooShort: true } });
+  };
+  await setDefault(rig, { schedule: '0 3 29 2 *' });
+  assert.match(
+    findings(rig).join(),
+    /max_pause \(10s\); run .* --volume-policy source=data,max-pause=1m\S* svc"/,
+  );
+  await rig.pass(DAY_MS);
+  assert.equal(rig.steps.length, 3);
+  state(rig, { source: 'data', capture: { mode: 'pause', maxPauseMs: 60_000 } });
+  await rig.pass(5_000);
+  assert.deepEqual([rig.backups('cache').length, findings(rig)], [1, []]);
+});
