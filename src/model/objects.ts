@@ -549,6 +549,8 @@ export interface VolumeLocation {
   readonly machine?: { readonly engineId: string; readonly lostAt?: number; readonly lostIndex?: number };
   /** A person gave the data up. */
   readonly abandoned?: true;
+  /** It was abandoned by the deletion of its claim, so the next task is meant to start empty. */
+  readonly isSetAside?: true;
 }
 
 /** Table name to object type. */

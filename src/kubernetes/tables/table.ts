@@ -130,7 +130,9 @@ const columnsByKind: ReadonlyMap<string, readonly Column[]> = new Map(
     ],
     PersistentVolumeClaim: [
       NAME,
-      text('Status', 'status.phase'),
+      column('Status', (claim) =>
+        claim.metadata['deletionTimestamp'] === undefined ? textAt(claim, 'status', 'phase') : 'Terminating',
+      ),
       text('Volume', 'spec.volumeName'),
       text('Capacity', 'status.capacity.storage'),
       accessModes('status.accessModes'),

@@ -23,6 +23,7 @@ import { type Pod, PodSet } from './pod-set.ts';
 import { podView } from './pods.ts';
 import { type OnFailure, type Producer, Sources } from './sources.ts';
 import { claimTemplatesOf, replicaClaimView } from './storage.ts';
+import { storesClaims } from '../../manager/state/volume-claims.ts';
 
 /** What one log entry makes due. */
 interface Due {
@@ -137,6 +138,7 @@ export class ViewCache {
     const [, stem, ordinal = ''] = /^([^/]+-)(\d+)$/.exec(id) ?? [];
     if (stem === undefined) return;
     const produce: Producer = (read) => {
+      if (storesClaims(this.#view)) return [];
       read(`stem/${stem}`);
       const sets = [...this.#statefulSets.get(stem)].flatMap(
         (one) => this.#view.get('kubernetesObject', one) ?? [],

@@ -85,7 +85,7 @@ export function nodeView(node: ClusterNode): View {
 }
 
 export function namespaceView(object: KubernetesObject): View {
-  return storedView(object, { status: { phase: 'Active' } });
+  return storedView(object, { status: { phase: object.deletedAt === undefined ? 'Active' : 'Terminating' } });
 }
 
 /** A namespace that a stack uses, whether or not it is stored. It is the same for all stacks. */

@@ -3,7 +3,6 @@ import { compact } from '../../base/compact.ts';
 import { utcText } from '../../model/cron.ts';
 import { listAt, type Members, membersAt, valueAt } from '../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
-import { replicaVolumeStem } from '../../stacks/formats/kubernetes/names.ts';
 import { labelsAt, textAt } from './fields.ts';
 import {
   derivedView,
@@ -14,6 +13,7 @@ import {
   uidOf,
   type View,
 } from './view.ts';
+import { replicaStem } from '../../model/kubernetes/claims.ts';
 
 function boundStatus(claim: unknown): Members {
   return compact({
@@ -46,13 +46,13 @@ const claimLabels = new WeakMap<object, Readonly<Record<string, string>>>();
 export function claimTemplatesOf(set: KubernetesObject): ReadonlyMap<string, unknown> {
   return templates.getOrInsertComputed(set, () => {
     const stemOf = (claim: unknown): string =>
-      `${set.stack}_${replicaVolumeStem(textAt(claim, 'metadata', 'name'), set.key)}`;
+      `${set.stack}_${replicaStem(textAt(claim, 'metadata', 'name'), set.key)}`;
     const claims = listAt(servedDocument(set), 'spec', 'volumeClaimTemplates');
     return new Map(claims.map((claim) => [stemOf(claim), claim]));
   });
 }
 
-/** The claim of a replica's volume. */
+/** The claim of a replica's volume, in a cluster that does not store such claims yet. */
 export function replicaClaimView(
   set: KubernetesObject,
   stem: string,

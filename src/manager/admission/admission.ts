@@ -14,6 +14,7 @@ import { type AdmissionCheck, type Proposal, proposalOf } from './proposal.ts';
 import { refuseWaitingSharers } from './waiting-sharers.ts';
 import { specChecks } from './spec-checks.ts';
 import { checkRoutes } from './route-claims.ts';
+import { checkVolumeClaims } from './volume-claims.ts';
 
 /** In order; the first refusal ends the call. */
 const checks: readonly AdmissionCheck[] = [
@@ -22,6 +23,7 @@ const checks: readonly AdmissionCheck[] = [
   refuseWaitingSharers,
   refuseMaskedValues,
   checkRoutes,
+  checkVolumeClaims,
   ...specChecks,
 ];
 

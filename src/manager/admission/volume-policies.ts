@@ -40,7 +40,7 @@ export function checkVolumePolicies({ view, changes }: Proposal): SwarmdError | 
       const nameOf = ({ spec }: User): string =>
         spec.labels[STACK_LABEL] === cause.spec.labels[STACK_LABEL] ? spec.name : "another stack's service";
       const problem =
-        targetProblem(view, holder, policy.backup) ??
+        targetProblem(view, policy.backup, view.get('service', holder.id)?.spec.volumePolicies) ??
         policyConflict(all, holder, policy, nameOf) ??
         (policy.singleWriter === true ? formerWriterProblem(view, all, names) : null);
       if (problem === null) continue;
@@ -55,11 +55,14 @@ export function checkVolumePolicies({ view, changes }: Proposal): SwarmdError | 
 }
 
 /** A target that has gone since does not block updates: the backup becomes overdue. */
-function targetProblem(view: StateView, { id }: Service, policy: BackupPolicy | undefined): string | null {
+export function targetProblem(
+  view: StateView,
+  policy: BackupPolicy | undefined,
+  earlier: readonly { readonly backup?: BackupPolicy }[] = [],
+): string | null {
   if (policy === undefined || view.get('backupTarget', effectiveBackup(view, policy)?.to ?? '')) return null;
   const target = policy.to;
-  if (view.get('service', id)?.spec.volumePolicies?.some(({ backup }) => backup && backup.to === target))
-    return null;
+  if (earlier.some(({ backup }) => backup && backup.to === target)) return null;
   if (target === undefined)
     return 'its backup names no target, and none is the default; name one with "to", or an admin runs "swarmd backup-target update NAME --default"';
   return `backup target ${target} not found; an admin creates it with "swarmd backup-target create"`;

@@ -1,4 +1,4 @@
-/** The one list of the data that deployed services have on nodes. It is derived, and never stored. */
+/** The one list of the data that deployed services and claims have on nodes. It is derived, and never stored. */
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { type Service, STACK_LABEL, type ClusterNode } from '../../model/objects.ts';
 import { hostData } from '../../model/placement/host-paths.ts';
@@ -21,6 +21,9 @@ import { volumeIndex } from './volume-index.ts';
 import { holderOf, locatesData, ownerOf } from './volume-locations.ts';
 import { reverseIndex } from './reverse-index.ts';
 import { placementCheck } from '../../model/placement/requirements.ts';
+import { claimOfVolume, localClaims } from './volume-claims.ts';
+import { volumeAt } from '../../model/kubernetes/claims.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 
 /** The data of one name on one node. */
 export interface DataItem {
@@ -29,8 +32,9 @@ export interface DataItem {
   readonly nodeId: NodeId;
   /** `host`: a written host path that is no directory of a project. */
   readonly kind: 'volume' | 'anonymous' | 'directory' | 'host';
-  /** That of its first service; '' for none. */
+  /** That of its claim, or else of its first service; '' for none. */
   readonly stack: string;
+  /** Empty for a claim that nothing mounts. */
   readonly serviceIds: readonly ServiceId[];
   /** Of a host path, or of a directory on its home machine. */
   readonly path?: string;
@@ -103,10 +107,27 @@ function* usesOf(view: StateView, service: Service): Generator<Use> {
       for (const one of paths) yield { ...one, nodeId, kind: 'host', isDefault: false };
 }
 
+function dataOfClaim(view: StateView, claim: KubernetesObject): DataItem[] {
+  const name = volumeAt(claim);
+  return view
+    .derived(volumeIndex)
+    .records(name)
+    .filter((record) => record.unused !== true && locatesData(view, record))
+    .map((record) => holderOf(view, record)?.id ?? record.nodeId)
+    .map((nodeId) => ({ name, nodeId, kind: 'volume', stack: claim.stack, serviceIds: [], isDefault: true }));
+}
+
 const knownUses = newMemo<readonly Use[]>();
 
-function collect(view: StateView, users: Iterable<Service>, nodes: Iterable<ClusterNode>): DataItem[] {
-  const items = new Map<string, DataItem>();
+function collect(
+  view: StateView,
+  users: Iterable<Service>,
+  nodes: Iterable<ClusterNode>,
+  claims: readonly KubernetesObject[],
+): DataItem[] {
+  const items = new Map(
+    claims.flatMap((claim) => dataOfClaim(view, claim)).map((one) => [`${one.name} ${one.nodeId}`, one]),
+  );
   const add = ({ id, spec, pendingDelete }: Service, use: Use): void => {
     const key = `${use.name} ${use.nodeId}`;
     const known = items.get(key);
@@ -159,8 +180,12 @@ const unrecorded = reverseIndex(
 export function listData(view: StateView, stack?: string): DataItem[] {
   const isOfStack = (id: ServiceId): boolean =>
     (view.get('service', id)?.spec.labels[STACK_LABEL] ?? '') === stack;
-  const all = [...memo(view, '', () => collect(view, view.all('service'), view.all('node')))];
-  return stack === undefined ? all : all.filter(({ serviceIds }) => serviceIds.some(isOfStack));
+  const all = [
+    ...memo(view, '', () => collect(view, view.all('service'), view.all('node'), localClaims(view))),
+  ];
+  return stack === undefined
+    ? all
+    : all.filter((one) => one.stack === stack || one.serviceIds.some(isOfStack));
 }
 
 export function dataNamed(view: StateView, name: string): readonly DataItem[] {
@@ -171,7 +196,8 @@ export function dataNamed(view: StateView, name: string): readonly DataItem[] {
       ...[...ids.get(name), ...ids.get(BY_NODE)].flatMap((id) => view.get('service', id) ?? []),
     ]);
     const nodes = parseAnonymous(name) === null ? [] : index.reporters.get(name);
-    return collect(view, users, nodes).filter((one) => one.name === name);
+    const claim = claimOfVolume(view, name);
+    return collect(view, users, nodes, claim ? [claim] : []).filter((one) => one.name === name);
   });
 }
 

@@ -105,6 +105,14 @@ export const features: readonly Feature[] = [
     isUsed: startsNoTask,
   }),
   {
+    name: 'a claim that belongs to its namespace',
+    level: LEVEL_0_4,
+    isUsedBy: (action) =>
+      'object' in action &&
+      action.table === 'kubernetesObject' &&
+      ['isUndeclared', 'policy', 'replica', 'deletedAt', 'claimPlaces'].some((key) => key in action.object),
+  },
+  {
     name: "a webhook's format",
     level: LEVEL_0_3,
     isUsedBy: (action) =>

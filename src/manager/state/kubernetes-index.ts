@@ -1,6 +1,6 @@
 /** The stored objects of Kubernetes by stack, name and derived service, maintained incrementally. */
 import { type Authority, isInScope } from '../../model/access/caller.ts';
-import type { KubernetesObject, ObjectName } from '../../model/kubernetes/objects.ts';
+import { type KubernetesObject, type ObjectName, isPartOfStack } from '../../model/kubernetes/objects.ts';
 import { compareHolders, type NameHolder } from '../../model/network/reach.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
@@ -28,11 +28,12 @@ export class KubernetesIndex implements Follower {
 
   /** The stacks that have objects; '' for the objects outside stacks. */
   stacks(): string[] {
-    return [...this.#byStack.keys()];
+    return [...this.#byStack.keys()].filter((stack) => this.has(stack));
   }
 
+  /** The claims that are left of a removed stack do not count. */
   has(stack: string): boolean {
-    return this.#byStack.has(stack);
+    return this.#byStack.get(stack)?.values().some(isPartOfStack) ?? false;
   }
 
   ofStack(stack: string): KubernetesObject[] {

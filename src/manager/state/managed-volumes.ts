@@ -1,5 +1,5 @@
 /** Lookups of managed volumes, their backups, operations and policies. Each index is built on its first use. */
-import type { Service, Tables } from '../../model/objects.ts';
+import type { Service } from '../../model/objects.ts';
 import { isTemplate } from '../../model/task-template.ts';
 import {
   hasEnded,
@@ -10,24 +10,12 @@ import {
 import { nameInSlot, isMountSource } from '../../model/volumes/policy-rules.ts';
 import type { VolumePolicy } from '../../model/volumes/policy.ts';
 import { newMemo } from './memo.ts';
-import { reverseIndex } from './reverse-index.ts';
+import { lookup } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
 import { anonymousPattern, parseAnonymous } from '../../model/stack/project.ts';
 import { isMountedAs } from './mount-policies.ts';
-
-/** Finds the objects of a table that have a key, ordered by id. */
-function lookup<T extends keyof Tables>(
-  table: T,
-  keysOf: (object: Tables[T]) => Iterable<string>,
-): (view: StateView, key: string) => Tables[T][] {
-  const index = reverseIndex(table, keysOf);
-  return (view, key) => {
-    if (view.count(table) === 0) return [];
-    const ids: string[] = [...view.derived(index).ids.get(key)];
-    return ids.sort().flatMap((id) => view.get(table, id) ?? []);
-  };
-}
+import { claimOfVolume, claimsWithPolicies } from './volume-claims.ts';
 
 /** Keys that no volume's name can be. */
 const ANY = '*';
@@ -121,6 +109,11 @@ export function openOperations(view: StateView): VolumeOperation[] {
   return operations(view, ANY);
 }
 
+/** Whether any service or claim states a policy. */
+export function hasStatedPolicies(view: StateView): boolean {
+  return servicesWithPolicies(view).length + claimsWithPolicies(view).length > 0;
+}
+
 export function servicesWithPolicies(view: StateView): Service[] {
   return services(view, ANY);
 }
@@ -146,5 +139,7 @@ export function statedPolicy(
     (service) =>
       service.spec.volumePolicies?.find(({ source }) => namesVolume(view, service, source, name)) ?? [],
   );
+  const ofClaim = claimOfVolume(view, name)?.policy;
+  if (ofClaim !== undefined) policies.push({ ...ofClaim, source: name });
   return policies.length === 0 ? undefined : (Object.assign({}, ...policies) as VolumePolicy);
 }

@@ -31,3 +31,16 @@ export function reverseIndex<T extends TableName>(
     return { ids, changed };
   };
 }
+
+/** Finds the objects of a table that have a key, ordered by id. */
+export function lookup<T extends keyof Tables>(
+  table: T,
+  keysOf: (object: Tables[T]) => Iterable<string>,
+): (view: StateView, key: string) => Tables[T][] {
+  const index = reverseIndex(table, keysOf);
+  return (view, key) => {
+    if (view.count(table) === 0) return [];
+    const ids: string[] = [...view.derived(index).ids.get(key)];
+    return ids.sort().flatMap((id) => view.get(table, id) ?? []);
+  };
+}

@@ -10,7 +10,7 @@ import {
 } from '../../model/placement/local-volumes.ts';
 import { anonymousPrefix, parseAnonymous } from '../../model/stack/project.ts';
 import { isTemplate } from '../../model/task-template.ts';
-import type { ManagedVolume, VolumeOperation } from '../../model/volumes/objects.ts';
+import { type ManagedVolume, type VolumeOperation, awaitsSettingAside } from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { lastNodeOf } from './anonymous-volumes.ts';
@@ -23,6 +23,7 @@ import { doubtOf, doubtText, pendingDoubt, seemsMoved } from './volume-doubts.ts
 import { hostnameOf } from './hostname.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from './task-data.ts';
 import { hostData } from '../../model/placement/host-paths.ts';
+import { claimHold } from './volume-claims.ts';
 
 /** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
 export function mountKeys(task: Task): string[] {
@@ -82,6 +83,8 @@ export function isInDoubt(view: StateView, operation: VolumeOperation): boolean 
 
 /** What the task must wait for before it is assigned to the node; null if nothing. */
 export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string | null {
+  const ofClaim = claimHold(view, task, nodeId);
+  if (ofClaim !== null) return ofClaim;
   const keys = view.count('managedVolume') === 0 ? [] : mountKeysOn(view, task, nodeId);
   for (const volume of keys.flatMap((key) => liveVolumes(view, key))) {
     const operation = openOperationOf(view, volume.id);
@@ -108,7 +111,9 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
   }
   // Also that of a removed volume, which would be set aside later, with what the task wrote.
   const named = keys.flatMap((key) => volumesByKey(view, key));
-  const outdated = named.find((one) => one.nodeId !== nodeId && isOutdatedOn(view, one, nodeId));
+  const outdated = named.find(
+    (one) => (one.nodeId !== nodeId || awaitsSettingAside(one)) && isOutdatedOn(view, one, nodeId),
+  );
   if (outdated !== undefined) {
     const { name, failures } = outdated;
     return `the outdated ${name} on its node ${failures.cleanup ? `could not be set aside; see "swarmd volume inspect ${name}"` : 'is being set aside'}`;

@@ -108,6 +108,14 @@ export function volumeIndex(view: StateView): VolumeIndex {
   return new VolumeIndex(view);
 }
 
+/** Whether a claim with this volume was deleted. A node may still report the volume that it sets aside. */
+export function wasSetAside(view: StateView, name: string): boolean {
+  return view
+    .derived(volumeIndex)
+    .records(name)
+    .some(({ isSetAside }) => isSetAside === true);
+}
+
 /** False while the record waits for the start of a task. */
 export function isSettled({ nodeId, unused, displaced }: VolumeLocation): boolean {
   return unused !== true && (displaced?.nodeId ?? nodeId) === nodeId;
@@ -115,8 +123,8 @@ export function isSettled({ nodeId, unused, displaced }: VolumeLocation): boolea
 
 /** A record that is not settled is its own group, because its meaning depends on its task. */
 function groupOf(record: VolumeLocation): string {
-  const { id, nodeId, user, required, abandoned } = record;
-  return isSettled(record) ? `${nodeId} ${user?.service} ${required} ${abandoned}` : id;
+  const { id, nodeId, user, required, abandoned, isSetAside } = record;
+  return isSettled(record) ? `${nodeId} ${user?.service} ${required} ${abandoned} ${isSetAside}` : id;
 }
 
 function localNames(node: ClusterNode): readonly string[] {

@@ -9,8 +9,9 @@ import type { Caller } from '../access/caller.ts';
 import { utcText } from '../cron.ts';
 import type { Meta } from '../meta.ts';
 import type { Placement } from '../spec.ts';
-import { type KubernetesDocument, membersAt } from './document.ts';
+import { type KubernetesDocument, membersAt, type Members } from './document.ts';
 import { storedKinds } from './kinds.ts';
+import type { VolumePolicy } from '../volumes/policy.ts';
 
 /** The longest JSON text of an object. It fits a log entry, and a Secret of 1 MiB fits it. */
 export const KUBERNETES_OBJECT_BYTES_MAX = 1_450_000;
@@ -47,6 +48,14 @@ export interface FormerTranslation {
   /** Of a Job: its `templateDigest`, which the service of 0.2.0 lacks. */
   readonly template?: string;
 }
+
+/** What names the volume of a claim. */
+export interface ClaimPlace {
+  readonly stack: string;
+  readonly key: string;
+}
+
+export type ClaimPolicy = Omit<VolumePolicy, 'source'>;
 
 export interface KubernetesObject extends ObjectName {
   /** @see objectId */
@@ -87,6 +96,21 @@ export interface KubernetesObject extends ObjectName {
   readonly creatorStacks?: readonly string[];
   /** Of a claim that is in use: its PersistentVolume, or '' for a local volume. */
   readonly boundTo?: string;
+  /** Of a claim that the managers created, or that outlives its files or its stack. No revision has it. */
+  readonly isUndeclared?: true;
+  /** Of a claim: what its annotations ask for. */
+  readonly policy?: ClaimPolicy;
+  /** Of the claim of a StatefulSet's replica. */
+  readonly replica?: {
+    /** The annotations of a policy that its template had last. */
+    readonly inherited: Members;
+    /** The uid of the set, if the claim's replica has existed under `whenScaled: Delete`. */
+    readonly scalesWith?: string;
+  };
+  /** When a claim or a Namespace was deleted. It stays until no pod uses the claim, or the namespace's claims. */
+  readonly deletedAt?: number;
+  /** Of a workload: its claims in other stacks, by name, and the templates with unusual places, by stem. */
+  readonly claimPlaces?: readonly (readonly [name: string, place: ClaimPlace])[];
   /** Why it has no effect yet, or not its whole effect: `waits for ConfigMap app`. */
   readonly pending?: readonly string[];
   /** The objects that it has looked for in other stacks, as `KIND/NAMESPACE/NAME`. */
@@ -119,7 +143,7 @@ const parsed = new WeakMap<KubernetesObject, KubernetesDocument>();
 /** The document with the metadata that a server sets. Callers share it, and must not change it. */
 export function documentOf(object: KubernetesObject): KubernetesDocument {
   return parsed.getOrInsertComputed(object, () => {
-    const { name, namespace, uid, generation, meta } = object;
+    const { name, namespace, uid, generation, meta, deletedAt } = object;
     const given = JSON.parse(object.json) as KubernetesDocument;
     const metadata = {
       ...given.metadata,
@@ -129,6 +153,7 @@ export function documentOf(object: KubernetesObject): KubernetesDocument {
       generation,
       resourceVersion: String(documentVersion(object)),
       creationTimestamp: utcText(meta.createdAt),
+      ...(deletedAt !== undefined && { deletionTimestamp: utcText(deletedAt) }),
     };
     return { ...given, metadata };
   });
@@ -136,8 +161,13 @@ export function documentOf(object: KubernetesObject): KubernetesDocument {
 
 /** False for the objects that no service depends on, such as the Secrets in which Helm keeps its releases. */
 export function isDerivedFrom(object: KubernetesObject): boolean {
-  if (storedKinds.get(object.kind)?.isInert === true) return false;
+  if (storedKinds.get(object.kind)?.isInert === true || object.isUndeclared === true) return false;
   return !(object.kind === 'Secret' && object.name.startsWith('sh.helm.release.v1.'));
+}
+
+/** False for what may be left of a stack that was removed. */
+export function isPartOfStack({ isUndeclared, deletedAt }: KubernetesObject): boolean {
+  return isUndeclared !== true && deletedAt === undefined;
 }
 
 /** A UUID of version 4. */

@@ -167,6 +167,11 @@ export interface ManagedVolume {
   readonly failures: Partial<Readonly<Record<FailureKind, Failure>>>;
 }
 
+/** Whether its claim was deleted, and its own node has yet to set the data aside. */
+export function awaitsSettingAside({ removed, formerNodes, nodeId }: ManagedVolume): boolean {
+  return removed === true && formerNodes.includes(nodeId);
+}
+
 /** `skipped`: a container that has the hook was not running. */
 export type HookOutcome = 'passed' | 'skipped';
 

@@ -10,6 +10,7 @@ import { after, before, test } from 'node:test';
 import { waitFor } from '../../support/wait.ts';
 import { BUSYBOX_IMAGE } from '../lib/images.ts';
 import { type OneHost, startOneHost } from '../lib/one-host.ts';
+import { podSpec, workload } from '../../support/fixtures/kubernetes.ts';
 
 const CHART = join(import.meta.dirname, 'chart');
 let one: OneHost;
@@ -90,4 +91,25 @@ test('an upgrade and a rollback keep the generated password, and uninstall remov
   assert.equal(await page(), installed);
   await helm('uninstall', 'site');
   assert.deepEqual(await one.daemon.call('service.list', { stack: 'shop' }), []);
+});
+
+test("a deleted claim's data is kept under another name, and its replica starts empty", async () => {
+  const volumeMounts = [{ name: 'data', mountPath: '/data' }];
+  const pod = podSpec(
+    { image: BUSYBOX_IMAGE, command: ['sleep', '900'], volumeMounts },
+    { terminationGracePeriodSeconds: 0 },
+  );
+  const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
+  const set = {
+    selector: { matchLabels: { app: 'db' } },
+    volumeClaimTemplates: [{ metadata: { name: 'data' }, spec }],
+  };
+  const input = JSON.stringify(workload('StatefulSet', 'db', set, pod));
+  await one.host.run(['kubectl', 'apply', '-f', '-'], { env, input });
+  await waitFor('the pod', () => run('kubectl', 'exec', 'db-0', '--', 'mkdir', '-v', '/data/rows'));
+  await run('kubectl', 'delete', 'pvc/data-db-0', 'pod/db-0');
+  await waitFor('an empty volume', () => run('kubectl', 'exec', 'db-0', '--', 'mkdir', '-v', '/data/rows'));
+  await waitFor('the kept data', async () =>
+    (await one.daemon.run('volume', 'ls')).includes('shop_data-db-0.kept-'),
+  );
 });

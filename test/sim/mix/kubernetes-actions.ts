@@ -7,6 +7,7 @@ import { object, podSpec, workload } from '../../support/fixtures/kubernetes.ts'
 import type { Dice } from '../draws.ts';
 import type { Ledger } from './ledger.ts';
 import { changeReach } from './reach-actions.ts';
+import { claimOfVolume } from '../../../src/manager/state/volume-claims.ts';
 
 export const NAMESPACE = 'kube';
 const DEPLOYER: Caller = { name: 'ci', role: 'deployer', stacks: [NAMESPACE], via: 'socket', from: 'sim' };
@@ -45,10 +46,12 @@ function anyDocuments(dice: Dice): object[] {
   const strategy = (other: string, rolling: object) =>
     dice.chance(250) ? { type: other } : { type: 'RollingUpdate', rollingUpdate: rolling };
   const web = { replicas, strategy: strategy('Recreate', rollingUpdate), paused: dice.chance(100) };
+  const retention = dice.chance(200) ? 'Delete' : 'Retain';
   const db = {
     replicas,
     updateStrategy: strategy('OnDelete', { partition: dice.oneOf(0, 0, 1) }),
     volumeClaimTemplates: [{ metadata: { name: 'data' }, spec: {} }],
+    persistentVolumeClaimRetentionPolicy: { whenScaled: retention, whenDeleted: retention },
   };
   const agent = { updateStrategy: strategy('OnDelete', rollingUpdate) };
   const once = { restartPolicy: dice.oneOf('Never', 'OnFailure') };
@@ -120,12 +123,23 @@ async function stallRollout(ledger: Ledger, call: Call): Promise<void> {
   }
 }
 
+/** Gives a replica a fresh start: its claim is deleted, and then its pod. */
+async function deleteClaim(ledger: Ledger, call: Call, caller?: Caller): Promise<void> {
+  const claim = { kind: 'PersistentVolumeClaim', namespace: NAMESPACE, name: 'data-db-0' };
+  ledger.deletedClaims.add(`${NAMESPACE}_${claim.name}`);
+  await call('kubernetes.write', { ...claim, verb: 'delete', document: null, dryRun: false }, caller);
+  ledger.count('action.object.deleteClaim');
+  await removeTask(ledger, call, `${NAMESPACE}_db`, caller);
+}
+
 export async function changeObject(ledger: Ledger, call: Call): Promise<void> {
   const { dice } = ledger.world;
   if (dice.chance(150)) return changeReach(ledger, call, NAMESPACE);
   if (dice.chance(30)) return stallRollout(ledger, call);
   const caller = dice.chance(300) ? DEPLOYER : undefined;
   if (dice.chance(250)) return deployFiles(ledger, call, caller);
+  if (ledger.store && claimOfVolume(ledger.store, `${NAMESPACE}_data-db-0`) && dice.chance(200))
+    return deleteClaim(ledger, call, caller);
   const document = dice.pick(anyDocuments(dice)) as KubernetesDocument;
   const { kind, metadata } = document;
   const stored = ledger.store?.get('kubernetesObject', `${NAMESPACE}/${NAMESPACE}/${kind}/${metadata.name}`);

@@ -73,6 +73,8 @@ export class Ledger {
   readonly records = new Map<string, TaskRecord>();
   /** The volumes that the operator has given up. */
   readonly abandoned = new Set<string>();
+  /** The volumes whose claims the operator has deleted, or has asked a StatefulSet to delete. */
+  readonly deletedClaims = new Set<string>();
   /** The volumes for which the operator has called `volume accept`. */
   readonly accepted = new Set<string>();
   /** The volumes of which a move has failed, or was refused while their data was in doubt. */

@@ -19,7 +19,7 @@ import { findNode } from '../../calls/lookup.ts';
 import {
   put,
   remove,
-  withNodes,
+  asRemoved,
   changeVolume,
   REMOVAL_TIMEOUT_MS,
 } from '../../controllers/volumes/core/records.ts';
@@ -95,15 +95,6 @@ function obstacleOf(view: StateView, name: string, nodeId: NodeId, isChosen: boo
     : `its ${open.kind} has not ended; wait, or run "swarmd volume cancel ${name}"`;
 }
 
-/** The controller then clears the nodes, and drops the record once no backup needs it. */
-function markRemoved({ removingSince: _ended, ...volume }: ManagedVolume): Action {
-  const scratchNodes = withNodes(
-    volume.scratchNodes,
-    ...[volume, ...volume.copies].map(({ nodeId }) => nodeId),
-  );
-  return put('managedVolume', { ...volume, removed: true, copies: [], failures: {}, scratchNodes });
-}
-
 /** The files of backups stay: the cluster from which this one was recovered may need them. */
 function dropLeftovers(view: StateView, name: string, nodeId: NodeId, kind: 'copies' | 'backups'): Action[] {
   const gone = managedVolumesNamed(view, name).filter((one) => one.nodeId === nodeId && one.removed === true);
@@ -111,7 +102,7 @@ function dropLeftovers(view: StateView, name: string, nodeId: NodeId, kind: 'cop
     throw failedPrecondition(`an operation is reading what is left of volume ${name}; wait for it`);
   return gone.flatMap((one) =>
     kind === 'copies'
-      ? markRemoved(one)
+      ? put('managedVolume', asRemoved(one))
       : [
           put('managedVolume', one),
           ...backupsOf(view, one.id).map((backup) => remove('volumeBackup', backup)),
@@ -187,7 +178,7 @@ export async function removeVolume(
       .map(({ id, meta }): Action => ({ kind: 'delete', table: 'volume', id, expect: meta.version })),
     ...managed.flatMap(({ id, epoch }) => {
       const current = view.get('managedVolume', id);
-      return current?.epoch === epoch ? markRemoved(current) : [];
+      return current?.epoch === epoch ? put('managedVolume', asRemoved(current)) : [];
     }),
   ];
   await commitLatest(context, forget, signal);

@@ -34,6 +34,7 @@ import { unsavedSince } from './schedule.ts';
 import { targetConditions } from '../../state/volume-conditions.ts';
 import { defaultWarnings, takeOverDefault, withDefault } from './default-target.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';
+import { claimsWithPolicies } from '../../state/volume-claims.ts';
 
 export interface TargetContext extends ApiContext {
   /** Only on the leader. */
@@ -170,6 +171,11 @@ async function removeTarget(
   if (users.length > 0)
     throw failedPrecondition(
       `backup target ${id} is in use by ${users.sort().join(', ')}; change x-backup first`,
+    );
+  const claim = claimsWithPolicies(view).find(({ policy }) => policy?.backup?.to === id);
+  if (claim !== undefined)
+    throw failedPrecondition(
+      `backup target ${id} is in use by the claim ${claim.name} of stack ${claim.stack}; change its annotation swarmd.backup, or remove its volume`,
     );
   const backups = [...view.all('volumeBackup')].filter(({ target }) => target === id);
   const volumeIds = new Set(backups.map(({ volumeId }) => volumeId));

@@ -32,7 +32,7 @@ import {
 import { mapServiceFiles } from '../../../stacks/plan/resolve.ts';
 import { reachActions } from '../../admission/reach-grants.ts';
 import { admitDelegated, admitPlanning } from '../../admission/confinement.ts';
-import { objectRemoval, objectWrite } from '../../records/stacks/kubernetes-objects.ts';
+import { objectWrite } from '../../records/stacks/kubernetes-objects.ts';
 import { namedSpec, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -48,10 +48,17 @@ import { networkWarnings } from './network-warnings.ts';
 import { hasRun, withFormerTasks, withHookOrder, withPins } from './files/specs.ts';
 import { pullCredentials, pullSecretsOf } from './pull-secrets.ts';
 import { podSpecOf, sharedObjects, surroundingsOf, templateOf } from './surroundings.ts';
+import { ClaimBinder } from './claims/binding.ts';
+import { requireTargets, withPolicy } from './claims/policies.ts';
+import { dependentClaims, objectRelease, remainderOf, withDeletions } from './claims/removal.ts';
+import { storesClaims } from '../../state/volume-claims.ts';
 
 export interface ObjectDeployment extends Deployment {
   /** Of the written objects, with their images as they name them. */
-  readonly derived: Pick<ManifestsOutcome, 'workloads'> & { readonly warnings: readonly StackWarning[] };
+  readonly derived: Pick<ManifestsOutcome, 'workloads'> & {
+    readonly warnings: readonly StackWarning[];
+    readonly claimWarnings: readonly string[];
+  };
 }
 
 /** One change, with the stack's objects after it. */
@@ -63,6 +70,7 @@ interface Change extends ObjectChanges {
   readonly written: ReadonlySet<string>;
   /** Why an object may not take effect, by its id. */
   readonly held: Map<string, string>;
+  readonly binder?: ClaimBinder | undefined;
 }
 
 /** Throws if the objects cannot be deployed. With `request.prune`, services that no object derives are removed too. */
@@ -76,8 +84,13 @@ export function prepareObjects(
   const written = new Set(changes.writes.map((one) => objectId(stack, one)));
   const orphans = orphansOf(view, stack).filter(({ id }) => !written.has(id));
   const removals = [...new Set([...changes.removals, ...orphans])];
-  const objects = objectsAfter(context, stack, { ...changes, removals }, request.by);
-  const change: Change = { ...changes, removals, view, stack, objects, written, held: new Map() };
+  const drafted = objectsAfter(context, stack, { ...changes, removals }, request.by).map((one) =>
+    written.has(one.id) ? withPolicy(one) : one,
+  );
+  const remainders = removals.flatMap((one) => remainderOf(view, one) ?? []);
+  const binder = storesClaims(view) ? new ClaimBinder(view, stack, [...drafted, ...remainders]) : undefined;
+  const objects = drafted.map((one) => binder?.placed(one) ?? one);
+  const change: Change = { ...changes, removals, view, stack, objects, written, held: new Map(), binder };
   for (;;) {
     const { deployment, next } = prepareChange(context, request, change);
     const refused = refusedObjects(change, next, deployment.objectActions());
@@ -108,6 +121,7 @@ export function derive({
   writes,
   removals,
   held,
+  binder,
 }: Omit<Change, 'written'>): Derivation & Pick<DerivationInput, 'borrow'> {
   const nodes = new Map(
     writes.flatMap((one) => (one.node ? [[objectId(stack, one), one.node] as const] : [])),
@@ -121,6 +135,7 @@ export function derive({
     objects: [...sharedObjects(view, stack), ...own],
     nodes,
     facts: { ...facts, formerKeys: new Map(formerKeys) },
+    claimsOf: (workload) => binder?.claimsOf(workload),
     ...outside,
   });
   return { ...derivation, borrow: outside.borrow };
@@ -196,6 +211,7 @@ function prepareChange(
   const warningsOf = networkWarnings({ view, stack, objects: next, writer });
   const marks = new Map(change.writes.map((one) => [objectId(stack, one), one.node?.mark]));
   for (const one of next.filter(({ id }) => written.has(id))) {
+    requireTargets(view, one);
     const { file = STORED, line = 1 } = marks.get(one.id) ?? {};
     warnings.push(
       ...warningsOf(one).map((message) => ({ file, line, key: `${one.kind}/${one.name}`, message })),
@@ -207,11 +223,16 @@ function prepareChange(
     .services.map(({ spec }) => spec.name)
     .filter((name) => owned.has(name) || (!request.prune && index.ownerOf(name) === undefined));
   const hasServices = next.some(({ service }) => service !== undefined);
-  const objectActions = (planned: ReadonlyMap<string, Service>): Action[] => [
-    ...removals.map(objectRemoval),
-    ...next.flatMap((one) => objectWrite(view, one, planned, context.nowMs())),
-    ...(hasServices ? reachActions(view, stack, writer) : []),
-  ];
+  const objectActions = (planned: ReadonlyMap<string, Service>): Action[] =>
+    withDeletions(
+      [
+        ...removals.flatMap((one) => objectRelease(view, one)),
+        ...next.flatMap((one) => objectWrite(view, one, planned, context.nowMs())),
+        ...(hasServices ? reachActions(view, stack, writer) : []),
+      ],
+      dependentClaims(view, removals),
+      context.nowMs(),
+    );
   services.sort((a, b) => (a.name < b.name ? -1 : 1));
   const definition = { ...definitionFor(view, whole, services), disabledServices: staying };
   if (request.by !== undefined) admitPlanning(view, request.by, { ...request, definition });
@@ -233,7 +254,12 @@ function prepareChange(
     const spec = written.has(id) ? specs.get(service) : undefined;
     return spec === undefined ? [] : { kind, namespace, name, spec };
   });
-  const derived = { workloads: workloads.sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1)), warnings };
+  const claimWarnings = objects.flatMap((one) => (written.has(one.id) && change.binder?.warnings(one)) || []);
+  const derived = {
+    workloads: workloads.sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1)),
+    warnings,
+    claimWarnings,
+  };
   return { deployment: { ...deployment, derived }, next };
 }
 

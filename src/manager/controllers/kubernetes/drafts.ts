@@ -36,6 +36,8 @@ import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import { payloadsLength } from '../../state/payload-length.ts';
 import { isAmbiguous } from '../../../model/network/reach.ts';
 import type { StateView } from '../../state/view.ts';
+import { CLAIM, replicaPlace } from '../../../model/kubernetes/claims.ts';
+import { storesClaims } from '../../state/volume-claims.ts';
 
 /** A document to store. Without `fromFiles` and `images`, an existing object keeps its own. */
 export interface ObjectDraft
@@ -95,9 +97,17 @@ export function objectsAfter(
       id,
       compact({
         ...(before ?? (rank > 0 && { rank })),
-        ...{ id, stack, kind, namespace, name, key: before?.key ?? chooseKey(draft) },
+        ...{
+          id,
+          stack,
+          kind,
+          namespace,
+          name,
+          key: before?.key ?? replicaKey(view, stack, draft) ?? chooseKey(draft),
+        },
         ...next,
         ...compact({ fromFiles: fromFiles ?? lastFiles(before, next.json), images, platforms }),
+        ...(before?.isUndeclared && fromFiles && { isUndeclared: undefined, boundTo: undefined }),
         by: writer,
         creatorStacks: before === undefined ? patterns : before.creatorStacks,
         isPrivate: isPrivate || undefined,
@@ -105,7 +115,8 @@ export function objectsAfter(
       }) as KubernetesObject,
     );
   }
-  if (objects.size > Math.max(STACK_OBJECTS_MAX, stored.length))
+  const undeclared = stored.filter(({ isUndeclared }) => isUndeclared).length;
+  if (objects.size > Math.max(STACK_OBJECTS_MAX + undeclared, stored.length))
     throw new SwarmdError('RESOURCE_EXHAUSTED', `a stack has at most ${STACK_OBJECTS_MAX} objects`);
   const bytes = growth <= 0 ? 0 : ((payloadsLength(view) + growth) / 4) * 3;
   if (bytes > PAYLOADS_BYTES_MAX)
@@ -114,7 +125,7 @@ export function objectsAfter(
 }
 
 /** The next deployment of files must still know what they had before this change. */
-function lastFiles(before: KubernetesObject | undefined, json: string): KubernetesObject['fromFiles'] {
+export function lastFiles(before: KubernetesObject | undefined, json: string): KubernetesObject['fromFiles'] {
   if (before?.fromFiles === undefined || before.json === json) return before?.fromFiles;
   return { json: before.fromFiles.json ?? lastFilesText(JSON.parse(before.json) as KubernetesDocument) };
 }
@@ -126,6 +137,20 @@ function changesEffect(before: KubernetesObject, document: KubernetesDocument): 
       ? [one['spec'], one.metadata.annotations]
       : { ...one, metadata: null, status: null });
   return !deepEqual(effectOf(documentOf(before)), effectOf(document));
+}
+
+/** A claim that is created for a replica gets the volume that the replica will mount. */
+function replicaKey(
+  view: StateView,
+  stack: string,
+  { kind, namespace, name }: ObjectName,
+): string | undefined {
+  if (kind !== CLAIM || !storesClaims(view)) return undefined;
+  const places = view
+    .derived(kubernetesIndex)
+    .ofNamespace(namespace)
+    .map((set) => replicaPlace(set, name));
+  return places.find((place) => place?.stack === stack)?.key;
 }
 
 /** An object that returns finds its volumes again, and one of another namespace does not get them. */

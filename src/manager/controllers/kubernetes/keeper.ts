@@ -1,6 +1,7 @@
 /**
  * Keeps each stack's services in step with what its objects use outside it, removes the objects whose services other
- * commands have removed, and collects unused secrets and configs. A new leader examines all stacks once.
+ * commands have removed, maintains claims, and collects unused secrets and configs.
+ * A new leader examines all stacks once.
  */
 import { setImmediate } from 'node:timers/promises';
 import type { Clock } from '../../../base/clock.ts';
@@ -20,10 +21,12 @@ import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { Rounds } from '../rounds.ts';
 import { stackAction } from '../stacks/deployment.ts';
-import { commitPrepared } from '../stacks/staging.ts';
+import { commitPrepared, commitWhole } from '../stacks/staging.ts';
 import { formerKeysAfter } from './drafts.ts';
 import { loadDerivation } from './load.ts';
 import { peerTraits } from './surroundings.ts';
+import { CLAIM, usesClaim } from '../../../model/kubernetes/claims.ts';
+import { dependentClaims, withDeletions } from './claims/removal.ts';
 
 /** Changes within this time are examined together. */
 const DEBOUNCE_MS = 100;
@@ -52,6 +55,9 @@ export class KubernetesKeeper {
   readonly #abort = new AbortController();
   readonly #rounds: Rounds;
   readonly #collections: Rounds;
+  readonly #claimRounds: Rounds;
+  /** @see ClaimPlan.isWaiting */
+  #isClaimWaiting = false;
   /** A stack is derived again if one of these holds for one of its objects. */
   #dependences = new Set([looksOutside]);
   /** The same for these values of `uses`. */
@@ -64,6 +70,8 @@ export class KubernetesKeeper {
     this.#log = log;
     this.#rounds = new Rounds(clock, () => this.#round());
     this.#collections = new Rounds(clock, () => this.#collect());
+    this.#claimRounds = new Rounds(clock, () => this.#keepClaims());
+    if (mayHaveClaims(context.view)) this.#claimRounds.runWithin(0);
     if (context.view.count('kubernetesObject') === 0) return;
     this.#rounds.runWithin(0);
     this.#collections.runWithin(COLLECT_AFTER_MS);
@@ -72,6 +80,8 @@ export class KubernetesKeeper {
   changed(changes: readonly Change[]): void {
     const { view } = this.#context;
     const hasObjects = view.count('kubernetesObject') > 0;
+    if (changes.some((one) => this.#concernsClaims(one)) && mayHaveClaims(view))
+      this.#claimRounds.runWithin(DEBOUNCE_MS);
     for (const change of changes) {
       const { table, before, after } = change;
       if (table === 'kubernetesObject') this.#objectChanged(before, after);
@@ -95,7 +105,7 @@ export class KubernetesKeeper {
 
   async stop(): Promise<void> {
     this.#abort.abort(new SwarmdError('CANCELLED', 'no longer the leader'));
-    await Promise.all([this.#rounds.stop(), this.#collections.stop()]);
+    await Promise.all([this.#rounds.stop(), this.#collections.stop(), this.#claimRounds.stop()]);
   }
 
   #examine(dependence: Dependence): void {
@@ -105,10 +115,17 @@ export class KubernetesKeeper {
 
   #objectChanged(before: KubernetesObject | null, after: KubernetesObject | null): void {
     const object = (after ?? before) as KubernetesObject;
+    if (object.kind === CLAIM) {
+      this.#examine(isPending);
+      const isSame =
+        before?.boundTo === after?.boundTo && deepEqual(before?.policy?.copies, after?.policy?.copies);
+      if (!isSame && (before !== null || object.policy !== undefined))
+        this.#examine((one) => usesClaim(one, object));
+    }
     if (!isDerivedFrom(object) || (before?.json === after?.json && before?.isPrivate === after?.isPrivate))
       return;
     const { kind, namespace, name, stack, service } = object;
-    if (stack === '' || kind === 'PersistentVolumeClaim') this.#examine(isPending);
+    if (stack === '') this.#examine(isPending);
     const isPeer = kind === 'Namespace' || (service !== undefined && kind !== 'Service');
     if (kind === 'Secret' || kind === 'ConfigMap') this.#changed.add(`${kind}/${namespace}/${name}`);
     else if (isPeer && !deepEqual(before && peerTraits(before), after && peerTraits(after)))
@@ -135,13 +152,36 @@ export class KubernetesKeeper {
         const { orphansOf, upkeepActions } = await loadDerivation();
         // This makes no revision, so that a stack that `docker stack rm` empties counts as abandoned.
         if (orphansOf(view, stack).length > 0)
-          await this.#commit(() => removalOf(view, stack, orphansOf(view, stack)));
+          await this.#commit(() => removalOf(view, stack, orphansOf(view, stack), this.#context.nowMs()));
         if (!index.ofStack(stack).some(isAffected)) return;
         await this.#commit(() => (index.has(stack) ? upkeepActions(this.#context, stack) : []));
         // A derivation that changes nothing awaits no I/O, and many in a row would stall the leader.
         await setImmediate();
       });
     }
+  }
+
+  #concernsClaims({ table, before, after }: Change): boolean {
+    if (table === 'service') return after?.spec.identity !== undefined && after.spec !== before?.spec;
+    if (table === 'node' && !deepEqual(before?.description.volumes, after?.description.volumes)) return true;
+    return this.#isClaimWaiting || table === 'kubernetesObject' || table === 'volume' || table === 'cluster';
+  }
+
+  async #keepClaims(): Promise<void> {
+    const context = this.#context;
+    await this.#attempt('', async () => {
+      const { planClaims } = await loadDerivation();
+      const plan = (): readonly Action[] => {
+        const { actions, isWaiting } = planClaims(context.view, context.nowMs(), context.random);
+        this.#isClaimWaiting = isWaiting;
+        return actions;
+      };
+      if (plan().length === 0) return;
+      // The scheduler must not assign a task to data that this sets aside.
+      await context.withLocks('all', () =>
+        context.withoutPlanning(() => commitWhole(context, plan(), this.#abort.signal)),
+      );
+    });
   }
 
   async #collect(): Promise<void> {
@@ -186,13 +226,27 @@ export class KubernetesKeeper {
       if (error instanceof SwarmdError && PERMANENT.has(error.code)) return;
       this.#dependences.add(looksOutside);
       this.#rounds.runWithin(RETRY_MS);
+      this.#claimRounds.runWithin(RETRY_MS);
     }
   }
 }
 
-function removalOf(view: StateView, name: string, orphans: readonly KubernetesObject[]): Action[] {
+/** An earlier release may have deleted a StatefulSet, and with it the last object. */
+function mayHaveClaims(view: StateView): boolean {
+  return view.count('kubernetesObject') > 0 || [...view.all('stack')].some(({ formerKeys }) => formerKeys);
+}
+
+function removalOf(
+  view: StateView,
+  name: string,
+  orphans: readonly KubernetesObject[],
+  nowMs: number,
+): Action[] {
   const stack = view.get('stack', name);
   const keys = formerKeysAfter(stack, orphans);
   const remembers = stack !== undefined && keys.formerKeys !== undefined;
-  return [...orphans.map(objectRemoval), ...(remembers ? [stackAction(stack, { ...stack, ...keys })] : [])];
+  return [
+    ...withDeletions(orphans.map(objectRemoval), dependentClaims(view, orphans), nowMs),
+    ...(remembers ? [stackAction(stack, { ...stack, ...keys })] : []),
+  ];
 }

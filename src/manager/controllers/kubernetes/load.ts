@@ -2,11 +2,12 @@
 import type * as exported from '../../../kubernetes/views/exported.ts';
 import { valueAt } from '../../../model/kubernetes/document.ts';
 import type { StackManifests } from '../../../model/stack/manifests.ts';
+import type * as claims from './claims/upkeep.ts';
 import type * as deployment from './deployment.ts';
 import type * as files from './files/apply.ts';
 import type * as write from './write.ts';
 
-type Derivation = typeof deployment & typeof write & typeof files;
+type Derivation = typeof deployment & typeof write & typeof files & typeof claims;
 
 let loaded: Derivation | undefined;
 
@@ -14,6 +15,7 @@ export async function loadDerivation(): Promise<Derivation> {
   return (loaded ??= {
     ...(await import('./deployment.ts')),
     ...(await import('./write.ts')),
+    ...(await import('./claims/upkeep.ts')),
     ...(await import('./files/apply.ts')),
   });
 }

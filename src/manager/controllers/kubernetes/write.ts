@@ -29,6 +29,12 @@ import { checkObjectName, type ObjectChanges, objectsAfter } from './drafts.ts';
 import { requireNoFormer } from './files/checks.ts';
 import { stackFor } from './home.ts';
 import { SHARED_KINDS } from './surroundings.ts';
+import { CLAIM } from '../../../model/kubernetes/claims.ts';
+import { storesClaims } from '../../state/volume-claims.ts';
+import { isInUse, remainderOf, withDeletions } from './claims/removal.ts';
+import { requireTargets, withPolicy } from './claims/policies.ts';
+import { Report } from '../../../stacks/formats/report.ts';
+import type { StackWarning } from '../../../stacks/compose/yaml/reader.ts';
 
 interface Planned {
   readonly actions: readonly Action[];
@@ -192,13 +198,13 @@ function planChanges(context: StackContext, stack: string, changes: ObjectChange
     const note = [...writes, ...removals].map(({ kind, name }) => `${kind} ${name}`).join(', ');
     const request = { stack, definition: null, revision: null, prune: false, note, ...delegationOf(caller) };
     const deployment = prepareObjects(context, request, changes);
-    const warnings = deployment.derived.warnings.filter(({ isNotApplicable }) => isNotApplicable !== true);
     const actions = deployment.actions();
     const endsWatch = actions.length > 0 && view.get('stack', stack)?.atomic?.state === 'watching';
     return {
       actions,
       warnings: [
-        ...warnings.map(({ key, message }) => `${key}: ${message}`),
+        ...textsOf(deployment.derived.warnings),
+        ...deployment.derived.claimWarnings,
         ...deployment.plan.warnings,
         ...(endsWatch
           ? [
@@ -210,22 +216,47 @@ function planChanges(context: StackContext, stack: string, changes: ObjectChange
   }
   // Objects outside stacks are only checked here. The stacks that use them follow.
   if (derives) derive({ view, stack, objects: written, writes, removals, held: new Map() });
-  const stored = written.flatMap((one) => objectWrite(view, one, new Map(), context.nowMs()));
+  const report = new Report();
+  const checked = written.map((one) => withPolicy(one, report));
+  report.throwErrors();
+  for (const one of checked) requireTargets(view, one);
+  const stored = checked.flatMap((one) => objectWrite(view, one, new Map(), context.nowMs()));
   const limits = written.filter(({ kind }) => kind === 'LimitRange' || kind === 'ResourceQuota');
   return {
     actions: [...removals.map(objectRemoval), ...stored],
-    warnings: limits.map(
-      ({ kind }) => `a ${kind} is stored, but not enforced; limit a stack with \`swarmd quota\``,
-    ),
+    warnings: [
+      ...textsOf(report.warnings),
+      ...limits.map(
+        ({ kind }) => `a ${kind} is stored, but not enforced; limit a stack with \`swarmd quota\``,
+      ),
+    ],
   };
 }
 
-function planDeletion(context: StackContext, stack: string, removals: readonly KubernetesObject[]): Planned {
-  const { actions, warnings } = planChanges(context, stack, { writes: [], removals });
-  return { actions, warnings: [...warnings, ...keptVolumes(removals)] };
+function textsOf(warnings: readonly StackWarning[]): string[] {
+  return warnings
+    .filter((one) => one.isNotApplicable !== true)
+    .map(({ key, message }) => `${key}: ${message}`);
 }
 
-/** In Kubernetes the data would go with its claim. */
+/** Whether it is a claim whose deletion the keeper must end. */
+function lingers(view: StateView, object: KubernetesObject): boolean {
+  if (object.kind !== CLAIM || !storesClaims(view)) return false;
+  return object.deletedAt !== undefined || remainderOf(view, object) !== undefined || isInUse(view, object);
+}
+
+function planDeletion(context: StackContext, stack: string, objects: readonly KubernetesObject[]): Planned {
+  const { view } = context;
+  const claims = objects.filter((one) => lingers(view, one));
+  const removals = objects.filter((one) => !claims.includes(one));
+  const { actions, warnings } = planChanges(context, stack, { writes: [], removals });
+  return {
+    actions: withDeletions(actions, claims, context.nowMs()),
+    warnings: [...warnings, ...(storesClaims(view) ? [] : keptVolumes(removals))],
+  };
+}
+
+/** Until all managers are upgraded, the data does not go with its claim. */
 function keptVolumes(removals: readonly KubernetesObject[]): string[] {
   return removals
     .filter(({ boundTo }) => boundTo === '')
@@ -246,13 +277,21 @@ function planNamespaceRemoval(context: StackContext, namespace: string): Planned
   if (all.length === 0) throw new SwarmdError('NOT_FOUND', `Namespace ${namespace} not found`);
   const plans = [...Map.groupBy(all, ({ stack }) => stack)].map(([stack, removals]): Planned => {
     if (hasMore(view, stack, removals)) return planDeletion(context, stack, removals);
-    const { actions, changes } = planRemoval(view, stack);
-    const kept = removals.some(({ kind, boundTo }) => boundTo === '' || kind === 'StatefulSet');
+    const { actions, changes } = planRemoval(view, stack, context.nowMs());
+    const kept =
+      !storesClaims(view) && removals.some(({ kind, boundTo }) => boundTo === '' || kind === 'StatefulSet');
     const advice = `the volumes of stack ${stack} stay, and workloads of the same names get them; see: swarmd volume ls`;
     return { actions, warnings: [...changes.warnings, ...(changes.notes ?? []), ...(kept ? [advice] : [])] };
   });
+  const claims = all.filter((one) => lingers(view, one));
+  // Clients wait for the Namespace to go before they create its claims again.
+  const last = claims.length === 0 ? [] : all.filter(({ kind }) => kind === 'Namespace');
+  const actions = withDeletions(
+    plans.flatMap((one) => one.actions),
+    [...last, ...claims],
+    context.nowMs(),
+  );
   // The idempotency key needs an object of this table first.
-  const actions = plans.flatMap((one) => one.actions);
   const isObjects = (one: Action): boolean => 'table' in one && one.table === 'kubernetesObject';
   return {
     actions: [...actions.filter(isObjects), ...actions.filter((one) => !isObjects(one))],

@@ -3,7 +3,6 @@
  * Invariant: no object stays whose next derivation would undo the deployment.
  */
 import { undeployable } from '../../../stacks/plan/diff.ts';
-import { objectRemoval } from '../../records/stacks/kubernetes-objects.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
 import {
@@ -12,6 +11,7 @@ import {
   type DeploymentRequest,
   prepareDeployment,
 } from './deployment.ts';
+import { objectRelease } from '../kubernetes/claims/removal.ts';
 
 /** Like {@link prepareDeployment}. If it changes a derived service, the objects from files are forgotten. */
 export function prepareDefinition(context: DeploymentContext, request: DeploymentRequest): Deployment {
@@ -33,7 +33,11 @@ export function prepareDefinition(context: DeploymentContext, request: Deploymen
   const removals = index.ofStack(stack).filter(({ fromFiles }) => fromFiles !== undefined);
   const whole = prepareDeployment(context, {
     ...request,
-    with: { stack: {}, rescaled: new Set(), objectActions: () => removals.map(objectRemoval) },
+    with: {
+      stack: {},
+      rescaled: new Set(),
+      objectActions: () => removals.flatMap((one) => objectRelease(context.view, one)),
+    },
   });
   const warning = `this changes services that came from Kubernetes manifests, so stack ${stack} forgets the objects of its files; to store them again, deploy all manifests with swarmd 0.3 or later`;
   const warned = (plan: StackChanges): StackChanges => ({ ...plan, warnings: [...plan.warnings, warning] });

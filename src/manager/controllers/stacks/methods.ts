@@ -164,7 +164,7 @@ export async function removeStack(
 ): Promise<StackChanges> {
   findStack(context.view, stack);
   const prepare = (): Prepared<StackChanges> => {
-    const { actions, changes } = planRemoval(context.view, stack);
+    const { actions, changes } = planRemoval(context.view, stack, context.nowMs());
     return { actions, result: () => changes };
   };
   return await commitPrepared(context, prepare, signal);

@@ -6,7 +6,6 @@ import { fileIdsOf } from '../../../stacks/plan/file-versions.ts';
 import { reachRemovals } from '../../admission/reach-grants.ts';
 import { deferRemoval, networksOfDependants } from '../../planning/dependencies/networks.ts';
 import type { Action } from '../../state/actions.ts';
-import { objectRemoval } from '../../records/stacks/kubernetes-objects.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { serviceRemoval } from './changes.ts';
@@ -15,14 +14,20 @@ import { deleteRevisions, retainPayload, revisionsOf } from '../../records/stack
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
 import { removal } from '../../calls/service-specs.ts';
+import { dependentClaims, objectRelease, withDeletions } from '../kubernetes/claims/removal.ts';
 
-/** The actions that delete the stack's record, its source, its revisions and its objects of Kubernetes. */
-export function forgetStack(view: StateView, stack: string): Action[] {
+/** Deletes the stack's record, source, revisions and objects of Kubernetes, except claims with data. */
+export function forgetStack(view: StateView, stack: string, nowMs: number): Action[] {
+  const objects = view.derived(kubernetesIndex).ofStack(stack);
   return [
     { kind: 'delete', table: 'stack', id: stack, expect: null },
     { kind: 'delete', table: 'source', id: stack, expect: null },
     ...deleteRevisions(view, revisionsOf(view, stack)),
-    ...view.derived(kubernetesIndex).ofStack(stack).map(objectRemoval),
+    ...withDeletions(
+      objects.flatMap((one) => objectRelease(view, one)),
+      dependentClaims(view, objects),
+      nowMs,
+    ),
     ...reachRemovals(view, stack),
   ];
 }
@@ -31,10 +36,14 @@ export function forgetStack(view: StateView, stack: string): Action[] {
 export function planRemoval(
   view: StateView,
   stack: string,
+  nowMs: number,
 ): { readonly actions: Action[]; readonly changes: StackChanges } {
   const objects = objectsOf(view, stack);
   const users = outsideUsers(view, stack);
-  const actions = [...forgetStack(view, stack), ...objects.services.flatMap(({ id }) => removal(view, id))];
+  const actions = [
+    ...forgetStack(view, stack, nowMs),
+    ...objects.services.flatMap(({ id }) => removal(view, id)),
+  ];
   const changes: ObjectChange[] = objects.services.map((service) => serviceRemoval(view, service));
   const warnings: string[] = [];
   const stillNeeded = networksOfDependants(objects.services);

@@ -108,7 +108,7 @@ export class StackSupervisor {
       const { id, atomic } = stack;
       if (existing !== null && isAbandoned(view, id, existing)) {
         this.#mayBeAbandoned = true;
-        steps.push((signal) => commitWhole(context, forgetStack(view, id), signal));
+        steps.push((signal) => commitWhole(context, forgetStack(view, id, context.nowMs()), signal));
       } else if (atomic?.state === 'watching') {
         this.#isWatching = true;
         const nowMs = context.nowMs();

@@ -33,6 +33,7 @@ import {
   packageRevisionNumber,
   type StackObjects,
 } from '../../records/stacks/snapshot.ts';
+import { isPartOfStack } from '../../../model/kubernetes/objects.ts';
 
 /** Whether the stack's objects were all removed by other commands, such as `docker stack rm`. */
 export function isAbandoned(
@@ -46,6 +47,7 @@ export function isAbandoned(
   return view
     .derived(kubernetesIndex)
     .ofStack(stack)
+    .filter(isPartOfStack)
     .every(({ fromFiles }) => fromFiles !== undefined);
 }
 

@@ -20,7 +20,7 @@ import {
   managedVolume,
   openOperationOf,
   openOperations,
-  servicesWithPolicies,
+  hasStatedPolicies,
 } from '../../state/managed-volumes.ts';
 import { isInDoubt } from '../../state/volume-holds.ts';
 import { Rounds } from '../rounds.ts';
@@ -62,6 +62,7 @@ const WATCHED: ReadonlySet<string> = new Set([
   'volume',
   'managedVolume',
   'backupTarget',
+  'kubernetesObject',
 ]);
 
 export class VolumeController {
@@ -115,7 +116,7 @@ export class VolumeController {
     const { view } = this.#dependencies;
     const isUsed =
       view.count('managedVolume') + view.count('volumeOperation') > 0 ||
-      servicesWithPolicies(view).length > 0 ||
+      hasStatedPolicies(view) ||
       defaultTarget(view) !== undefined ||
       isRecovering(view) ||
       hasMovingNodes(view);

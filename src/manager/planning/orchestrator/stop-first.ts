@@ -42,6 +42,7 @@ import { providerNames } from '../../../model/placement/sharing.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { NodeId } from '../../../model/ids.ts';
+import { terminatingClaimOf } from '../../state/volume-claims.ts';
 
 /** Whether the task's node has prepared it, and its restart delay is over. */
 export function isPrepared(builder: PlanBuilder, task: Task): boolean {
@@ -101,6 +102,7 @@ export function mayDisplace(builder: PlanBuilder, view: StateView, old: Task, ta
 function mayTakePlace(builder: PlanBuilder, view: StateView, old: Task, successor: Task): boolean {
   // One that has no node yet holds only its address.
   if (!holdsPlace(old) && successor.status.state !== 'new') return false;
+  if (successor.status.state === 'pending' && terminatingClaimOf(view, successor) !== undefined) return true;
   return needsPlace(builder, view, successor) && awaitedPuller(builder, view, old, successor) === undefined;
 }
 

@@ -35,7 +35,7 @@ import { clusterUsage } from '../scheduler/usage.ts';
 import { hasAbandonedRecord, hasRetiredRecord, holderOf, placedAt } from '../../state/volume-locations.ts';
 import { currentHolder, volumeIndex } from '../../state/volume-index.ts';
 import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.ts';
-import { liveVolumes, liveVolumesOn } from '../../state/managed-volumes.ts';
+import { liveVolumes, liveVolumesOn, volumesByKey } from '../../state/managed-volumes.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from '../../state/task-data.ts';
 import { recoveryOf } from '../../state/volume-conditions.ts';
@@ -365,7 +365,7 @@ function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null
     if (view.get('volume', id)?.unused === true) return [];
     const reporters = view.derived(volumeIndex).reporters.get(name);
     return reporters.flatMap((node) => {
-      if (liveVolumes(view, name).some((one) => isOutdatedOn(view, one, node.id))) return [];
+      if (volumesByKey(view, name).some((one) => isOutdatedOn(view, one, node.id))) return [];
       const info = usage.get(node.id);
       return info !== undefined && isCandidate(task, info, isPerSlot) ? [{ name, info }] : [];
     });

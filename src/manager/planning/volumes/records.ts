@@ -47,10 +47,11 @@ import {
   leftAt,
   reportsVolume,
   volumeIndex,
+  wasSetAside,
 } from '../../state/volume-index.ts';
 import { constraintsHold } from '../../../model/placement/constraint.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
-import type { ManagedVolume } from '../../../model/volumes/objects.ts';
+import { type ManagedVolume, awaitsSettingAside } from '../../../model/volumes/objects.ts';
 import { openOperationOf } from '../../state/managed-volumes.ts';
 import { possibleRivals } from '../../state/volume-doubts.ts';
 import { isInDoubt } from '../../state/volume-holds.ts';
@@ -130,7 +131,8 @@ export function recordPlacement(view: StateView, task: Task, node: ClusterNode, 
   const named = localVolumes(task).flatMap((volume) => {
     const before = view.get('volume', volume.id);
     const isKept = before !== undefined && isInForce(view, before);
-    const hasData = before === undefined && reportsVolume(node, volume.name);
+    const hasData =
+      before === undefined && reportsVolume(node, volume.name) && !wasSetAside(view, volume.name);
     const record = isKept
       ? before
       : { ...recordOf(view, volume, task, node.id), ...(hasData ? {} : { unused: true as const }) };
@@ -174,6 +176,7 @@ function missingData(
     return mayCreate && isDeleted(own, node, nowMs) ? `${lead}; the volume was removed from this node` : null;
   }
   const former = view.get('volume', removedId(id));
+  if (former === undefined ? wasSetAside(view, name) : former.isSetAside) return null;
   if (former !== undefined) {
     if (isHere && (former.removedFrom === node.description.hostname || holderOf(view, former) === node))
       return null;
@@ -351,7 +354,7 @@ function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: b
 export function retireRecord(
   view: StateView,
   record: VolumeLocation,
-  end: Pick<VolumeLocation, 'removedFrom' | 'machine' | 'abandoned' | 'displaced'>,
+  end: Pick<VolumeLocation, 'removedFrom' | 'machine' | 'abandoned' | 'isSetAside' | 'displaced'>,
 ): Action[] {
   if (record.removedFrom !== undefined) return [writeRecord(record, { ...record, ...end })];
   const { displaced: _last, unused: _unknown, ...rest } = record;
@@ -415,7 +418,7 @@ export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRem
   }
   for (const volume of view.all('managedVolume')) {
     const isRival = isUnchosen(view, volume, node);
-    if (volume.removed || (volume.nodeId !== node.id && !isRival)) continue;
+    if ((volume.removed && !awaitsSettingAside(volume)) || (volume.nodeId !== node.id && !isRival)) continue;
     const own = { hostname, lostAt: volume.meta.createdAt, ...machine };
     const object = {
       ...volume,

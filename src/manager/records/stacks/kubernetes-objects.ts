@@ -20,6 +20,8 @@ import type { ObjectPart } from '../../../model/stack/objects.ts';
 import type { Action } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
+import { CLAIM } from '../../../model/kubernetes/claims.ts';
+import { storesClaims } from '../../state/volume-claims.ts';
 
 const WITH_TEMPLATES = new Set(['Deployment', 'StatefulSet', 'DaemonSet']);
 const WITH_DATA = new Set(['Secret', 'ConfigMap', 'PersistentVolumeClaim', 'PersistentVolume', 'Namespace']);
@@ -31,10 +33,21 @@ export function objectParts(view: StateView, stack: string): ObjectPart[] {
     .derived(kubernetesIndex)
     .ofStack(stack)
     .filter(isDerivedFrom)
-    .map(({ id, meta: _m, uid: _u, generation: _g, documentVersion: _d, templates: _t, ...object }) => ({
-      name: id,
-      object,
-    }))
+    .map(
+      ({
+        id,
+        meta: _m,
+        uid: _u,
+        generation: _g,
+        documentVersion: _d,
+        templates: _t,
+        deletedAt: _x,
+        ...object
+      }) => ({
+        name: id,
+        object,
+      }),
+    )
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
@@ -147,9 +160,16 @@ function laterObjects(view: StateView, stack: string, parts: readonly ObjectPart
     .filter((one) => isDerivedFrom(one) && !ids.has(one.id) && !WITH_DATA.has(one.kind));
 }
 
+/** A rollback leaves a claim as it is: an earlier policy could end its backups, or delete some. */
+function restoredParts(view: StateView, parts: readonly ObjectPart[]): ObjectPart[] {
+  return parts.filter(
+    ({ name }) => view.get('kubernetesObject', name)?.kind !== CLAIM || !storesClaims(view),
+  );
+}
+
 /** What a return to the revision of these parts undoes of kubectl's work. Throws for Helm's, whose record would be wrong. */
 export function undoneWriteWarnings(view: StateView, stack: string, parts: readonly ObjectPart[]): string[] {
-  const changed = parts.flatMap(({ name, object }) => {
+  const changed = restoredParts(view, parts).flatMap(({ name, object }) => {
     const stored = view.get('kubernetesObject', name);
     return stored === undefined || stored.json === object.json ? [] : stored;
   });
@@ -181,7 +201,7 @@ export function restoreObjects(
 ): Action[] {
   return [
     ...laterObjects(view, stack, parts).map(objectRemoval),
-    ...parts.flatMap(({ name: id, object }) => {
+    ...restoredParts(view, parts).flatMap(({ name: id, object }) => {
       const next = { ...object, id, ...succession(view.get('kubernetesObject', id), object.json, newUid) };
       return objectWrite(view, next, written, nowMs);
     }),

@@ -1,5 +1,6 @@
 /** Annotations: swarmd acts on very few, and reports the others. */
 import type { Field } from '../field.ts';
+import { POLICY_ANNOTATIONS } from '../../../model/kubernetes/claims.ts';
 
 /** Asks for a certificate from an ACME issuer. */
 export const ISSUER_ANNOTATION =
@@ -13,6 +14,9 @@ const BOOKKEEPING =
 const CHANGES_POD =
   /^(?:sidecar\.istio\.io\/inject|linkerd\.io\/inject|consul\.hashicorp\.com\/connect-inject|dapr\.io\/enabled|vault\.hashicorp\.com\/agent-inject|pod\.(?:alpha|beta)\.kubernetes\.io\/init-containers)$/;
 
+/** A policy that is misspelt, or on another kind of object, would leave data unprotected. */
+const LIKE_POLICY = /^(?:swarmd\b.*|x-)(?:backup|copies|capture)/;
+
 /** The annotations of an object or a template. */
 export function annotationsOf({ field }: { readonly field: Field }): [key: string, value: Field][] {
   return field.get('metadata', 'annotations')?.entries() ?? [];
@@ -21,6 +25,8 @@ export function annotationsOf({ field }: { readonly field: Field }): [key: strin
 export function passOverAnnotation(key: string, field: Field): void {
   if (CHANGES_POD.test(key) && !['false', 'disabled'].includes(field.text()))
     field.ignore('nothing adds containers to the pod; list them in its spec');
+  else if (LIKE_POLICY.test(key))
+    field.ignore(`swarmd reads ${[...POLICY_ANNOTATIONS.keys()].join(', ')} on a claim or a claim template`);
   else if (BOOKKEEPING.test(key)) field.accept();
   else field.notApplicable('nothing in swarmd reads this annotation');
 }

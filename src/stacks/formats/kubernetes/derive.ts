@@ -12,7 +12,7 @@ import { type ClusterFacts, StackBuilder } from '../stack-builder.ts';
 import { READ_KINDS, type Translated, translateManifests } from './front-end.ts';
 import { nodeOf } from './given.ts';
 import { idOf, readObject } from './manifests.ts';
-import type { Manifest, Neighbours } from './objects.ts';
+import type { Manifest, Neighbours, BoundClaims } from './objects.ts';
 
 /** The file in messages about an object that is not in the files. */
 export const STORED = 'stored';
@@ -27,6 +27,7 @@ export interface DerivationInput {
   readonly neighbours: Neighbours;
   /** The Secret or ConfigMap of another stack that `user` may use by this name, or a warning that says why it may not. */
   borrow(name: ObjectName, user: KubernetesObject): KubernetesObject | string | undefined;
+  claimsOf(workload: KubernetesObject): BoundClaims<KubernetesObject> | undefined;
 }
 
 /** What became of one object. */
@@ -53,6 +54,7 @@ export function deriveStack({
   facts,
   neighbours,
   borrow,
+  claimsOf,
 }: DerivationInput): Derivation {
   const owners = new Map<Report, KubernetesObject>();
   const uses = new Map<Report, Set<string>>();
@@ -72,6 +74,16 @@ export function deriveStack({
   };
   const manifests = new Map(objects.map((object) => [object, read(object, object.key)]));
   const own = new Map(owners);
+  for (const [object, manifest] of manifests) {
+    const claims = claimsOf(object);
+    if (claims === undefined || manifest === undefined) continue;
+    const named = Array.from(
+      claims.named,
+      ([name, to]) =>
+        [name, typeof to === 'string' || to === null ? to : (read(to, to.key) ?? null)] as const,
+    );
+    manifests.set(object, { ...manifest, claims: { ...claims, named: new Map(named) } });
+  }
   const builder = new StackBuilder(stack, {
     ...facts,
     neighbours,

@@ -22,6 +22,7 @@ import { readBudget } from './workloads/budget.ts';
 import { hookEvents, isDeployed, orderHooks } from './workloads/helm-hooks.ts';
 import { type PodWorkload, readWorkload } from './workloads/workload.ts';
 import { readPriorities } from './workloads/priority.ts';
+import { CLAIM } from '../../../model/kubernetes/claims.ts';
 
 export const READ_KINDS: ReadonlySet<string> = new Set([
   ...workloadKinds,
@@ -57,7 +58,7 @@ export interface Translated {
 export function translateManifests(manifests: readonly Manifest[], stack: StackBuilder): Translated {
   const hasErrors = (): boolean => manifests.some(({ field }) => field.report.hasErrors);
   for (const manifest of manifests) {
-    if (workloadKinds.has(manifest.kind) || supportingKinds.has(manifest.kind))
+    if (workloadKinds.has(manifest.kind) || (supportingKinds.has(manifest.kind) && manifest.kind !== CLAIM))
       manifest.field.report.attempt(() => passOverAnnotations(manifest));
     if (manifest.kind === 'Namespace') manifest.field.get('spec')?.accept();
   }

@@ -26,8 +26,3 @@ export function podNameStem(name: string, isIndexed: boolean): string {
     : name.slice(0, NAME_LENGTH_MAX - 26).replace(/[-.]+$/, '');
   return `${stem}-`;
 }
-
-/** The key of the volume that a StatefulSet's claim template gives a replica, up to the replica's ordinal. */
-export function replicaVolumeStem(claim: string, setKey: string): string {
-  return `${claim}-${setKey}-`;
-}

@@ -17,9 +17,21 @@ export interface Manifest {
   /** What it keeps from earlier derivations: the full name of its service, and a claim's volume. */
   readonly service?: string | undefined;
   readonly boundTo?: string | undefined;
+  /** Of a stored workload. */
+  readonly claims?: BoundClaims<Manifest> | undefined;
   readonly labels: Labels;
   /** The whole object, at the path `Deployment/web`. Its `metadata` is read, except for the annotations. */
   readonly field: Field;
+}
+
+/** The claims that the managers have found for a workload, beyond those that its stack declares. */
+export interface BoundClaims<PersistentVolume> {
+  /** By the claim's name: the name of its local volume, its PersistentVolume, or null if it is missing. */
+  readonly named: ReadonlyMap<string, string | PersistentVolume | null>;
+  /** By the name of a claim template: the names of its volumes, up to the ordinal. */
+  readonly stems: ReadonlyMap<string, string>;
+  /** One of its claims fails over by itself, so its pods must stop when their node is cut off. */
+  readonly isFenced: boolean;
 }
 
 /** A port that a container of a pod declares. */

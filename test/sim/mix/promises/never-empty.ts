@@ -135,6 +135,11 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       const name = volumeName(before);
       if (ledger.abandoned.values().some((one) => (parseAnonymous(one)?.prefix ?? one) === name))
         abandonedAt.set(name, store.index);
+    } else if (table === 'kubernetesObject' && after?.json.includes('"whenDeleted":"Delete"')) {
+      for (const ordinal of [0, 1, 2, 3]) ledger.deletedClaims.add(`${after.stack}_data-db-${ordinal}`);
+    } else if (table === 'kubernetesObject' && before?.deletedAt !== undefined && after === null) {
+      const name = `${before.stack}_${before.name}`;
+      if (ledger.deletedClaims.has(name)) abandonedAt.set(name, store.index);
     } else if (table === 'volumeOperation' && after?.isInPlace) {
       if (after.phase === 'done' && before?.phase !== 'done') chooseOwner(store, after);
     }

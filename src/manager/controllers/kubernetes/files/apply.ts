@@ -28,6 +28,7 @@ import { prepareObjects } from '../deployment.ts';
 import type { ObjectDraft } from '../drafts.ts';
 import { checkWorkloads, formerServices, namesakeWarnings } from './checks.ts';
 import { keepSecrets } from './secrets.ts';
+import { existingClaims, prunedClaimWarnings } from './claims.ts';
 
 /** Throws if the manifests cannot be deployed. */
 export function prepareManifests(
@@ -38,12 +39,16 @@ export function prepareManifests(
 ): Deployment {
   const { view } = context;
   const { stack } = request;
-  const stored = view.derived(kubernetesIndex).ofStack(stack);
+  const stored = view
+    .derived(kubernetesIndex)
+    .ofStack(stack)
+    .filter(({ isUndeclared }) => isUndeclared !== true);
   const isUpgrade = objectsOf(view, stack).services.some(({ spec }) => spec.selector === undefined);
   const files = readFileObjects(documents, { isUpgrade, impliedNamespace: impliedNamespace(stored), stored });
   const choices = new Map(workloads.map((one) => [idOf(one), one]));
+  const existing = existingClaims(view, request, files.objects);
   const selected = files.objects.flatMap((one) => {
-    if (choices.get(idOf(one))?.isSkipped === true) return [];
+    if (choices.get(idOf(one))?.isSkipped === true || existing.has(one)) return [];
     if (exports === undefined || one.uid === undefined) return one;
     const before = view.get('kubernetesObject', objectId(stack, one));
     if (before === undefined) return exports.followsFrom(stored, one, one.uid) ? [] : one;
@@ -59,6 +64,9 @@ export function prepareManifests(
   const { workloads: own } = derived;
   const warnings = [
     ...ofSecrets,
+    ...existing.values(),
+    ...derived.claimWarnings,
+    ...prunedClaimWarnings(view, removals),
     ...borrowerWarnings(view, removals, 'goes'),
     ...checkWorkloads(view, request, { objects, workloads: own, removals }),
     ...namesakeWarnings(view, request, objects),

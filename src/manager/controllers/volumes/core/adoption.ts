@@ -23,7 +23,7 @@ import {
   managedVolume,
   managedVolumesNamed,
   openOperationOf,
-  servicesWithPolicies,
+  hasStatedPolicies,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { mountKeysOn } from '../../../state/volume-holds.ts';
@@ -35,6 +35,7 @@ import { homeAt, stackOfBind } from '../../../../model/volumes/directories.ts';
 import { hostPathsNamed, type DataItem, listData } from '../../../state/data-list.ts';
 import { compact } from '../../../../base/compact.ts';
 import { parseAnonymous } from '../../../../model/stack/project.ts';
+import { claimOfVolume } from '../../../state/volume-claims.ts';
 
 /** 256 bits. */
 const KEY_LENGTH = 50;
@@ -149,9 +150,13 @@ export function newVolume(
     meta: NEW_META,
     ...place,
     ...found,
-    stack: service?.spec.labels[STACK_LABEL] ?? (found.directory && stackOfBind(name)) ?? '',
+    stack:
+      claimOfVolume(view, name)?.stack ??
+      service?.spec.labels[STACK_LABEL] ??
+      (found.directory && stackOfBind(name)) ??
+      '',
     hostname: node.description.hostname,
-    runtime: service?.spec.task.runtime ?? (isOfEngine ? 'docker' : 'process'),
+    runtime: service?.spec.task.runtime ?? (isOfEngine || claimOfVolume(view, name) ? 'docker' : 'process'),
     // The first capture reads them.
     labels: {},
     epoch,
@@ -182,7 +187,7 @@ export function planAdoptions(view: StateView, nowMs: number, random: Random): A
     actions.set(node.id, put('node', node));
   }
   if (actions.size > 0) return [...actions.values()];
-  const hasPolicies = defaultTarget(view) !== undefined || servicesWithPolicies(view).length > 0;
+  const hasPolicies = defaultTarget(view) !== undefined || hasStatedPolicies(view);
   for (const data of hasPolicies ? listData(view) : []) {
     const { name, nodeId } = data;
     const node = view.get('node', nodeId);

@@ -45,6 +45,15 @@ export function withNodes(nodes: readonly NodeId[] | undefined, ...more: readonl
   return [...new Set([...(nodes ?? []), ...more])];
 }
 
+/** The controller then clears the nodes, and drops the record once no backup needs it. */
+export function asRemoved({ removingSince: _ended, ...volume }: ManagedVolume): ManagedVolume {
+  const scratchNodes = withNodes(
+    volume.scratchNodes,
+    ...[volume, ...volume.copies].map(({ nodeId }) => nodeId),
+  );
+  return { ...volume, removed: true, copies: [], failures: {}, scratchNodes };
+}
+
 /** Why the node cannot perform steps; null if it can. */
 export function nodeRefusal(
   view: StateView,

@@ -1,7 +1,11 @@
 /** Keeps an idle volume's record true, and finds what is left to tidy on nodes. */
 import type { NodeId, VolumeId } from '../../../../model/ids.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
-import type { FormerMachine, ManagedVolume } from '../../../../model/volumes/objects.ts';
+import {
+  type FormerMachine,
+  type ManagedVolume,
+  awaitsSettingAside,
+} from '../../../../model/volumes/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { isUnusedGeneration } from '../../../state/anonymous-volumes.ts';
 import { isDeleted, ownerOf } from '../../../state/volume-locations.ts';
@@ -88,6 +92,7 @@ export function planUpkeep(view: StateView, volume: ManagedVolume, nowMs: number
   const scratchNodes = withNodes(volume.scratchNodes, ...dropped, ...formerNodes).filter(isMember);
   if (
     volume.removed === true &&
+    !awaitsSettingAside({ ...volume, formerNodes }) &&
     copies.length + scratchNodes.length + backupsOf(view, volume.id).length === 0
   )
     return [remove('managedVolume', volume)];

@@ -4,7 +4,7 @@ import { didYouMean } from '../../../../base/nearest-name.ts';
 import type { Mount } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import { NO_API } from '../kinds.ts';
-import { fitName, replicaVolumeStem } from '../names.ts';
+import { fitName } from '../names.ts';
 import { type PayloadKind, payloadKey, sourceText } from '../payloads.ts';
 import { readQuantity } from '../quantities.ts';
 import { type Claim, localVolume, readClaimTemplate } from '../storage/claims.ts';
@@ -13,6 +13,9 @@ import type { PodContext } from './context.ts';
 import { readFieldRef, readResourceFieldRef } from './downward.ts';
 import { readVolumeGroup } from './security.ts';
 import { ORDINAL, plainText, template } from './text.ts';
+import { replicaStem } from '../../../../model/kubernetes/claims.ts';
+import { readClaimPolicy } from '../storage/policy.ts';
+import { passOverAnnotations } from '../annotations.ts';
 
 /** A file of a ConfigMap, a Secret or the downward API. */
 export interface VolumeFile {
@@ -68,7 +71,10 @@ export class PodVolumes {
     for (const field of pod.manifest.field.required('spec').list('volumeClaimTemplates')) {
       const name = field.required('metadata').required('name').text();
       readClaimTemplate(field);
-      const storage = localVolume(replicaVolumeStem(name, pod.manifest.key) + template([ORDINAL]), pod.stack);
+      readClaimPolicy(field, pod.stack.cluster?.level);
+      const own = localVolume(replicaStem(name, pod.manifest.key), pod.stack);
+      const stem = pod.manifest.claims?.stems.get(name) ?? own.source;
+      const storage = { ...own, source: `${stem}${template([ORDINAL])}` };
       this.#read.set(name, { storage: this.#grouped(this.#owned(storage)) });
     }
   }
@@ -121,7 +127,11 @@ export class PodVolumes {
     if (repository !== undefined)
       throw repository.error('swarmd clones no repository; clone it into an emptyDir with an init container');
     const ephemeral = field.get('ephemeral');
-    if (ephemeral !== undefined) readClaimTemplate(ephemeral.required('volumeClaimTemplate'));
+    if (ephemeral !== undefined) {
+      const claim = ephemeral.required('volumeClaimTemplate');
+      readClaimTemplate(claim);
+      passOverAnnotations({ field: claim });
+    }
     const emptyDir = field.get('emptyDir');
     // A volume without a source is an emptyDir.
     if ((ephemeral ?? emptyDir) !== undefined || hasOnlyName(field))

@@ -2,7 +2,6 @@
 import { formerId, type ObjectName } from '../../../../model/kubernetes/objects.ts';
 import type { Field } from '../../field.ts';
 import type { StackBuilder } from '../../stack-builder.ts';
-import { passOverAnnotations } from '../annotations.ts';
 import { matchesLabels, readLabelSelector } from '../label-selector.ts';
 import { acceptServerMetadata } from '../manifests.ts';
 import type { Manifest } from '../objects.ts';
@@ -10,6 +9,8 @@ import { type NodeTerms, readNodeTerms } from '../placement/node-selector.ts';
 import { template } from '../pod/text.ts';
 import { readQuantity } from '../quantities.ts';
 import { readNodePath, readStorage, type Storage } from './volume-source.ts';
+import { CLAIM } from '../../../../model/kubernetes/claims.ts';
+import { readClaimPolicy } from './policy.ts';
 
 export interface Claim {
   readonly storage: Storage;
@@ -29,7 +30,6 @@ interface PersistentVolume extends Claim {
   readonly keptFor: string | undefined;
 }
 
-const CLAIM = 'PersistentVolumeClaim';
 const CLASS_ANNOTATION = 'volume.beta.kubernetes.io/storage-class';
 
 export class Claims {
@@ -73,15 +73,17 @@ export class Claims {
   }
 
   /** The claim that a pod names at `origin`. For a pod from files, a missing one is a local volume, unless it had another. */
-  use({ namespace, isFromFiles }: Manifest, name: string, origin: Field): Claim {
+  use({ namespace, isFromFiles, claims }: Manifest, name: string, origin: Field): Claim {
     const id = `${namespace}/${name}`;
+    const found = claims?.named.get(name);
+    if (found) return this.#useFound(found, origin);
     const manifest = this.#manifests.get(id);
     const awaited = manifest === undefined ? undefined : this.#awaited.get(id);
     const former = this.#stack.cluster?.formerKeys?.get(formerId({ kind: CLAIM, namespace, name }));
     this.#unused.delete(id);
     if (awaited !== undefined) origin.waitFor(awaited);
     else if (manifest !== undefined) this.bindings.getOrInsert(manifest, '');
-    else if (!isFromFiles || former === '') {
+    else if (!isFromFiles || former === '' || found === null) {
       origin.waitFor(`PersistentVolumeClaim ${name}`);
       return { storage: localVolume(name, this.#stack) };
     }
@@ -108,6 +110,14 @@ export class Claims {
       );
   }
 
+  #useFound(volume: string | Manifest, origin: Field): Claim {
+    if (typeof volume !== 'string') return readPersistentVolume(volume, this.#stack);
+    return this.#claims.getOrInsertComputed(volume, () => ({
+      storage: { ...localVolume('', this.#stack), source: template([volume]) },
+      local: { origin, isForOneNode: true },
+    }));
+  }
+
   #read(manifest: Manifest): void {
     const { namespace, name, key, field } = manifest;
     const id = `${namespace}/${name}`;
@@ -121,6 +131,8 @@ export class Claims {
     const awaited = volume === undefined ? awaitedVolume(manifest) : undefined;
     const isForOneNode = readClaimSpec(spec, volume !== undefined || awaited !== undefined);
     this.#manifests.set(id, manifest);
+    if (readClaimPolicy(field, this.#stack.cluster?.level) !== undefined && (volume ?? awaited) !== undefined)
+      throw field.error('a claim with a PersistentVolume cannot have a policy; remove the annotation');
     if (volume !== undefined) {
       this.#free.delete(volume.manifest.name);
       this.bindings.set(manifest, volume.manifest.name);
@@ -185,13 +197,12 @@ export function localVolume(key: string, stack: StackBuilder): Storage {
   return { type: 'volume', source: stack.fullName(key), readOnly: false, volume };
 }
 
-/** Reads the template of a StatefulSet's claims, or of an ephemeral volume. */
+/** Reads the template of a StatefulSet's claims, or of an ephemeral volume, except its annotations. */
 export function readClaimTemplate(field: Field): void {
   for (const key of ['apiVersion', 'kind', 'status']) field.get(key)?.accept();
   const metadata = field.get('metadata');
   if (metadata !== undefined) acceptServerMetadata(metadata);
   for (const key of ['labels', 'namespace']) metadata?.get(key)?.accept();
-  passOverAnnotations({ field });
   readClaimSpec(field.required('spec'), false);
 }
 

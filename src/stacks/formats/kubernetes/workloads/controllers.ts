@@ -7,6 +7,7 @@ import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
 import { readSeconds, readTaskCount } from '../quantities.ts';
 import { compact } from '../../../../base/compact.ts';
+import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 
 type Settings = Partial<Pick<ServiceSpec, 'mode' | 'update' | 'rollback' | 'identity' | 'rollout'>>;
 
@@ -72,11 +73,16 @@ function readDaemonSet(spec: Field): Settings {
   };
 }
 
-function readStatefulSet(spec: Field, apiVersion: string): Settings {
+/** The managers act on the stored document. */
+export function readClaimRetention(spec: Field, level = LEVEL_0_4): void {
   for (const key of ['whenDeleted', 'whenScaled']) {
     const policy = spec.get('persistentVolumeClaimRetentionPolicy', key);
-    if (policy?.choiceIfSet(['Retain', 'Delete']) === 'Delete') policy.ignore('the volumes are kept');
+    if (policy?.choiceIfSet(['Retain', 'Delete']) === 'Delete' && level < LEVEL_0_4)
+      policy.ignore('the volumes are kept until all managers are upgraded');
   }
+}
+
+function readStatefulSet(spec: Field, apiVersion: string): Settings {
   const strategy = spec.get('updateStrategy');
   const stated = strategy?.get('type');
   const type =

@@ -1,6 +1,6 @@
 /** A workload as a service. */
 import { defaultServiceSpec } from '../../../../model/defaults.ts';
-import { localVolumeSources } from '../../../../model/placement/local-volumes.ts';
+import { localVolumeSources, writtenSources } from '../../../../model/placement/local-volumes.ts';
 import type { Labels, Placement, RestartPolicy, ServiceSpec } from '../../../../model/spec.ts';
 import { NAME_LENGTH_MAX } from '../../../../model/validation/names.ts';
 import type { Field } from '../../field.ts';
@@ -16,7 +16,7 @@ import { isOnHostNetwork } from '../pod/network.ts';
 import { type Pod, readPod } from '../pod/pod.ts';
 import { ORDINAL, TASK_ID, type Text } from '../pod/text.ts';
 import type { Claim } from '../storage/claims.ts';
-import { readController } from './controllers.ts';
+import { readController, readClaimRetention } from './controllers.ts';
 import { readJob, readSchedule } from './jobs.ts';
 import { readPodDeadline, withAnnotations } from './template.ts';
 import { compact } from '../../../../base/compact.ts';
@@ -50,6 +50,7 @@ export function readWorkload(manifest: Manifest, key: string, sources: Sources):
   const policy = podSpec.get('restartPolicy')?.choiceIfSet(['Always', 'OnFailure', 'Never']) ?? 'Always';
   const restart: RestartPolicy = { condition: CONDITIONS[policy], ...RESTART };
   const job = isJob ? readJob(manifest, controller, restart) : undefined;
+  if (kind === 'StatefulSet') readClaimRetention(controller, sources.stack.cluster?.level);
   const pod = readPod(context, isJob || policy !== 'Always');
   const hasOwnDisk = pod.claims.values().some(({ local }) => local?.isForOneNode === true);
   const spec: ServiceSpec = {
@@ -60,6 +61,7 @@ export function readWorkload(manifest: Manifest, key: string, sources: Sources):
       ...withAnnotations(pod.task, context),
       restart: job?.restart ?? restart,
       placement: placementOf(context, pod),
+      ...(manifest.claims?.isFenced && writtenSources(pod.task).length > 0 && { whenCutOff: 'stop' }),
     },
     // Clients reach pods through Services, so the workload needs no virtual IP.
     endpoint: { mode: 'dnsrr', ports: pod.hostPorts },

@@ -56,10 +56,6 @@ const HONOURED: Readonly<Record<string, Values>> = {
   },
 };
 const WARNED: Readonly<Record<string, Values>> = {
-  StatefulSet: {
-    'persistentVolumeClaimRetentionPolicy.whenDeleted': 'Delete',
-    'persistentVolumeClaimRetentionPolicy.whenScaled': 'Delete',
-  },
   Job: {
     managedBy: 'example.com/queue',
     maxFailedIndexes: 1,
@@ -70,7 +66,7 @@ const WARNED: Readonly<Record<string, Values>> = {
 /** These have tests of their own, but for the last: a task is always replaced only once it has ended. */
 const OTHERS = new Set([
   ...['template', 'jobTemplate', 'volumeClaimTemplates', 'selector', 'manualSelector'],
-  ...['revisionHistoryLimit', 'podReplacementPolicy'],
+  ...['persistentVolumeClaimRetentionPolicy', 'revisionHistoryLimit', 'podReplacementPolicy'],
 ]);
 
 /** The paths below a definition, down to those in `known`. */

@@ -1,0 +1,358 @@
+/** A claim as an object of its namespace: who gets its data, how long it lasts, and what protects it. */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import {
+  choresOf,
+  planChoreEnd,
+  planUpkeep,
+} from '../../../../../src/manager/controllers/volumes/core/upkeep.ts';
+import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
+import { volumeWarnings } from '../../../../../src/manager/planning/volumes/records.ts';
+import { policyOf } from '../../../../../src/manager/state/volume-policy.ts';
+import { NEW_META } from '../../../../../src/model/meta.ts';
+import type { Task } from '../../../../../src/model/objects.ts';
+import { localVolumes } from '../../../../../src/model/placement/local-volumes.ts';
+import { isLive, keepsRunning } from '../../../../../src/model/task-state.ts';
+import { aNode } from '../../../../support/fixtures/builders.ts';
+import { object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
+import { deployerOf } from '../../../../support/fixtures/kubernetes-cluster.ts';
+import { ReadCluster } from '../../../../support/fixtures/kubernetes-reader.ts';
+
+const CLAIM = 'PersistentVolumeClaim';
+const SHOP = { namespace: 'shop' };
+const MOUNT = { volumeMounts: [{ name: 'data', mountPath: '/data' }] };
+
+const claim = (name: string, metadata: object = {}, spec: object = {}): object =>
+  object(CLAIM, name, { spec }, { ...SHOP, ...metadata });
+
+function database(spec: object = {}, annotations: object = {}, metadata = SHOP): object {
+  const volumeClaimTemplates = [{ metadata: { name: 'data', annotations }, spec: {} }];
+  const selector = { matchLabels: { app: 'db' } };
+  return workload('StatefulSet', 'db', { selector, volumeClaimTemplates, ...spec }, podSpec(MOUNT), metadata);
+}
+
+function user(claimName: string, kind = 'Deployment', pod: object = {}): object {
+  const volumes = [{ name: 'data', persistentVolumeClaim: { claimName } }];
+  return workload(kind, 'app', {}, podSpec(MOUNT, { volumes, ...pod }), SHOP);
+}
+
+class Site extends ReadCluster {
+  constructor(level = LEVEL_0_4) {
+    super(level);
+  }
+
+  async settle(change?: Promise<unknown>): Promise<void> {
+    await change;
+    for (let round = 0; round < 3; round++) {
+      await this.run(2);
+      await this.keep();
+    }
+  }
+
+  claims(): Promise<string[]> {
+    return this.rows(CLAIM, 'Name', 'Status');
+  }
+
+  /** `SERVICE VOLUME` of each running task. */
+  mounted(): string[] {
+    const tasks = this.store.all('task').filter(keepsRunning);
+    return tasks
+      .flatMap((task) => localVolumes(task).map(({ name }) => `${task.serviceAnnotations.name} ${name}`))
+      .sort();
+  }
+
+  task(service: string): Task {
+    return [...this.store.tasksOfService(this.service(service).id)].find(isLive) ?? assert.fail(service);
+  }
+
+  /** Plays the volume controller and the nodes. Returns the volumes that are set aside. */
+  tidy(): string[] {
+    const { store, log } = this;
+    for (const volume of store.all('managedVolume')) log.apply(planUpkeep(store, volume, log.nowMs));
+    return store.all('managedVolume').flatMap((volume) =>
+      choresOf(store, volume).flatMap((chore) => {
+        log.apply(planChoreEnd(store, volume, chore, []));
+        return chore.setsAside ? volume.name : [];
+      }),
+    );
+  }
+
+  addNode(): void {
+    const description = { ...this.store.all('node')[0].description, hostname: 'n2' };
+    this.log.apply([{ kind: 'create', table: 'node', object: { ...aNode('n2'), description } }]);
+  }
+
+  setState(state: 'ready' | 'down'): void {
+    this.changeNodes((node) => (node.id === 'n1' ? { ...node, status: { ...node.status, state } } : node));
+  }
+}
+
+describe('the data that a workload gets', () => {
+  const removals: Record<string, (site: Site) => Promise<unknown>> = {
+    'kubectl delete': (site) => site.delete(database()),
+    'stack rm': (site) => site.call('stack.remove', { stack: 'blog' }),
+    'service rm': (site) => site.call('service.remove', { ref: 'blog_db' }),
+    '--prune': (site) => site.deployFiles('blog', [object('ConfigMap', 'a', {}, SHOP)], { prune: true }),
+  };
+  for (const [way, remove] of Object.entries(removals))
+    test(`after ${way}, the claims of files stay, and the set of kubectl gets them`, async () => {
+      const site = new Site();
+      await site.settle(site.deployFiles('blog', [database()]));
+      await site.settle(remove(site));
+      assert.deepEqual(await site.names(CLAIM, { labelSelector: 'app=db' }), ['data-db-0']);
+      await site.settle(site.put(database({ replicas: 2 })));
+      assert.deepEqual(site.mounted(), ['shop_db blog_data-db-0', 'shop_db blog_data-db-1']);
+      assert.deepEqual(await site.claims(), ['data-db-0 Bound', 'data-db-1 Bound']);
+      await assert.rejects(
+        site.deployFiles('blog', [database()]),
+        /runs in stack shop on the claim data-db-0/,
+      );
+    });
+
+  test('a set returns to the stack of its claims if its Service is there', async () => {
+    const site = new Site();
+    const service = object(
+      'Service',
+      'db',
+      { spec: { selector: { app: 'db' }, ports: [{ port: 1 }] } },
+      SHOP,
+    );
+    await site.settle(site.deployFiles('blog', [database(), service]));
+    await site.settle(site.delete(database()));
+    await site.settle(site.put(database()));
+    assert.deepEqual(site.mounted(), ['blog_db blog_data-db-0']);
+  });
+
+  test("files get kubectl's claims, and a second stack of those files gets its own", async () => {
+    const site = new Site();
+    for (const name of ['data-db-0', 'files']) await site.put(claim(name));
+    for (const stack of ['prod', 'test', 'prod'])
+      await site.settle(site.deployFiles(stack, [database(), claim('files'), user('files')]));
+    assert.deepEqual(site.mounted(), [
+      'prod_app shop_files',
+      'prod_db shop_data-db-0',
+      'test_app test_files',
+      'test_db test_data-db-0',
+    ]);
+  });
+
+  test('a removed stack is not listed, and its claims go to no other stack or namespace of files', async () => {
+    const site = new Site();
+    await site.settle(site.deployFiles('blog', [database(), claim('files'), user('files'), claim('idle')]));
+    await site.settle(site.call('stack.remove', { stack: 'blog' }));
+    await site.put(claim('files', { labels: { a: 'b' } }));
+    assert.deepEqual(await site.names(CLAIM), ['data-db-0', 'files']);
+    await assert.rejects(site.call('stack.inspect', { stack: 'blog' }), { code: 'NOT_FOUND' });
+    const { warnings } = await site.deployFiles('wiki', [database()]);
+    assert.match(warnings.join(), /does not get the data of the claim data-db-0 of stack blog/);
+    await site.settle(
+      site.deployFiles('blog', [database({}, {}, { namespace: 'other' }), claim('files'), user('files')]),
+    );
+    assert.deepEqual(site.mounted(), [
+      'blog_app blog_files',
+      'blog_db blog_data-other-db-0',
+      'wiki_db wiki_data-db-0',
+    ]);
+  });
+
+  test("another pod mounts a replica's claim, but only on the node of the data", async () => {
+    const site = new Site();
+    await site.settle(site.deployFiles('blog', [database()]));
+    site.addNode();
+    await site.settle(site.put(user('data-db-0', 'Deployment', { nodeName: 'n2' })));
+    assert.match(JSON.stringify(site.task('shop_app').status), /the claim data-db-0 has its data on node/);
+    await site.settle(site.put(user('data-db-0')));
+    assert.deepEqual(site.mounted(), ['blog_db blog_data-db-0', 'shop_app blog_data-db-0']);
+    assert.equal(site.task('shop_app').nodeId, 'n1');
+  });
+
+  test('a pod gets the PersistentVolume of a claim in another stack', async () => {
+    const site = new Site();
+    const disk = object('PersistentVolume', 'disk', { spec: { hostPath: { path: '/srv/db' } } });
+    await site.put(user('files'));
+    await site.settle(site.deployFiles('blog', [disk, claim('files', {}, { volumeName: 'disk' })]));
+    assert.equal(site.task('shop_app').spec.container.mounts[0].source, '/srv/db');
+  });
+
+  test("a deployer neither mounts, deletes nor claims another stack's data", async () => {
+    const [site, deployer] = [new Site(), deployerOf('shop')];
+    await site.settle(site.deployFiles('shop_bank', [database()]));
+    await site.settle(site.delete(database()));
+    await assert.rejects(site.delete(claim('data-db-0'), deployer), { code: 'NOT_FOUND' });
+    await site.denies(() => site.put(claim('bank_data-db-0'), deployer), /may not claim/);
+    await site.put(user('data-db-0'), deployer);
+    assert.deepEqual((await site.put(database(), deployer)).warnings, []);
+    await site.settle();
+    assert.deepEqual(site.mounted(), ['shop_app shop_data-db-0', 'shop_db shop_data-db-0']);
+    for (const one of [database(), user(''), claim('data-db-0')])
+      await site.settle(site.delete(one, deployer));
+    assert.deepEqual(site.tidy(), ['shop_data-db-0']);
+  });
+
+  test("nobody's data goes into the claim of a deployer without rights in the namespace", async () => {
+    const site = new Site();
+    await site.deployFiles('blog', [claim('data-db-0')], {}, deployerOf('blog'));
+    await site.settle(site.put(database()));
+    assert.deepEqual(site.mounted(), ['shop_db shop_data-db-0']);
+  });
+});
+
+describe('a deleted claim', () => {
+  test('stays while its pod runs, and the next pod starts once the data is set aside', async () => {
+    const site = new Site();
+    await site.settle(site.put(database()));
+    await site.settle(site.delete(claim('data-db-0')));
+    assert.deepEqual([await site.claims(), site.tidy()], [['data-db-0 Terminating'], []]);
+    await site.settle(site.call('task.remove', { ref: site.task('shop_db').id }));
+    assert.deepEqual([await site.claims(), site.mounted(), site.tidy()], [[], [], ['shop_data-db-0']]);
+    await site.settle();
+    assert.deepEqual(
+      [await site.claims(), site.mounted()],
+      [['data-db-0 Bound'], ['shop_db shop_data-db-0']],
+    );
+    assert.deepEqual(volumeWarnings(site.store, site.task('shop_db')), []);
+  });
+
+  test('does not hold up a rollout', async () => {
+    const site = new Site();
+    await site.settle(site.put(database()));
+    await site.delete(claim('data-db-0'));
+    await site.settle(
+      site.update('shop_db', (spec) => ({ ...spec, task: { ...spec.task, forceUpdate: 1 } })),
+    );
+    assert.deepEqual(site.tidy(), ['shop_data-db-0']);
+  });
+
+  test('keeps the pods that name it waiting until it is created again', async () => {
+    const site = new Site();
+    await site.put(claim('files'));
+    await site.settle(site.put(user('files')));
+    await site.delete(claim('files'));
+    await site.settle(site.call('task.remove', { ref: site.task('shop_app').id }));
+    assert.deepEqual(site.tidy(), ['shop_files']);
+    await site.settle();
+    assert.deepEqual([await site.claims(), site.mounted()], [[], []]);
+    await site.settle(site.put(claim('files')));
+    assert.deepEqual(site.mounted(), ['shop_app shop_files']);
+  });
+
+  test('does not come back through a Job that has ended', async () => {
+    const site = new Site();
+    await site.settle(
+      site.deployFiles('blog', [claim('files'), user('files', 'Job', { restartPolicy: 'Never' })]),
+    );
+    await site.settle(site.delete(claim('files')));
+    assert.deepEqual(site.tidy(), ['blog_files']);
+    await site.settle();
+    assert.deepEqual([await site.claims(), site.store.count('task')], [[], 1]);
+  });
+
+  test('goes while its node is down, which sets the data aside when it returns', async () => {
+    const site = new Site();
+    await site.settle(site.put(database()));
+    site.addNode();
+    site.setState('down');
+    for (const one of [database(), claim('data-db-0')]) await site.settle(site.delete(one));
+    assert.deepEqual([await site.claims(), site.tidy()], [[], []]);
+    await site.settle(site.put(database()));
+    assert.equal(site.task('shop_db').nodeId, 'n2');
+    site.setState('ready');
+    await site.settle();
+    assert.deepEqual([site.tidy(), site.mounted()], [['shop_data-db-0'], ['shop_db shop_data-db-0']]);
+  });
+
+  test('follows from the retention policy, which spares the claims that it has not seen in use', async () => {
+    const site = new Site();
+    const persistentVolumeClaimRetentionPolicy = { whenScaled: 'Delete', whenDeleted: 'Delete' };
+    const { warnings } = await new Site(LEVEL_0_3).put(database({ persistentVolumeClaimRetentionPolicy }));
+    assert.match(warnings.join(), /whenDeleted: ignored.*whenScaled: ignored/);
+    await site.put(claim('data-db-7'));
+    await site.settle(site.put(database({ replicas: 2, persistentVolumeClaimRetentionPolicy })));
+    await site.settle(
+      site.update('shop_db', (spec) => ({ ...spec, mode: { kind: 'replicated', replicas: 1 } })),
+    );
+    assert.deepEqual(
+      [await site.names(CLAIM), site.tidy()],
+      [['data-db-0', 'data-db-7'], ['shop_data-db-1']],
+    );
+    await site.settle(site.delete(database()));
+    assert.deepEqual([await site.names(CLAIM), site.tidy()], [[], ['shop_data-db-0']]);
+  });
+
+  test('follows from the deletion of its namespace, which waits for it', async () => {
+    const site = new Site();
+    await site.put(object('Namespace', 'shop'));
+    await site.settle(site.put(database()));
+    await site.delete(object('Namespace', 'shop'), deployerOf('shop'));
+    assert.deepEqual(await site.rows('Namespace', 'Status'), ['Active', 'Terminating']);
+    await site.settle();
+    assert.deepEqual([site.store.count('kubernetesObject'), site.tidy()], [0, ['shop_data-db-0']]);
+  });
+});
+
+describe("a claim's policy", () => {
+  const backup = (text: string): object => ({ 'swarmd.backup': text });
+
+  test('comes from its template, until its own annotation differs, and replaces no pod', async () => {
+    const site = new Site();
+    site.log.apply([put('backupTarget', { id: 'a', meta: NEW_META, url: '/a', key: 'k', credentials: {} })]);
+    const deploy = (last: number): Promise<void> =>
+      site.settle(
+        site.deployFiles('shop', [database({ replicas: 2 }, backup(`{ to: a, keep: { last: ${last} } }`))]),
+      );
+    const kept = (): unknown[] =>
+      [0, 1].map((n) => policyOf(site.store, { name: `shop_data-db-${n}` })?.backup?.keep?.last);
+    await deploy(3);
+    assert.deepEqual(kept(), [3, 3]);
+    await site.put(claim('data-db-1', { annotations: backup('false') }));
+    await deploy(5);
+    assert.deepEqual([kept(), site.store.count('task')], [[5, undefined], 2]);
+    await site.settle(site.call('stack.remove', { stack: 'shop' }));
+    assert.deepEqual(kept(), [5, undefined]);
+  });
+
+  test('fences the pods if it fails over', async () => {
+    const site = new Site();
+    await site.settle(site.put(database()));
+    const annotations = { 'swarmd.copies': 'failover: { after: 1m, max_loss: 1h }' };
+    await site.settle(site.put(claim('data-db-0', { annotations })));
+    assert.equal(site.service('shop_db').spec.task.whenCutOff, 'stop');
+  });
+
+  test('is refused or warned of if it would protect nothing', async () => {
+    const site = new Site();
+    await site.settle(site.put(database()));
+    for (const text of ['to: missing', '{ to: a, schedule: never }', '{ to', ''])
+      for (const one of [
+        database({}, backup(text)),
+        ...['data-db-0', 'new'].map((name) => claim(name, { annotations: backup(text) })),
+      ])
+        await assert.rejects(site.put(one), { code: 'INVALID_ARGUMENT', message: /backup/ });
+    const { warnings } = await site.put(claim('data-db-0', { annotations: { 'swarmd.io/backup': 'to: a' } }));
+    assert.match(warnings.join(), /ignored: swarmd reads swarmd.backup/);
+    await assert.rejects(new Site(LEVEL_0_3).put(database({}, backup('false'))), /upgrade all managers/);
+  });
+});
+
+test('the claims of 0.3.0 appear with their data, also the hidden ones, and no pod is replaced', async () => {
+  const site = new Site(LEVEL_0_3);
+  const hidden = database({}, {}, { namespace: 'old' });
+  const files = [database(), user('files')];
+  await site.put(hidden);
+  for (const stack of ['prod', 'test']) await site.settle(site.deployFiles(stack, files));
+  await site.settle(site.delete(hidden));
+  const services = site.store.all('service');
+  site.changeNodes((node) => ({ ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } }));
+  site.log.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  await site.settle();
+  assert.deepEqual(await site.names(CLAIM, { namespace: 'old', labelSelector: 'app=db' }), ['data-db-0']);
+  for (const stack of ['prod', 'test']) {
+    assert.deepEqual(await site.names(CLAIM, {}, deployerOf(stack)), ['data-db-0', 'files']);
+    await site.settle(site.deployFiles(stack, files));
+  }
+  assert.deepEqual(
+    site.store.all('service').map(({ spec }) => spec),
+    services.map(({ spec }) => spec),
+  );
+});
