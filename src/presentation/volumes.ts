@@ -115,7 +115,8 @@ export function statusText(one: NodeVolume): string {
 }
 
 /** `move of shop_data from db1 to db2`. */
-export function operationTitle({ kind, volumes, from, to }: VolumeOperationView): string {
+export function operationTitle({ kind, volumes, stack, from, to }: VolumeOperationView): string {
+  if (stack !== undefined) return `${kind} of stack ${stack}`;
   const place = from === to ? `on ${to}` : `from ${from} to ${to}`;
   return `${kind === 'verify' ? 'verification' : kind} of ${volumes.join(', ')} ${place}`;
 }

@@ -250,3 +250,33 @@ test('a backup says whether pre_backup ran', async () => {
   assert.match(await swarmd('volume', 'backup', 'k_data'), /pre_backup did not run .* for which it ran is/);
   assert.match(await swarmd('volume', 'backups', 'k_data'), /NOTE\n.*pre_backup did not run/);
 });
+
+test('a stack on two nodes comes back with its revision', async () => {
+  const release = async (version: string): Promise<void> => {
+    const service = (host: string) => ({
+      image: NODE_IMAGE,
+      entrypoint: ['sh', '-c', `echo ${version} >>/data/log; exec sleep 3600`],
+      stop_signal: 'SIGKILL',
+      volumes: [`${host}:/data`],
+      deploy: { placement: { constraints: [`node.hostname==${host}`] } },
+    });
+    await deployStack('t', {
+      services: { a: service('h1'), b: service('h2') },
+      volumes: { h1: POLICY, h2: POLICY },
+    });
+  };
+  const logged = async (text: string): Promise<void> => {
+    for (const node of [h1, h2]) {
+      const file = join(pathOf(node, `t_${node.host.name}`), 'log');
+      await waitFor(file, async () => (await node.host.run(['cat', file])) === text);
+    }
+  };
+  await release('1');
+  for (const name of ['t_a', 't_b']) await h1.daemon.waitForRunning(name, 1);
+  await logged('1\n');
+  assert.match(await swarmd('stack', 'backup', 't'), /t_h1 on h1, t_h2 on h2/);
+  await release('2');
+  await logged('1\n2\n');
+  await swarmd('stack', 'restore', 't');
+  await logged('1\n1\n');
+});

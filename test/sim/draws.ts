@@ -273,6 +273,7 @@ const controlTheme: readonly Feature[] = [
   'drain',
 ];
 /** Nodes go down under tasks that wait for them. */
+const stackTheme: readonly Feature[] = ['backup', 'stackRestore', 'stackRollback', 'dependency', 'drain'];
 export const graceTheme: readonly Feature[] = ['unreachableGrace', 'stopDaemon', 'rejoin'];
 /** Nodes go silent and return, under any features. */
 export const outageDraws: Partial<Draws> = {
@@ -316,6 +317,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     ...(seed % 40 === 18 && { theme: keptTheme }),
     ...(seed % 40 === 23 && { theme: portsTheme }),
     ...(seed % 40 === 26 && { theme: [...controlTheme, 'backup', 'backUp', 'restore'] }),
+    ...(seed % 40 === 6 && { theme: stackTheme, workloadEveryMs: 2_500 }),
     ...(seed % 40 === 27 && { theme: [...controlTheme, 'dependency', 'upOne'] }),
     ...(seed % 40 === 37 && { theme: anonymousTheme, workloadEveryMs: 1_000 }),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),

@@ -31,6 +31,8 @@ const EXAMPLES = [
   'stack deploy -c manifests/ blog   # Kubernetes files',
   'stack diff -c compose.yml shop',
   'stack rollback shop',
+  'stack backup shop',
+  'stack restore --into staging shop',
   'node ls',
   'node add --manager ssh://root@server2',
   'node update --availability drain server2',

@@ -14,6 +14,9 @@ import { type ManagedVolume, type VolumeOperation, awaitsSettingAside } from '..
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { lastNodeOf } from './anonymous-volumes.ts';
+import { STACK_LABEL } from '../../model/meta.ts';
+import { mixtureText } from '../../model/stack/backups.ts';
+import { unsettledOperations } from './stack-operations.ts';
 import { liveVolumes, openOperationOf, volumesByKey } from './managed-volumes.ts';
 import { sharerIndex } from './sharer-index.ts';
 import type { StateView } from './view.ts';
@@ -83,6 +86,10 @@ export function isInDoubt(view: StateView, operation: VolumeOperation): boolean 
 
 /** What the task must wait for before it is assigned to the node; null if nothing. */
 export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string | null {
+  for (const one of unsettledOperations(view, task.serviceAnnotations.labels[STACK_LABEL] ?? '')) {
+    if (one.whole?.isMixed) return mixtureText(one.stack, one.whole);
+    if (isHoldInForce(one)) return `the restore of stack ${one.stack} is in progress`;
+  }
   const ofClaim = claimHold(view, task, nodeId);
   if (ofClaim !== null) return ofClaim;
   const keys = view.count('managedVolume') === 0 ? [] : mountKeysOn(view, task, nodeId);

@@ -1,8 +1,9 @@
 /** The methods of volumes and their data. */
-import { LEVEL_0_3 } from '../../base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../base/feature-level.ts';
 import type { VolumeView } from '../resource-api.ts';
 import type { InventoryQuery, StackInventory } from '../stack/project.ts';
 import type { VolumeOperationView, VolumeSize } from '../volumes/views.ts';
+import type { StackBackupView, StackRestoreChoice } from '../stack/backups.ts';
 import { about, onLeader, onManager, type Traits } from './contract.ts';
 import type { Keyed } from './views.ts';
 
@@ -18,6 +19,14 @@ const operation = <Params>(role: 'deployer' | 'operator', traits: Traits = { inD
     retriedBy: 'client',
     level,
     ...traits,
+  });
+
+const stackOperation = <Params>() =>
+  onLeader<{ stack: string } & Keyed & Params, VolumeOperationView>('deployer', 'change', {
+    locks: 'all',
+    retriedBy: 'client',
+    isLarge: true,
+    level: [LEVEL_0_4, 'backing up and restoring a stack'],
   });
 
 export const volumeContracts = {
@@ -69,6 +78,15 @@ export const volumeContracts = {
     'volume.failover': operation<{ to?: string }>('operator'),
     /** The caller must be allowed to start such an operation. */
     'volume.cancel': operation<unknown>('deployer'),
+    /** Fails with NOT_FOUND and the reason `no-data` if there is nothing to back up. The backup gets the operation's id. */
+    'stack.backup': stackOperation<{ target?: string; dryRun?: boolean }>(),
+    'stack.restore': stackOperation<StackRestoreChoice & { dryRun?: boolean }>(),
+    'stack.cancel': stackOperation<unknown>(),
+    /** Newest first, with the stack's last backup or restore. */
+    'stack.backups': onManager<
+      { stack: string },
+      { backups: StackBackupView[]; operation?: VolumeOperationView }
+    >('viewer', 'read'),
     'volume.operation': onLeader<{ ref: string }, VolumeOperationView>('viewer', 'read', { level }),
   }),
 };

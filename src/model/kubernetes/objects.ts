@@ -162,7 +162,11 @@ export function documentOf(object: KubernetesObject): KubernetesDocument {
 /** False for the objects that no service depends on, such as the Secrets in which Helm keeps its releases. */
 export function isDerivedFrom(object: KubernetesObject): boolean {
   if (storedKinds.get(object.kind)?.isInert === true || object.isUndeclared === true) return false;
-  return !(object.kind === 'Secret' && object.name.startsWith('sh.helm.release.v1.'));
+  return !isHelmRecord(object);
+}
+
+export function isHelmRecord({ kind, name }: KubernetesObject): boolean {
+  return kind === 'Secret' && name.startsWith('sh.helm.release.v1.');
 }
 
 /** False for what may be left of a stack that was removed. */

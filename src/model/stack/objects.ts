@@ -2,6 +2,7 @@
 import type { Caller } from '../access/caller.ts';
 import type { KubernetesObject } from '../kubernetes/objects.ts';
 import type { Meta } from '../meta.ts';
+import type { SavedStack } from './backups.ts';
 import type { ConfigSpec, NetworkSpec, ServiceSpec } from '../spec.ts';
 import type { StackDefinition, StackPackage } from './definition.ts';
 
@@ -63,6 +64,8 @@ export interface StoredRevision
   readonly configs: readonly string[];
   readonly package?: string;
   readonly kubernetesObjects?: readonly string[];
+  /** Set on the revision of a backup. It is in no history, and has the credentials of all its services. */
+  readonly backup?: SavedStack;
   /** The registry credentials of the services that this deployment removed, by service name and registry. */
   readonly credentials?: Readonly<Record<string, Readonly<Record<string, string>>>>;
 }

@@ -46,6 +46,7 @@ const schemas: { readonly [N in StepName]: z.ZodType<Steps[N]['params']> } = {
     items: list(item),
     capture: z.object({ mode: z.enum(captureModes), maxPauseMs: number(0) }),
     runsHooks: z.boolean(),
+    moment: z.object({ mayClone: z.boolean() }).exactOptional(),
   }),
   upload: z.object({ item: item.extend({ remote: destination }), snapshot }),
   pull: z.object({

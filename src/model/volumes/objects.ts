@@ -1,6 +1,7 @@
 /** The replicated records of backups, standby copies and moves (ADR 101). Times are the leader's wall-clock milliseconds. */
 import type { NodeId } from '../ids.ts';
 import type { Labels, Meta } from '../meta.ts';
+import type { StackWork } from '../stack/backups.ts';
 import type { CapturePolicy, DefaultBackup, Retention } from './policy.ts';
 import type { Directory } from './home.ts';
 
@@ -155,6 +156,8 @@ export interface ManagedVolume {
   readonly isRewritten?: true;
   /** It left a node on which a `post_backup` hook had not passed, and has had no backup since. */
   readonly isHookGivenUp?: true;
+  /** An anonymous volume that was restored before its service exists. That service gets the id in its name. */
+  readonly awaitsService?: string;
   /** When its node was asked to delete it. */
   readonly removingSince?: number;
   /** The cluster was recovered, and does not know yet whether the data is still on this node. */
@@ -224,6 +227,12 @@ export interface VolumeOperation {
   readonly toNode: NodeId;
   /** The volumes' epoch afterwards, if it replaces or moves them. */
   readonly epoch?: number;
+  /** Set on the backup or restore of a whole stack, which has no volumes or nodes of its own. */
+  readonly whole?: StackWork;
+  /** The id of the stack's operation that this is a part of. */
+  readonly partOf?: string;
+  /** For a part of a backup: its last attempt needed a second pause, as after a clone that failed. */
+  readonly skipsClones?: true;
   /** For a restore: it creates its volume, under a new name. */
   readonly isNew?: true;
   /** For a failover: the destination has the data already, as a person has confirmed after a recovery. */

@@ -61,12 +61,28 @@ export interface Placed extends Pick<Captured, 'createdAt'> {
   readonly at: number;
 }
 
+/**
+ * Where the parts of a stack's operation wait for each other.
+ * - `prepared`: the long work is done, and the tasks still run.
+ * - `ready`: the tasks that must stop have stopped, and the other writers can be paused at once.
+ * - `quiet`: nothing writes.
+ */
+export const stages = ['prepared', 'ready', 'quiet'] as const;
+export type Stage = (typeof stages)[number];
+
+/** Makes the pauses of several captures overlap. From feature level 9. */
+export interface Moment {
+  readonly mayClone: boolean;
+  /** Resolves once all have come this far. On the stream, the node sends `{ reached }` and the leader answers. */
+  readonly reach?: (stage: Stage) => Promise<void>;
+}
+
 type Step<Params, Result = null> = { readonly params: Readonly<Params>; readonly result: Result };
 
 export interface Steps {
   /** Captures all at one moment. In the mode `stop` it fails if anything that may write them runs, before or after. */
   capture: Step<
-    { items: readonly CaptureItem[]; capture: CapturePolicy; runsHooks: boolean },
+    { items: readonly CaptureItem[]; capture: CapturePolicy; runsHooks: boolean; moment?: Moment },
     {
       captured: readonly Captured[];
       pausedMs: number;

@@ -14,6 +14,8 @@ import type { StepProgress } from './steps.ts';
 export interface VolumeOperationView
   extends Pick<VolumeOperation, 'id' | 'kind' | 'cause' | 'phase' | 'phaseSince' | 'error' | 'notes'> {
   readonly volumes: readonly string[];
+  /** Set on the backup or restore of a whole stack, whose `from` and `to` are ''. */
+  readonly stack?: string;
   /** The host names of the owner before and after. */
   readonly from: string;
   readonly to: string;

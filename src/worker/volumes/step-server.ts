@@ -6,7 +6,9 @@ import type { Clock } from '../../base/clock.ts';
 import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { Semaphore } from '../../base/semaphore.ts';
 import { readStepRequest } from '../../model/validation/volume-steps.ts';
+import { abortable } from '../../base/abort.ts';
 import type {
+  Stage,
   StepHandlers,
   StepName,
   StepProgress,
@@ -14,7 +16,7 @@ import type {
   Steps,
   VolumeRef,
 } from '../../model/volumes/steps.ts';
-import type { RpcStreamHandler } from '../../rpc/types.ts';
+import type { RpcStream, RpcStreamHandler } from '../../rpc/types.ts';
 
 export type OnProgress = (progress: StepProgress) => void;
 type StepResult = Steps[StepName]['result'];
@@ -62,6 +64,22 @@ export function serialized(handlers: StepHandlers, epochs: Epochs): StepRunner {
   };
 }
 
+/** Lets a capture wait for those of the same stack, through the leader. */
+export function withMoment(
+  request: StepRequest,
+  stream: Pick<RpcStream, 'write' | typeof Symbol.asyncIterator>,
+  signal: AbortSignal,
+): StepRequest {
+  if (request.step !== 'capture' || request.params.moment === undefined) return request;
+  const answers = stream[Symbol.asyncIterator]();
+  const reach = async (reached: Stage): Promise<void> => {
+    await stream.write({ reached }, signal);
+    const { done } = await abortable(signal, () => answers.next());
+    if (done === true) throw new SwarmdError('CANCELLED', 'the leader has ended the capture');
+  };
+  return { ...request, params: { ...request.params, moment: { ...request.params.moment, reach } } };
+}
+
 /** The leader takes a long silence for a failure. */
 const PROGRESS_REPEAT_MS = 20_000;
 
@@ -88,7 +106,9 @@ export function stepStream(run: StepRunner, clock: Clock): RpcStreamHandler {
       timer = clock.setTimer(PROGRESS_REPEAT_MS, repeat);
     };
     let timer = clock.setTimer(PROGRESS_REPEAT_MS, repeat);
-    const result = await run(request.value, signal, send).finally(() => timer.cancel());
+    const result = await run(withMoment(request.value, stream, signal), signal, send).finally(() =>
+      timer.cancel(),
+    );
     await stream.write({ result }, signal);
   };
 }

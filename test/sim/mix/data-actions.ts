@@ -5,9 +5,9 @@ import type { Machines } from '../faults/membership.ts';
 import type { Archive } from '../world/archive.ts';
 import type { Ledger } from './ledger.ts';
 import type { Patch } from './recipe.ts';
-import { TARGET } from './service-settings.ts';
+import { STACK, TARGET } from './service-settings.ts';
 import { backupsOf, openOperationOf } from '../../../src/manager/state/managed-volumes.ts';
-import { holdsTasks, type ManagedVolume } from '../../../src/model/volumes/objects.ts';
+import { hasEnded, holdsTasks, type ManagedVolume } from '../../../src/model/volumes/objects.ts';
 import { policyOf } from '../../../src/manager/state/volume-policy.ts';
 
 export const dataActionNames = [
@@ -23,6 +23,7 @@ export const dataActionNames = [
   'chooseOwner',
   'dropLeftovers',
   'loseRepository',
+  'stackRestore',
 ] as const;
 export type DataActions = Record<(typeof dataActionNames)[number], () => Promise<unknown>>;
 
@@ -40,9 +41,10 @@ interface Means {
   ) => Promise<ApiResult<M>>;
   /** A deployer, or undefined for an admin. */
   readonly anyCaller: () => Caller | undefined;
+  readonly deploy: () => Promise<unknown>;
 }
 
-export function dataActions({ archive, ledger, machines, call, anyCaller }: Means): DataActions {
+export function dataActions({ archive, ledger, machines, call, anyCaller, deploy }: Means): DataActions {
   const { dice, time, violation } = ledger.world;
   const sleep = (maxMs: number): Promise<void> => time.sleep(dice.below(maxMs), null, 'client');
   const anyNode = (): string | undefined => dice.pick(machines().workers)?.nodeId;
@@ -90,6 +92,8 @@ export function dataActions({ archive, ledger, machines, call, anyCaller }: Mean
   const records = (): readonly ManagedVolume[] => ledger.store?.all('managedVolume') ?? [];
   /** Mostly the node with the newest data. */
   const chooseOwner = async (): Promise<void> => {
+    if (ledger.store?.all('volumeOperation').some(({ whole }) => whole?.isMixed))
+      await call('stack.cancel', { stack: STACK }).catch(() => {});
     for (const { name, nodeId } of records().filter(({ isUnconfirmed }) => isUnconfirmed)) {
       const holders = machines().workers.filter(({ engine }) => engine.volumes.has(name));
       const current = holders.filter(({ engine }) => !engine.volumes.get(name)?.isOutdated);
@@ -227,6 +231,20 @@ export function dataActions({ archive, ledger, machines, call, anyCaller }: Mean
           .catch(() => {});
     },
     backUp: () => call('volume.backup', { ...anyVolume(), target: TARGET.id }, anyCaller()),
+    // The restore meets the deployment at any point of its update.
+    stackRestore: async () => {
+      const stack = STACK;
+      const isIdle = (): boolean =>
+        !ledger.store?.all('volumeOperation').some((one) => one.whole && !hasEnded(one));
+      await call('stack.backup', { stack, target: TARGET.id }, anyCaller()).catch(() => {});
+      await until(isIdle);
+      await deploy().catch(() => {});
+      await sleep(dice.oneOf(1, 5_000));
+      await call('stack.restore', { stack, into: dice.chance(200) ? stack : undefined }, anyCaller());
+      if (!dice.chance(150)) return;
+      await sleep(3_000);
+      await call('stack.cancel', { stack });
+    },
     verify: () => call('volume.verify', managed(backedUp()), anyCaller()),
     restore: () => {
       const as = dice.chance(250) ? dice.oneOf('common-data', 'c-data', 'spare') : undefined;

@@ -19,6 +19,7 @@ const themeActions: readonly ActionName[] = [
   'pauseTask',
   'sicken',
   'upOne',
+  'stackRestore',
 ];
 
 const actionNames = [

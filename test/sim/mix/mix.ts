@@ -23,6 +23,7 @@ import { quotas } from './promises/quotas.ts';
 import { stalePins, staleRecords } from './promises/rejoined.ts';
 import { rollouts } from './promises/rollouts.ts';
 import { healedState, unsettled } from './promises/settled.ts';
+import { stackRestores } from './promises/stack-restores.ts';
 import { stops } from './promises/stops.ts';
 import { keptRemovals, withheld } from './promises/withheld.ts';
 import { VolumeSteps } from '../world/volume-steps.ts';
@@ -85,6 +86,7 @@ export class Mix {
     this.ledger.checks.length = 0;
     this.ledger.checks.push(
       knownVolumes(this.ledger),
+      stackRestores(this.ledger),
       leftovers(this.ledger),
       replicaIdentities(this.ledger),
       rollouts(this.ledger),
@@ -125,6 +127,10 @@ export class Mix {
     const machines = this.#machines();
     const { state, clock } = machines.leader() ?? {};
     if (!state || !clock) return ['nobody leads'];
+    if (state.store.all('volumeOperation').some(({ whole }) => whole?.isMixed)) {
+      this.operator.chooseOwner();
+      return ['restore: "stack cancel" does not release a partly restored stack'];
+    }
     if (awaitsChoice(state.store, machines)) {
       this.operator.chooseOwner();
       return ['data: "volume accept --node" does not end the doubt about an owner'];

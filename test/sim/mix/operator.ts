@@ -67,6 +67,7 @@ export class Operator {
       archive,
       call: (method, params, caller) => this.#call(method, params, caller),
       anyCaller: () => this.#anyCaller(),
+      deploy: () => this.#actions.deploy(''),
     });
     ledger.world.note(`features: ${JSON.stringify(this.#features)}`);
   }

@@ -8,6 +8,7 @@ import { isCanary } from '../../../src/model/canary/status.ts';
 import type { Store } from '../../../src/manager/state/store.ts';
 import type { Service, Task } from '../../../src/model/objects.ts';
 import { TASK_DEADLINE_ERROR } from '../../../src/model/status/texts.ts';
+import { isStackHeld } from '../model/volume-users.ts';
 import { groupOf } from '../model/groups.ts';
 import { suits } from '../model/rules.ts';
 import { isWanted, readState, slotMates } from '../model/state.ts';
@@ -23,6 +24,7 @@ export type StopCause =
   | 'engine'
   | 'removal'
   | 'deadline'
+  | 'stackRestore'
   | 'nodeLost'
   | 'nodeUnsuitable'
   | 'failure'
@@ -92,6 +94,7 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
   if (service === undefined || service.pendingDelete || task.desiredState === 'remove') return 'removal';
   // withheld.ts verifies these two marks.
   if (task.removedAt !== undefined) return 'removal';
+  if (isStackHeld(store.all('volumeOperation'), task)) return 'stackRestore';
   if (task.eviction === TASK_DEADLINE_ERROR) return 'deadline';
   if (node === undefined || node.status.state === 'down') return 'nodeLost';
   if (!suits(task.spec, node)) return 'nodeUnsuitable';

@@ -17,7 +17,7 @@ import {
   type State,
   tasksOf,
 } from './state.ts';
-import { movesWith } from './volume-users.ts';
+import { movesWith, isStackHeld } from './volume-users.ts';
 
 /** The services whose tasks count for this one's budget. */
 function budgetMembers(state: State, service: Service): Service[] {
@@ -281,6 +281,7 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
         fromNode === task.nodeId &&
         volumes.some((one) => movesWith(before, task.serviceId, one)),
     ),
+    stackRestore: isStackHeld(before.operations, task),
     providerGone:
       task.providers?.some(({ taskId }) => !after.tasks.some((one) => one.id === taskId && isWanted(one))) ===
       true,

@@ -2,6 +2,8 @@
 import type { Service } from '../../../src/model/objects.ts';
 import type { ManagedVolume } from '../../../src/model/volumes/objects.ts';
 import { linkedServices } from './groups.ts';
+import { STACK_LABEL, type Task } from '../../../src/model/objects.ts';
+import type { VolumeOperation } from '../../../src/model/volumes/objects.ts';
 import { mountsOf } from './homes.ts';
 import { type Healed, type State, tasksOf } from './state.ts';
 
@@ -48,4 +50,11 @@ export function failedMoves(state: Healed, nodeId: string): ManagedVolume[] {
   return state.volumes.filter(
     (one) => one.nodeId === nodeId && one.failures.move !== undefined && state.couldNotMove(one.name),
   );
+}
+
+/** Whether a restore of the task's whole stack stops it, or keeps it from starting. */
+export function isStackHeld(operations: readonly VolumeOperation[], { serviceAnnotations }: Task): boolean {
+  return operations
+    .filter(({ whole, stack }) => whole !== undefined && stack === serviceAnnotations.labels[STACK_LABEL])
+    .some(({ phase, whole }) => phase === 'holding' || phase === 'switching' || whole?.isMixed);
 }

@@ -113,7 +113,8 @@ export class FakeVolumeNodes<T = string> {
       return [keptAs];
     };
     return {
-      capture: async ({ items, capture }) => {
+      capture: async ({ items, capture, moment }) => {
+        for (const stage of moment ? (['ready', 'quiet'] as const) : []) await moment?.reach?.(stage);
         const captured = items.map((item) => {
           const { name, labels } = item.volume;
           if (capture.mode === 'stop') requireUnused(item.volume);

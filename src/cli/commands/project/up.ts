@@ -37,6 +37,7 @@ interface UpFlags extends ProjectFlags {
   readonly scale: readonly string[];
   readonly recreate: boolean;
   readonly start?: boolean;
+  readonly backup?: boolean;
   readonly renewAnonVolumes?: boolean;
   readonly pull?: string;
   readonly t?: string;
@@ -66,6 +67,7 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
     .flag('--quiet-build', 'show the output only of a build that fails')
     .flag('--quiet-pull', 'has no effect: pulls print nothing')
     .flag('--atomic', 'roll the whole stack back if a service fails or is not up in time')
+    .flag('--backup', "back up the project's data first, and print the command that undoes the deployment")
     .flag('--dry-run', 'show the difference; nothing is built or deployed')
     .flag('--wait', 'wait for all services (default; --no-wait returns once the stack is applied)', true)
     .flag('-d, --detach', 'do not attach to the output (default)')
@@ -181,6 +183,10 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
     const renewed = flags.renewAnonVolumes === true && built.manifests === undefined ? names : [];
     const plan = await renewVolumes(cli, api, await withSingleRun(api, built, attachment), renewed);
     await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: options.dryRun });
+    // As late as possible, because a restore loses what is written from here on.
+    using _undo = flags.backup
+      ? await (await import('../stack/backups.ts')).backUpFirst(cli, api, plan.name, options.dryRun)
+      : null;
     const isForced = flags.forceRecreate === true || flags.renewAnonVolumes === true;
     const due = plan.services
       .map(({ name }) => name)

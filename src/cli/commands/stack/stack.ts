@@ -9,6 +9,10 @@ const commands: readonly CommandEntry[] = [
   [['ls', 'list', 'ps', 'services'], async () => (await import('./list.ts')).registerStackLists],
   [['inspect'], async () => (await import('./inspect.ts')).registerStackInspect],
   [['history', 'rollback'], async () => (await import('./history.ts')).registerStackHistory],
+  [
+    ['backup', 'backups', 'restore', 'cancel'],
+    async () => (await import('./backups.ts')).registerStackBackups,
+  ],
   [['sync', 'unfollow'], async () => (await import('./follow.ts')).registerStackFollow],
   [['rm', 'remove', 'down'], async () => (await import('./remove.ts')).registerStackRemove],
 ];

@@ -8,7 +8,7 @@ import { operationTitle } from '../../../presentation/volumes.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { runForEach } from '../../connection/run.ts';
-import type { ApiConnection } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { parseTime } from '../../flags/time.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { confirmRecoverable } from '../backup-target.ts';
@@ -29,6 +29,24 @@ type Start = (
 /** A script must not take an interrupted backup or move for a finished one. */
 const INTERRUPTED = 130;
 
+/** Announces the operation, and waits as the flags say. Resolves to the exit code. */
+export async function followOperation(
+  cli: CliEnv,
+  api: ApiConnection,
+  started: VolumeOperationView,
+  { dryRun, detach }: Flags,
+): Promise<number> {
+  printLine(cli, escapeValue(`${dryRun ? 'Would start' : 'Started'} the ${operationTitle(started)}`));
+  if (dryRun || detach) {
+    for (const note of started.notes) printLine(cli, escapeValue(note));
+    if (!dryRun) printError(cli, continuationText(started));
+    return 0;
+  }
+  const done = await waitForOperation(cli, api, started);
+  if (done?.kind === 'backup') await confirmRecoverable(api, cli);
+  return done === null ? INTERRUPTED : 0;
+}
+
 function runOperation(command: SwarmdCommand, run: Run, start: Start): void {
   withNodeFlag(command)
     .flag('-d, --detach', 'do not wait for it to end')
@@ -36,18 +54,10 @@ function runOperation(command: SwarmdCommand, run: Run, start: Start): void {
   withConnectionFlags(command).run(run, ([given = '', ...args]) =>
     withApi(command, run.cli, async (api) => {
       const [{ cli }, flags] = [run, command.opts<Flags>()];
-      const { node, dryRun = false, detach = false } = flags;
+      const { node, dryRun = false } = flags;
       const name = await volumeNameOf(cli, api, given);
       const started = await start(api, { name, dryRun, ...compact({ node }) }, flags, args);
-      printLine(cli, escapeValue(`${dryRun ? 'Would start' : 'Started'} the ${operationTitle(started)}`));
-      if (dryRun || detach) {
-        for (const note of started.notes) printLine(cli, escapeValue(note));
-        if (!dryRun) printError(cli, continuationText(started));
-        return 0;
-      }
-      const done = await waitForOperation(cli, api, started);
-      if (done?.kind === 'backup') await confirmRecoverable(api, cli);
-      return done === null ? INTERRUPTED : 0;
+      return await followOperation(cli, api, started, flags);
     }),
   );
 }

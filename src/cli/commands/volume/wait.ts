@@ -43,8 +43,15 @@ function screenOf(cli: CliEnv): { show(operation: VolumeOperationView): void; cl
 }
 
 export function continuationText(operation: VolumeOperationView): string {
-  const [name] = operation.volumes;
-  return `The ${operationTitle(operation)} continues in the background. To check: swarmd volume inspect ${name}. To end it: swarmd volume cancel ${name}`;
+  const {
+    stack,
+    volumes: [name],
+  } = operation;
+  const [check, end] =
+    stack === undefined
+      ? [`volume inspect ${name}`, `volume cancel ${name}`]
+      : [`stack backups ${stack}`, `stack cancel ${stack}`];
+  return `The ${operationTitle(operation)} continues in the background. To check: swarmd ${check}. To end it: swarmd ${end}`;
 }
 
 /** The tasks that mount the volumes, in the slots where none runs yet. */
@@ -123,7 +130,7 @@ export async function waitForOperation(
     }
   }
   if (operation.phase === 'failed') throw failedPrecondition(`the ${title} failed: ${operation.error}`);
-  printWarnings(cli, await waitForTasks(cli, api, operation));
+  if (operation.stack === undefined) printWarnings(cli, await waitForTasks(cli, api, operation));
   printLine(cli, escapeValue(`${capitalized(title)} is done`));
   return operation;
 }

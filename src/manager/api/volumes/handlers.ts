@@ -10,6 +10,7 @@ import { releaseClaims } from '../../planning/replacement/claims.ts';
 import { planAbandonment } from '../../planning/volumes/abandon.ts';
 import { recordReleasedClaim } from '../../planning/volumes/records.ts';
 import type { Action } from '../../state/actions.ts';
+import { stackDataHandlers } from './stacks.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { Handlers } from '../handler.ts';
@@ -65,5 +66,6 @@ export const volumeHandlers = {
   },
   'volume.measure': { run: measureVolumes, visibility: 'self-filtered' },
   ...operationHandlers,
+  ...stackDataHandlers,
   'volume.abandon': { run: abandonVolume, visibility: 'closed', repeated: null },
 } satisfies Handlers;

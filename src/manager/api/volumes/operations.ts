@@ -32,7 +32,7 @@ function requireReach({ view, caller }: ApiContext, name: string): void {
   throw new SwarmdError(code, `${message}, and no grant volume=${name}`, { details });
 }
 
-function admitPlan(
+export function admitPlan(
   { view, caller }: ApiContext,
   request: VolumeRequest,
   operation: VolumeOperation,

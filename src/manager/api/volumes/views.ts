@@ -1,5 +1,5 @@
 /** Managed volumes and their operations as one caller may see them. */
-import type { Authority } from '../../../model/access/caller.ts';
+import { type Authority, isInScope } from '../../../model/access/caller.ts';
 import type { VolumeView } from '../../../model/resource-api.ts';
 import { KEPT_DATA_NOTE, keptFrom } from '../../../model/volumes/kept.ts';
 import {
@@ -10,6 +10,7 @@ import {
 import type { ManagedVolumeView, VolumeOperationView } from '../../../model/volumes/views.ts';
 import { reported } from '../../access/shown.ts';
 import { ProposedState } from '../../admission/proposed-state.ts';
+import { partsOf } from '../../state/stack-operations.ts';
 import { reachingStack } from '../../admission/volume-access.ts';
 import type { CallerScope } from '../../access/caller-scope.ts';
 import { backupsOf, lastGoodBackup, openOperationOf } from '../../state/managed-volumes.ts';
@@ -18,7 +19,11 @@ import { volumeConditions } from '../../state/volume-conditions.ts';
 import { hostnameOf } from '../../state/hostname.ts';
 import { policyOf } from '../../state/volume-policy.ts';
 
-export function operationView(view: StateView, operation: VolumeOperation): VolumeOperationView {
+export function operationView(
+  view: StateView,
+  operation: VolumeOperation,
+  parts: readonly VolumeOperation[] = partsOf(view, operation),
+): VolumeOperationView {
   const { id, kind, cause, phase, phaseSince, error, notes, volumes } = operation;
   const first = view.get('managedVolume', volumes[0]?.id ?? '');
   const hostname = (nodeId: string): string =>
@@ -39,7 +44,8 @@ export function operationView(view: StateView, operation: VolumeOperation): Volu
     phaseSince,
     error,
     notes: keepsData ? [KEPT_DATA_NOTE, ...notes] : notes,
-    volumes: volumes.map(({ name }) => name),
+    ...(operation.whole && { stack: operation.stack }),
+    volumes: [operation, ...parts].flatMap((one) => one.volumes.map(({ name }) => name)),
     from: hostname(operation.fromNode),
     to: hostname(operation.toNode),
   };
@@ -49,8 +55,9 @@ export function operationView(view: StateView, operation: VolumeOperation): Volu
 export function seesOperation(
   state: ProposedState,
   caller: Authority,
-  { volumes, stack }: VolumeOperation,
+  { volumes, stack, whole }: VolumeOperation,
 ): boolean {
+  if (whole !== undefined) return isInScope(caller, stack);
   return volumes.every(
     ({ id, name }) =>
       reachingStack(state, caller, state.get('managedVolume', id) ?? { name, stack }) !== undefined,

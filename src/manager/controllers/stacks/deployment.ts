@@ -28,6 +28,7 @@ import { credentialActions } from '../../calls/credentials.ts';
 import { requireNoCycle } from '../../admission/service-conflicts.ts';
 import { withUpdater } from '../../admission/spec-checks.ts';
 import { cancelRemovals } from '../../planning/dependencies/networks.ts';
+import { busyError, reservedServiceId, unsettledOperations } from '../../state/stack-operations.ts';
 import { skipDependants } from '../../planning/dependencies/restarts.ts';
 import type { DraftStore } from '../../planning/forecast/forecast.ts';
 import type { Action } from '../../state/actions.ts';
@@ -58,7 +59,11 @@ import {
 } from '../../records/stacks/snapshot.ts';
 import { removal, serviceOf } from '../../calls/service-specs.ts';
 import { newUid } from '../../../model/kubernetes/objects.ts';
-import { restoreObjects, undoneWriteWarnings } from '../../records/stacks/kubernetes-objects.ts';
+import {
+  restoreObjects,
+  undoneWriteWarnings,
+  dropLaterHelmRecords,
+} from '../../records/stacks/kubernetes-objects.ts';
 import { formerKeysAfter } from '../kubernetes/drafts.ts';
 import { retriedServices, retriedSlots } from './retries.ts';
 import { secretWarnings } from './volume-secrets.ts';
@@ -83,6 +88,8 @@ export interface DeploymentRequest extends StackTarget {
   readonly isFromSource?: true;
   /** Set if this is the rollback of an atomic deployment: why it failed. */
   readonly failure?: string;
+  /** Set by a restore: the revision that comes back with its data. That of a backup is in no history. */
+  readonly restored?: StoredRevision;
   /** The non-admin for whom it is made. */
   readonly by?: Caller;
   /** What changes together with the definition. `written` are the services that the deployment writes, by name. */
@@ -109,13 +116,17 @@ export interface Deployment {
 export function prepareDeployment(context: DeploymentContext, request: DeploymentRequest): Deployment {
   const { view, random } = context;
   const { stack } = request;
+  const restore = unsettledOperations(view, stack).find(({ kind }) => kind === 'restore');
+  if (restore !== undefined && request.restored === undefined) throw busyError(restore);
+  const target = (): StoredRevision => request.restored ?? findRevision(view, stack, request.revision);
+  const isOfBackup = request.restored?.backup !== undefined;
   const existing = {
     services: [...view.all('service')],
     networks: [...view.all('network')],
     secrets: [...view.all('secret')],
     configs: [...view.all('config')],
   };
-  const planned = planDeployment(request.definition ?? restored(view, stack, request.revision), existing, {
+  const planned = planDeployment(request.definition ?? restored(view, target()), existing, {
     prune: request.prune,
     isRevision: request.definition === null,
     newId: () => newId(random),
@@ -149,11 +160,9 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   );
   if (request.retry === true) retries.push(...retriedSlots(view, plan));
   const pruned = plan.superseded.length === 0 ? [] : unusedFiles(plan.superseded, [], [...view.all('task')]);
-  const stated =
-    request.definition === null ? servicesOf(view, findRevision(view, stack, request.revision)) : [];
+  const stated = request.definition === null ? servicesOf(view, target()) : [];
   const left = [...written.values()].flatMap((one) => leftAnonymousWarnings(view, one));
-  const parts =
-    request.definition === null ? objectPartsOf(view, findRevision(view, stack, request.revision)) : null;
+  const parts = request.definition === null ? objectPartsOf(view, target()) : null;
   const described: StackChanges = {
     stack,
     revision: view.get('stack', stack)?.revision ?? 0,
@@ -167,8 +176,8 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ...left,
       ...higherKeepWarnings(stated, plan.definition.services),
       ...hostnameWarnings(view, [...written.values()]),
-      ...secretWarnings(view, request, [...written.values()], plan.secrets),
-      ...(parts === null ? [] : undoneWriteWarnings(view, stack, parts)),
+      ...(request.restored ? [] : secretWarnings(view, request, [...written.values()], plan.secrets)),
+      ...(parts === null || isOfBackup ? [] : undoneWriteWarnings(view, stack, parts)),
     ],
   };
   const { failure } = request;
@@ -184,6 +193,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
         };
   const changes = (): Action[] => [
     ...objectActions(view, request, plan, { networks, written, pruned }),
+    ...(isOfBackup ? dropLaterHelmRecords(view, stack, parts ?? []) : []),
     ...(parts !== null
       ? restoreObjects(view, stack, parts, written, {
           nowMs: context.nowMs(),
@@ -249,8 +259,8 @@ export function findRevision(view: StateView, stack: string, number: number | nu
   throw new SwarmdError('NOT_FOUND', `stack ${stack} has no revision ${number}; ${kept}`);
 }
 
-function restored(view: StateView, stack: string, number: number | null): StackDefinition {
-  const revision = findRevision(view, stack, number);
+export function restored(view: StateView, revision: StoredRevision): StackDefinition {
+  const { stack, backup } = revision;
   const definition = definitionOf(view, revision);
   const newestFirst = [
     ...objectsOf(view, stack).services.map(({ spec }) => spec),
@@ -258,11 +268,13 @@ function restored(view: StateView, stack: string, number: number | null): StackD
       .reverse()
       .flatMap((one) => servicesOf(view, one)),
   ];
-  const services = servicesWithKeys(view, stack, revision.number).map((spec) => {
-    const service = view.byName('service', spec.name);
-    const own = withOwnGeneration(spec, revision.meta.createdAt, service);
-    return keepRetention(keepInProject(own, service?.spec ?? spec), newestFirst);
-  });
+  const services = (backup ? definition.services : servicesWithKeys(view, stack, revision.number)).map(
+    (spec) => {
+      const service = view.byName('service', spec.name);
+      const own = withOwnGeneration(spec, revision.meta.createdAt, service);
+      return keepRetention(keepInProject(own, service?.spec ?? spec), newestFirst);
+    },
+  );
   return { ...definition, services };
 }
 
@@ -270,16 +282,17 @@ function restored(view: StateView, stack: string, number: number | null): StackD
 function writtenServices(
   context: DeploymentContext,
   plan: DeploymentPlan,
-  { definition, by, skipDependants: spared }: DeploymentRequest,
+  { stack, definition, by, skipDependants: spared }: DeploymentRequest,
 ): Map<string, Service> {
   const isRollback = definition === null;
   const nowMs = context.nowMs();
   const written = new Map<string, Service>();
   for (const change of plan.services) {
     const { spec } = change;
-    if (change.kind === 'create')
-      written.set(spec.name, serviceOf(newId<ServiceId>(context.random), spec, nowMs));
-    else if (change.kind === 'update') {
+    if (change.kind === 'create') {
+      const id = reservedServiceId(context.view, stack, spec.name) ?? newId(context.random);
+      written.set(spec.name, serviceOf(id as ServiceId, spec, nowMs));
+    } else if (change.kind === 'update') {
       const { existing } = change;
       const next = startUpdate(existing, spec, nowMs, isRollback, context.view.tasksOfService(existing.id));
       const updated = withUpdater(existing, next, by);
@@ -302,13 +315,15 @@ interface Writes {
 
 function objectActions(
   view: StateView,
-  { stack, definition, registryAuth = {} }: DeploymentRequest,
+  { stack, definition, registryAuth = {}, restored: saved }: DeploymentRequest,
   plan: DeploymentPlan,
   { networks, written, pruned }: Writes,
 ): Action[] {
   const formerAuths = new Map(
     definition === null
-      ? revisionsOf(view, stack).flatMap(({ credentials = {} }) => Object.entries(credentials))
+      ? [saved ?? [], revisionsOf(view, stack)]
+          .flat()
+          .flatMap(({ credentials = {} }) => Object.entries(credentials))
       : [],
   );
   const services = [...written].flatMap(([name, object]): Action[] => {
@@ -380,7 +395,12 @@ function withRevisions(
     !deepEqual(before.package, after.package) ||
     (!adopts && differingServices(recorded, after.services).length > 0);
   if (isNew)
-    added.push({ number: last + 1, ...causeOf(request), ...credentialsOf(view, plan), snapshot: after });
+    added.push({
+      number: last + 1,
+      ...causeOf(request),
+      ...credentialsOf(view, plan.removed),
+      snapshot: after,
+    });
   const revision = added.at(-1)?.number;
   if (revision === undefined) return [];
   const { atomic: earlier, ...rest } = stack ?? { id: name, meta: NEW_META, revision };
@@ -413,7 +433,7 @@ export function stackAction(current: Stack | undefined, object: Stack): Action {
 }
 
 /** What runs now, and the number that it would get as a revision. */
-function stateBefore(
+export function stateBefore(
   view: StateView,
   name: string,
   current: StoredRevision | undefined,
@@ -459,9 +479,12 @@ function causeOf({ revision, note, failure }: DeploymentRequest): Pick<NewRevisi
   return { cause: 'rollback', note: reason === '' ? target : `${target}: ${reason}` };
 }
 
-/** The registry credentials of the services that the plan removes, which a rollback needs again. */
-function credentialsOf(view: StateView, { removed }: DeploymentPlan): Pick<NewRevision, 'credentials'> {
-  const entries = removed.flatMap(({ id, spec }) => {
+/** The registry credentials of the services, which a rollback needs again once they are removed. */
+export function credentialsOf(
+  view: StateView,
+  services: readonly Service[],
+): Pick<NewRevision, 'credentials'> {
+  const entries = services.flatMap(({ id, spec }) => {
     const auths = view.get('credential', id)?.auths;
     return auths === undefined ? [] : [[spec.name, auths] as const];
   });

@@ -48,7 +48,9 @@ export function planRemoval(
   const warnings: string[] = [];
   const stillNeeded = networksOfDependants(objects.services);
   const ofOthers = new Set(
-    [...view.all('revision')].flatMap((one) => (one.stack === stack ? [] : [...one.secrets, ...one.configs])),
+    [...view.all('revision')].flatMap((one) =>
+      one.stack === stack && !one.backup ? [] : [...one.secrets, ...one.configs],
+    ),
   );
   for (const kind of ['secret', 'config', 'network'] as const) {
     for (const object of objects[`${kind}s`]) {
@@ -65,7 +67,7 @@ export function planRemoval(
         warnings.push(`${kind} ${spec.name} is in use by ${using.sort().join(', ')}, and was kept`);
       else if ('vni' in object && stillNeeded.has(id)) actions.push(deferRemoval(object));
       else actions.push({ kind: 'delete', table: kind, id, expect: null });
-      // Its label may once have named another stack.
+      // A backup may need it, or its label may once have named another stack.
       if (using === undefined && !('vni' in object) && ofOthers.has(id))
         actions.push(...retainPayload(view, object));
     }

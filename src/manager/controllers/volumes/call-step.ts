@@ -1,7 +1,15 @@
 /** Has a node perform one step. */
 import { SwarmdError } from '../../../base/errors.ts';
 import { readStepMessage } from '../../../model/validation/volume-results.ts';
-import { STEP_METHOD, type StepName, type StepProgress, type Steps } from '../../../model/volumes/steps.ts';
+import {
+  STEP_METHOD,
+  type StepName,
+  type StepProgress,
+  type Steps,
+  type Moment,
+  stages,
+} from '../../../model/volumes/steps.ts';
+import { isObject } from '../../../base/is-object.ts';
 import type { RpcConnection } from '../../../rpc/types.ts';
 
 export type StepConnection = Pick<RpcConnection, 'openStream'>;
@@ -13,7 +21,19 @@ export async function callStep<N extends StepName>(
   signal: AbortSignal,
   onProgress: (progress: StepProgress) => void = () => {},
 ): Promise<Steps[N]['result']> {
-  for await (const received of connection.openStream(STEP_METHOD, { step, params }, { signal })) {
+  const { moment } = params as { readonly moment?: Moment };
+  const sent = moment === undefined ? params : { ...params, moment: { mayClone: moment.mayClone } };
+  const stream = connection.openStream(STEP_METHOD, { step, params: sent }, { signal });
+  for await (const received of stream) {
+    const stage = stages.find((one) => isObject(received) && received['reached'] === one);
+    if (stage !== undefined) {
+      // Reading goes on meanwhile, and reports whatever makes this fail.
+      moment
+        ?.reach?.(stage)
+        .then(() => stream.write({ passed: stage }, signal))
+        .catch(() => {});
+      continue;
+    }
     const message = readStepMessage(step, received);
     if (message === null) throw new SwarmdError('CORRUPT', `the answer to the step ${step} is malformed`);
     if ('result' in message) return message.result;

@@ -25,6 +25,7 @@ import {
 import { isInDoubt } from '../../state/volume-holds.ts';
 import { Rounds } from '../rounds.ts';
 import { planAdoptions, runningUser } from './core/adoption.ts';
+import { backUpStack, dropSavedRevisions, restoreStack } from './stacks/flows.ts';
 import { type Due, nextDue, RETRY_MAX_MS } from './core/due.ts';
 import { obstacle, planFailure, planPruning } from './core/outcomes.ts';
 import { mayBegin } from './core/queue.ts';
@@ -139,6 +140,7 @@ export class VolumeController {
     await this.#write(() => planAdoptions(view, clock.nowMs(), random));
     await this.#write(() => planPruning(view, clock.nowMs()));
     await this.#write(() => planForgetting(view));
+    await dropSavedRevisions(this.#dependencies, this.#abort.signal);
     await this.#request(
       () => drainMoves(view).map((one) => ({ ...one, kind: 'move', cause: 'drain' }) as const)[0],
     );
@@ -219,14 +221,14 @@ export class VolumeController {
       phase === 'queued' ? 1 + Number(cause === 'policy') : 0;
     const running = Array.from(this.#runs.values(), (run) => run.operation);
     for (const operation of openOperations(view).sort(
-      (a, b) => rank(a) - rank(b) || a.meta.version - b.meta.version,
+      (a, b) => rank(a) - rank(b) || a.meta.version - b.meta.version || a.volumes.length - b.volumes.length,
     )) {
       const { kind, cause, fromNode, toNode, volumes } = operation;
       const isTidying = (kind === 'copy' ? [...this.#chores.keys()] : [fromNode, toNode]).some((nodeId) =>
         volumes.some(({ name }) => name === this.#chores.get(nodeId)?.name),
       );
       if (isTidying || !mayBegin(view, operation, running)) continue;
-      const run = new Run(this.#dependencies, operation);
+      const run = new Run(this.#dependencies, operation, this.#runs);
       running.push(operation);
       this.#runs.set(operation.id, run);
       this.#track(this.#drive(run), () => this.#runs.delete(operation.id), cause === 'policy' ? BATCH_MS : 0);
@@ -242,7 +244,8 @@ export class VolumeController {
       run.guard(() => (isOver() ? 'it has ended' : obstacle(view, run.operation)));
       run.signal.throwIfAborted();
       if (run.operation.phase === 'queued') await run.enter('working');
-      await (isInDoubt(view, run.operation) ? resolveDoubt : flows[kind])(run);
+      if (run.operation.whole !== undefined) await (kind === 'backup' ? backUpStack : restoreStack)(run);
+      else await (isInDoubt(view, run.operation) ? resolveDoubt : flows[kind])(run);
     } catch (error) {
       const message = errorMessage(run.signal.aborted ? run.signal.reason : error);
       const hasData = run.volumes.every((one) => runningUser(view, one) !== undefined);

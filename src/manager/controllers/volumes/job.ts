@@ -11,7 +11,7 @@ import type { NodeId } from '../../../model/ids.ts';
 import { formatDuration } from '../../../model/quantities.ts';
 import type { StepName, StepProgress, Steps } from '../../../model/volumes/steps.ts';
 import { commitLatest } from '../../calls/commit.ts';
-import type { ApiContext } from '../../calls/context.ts';
+import type { StackContext } from '../../calls/context.ts';
 import type { Action } from '../../state/actions.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import { hostnameOf } from '../../state/hostname.ts';
@@ -19,7 +19,7 @@ import { callStep, type StepConnection } from './call-step.ts';
 import { nodeRefusal } from './core/records.ts';
 import { withPaths } from './core/paths.ts';
 
-export interface VolumeDependencies extends ApiContext {
+export interface VolumeDependencies extends StackContext {
   readonly clock: Clock;
   readonly log: Logger;
   connectionOf(nodeId: NodeId): StepConnection | null;

@@ -19,6 +19,7 @@ import {
   usersStopped,
 } from '../../planning/volumes/hold.ts';
 import type { StateView } from '../../state/view.ts';
+import { Meeting } from './meeting.ts';
 import { captureRefusal, copiesOf } from '../../state/volume-conditions.ts';
 import { afterCapture } from './core/content.ts';
 import { hookOutcome } from './core/hooks.ts';
@@ -31,7 +32,7 @@ import { whyNotDialable } from '../../../model/network/overlay-report.ts';
 /** How long an operation waits for a job, an image or a disruption budget. Its tasks run meanwhile. */
 const OBSTACLE_MAX_MS = 10 * 60_000;
 /** How much longer than their grace period tasks may take to stop. */
-const STOP_MARGIN_MS = 120_000;
+export const STOP_MARGIN_MS = 120_000;
 const MEASURE_MS = 5_000;
 
 /** A snapshot, and the volume that it is of or for. */
@@ -54,12 +55,14 @@ export class Run extends Job {
   isUntouched = false;
   /** Of `post_backup`. */
   readonly hookFailures: string[] = [];
+  readonly meeting: Meeting;
   readonly #first: VolumeOperation;
   readonly #notes: string[] = [];
   #preBackup: VolumeOperation['preBackup'];
 
-  constructor(dependencies: VolumeDependencies, operation: VolumeOperation) {
+  constructor(dependencies: VolumeDependencies, operation: VolumeOperation, runs: ReadonlyMap<string, Run>) {
     super(dependencies);
+    this.meeting = new Meeting(this, runs);
     this.view = dependencies.view;
     this.#first = operation;
   }
@@ -126,6 +129,7 @@ export class Run extends Job {
   /** The time is from before the request, so it never claims more than the snapshot has. */
   async capture(mode: CapturePolicy['mode'], item = itemOf, runsHooks = false): Promise<Taken[]> {
     const { id: operationId, fromNode, capture } = this.#first;
+    if (capture.mode === 'live') await this.meeting.reach('quiet');
     const [volumes, at] = [this.volumes, this.dependencies.nowMs()];
     // A task may be deleted during a long upload.
     const earlier = [...this.view.tasksOfNode(fromNode)];
@@ -139,6 +143,7 @@ export class Run extends Job {
       items: volumes.map(item),
       capture: { ...capture, mode },
       runsHooks,
+      ...(mode === 'pause' && this.meeting.moment()),
     });
     this.note(...warnings);
     this.hookFailures.push(...hookFailures);

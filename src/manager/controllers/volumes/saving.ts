@@ -29,9 +29,11 @@ function byRepository<T extends Place>(snapshots: readonly T[]): [T, ...T[]][] {
 /** The first pass leaves little to read while the tasks are stopped. */
 async function captureStopped(run: Run, runsHooks: boolean, item = itemOf): Promise<Taken[]> {
   if (!holdsTasks(run.operation)) await run.capture('live', item, runsHooks);
+  await run.meeting.reach('prepared');
   let taken: Taken[];
   {
     using _held = await run.hold();
+    await run.meeting.reach('quiet');
     taken = await run.capture('stop', item);
   }
   await run.enter('working');

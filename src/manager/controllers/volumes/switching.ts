@@ -91,8 +91,10 @@ export async function restore(run: Run): Promise<void> {
           `${errorMessage(error)}; "swarmd volume verify ${name}" checks the other backups`,
         );
       });
+  await run.meeting.reach('prepared');
   if (operation.isNew !== true && operation.phase !== 'switching') {
     using _held = await run.hold();
+    await run.meeting.reach('quiet');
     if (operation.toNode !== operation.fromNode) return await activate(run, taken);
   }
   if (operation.phase !== 'switching') await run.enter('switching');

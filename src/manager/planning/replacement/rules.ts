@@ -43,6 +43,8 @@ export const rules = {
   rebalance: { ...PLAIN, isBudgeted: true, overlap: 'if-harmless' },
   /** Its volume is moved, restored or captured. The planner asks for all the volume's users at once. */
   volume: { ...PLAIN, isBudgeted: true, delay: 'inherited', keepsUpdate: true },
+  /** Its whole stack is restored, which no budget could allow. */
+  'stack-restore': { ...PLAIN, delay: 'inherited', keepsUpdate: true },
   /** An update, a rollback or a promotion. They have limits of their own instead of budgets. */
   update: { ...PLAIN, overlap: 'if-asked' },
   /** The task that it shares with was replaced, or their group has to move. */

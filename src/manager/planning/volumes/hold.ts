@@ -16,6 +16,7 @@ import { runsOnce } from '../../state/dependency-index.ts';
 import { openOperations } from '../../state/managed-volumes.ts';
 import type { Plan, PlanContext, PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
+import { tasksOfStack } from '../../state/stack-operations.ts';
 import { isHoldInForce, mountKey, mountKeys, mountKeysOn } from '../../state/volume-holds.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import {
@@ -99,7 +100,7 @@ export function holdObstacle(
   operation: VolumeOperation,
   ledger: BudgetLedger = newLedger(),
 ): string | null {
-  if (isHoldInForce(operation)) return null;
+  if (isHoldInForce(operation) || operation.whole !== undefined) return null;
   const refusal = relocationRefusal(view, operation);
   if (refusal !== null || isLost(view.get('node', operation.fromNode))) return refusal;
   const tasks = usersOf(view, operation).filter(isDesired);
@@ -144,6 +145,13 @@ export function planVolumeHolds(view: StateView, context: PlanContext): Plan {
     if (!isHoldInForce(operation)) {
       const object = { ...operation, heldSince: phaseSince };
       builder.actions.push({ kind: 'update', table: 'volumeOperation', object, expect: meta.version });
+    }
+    if (operation.whole !== undefined) {
+      const placed = tasksOfStack(view, operation.stack).filter(holdsPlace);
+      builder.actions.push(...giveUp(view, placed));
+      for (const task of placed.filter(isDesired))
+        stops.set(task, { cause: 'stack-restore', reason: { kind: 'volume', operation: kind, operationId } });
+      continue;
     }
     // The orchestrators replace the tasks of a lost node. None may still wait for it once its volume has left.
     if (isLost(view.get('node', operation.fromNode))) {

@@ -109,7 +109,7 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   managedVolume: null,
   volumeBackup: null,
   volumeOperation: {
-    name: ({ volumes }) => volumes.map(({ name }) => name).join(', '),
+    name: ({ volumes, stack }) => volumes.map(({ name }) => name).join(', ') || stack,
     stack: ({ stack }) => stack || undefined,
     compared: ['kind', 'fromNode', 'toNode', 'target'],
     shown: ['kind', 'fromNode', 'toNode', 'target'],

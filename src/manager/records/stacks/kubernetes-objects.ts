@@ -10,6 +10,7 @@ import {
   documentOf,
   documentVersion,
   isDerivedFrom,
+  isHelmRecord,
   KUBERNETES_OBJECT_BYTES_MAX,
   type KubernetesObject,
   type TemplateRevision,
@@ -28,11 +29,11 @@ const WITH_DATA = new Set(['Secret', 'ConfigMap', 'PersistentVolumeClaim', 'Pers
 /** Kubernetes' default of `revisionHistoryLimit`. A lower one does not count, because pods may still run those. */
 const FORMER_TEMPLATES = 10;
 
-export function objectParts(view: StateView, stack: string): ObjectPart[] {
+export function objectParts(view: StateView, stack: string, isTaken = isDerivedFrom): ObjectPart[] {
   return view
     .derived(kubernetesIndex)
     .ofStack(stack)
-    .filter(isDerivedFrom)
+    .filter(isTaken)
     .map(
       ({
         id,
@@ -49,6 +50,28 @@ export function objectParts(view: StateView, stack: string): ObjectPart[] {
       }),
     )
     .sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** A backup has Helm's current records too, so that Helm agrees with a restored stack. */
+export function isBackedUp(object: KubernetesObject): boolean {
+  if (!isHelmRecord(object)) return isDerivedFrom(object);
+  return valueAt(documentOf(object), 'metadata', 'labels', 'status') !== 'superseded';
+}
+
+/** The actions that remove the records which Helm has added since a backup. */
+export function dropLaterHelmRecords(view: StateView, stack: string, parts: readonly ObjectPart[]): Action[] {
+  const split = (id: string): [string, number] => [
+    id.replace(/\.v\d+(?=\/|$)/, ''),
+    Number(/\.v(\d+)(\/|$)/.exec(id)?.[1]),
+  ];
+  const saved = parts.map(({ name }) => split(name));
+  const isLater = ([release, version]: [string, number]): boolean =>
+    !saved.some((one) => one[0] === release && one[1] >= version);
+  return view
+    .derived(kubernetesIndex)
+    .ofStack(stack)
+    .filter((one) => isHelmRecord(one) && isLater(split(one.id)))
+    .map(objectRemoval);
 }
 
 /** The services that have followed changes outside their stack since the revision of these parts. */

@@ -12,6 +12,7 @@ import type { Config, Secret } from '../../../model/objects.ts';
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../../model/spec.ts';
 import type { StackDefinition, StackPackage } from '../../../model/stack/definition.ts';
 import { NOTE_LENGTH_MAX, REVISIONS_MAX } from '../../../model/stack/limits.ts';
+import { savedRevisions } from '../../state/stack-operations.ts';
 import type { ObjectPart, RevisionPart, StoredRevision } from '../../../model/stack/objects.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -82,14 +83,19 @@ export function retainPayload(view: StateView, object: Secret | Config): Action[
   return [];
 }
 
-/** The actions that delete `revisions`, and their parts except for those in `needed`. */
+/** The actions that delete revisions of one stack, and their parts except for those of backups or in `needed`. */
 export function deleteRevisions(
   view: StateView,
   revisions: readonly StoredRevision[],
   needed: ReadonlySet<string> = new Set(),
 ): Action[] {
+  const saved = new Set(
+    savedRevisions(view, revisions[0]?.stack ?? '').flatMap((one) =>
+      revisions.includes(one) ? [] : idsIn(one),
+    ),
+  );
   const parts = [...new Set(revisions.flatMap(idsIn))].filter(
-    (id) => !needed.has(id) && view.get('part', id) !== undefined,
+    (id) => !needed.has(id) && !saved.has(id) && view.get('part', id) !== undefined,
   );
   return [
     ...revisions.map(({ id }) => ({ kind: 'delete', table: 'revision', id, expect: null }) as const),
@@ -115,19 +121,27 @@ function countThatFits(view: StateView, stack: string, revisions: readonly Store
 }
 
 /** A revision to add. */
-export interface NewRevision extends Pick<StoredRevision, 'number' | 'cause' | 'note' | 'credentials'> {
+export interface NewRevision
+  extends Pick<StoredRevision, 'number' | 'cause' | 'note' | 'credentials' | 'backup'> {
   readonly snapshot: StackSnapshot;
 }
 
-/** The actions that add revisions and drop the oldest. `removed` are the secrets and configs that go at the same time. */
-export function addRevisions(
+export function savedRevisionId(stack: string, backupId: string): string {
+  return `${stack}/backup-${backupId}`;
+}
+
+export function deleteSavedRevision(view: StateView, revision: StoredRevision): Action[] {
+  return deleteRevisions(view, [revision], new Set(revisionsOf(view, revision.stack).flatMap(idsIn)));
+}
+
+/** The revisions as they are stored, and the actions that create them with their new parts. */
+export function createRevisions(
   view: StateView,
   stack: string,
   added: readonly NewRevision[],
-  removed: readonly (Secret | Config)[],
   newId: () => string,
-): Action[] {
-  const existing = revisionsOf(view, stack);
+): { readonly revisions: StoredRevision[]; readonly actions: Action[] } {
+  const existing = [...savedRevisions(view, stack), ...revisionsOf(view, stack)];
   const actions: Action[] = [];
   const known = new Map<string, RevisionPart[]>();
   const remember = (kind: string, id: string): void => {
@@ -154,7 +168,7 @@ export function addRevisions(
       snapshot: { package: from, kubernetesObjects: objects, ...snapshot },
       ...fields
     }): StoredRevision => ({
-      id: `${stack}/${fields.number}`,
+      id: fields.backup ? savedRevisionId(stack, fields.backup.id) : `${stack}/${fields.number}`,
       meta: NEW_META,
       stack,
       ...fields,
@@ -168,12 +182,25 @@ export function addRevisions(
       }),
     }),
   );
+  for (const object of revisions) actions.push({ kind: 'create', table: 'revision', object });
+  return { revisions, actions };
+}
+
+/** The actions that add revisions and drop the oldest. `removed` are the secrets and configs that go at the same time. */
+export function addRevisions(
+  view: StateView,
+  stack: string,
+  added: readonly NewRevision[],
+  removed: readonly (Secret | Config)[],
+  newId: () => string,
+): Action[] {
+  const existing = revisionsOf(view, stack);
+  const { revisions, actions } = createRevisions(view, stack, added, newId);
   const all = [...existing, ...revisions];
   const count = Math.min(REVISIONS_MAX, revisions.length + countThatFits(view, stack, existing));
-  const needed = new Set(all.slice(-count).flatMap(idsIn));
+  const needed = new Set([...all.slice(-count), ...savedRevisions(view, stack)].flatMap(idsIn));
   return [
     ...actions,
-    ...revisions.map((object) => ({ kind: 'create', table: 'revision', object }) as const),
     ...removed.filter(({ id }) => needed.has(id)).map(retention),
     ...deleteRevisions(view, all.slice(0, -count), needed),
   ];

@@ -14,6 +14,12 @@ const volumeName = z
   .regex(SAFE_VOLUME_NAME, 'must start with a letter or digit, followed by those or by _ . -');
 const optional = (text: string) => z.string().min(1).exactOptional().describe(text);
 const only = z.string().nullable().default(null).describe('One volume; null for all.');
+const until = z
+  .number()
+  .min(0)
+  .max(8.64e15)
+  .exactOptional()
+  .describe('Takes the newest backup up to this time, in milliseconds since the epoch.');
 
 function operationShapes(once: z.ZodType<string | null>) {
   const choice = {
@@ -37,17 +43,37 @@ function operationShapes(once: z.ZodType<string | null>) {
       summary: 'Starts restoring a backup. The data that it replaces is kept under another name.',
       parameters: {
         ...choice,
-        until: z
-          .number()
-          .min(0)
-          .max(8.64e15)
-          .exactOptional()
-          .describe('Takes the newest backup up to this time, in milliseconds since the epoch.'),
+        until,
         backup: optional('The id of the backup, or its prefix.'),
         as: volumeName.exactOptional().describe('The name of a new volume to restore into.'),
         target: optional('Takes a backup of this target.'),
         to: optional('Host name or id of the node to restore on.'),
       },
+    },
+    'stack.backup': {
+      summary: "Starts a backup of all of a stack's data at one moment, with its revision.",
+      parameters: {
+        stack,
+        target: optional('The backup target, if not those of the policies.'),
+        dryRun: choice.dryRun,
+        once,
+      },
+    },
+    'stack.backups': { summary: 'Lists the backups of a stack, newest first.', parameters: { stack } },
+    'stack.restore': {
+      summary: "Starts restoring a stack's data and revision. The data that it replaces is kept.",
+      parameters: {
+        stack,
+        until,
+        backup: optional('The id of the backup, or its prefix.'),
+        into: stack.exactOptional().describe('The stack that gets the data, without the revision.'),
+        dryRun: choice.dryRun,
+        once,
+      },
+    },
+    'stack.cancel': {
+      summary: "Ends a stack's backup or restore, or lets a partly restored stack start.",
+      parameters: { stack, once },
     },
     'volume.move': {
       summary: 'Starts moving a volume, those used with it and their tasks to another node.',

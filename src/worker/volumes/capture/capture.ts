@@ -234,6 +234,7 @@ export class Capture {
 
   /** Returns false if the file system cannot clone them. */
   async #fromClones(outer: AbortSignal): Promise<boolean> {
+    if (this.#params.moment?.mayClone === false) return false;
     const clones = new Map<string, string>();
     await using cleanup = new AsyncDisposableStack();
     for (const {
@@ -326,10 +327,16 @@ export class Capture {
   }
 
   async #whileQuiet(signal: AbortSignal, work: QuietWork): Promise<void> {
-    this.#pausedMs += await whileQuiet(this.#sets(), this.#params.capture, work, {
-      clock: this.#context.clock,
-      signal,
-    });
+    const { capture, moment } = this.#params;
+    this.#pausedMs += await whileQuiet(
+      this.#sets(),
+      capture,
+      { ...work, reach: moment?.reach },
+      {
+        clock: this.#context.clock,
+        signal,
+      },
+    );
   }
 
   async #withHooks(signal: AbortSignal, work: () => Promise<void>): Promise<void> {

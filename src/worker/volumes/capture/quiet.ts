@@ -4,6 +4,7 @@ import { type Clock, sleep } from '../../../base/clock.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { formatDuration } from '../../../model/quantities.ts';
 import type { CapturePolicy } from '../../../model/volumes/policy.ts';
+import type { Moment } from '../../../model/volumes/steps.ts';
 import type { ReadableVolume, VolumeStore, VolumeUser } from '../stores/types.ts';
 import { wasWritten } from './changes.ts';
 import type { Pauses } from './pause.ts';
@@ -21,6 +22,7 @@ export interface VolumeSet {
 }
 
 export interface QuietWork {
+  readonly reach?: Moment['reach'];
   /** It may change timestamps. */
   prepare?(signal: AbortSignal): Promise<unknown>;
   read(signal: AbortSignal): Promise<unknown>;
@@ -58,6 +60,7 @@ export async function whileQuiet(
         if (mode === 'stop' || (await set.store.unpaused([writer], signal)).length > 0)
           throw failedPrecondition(`${writer.title} ${problem}`);
   };
+  await work.reach?.('ready');
   try {
     await using held = new AsyncDisposableStack();
     if (mode === 'stop') await requireQuiet(`still runs on ${subject}; stop it first`);
@@ -74,11 +77,15 @@ export async function whileQuiet(
         await sleep(clock, 2, signal);
       }
     }
+    // The volumes are read while the stack's other writers are being paused.
+    const allQuiet = work.reach?.('quiet') ?? Promise.resolve();
+    allQuiet.catch(() => {});
     await work.prepare?.(signal);
     const fromMs = clock.nowMs() + 1;
     await sleep(clock, TICK_MS, signal);
     // The writers do not wait for an aborted program to exit.
     await abortable(signal, (inner) => (reading = work.read(inner)));
+    await abortable(signal, () => allQuiet);
     await requireQuiet(`started or was resumed while ${subject} was captured; try again`);
     for (const volume of volumes) {
       const period = { fromMs, toMs: clock.nowMs() + WRITES_AHEAD_MS };

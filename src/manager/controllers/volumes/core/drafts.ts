@@ -75,7 +75,7 @@ function reject(reason: string | null): void {
   if (reason !== null) throw failedPrecondition(reason);
 }
 
-function timeText(at: number, nowMs: number): string {
+export function timeText(at: number, nowMs: number): string {
   const age = formatDuration(Math.max(0, Math.ceil((nowMs - at) / 1_000)) * 1_000);
   return `${utcText(at)} (${age} old)`;
 }
@@ -121,7 +121,7 @@ export function requireData({ view, volume }: Drafting): void {
 }
 
 /** `to` if it can take the volumes, or else the best node that can. */
-function destination(
+export function destination(
   { view, volume }: Drafting,
   volumes: readonly ManagedVolume[],
   to?: NodeId,
@@ -262,6 +262,31 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
   return { volumes, toNode, notes: [...notes, ...togetherNotes(drafting, volumes)] };
 }
 
+/**
+ * What a person must know before the backup replaces the volume.
+ * @param insist how to accept the loss of a newer copy; null if the request does.
+ */
+export function replacementNotes(
+  { view, cause }: Drafting,
+  one: ManagedVolume,
+  backup: VolumeBackup,
+  insist: string | null,
+): string[] {
+  const notes: string[] = [];
+  if (backup.preBackup === 'skipped') notes.push(skippedHookNote(view, backup.volumeId, one.name));
+  notes.push(...omissionNotes(one.name, backup));
+  const [copy] = copiesOf(view, one);
+  const refills = refillNotes(view, one, backup);
+  notes.push(...refills);
+  if (copy === undefined || (copy.at <= backup.at && refills.length === 0)) return notes;
+  const value = copy.at > backup.at ? 'is newer than this backup' : 'has its earlier files';
+  const loss = `volume ${one.name}: the standby copy on node ${hostnameOf(view, copy.nodeId)} ${value}, and a restore deletes it`;
+  // The copy may be all that is left of those writes.
+  if (cause === 'user' && insist !== null && !isIntact(view, one))
+    reject(`${loss}; run "swarmd volume failover ${one.name}" first, or ${insist}`);
+  return [...notes, loss];
+}
+
 export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   const { view, volume, cause, nowMs } = drafting;
   const backup = findBackup(view, volume, choice);
@@ -299,20 +324,14 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   });
   for (const one of volumes) {
     const source = view.get('volumeBackup', backupIds.get(one.id) ?? '');
-    if (source?.preBackup === 'skipped') notes.push(skippedHookNote(view, source.volumeId, one.name));
-    notes.push(...omissionNotes(one.name, source));
-    const [copy] = copiesOf(view, one);
-    const refills = refillNotes(view, one, backup);
-    notes.push(...refills);
-    if (copy === undefined || (copy.at <= backup.at && refills.length === 0)) continue;
-    const value = copy.at > backup.at ? 'is newer than this backup' : 'has its earlier files';
-    const loss = `volume ${one.name}: the standby copy on node ${hostnameOf(view, copy.nodeId)} ${value}, and a restore deletes it`;
-    // The copy may be all that is left of those writes.
-    if (cause === 'user' && choice.backupId === undefined && !isIntact(view, one))
-      reject(
-        `${loss}; run "swarmd volume failover ${one.name}" first, or restore with --backup ${backup.id.slice(0, 12)}`,
-      );
-    notes.push(loss);
+    notes.push(
+      ...replacementNotes(
+        drafting,
+        one,
+        source ?? backup,
+        choice.backupId ? null : `restore with --backup ${backup.id.slice(0, 12)}`,
+      ),
+    );
   }
   const staysOnOwner = choice.to === volume.nodeId || (choice.to === undefined && !isOwnerLost);
   if (staysOnOwner) reject(nodeRefusal(view, volume.nodeId, volume.hostname));

@@ -15,6 +15,8 @@ import { switchOwner } from '../../../planning/volumes/switch-owner.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf, liveVolumes } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
+import { partsOf, unsettledOperations } from '../../../state/stack-operations.ts';
+import { mixtureText } from '../../../../model/stack/backups.ts';
 import { isHookOwed, recoveryOf } from '../../../state/volume-conditions.ts';
 import { isInDoubt, isStale } from '../../../state/volume-holds.ts';
 import { displacedTasks, isSuperseded, presentVolume, recordsAt, rejoinedOwner } from './adoption.ts';
@@ -62,13 +64,42 @@ function staleObstacle(view: StateView, operation: VolumeOperation): string | nu
     : STALE_TEXT;
 }
 
+/** Why a part of a stack's operation has failed; null if none has. */
+export function partFailure(view: StateView, operation: VolumeOperation): string | null {
+  const failed = partsOf(view, operation).find(({ phase }) => phase === 'failed');
+  return failed ? `volume ${failed.volumes.map(({ name }) => name).join(', ')}: ${failed.error}` : null;
+}
+
+/** Ends a stack's operation and its parts. The stack stays stopped if any data may have been replaced. */
+function planStackFailure(
+  view: StateView,
+  operation: VolumeOperation,
+  fault: Fault,
+  nowMs: number,
+): Action[] {
+  const { stack, kind, phase, whole = { parts: [] } } = operation;
+  const mayHaveSwitched = phase === 'switching' || (phase === 'holding' && isStale(view, operation));
+  const isMixed = mayHaveSwitched && !fault.isUntouched;
+  const message = fault.message.slice(0, MESSAGE_LENGTH_MAX);
+  const failed = isMixed
+    ? ended({ ...operation, whole: { ...whole, isMixed } }, `${message}; ${mixtureText(stack, whole)}`, nowMs)
+    : ended(operation, kind === 'restore' ? `${message}; no data was replaced` : message, nowMs);
+  const open = partsOf(view, operation).filter((one) => !hasEnded(one) && !isStale(view, one));
+  const ofPart = { message: `the ${kind} of its stack has ended`, isCancelled: true };
+  return [put('volumeOperation', failed), ...open.flatMap((one) => planFailure(view, one, ofPart, nowMs))];
+}
+
 /** Why the operation must fail now; null if it may go on. It is cheap enough for every change of the state. */
 export function obstacle(view: StateView, operation: VolumeOperation): string | null {
   const { kind, phase, fromNode, toNode } = operation;
   if (isStale(view, operation)) return staleObstacle(view, operation);
+  if (operation.whole !== undefined) return phase === 'switching' ? null : partFailure(view, operation);
   if (operation.volumes.some(({ backupId }) => backupId && !view.get('volumeBackup', backupId)))
     return 'its backup was removed';
   if (phase === 'switching' && view.get('node', toNode) !== undefined) return null;
+  const whole = view.get('volumeOperation', operation.partOf ?? '');
+  if (operation.partOf !== undefined && (whole === undefined || hasEnded(whole)))
+    return `the ${kind} of its stack has ended`;
   const captures = kind === 'backup' || kind === 'copy' || kind === 'move';
   for (const { id, name } of operation.volumes) {
     const volume = view.get('managedVolume', id);
@@ -118,7 +149,9 @@ export function planFailure(
   fault: Fault,
   nowMs: number,
 ): Action[] {
-  const advice = fault.isCancelled ? '' : otherTargetAdvice(view, operation);
+  if (operation.whole !== undefined) return planStackFailure(view, operation, fault, nowMs);
+  const advice =
+    fault.isCancelled || operation.partOf !== undefined ? '' : otherTargetAdvice(view, operation);
   const message = (fault.message.slice(0, MESSAGE_LENGTH_MAX - advice.length) || 'unknown error') + advice;
   const isChoice = fault.isCancelled === true && isInDoubt(view, operation);
   // The destination obeys only a later epoch. After a recovery it may have the live data, and must go on refusing.
@@ -301,18 +334,26 @@ const RECENT_MS = 60_000;
 const OPERATIONS_KEPT = 10;
 
 export function planPruning(view: StateView, nowMs: number): Action[] {
-  const past = [...view.all('volumeOperation')].filter(hasEnded);
+  const past = [...view.all('volumeOperation')].filter(
+    (one) =>
+      hasEnded(one) && !unsettledOperations(view, one.stack).some(({ id }) => id === (one.partOf ?? one.id)),
+  );
   // Routine operations do not push out those of people.
   const groups = Map.groupBy(
     past,
-    (one) => `${one.volumes[0]?.id} ${one.cause === 'policy' ? one.kind : ''}`,
+    (one) => `${one.volumes[0]?.id ?? one.stack} ${one.cause === 'policy' ? one.kind : ''}`,
   );
   return [...groups.values()]
     .flatMap((group) =>
       group
         .sort((a, b) => b.meta.version - a.meta.version)
         .filter((one, rank) => {
-          const kept = volumesOf(view, one).length === 0 ? 0 : one.kind === 'copy' ? 1 : OPERATIONS_KEPT;
+          const kept =
+            volumesOf(view, one).length + partsOf(view, one).length === 0
+              ? 0
+              : one.kind === 'copy'
+                ? 1
+                : OPERATIONS_KEPT;
           return rank >= kept && (one.cause === 'policy' || Math.abs(nowMs - one.phaseSince) >= RECENT_MS);
         }),
     )

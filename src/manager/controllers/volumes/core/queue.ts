@@ -2,6 +2,7 @@
 import type { VolumeOperation } from '../../../../model/volumes/objects.ts';
 import type { StateView } from '../../../state/view.ts';
 import { isStale } from '../../../state/volume-holds.ts';
+import { partsOf } from '../../../state/stack-operations.ts';
 import { obstacle } from './outcomes.ts';
 import { hasOwnProtection } from '../../../state/volume-policy.ts';
 
@@ -29,10 +30,18 @@ export function mayBegin(
   operation: VolumeOperation,
   running: readonly VolumeOperation[],
 ): boolean {
+  if (operation.whole !== undefined) {
+    // The parts of two stacks' operations could each wait for a volume that the other has.
+    const idsOf = (one: VolumeOperation): Set<string> =>
+      new Set([one.id, ...partsOf(view, one).flatMap((part) => volumeIds(view, part))]);
+    return running.every((one) => idsOf(one).isDisjointFrom(idsOf(operation)));
+  }
   const ids = volumeIds(view, operation);
   if (running.some((one) => volumeIds(view, one).some((id) => ids.includes(id)))) return false;
   if (operation.phase !== 'queued' || isStale(view, operation) || obstacle(view, operation) !== null)
     return true;
+  // Parts wait for each other, so all must run at once.
+  if (operation.partOf !== undefined) return running.some(({ id }) => id === operation.partOf);
   const peers = isByDefault(view, operation) ? running.filter((one) => isByDefault(view, one)) : [];
   if (peers.length >= DEFAULT_BACKUPS_MAX || peers.some(({ toNode }) => toNode === operation.toNode))
     return false;

@@ -69,12 +69,21 @@ export function planRequest(
 
 function plan(drafting: Drafting, request: VolumeRequest): PlannedRequest {
   if (request.kind === 'cancel') return cancel(drafting);
-  const { view, volume, cause, nowMs, random } = drafting;
+  const { volume } = drafting;
   const acceptsBy = volume.isUnconfirmed ? 'failover' : routineOf(drafting);
   const kind = request.kind === 'accept' ? acceptsBy : request.kind;
   // An operation under way explains more than the refusals that it causes.
   if (request.kind !== 'restore' || request.as === undefined) yielding(drafting, [volume]);
-  const { volumes, backupIds, toNode, ...details } = draft(drafting, request);
+  return planDraft(drafting, kind, draft(drafting, request));
+}
+
+/** Throws its refusal. */
+export function planDraft(
+  drafting: Drafting,
+  kind: VolumeOperation['kind'],
+  { volumes, backupIds, toNode, ...details }: Draft & Pick<VolumeOperation, 'partOf'>,
+): PlannedRequest {
+  const { view, volume, cause, nowMs, random } = drafting;
   const refusal = ['backup', 'copy', 'move'].includes(kind) ? captureRefusal(view, volumes, kind) : null;
   if (refusal !== null) throw failedPrecondition(refusal);
   const deleted = volumes.find(
@@ -204,9 +213,6 @@ function draftBackup(drafting: Drafting, requested: string | undefined): Draft {
     (one) => one === volume || !(policyOf(view, one)?.noBackup ?? hasVanished(view, one, drafting.nowMs)),
   );
   const volumes = group.filter((one) => stated(volume) === undefined || stated(one) !== undefined);
-  for (const target of volumes.map((one) => named ?? stated(one) ?? ''))
-    if (view.get('backupTarget', target) === undefined)
-      throw new SwarmdError('NOT_FOUND', `backup target not found: ${target}`);
   const others = group.flatMap((one) => (volumes.includes(one) ? [] : one.name)).join(', ');
   const omission =
     others === ''
@@ -214,7 +220,17 @@ function draftBackup(drafting: Drafting, requested: string | undefined): Draft {
       : [
           `this leaves out ${others}, which the same tasks use without x-backup, so their data may disagree after a restore`,
         ];
-  if (named === undefined) return { volumes, notes: omission };
+  const drafted = backupDraft(view, volumes, named);
+  return { ...drafted, notes: [...omission, ...(drafted.notes ?? [])] };
+}
+
+/** Without `named`, each volume goes to the target of its policy. */
+export function backupDraft(view: StateView, volumes: readonly ManagedVolume[], named?: string): Draft {
+  const stated = (one: ManagedVolume): string | undefined => policyOf(view, one)?.backup?.to;
+  for (const target of volumes.map((one) => named ?? stated(one) ?? ''))
+    if (view.get('backupTarget', target) === undefined)
+      throw new SwarmdError('NOT_FOUND', `backup target not found: ${target}`);
+  if (named === undefined) return { volumes };
   const notes = volumes
     .filter((one) => stated(one) !== named)
     .map(({ id, name }) => {
@@ -223,5 +239,5 @@ function draftBackup(drafting: Drafting, requested: string | undefined): Draft {
         throw new SwarmdError('RESOURCE_EXHAUSTED', `the limit of ${KEPT_BACKUPS_MAX} is reached: ${note}`);
       return note;
     });
-  return { volumes, target: named, notes: [...omission, ...notes] };
+  return { volumes, target: named, notes };
 }

@@ -13,6 +13,7 @@ import { volumeGroup } from '../../../planning/volumes/group.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf, managedVolumesNamed, openOperationOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
+import { parseAnonymous } from '../../../../model/stack/project.ts';
 import { currentHolder, isKnownAs, reportsVolume, volumeIndex } from '../../../state/volume-index.ts';
 import {
   isLeftBehind,
@@ -44,6 +45,9 @@ export function planUpkeep(view: StateView, volume: ManagedVolume, nowMs: number
   if (openOperationOf(view, volume.id) !== undefined) return [];
   const { awaitsRecovery, ...settled } = volume;
   if (awaitsRecovery && !needsRecovery(view, volume)) return [put('managedVolume', settled)];
+  const { awaitsService, ...claimed } = volume;
+  if (awaitsService && view.get('service', parseAnonymous(volume.name)?.serviceId ?? ''))
+    return [put('managedVolume', claimed)];
   if (volume.isUnconfirmed && doubtOf(view, volume) === null)
     return [put('managedVolume', confirmed(volume))];
   const owner = rejoinedOwner(view, volume);

@@ -10,6 +10,7 @@ import {
 } from '../../../../model/volumes/objects.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import { type Risk, targetRisks, volumeRisks } from '../../../state/volume-conditions.ts';
+import { mixtureText } from '../../../../model/stack/backups.ts';
 import { isInDoubt } from '../../../state/volume-holds.ts';
 import { emit, type Entry, type Subject } from './entry.ts';
 
@@ -102,6 +103,14 @@ export function operationEvents(
   if (after === null || (before !== null && hasEnded(before) === hasEnded(after))) return;
   const { id, kind, cause, phase, fromNode, toNode, stack } = after;
   const step = phase === 'done' ? 'completed' : phase === 'failed' ? 'failed' : 'started';
+  if (after.whole !== undefined) {
+    const { isMixed } = after.whole;
+    const text = isMixed ? mixtureText(stack, after.whole) : `${kind} of stack ${stack} ${step}`;
+    return emit(entry, { kind: 'stack', objectId: stack, name: stack, stack }, `${kind}-${step}`, text, {
+      attributes: { operation: id },
+      alert: isMixed && 'data',
+    });
+  }
   // Copies are too frequent to tell of each.
   if (kind === 'copy' && step !== 'failed') return;
   const nodeName = entry.view.get('node', toNode)?.description.hostname;

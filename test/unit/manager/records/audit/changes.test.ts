@@ -182,7 +182,7 @@ it('masks every field that a table does not list, with the keys inside it', () =
  * project-data.test.ts deletes volumes, and integration/backup-targets.test.ts has the targets. `task.remove` and
  * `kubernetes.write` are below, and e2e/stacks/application.test.ts has `task.control`. */
 const ELSEWHERE =
-  /^(?:task\.(?:remove|control)|kubernetes\.write|source\.|backup-target\.|framework\.|image\.|oidc\.|trust\.|network\.(?:dis)?connect$|volume\.(?!abandon)|webhook\.test$|service\.promote$|certificate\.retry$)/;
+  /^stack\.(backup|restore|cancel)$|^(?:task\.(?:remove|control)|kubernetes\.write|source\.|backup-target\.|framework\.|image\.|oidc\.|trust\.|network\.(?:dis)?connect$|volume\.(?!abandon)|webhook\.test$|service\.promote$|certificate\.retry$)/;
 
 it('records the removal of a task, once', async () => {
   const cluster = new StackCluster(8);

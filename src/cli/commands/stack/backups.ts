@@ -1,0 +1,162 @@
+/** `stack backup`, `backups`, `restore` and `cancel`, and the backup of `up --backup`. */
+import { sleep } from '../../../base/clock.ts';
+import { compact } from '../../../base/compact.ts';
+import { escapeValue } from '../../../base/control-characters.ts';
+import { SwarmdError, toSwarmdError } from '../../../base/errors.ts';
+import type { ApiParams } from '../../../model/api.ts';
+import { formatBytes } from '../../../model/quantities.ts';
+import { restoreCommand } from '../../../model/stack/backups.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+import type { VolumeOperationView } from '../../../model/volumes/views.ts';
+import { humanDuration } from '../../../presentation/format.ts';
+import { activityText, operationTitle } from '../../../presentation/volumes.ts';
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { runForEach } from '../../connection/run.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { parseTime } from '../../flags/time.ts';
+import { columnsOf, printError, printLine, printList } from '../../output/format.ts';
+import { followOperation } from '../volume/operations.ts';
+import { deployOptionsOf, TIMEOUT } from './deploy-options.ts';
+import { waitForStack } from './wait.ts';
+
+type Flags = Partial<Record<'to' | 'at' | 'backup' | 'into', string> & Record<'detach' | 'dryRun', boolean>>;
+
+const COLUMNS = columnsOf('ID', 'Taken', 'Revision', 'Volumes', 'Size', 'Target', 'Note');
+/** Seconds that a node may take to report the volumes of a new container. */
+const REPORT_WAITS_MAX = 30;
+
+export function registerStackBackups(parent: SwarmdCommand, run: Run): void {
+  const sub = (verb: string, text: string): SwarmdCommand =>
+    parent.sub(verb, text).argument('<stack>', 'name');
+  const operation = (verb: string, text: string): SwarmdCommand =>
+    sub(verb, text)
+      .flag('-d, --detach', 'do not wait for it to end')
+      .flag('--dry-run', 'say what it would do, and change nothing');
+  const backup = operation('backup', "back up all of a stack's data at one moment, with its revision").value(
+    '--to <backup-target>',
+    "the target (default: that of the volumes' policies)",
+  );
+  withConnectionFlags(backup).run(run, ([stack = ''], self) => backUp(run.cli, self, stack));
+  const backups = sub('backups', 'list the backups of a stack')
+    .value('--format <format>', 'table, json or a template')
+    .flag('-q, --quiet', 'print only the ids');
+  withConnectionFlags(backups).run(run, ([stack = ''], self) => list(run.cli, self, stack));
+  const back = operation(
+    'restore',
+    "bring back a stack's data and revision, and keep the data that it replaces",
+  )
+    .value('--at <time>', 'take the newest data up to this time, such as 2h or "2026-01-31 12:00"')
+    .value('--backup <id>', 'take this backup (default: the newest)')
+    .value('--into <stack>', 'put the data alone into this stack, which need not be deployed')
+    .value('--timeout <duration>', 'how long to wait for the services afterwards', TIMEOUT);
+  withConnectionFlags(back).run(run, ([stack = ''], self) => restore(run.cli, self, stack));
+  const cancel = sub(
+    'cancel',
+    "end a stack's backup or restore; its tasks go on with the data that is there",
+  );
+  runForEach(cancel, run, async (api, cli, stack) => {
+    printLine(cli, escapeValue(`Cancelled the ${operationTitle(await api.call('stack.cancel', { stack }))}`));
+  });
+}
+
+async function startBackup(
+  cli: CliEnv,
+  api: ApiConnection,
+  params: ApiParams<'stack.backup'>,
+): Promise<VolumeOperationView> {
+  for (let waits = 0; ; waits++) {
+    try {
+      return await api.call('stack.backup', params);
+    } catch (error) {
+      if (toSwarmdError(error).details['reason'] !== 'unreported' || waits === REPORT_WAITS_MAX) throw error;
+      await sleep(cli.clock, 1_000, cli.interrupt);
+    }
+  }
+}
+
+function backUp(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<number> {
+  const flags = command.opts<Flags>();
+  return withApi(command, cli, async (api) => {
+    const started = await startBackup(cli, api, {
+      stack,
+      ...compact({ target: flags.to, dryRun: flags.dryRun }),
+    });
+    const exitCode = await followOperation(cli, api, started, flags);
+    if (exitCode === 0 && !flags.dryRun && !flags.detach)
+      printLine(cli, `To restore it: ${restoreCommand(stack, started.id)}`);
+    return exitCode;
+  });
+}
+
+/** Throws unless the stack's data is saved. Disposal prints how to undo the deployment, however that has ended. */
+export async function backUpFirst(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  dryRun: boolean,
+): Promise<Disposable | null> {
+  try {
+    const started = await startBackup(cli, api, { stack, dryRun });
+    if ((await followOperation(cli, api, started, { dryRun })) !== 0)
+      throw new SwarmdError('CANCELLED', 'interrupted');
+    const undo = `To undo this deployment, with its changes to the data: ${restoreCommand(stack, started.id)}`;
+    return dryRun ? null : { [Symbol.dispose]: () => printLine(cli, undo) };
+  } catch (error) {
+    const { code, message, details } = toSwarmdError(error);
+    if (details['reason'] !== 'no-data')
+      throw new SwarmdError(code, `nothing was deployed: ${message}`, { details });
+    printError(cli, escapeValue(`note: ${message}`));
+    return null;
+  }
+}
+
+function list(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<number> {
+  return withApi(command, cli, async (api) => {
+    const { backups, operation } = await api.call('stack.backups', { stack });
+    const { quiet } = command.opts<{ quiet?: boolean }>();
+    const rows = backups
+      .filter(({ id }) => id !== '' || !quiet)
+      .map(({ id, at, revision, volumes, sizeBytes, targets, isDamaged }) => ({
+        ID: id.slice(0, 12) || '-',
+        Taken: `${humanDuration(cli.clock.nowMs() - at)} ago`,
+        CreatedAt: new Date(at).toISOString(),
+        Revision: String(revision || '-'),
+        Volumes: String(volumes.length),
+        Names: volumes.join(','),
+        Size: formatBytes(sizeBytes),
+        Target: targets.join(','),
+        Note: isDamaged ? 'damaged' : id === '' ? "each volume's newest backup; choose with --at" : '',
+      }));
+    printList(cli, rows, COLUMNS, command.opts(), 'ID');
+    if (operation !== undefined && (operation.phase !== 'done' || operation.kind === 'restore')) {
+      const state = [activityText(operation), operation.error].filter(Boolean).join(': ');
+      printError(cli, escapeValue(`Last ${operationTitle(operation)}: ${state}`));
+    }
+    return 0;
+  });
+}
+
+function restore(cli: CliEnv, command: SwarmdCommand, source: string): Promise<number> {
+  const flags = command.opts<Flags>();
+  const { at, backup, into, dryRun, detach } = flags;
+  if (at !== undefined && backup !== undefined)
+    throw new UsageError('give either --at or --backup', fullName(command));
+  const until = at === undefined ? undefined : parseTime(command, '--at', at, cli.clock.nowMs());
+  const [options, stack] = [deployOptionsOf(cli, command), into ?? source];
+  return withApi(command, cli, async (api) => {
+    const started = await api.call('stack.restore', {
+      stack: source,
+      ...compact({ until, backup, into, dryRun }),
+    });
+    const exitCode = await followOperation(cli, api, started, flags);
+    if (exitCode !== 0 || dryRun || detach) return exitCode;
+    const services = (await api.call('service.list', { stack })).filter(
+      ({ pendingDelete, spec }) => !pendingDelete && !isOneOff(spec),
+    );
+    const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
+    const names = [...before.keys()];
+    const deployed = { stack, services: names, changed: new Set(names), before, revision: null };
+    return names.length === 0 ? 0 : await waitForStack(cli, api, deployed, options);
+  });
+}

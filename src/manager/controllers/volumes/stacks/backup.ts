@@ -1,0 +1,164 @@
+/** Plans the backup of a stack: one part for each group of volumes, and a revision of what runs. It throws its refusals. */
+import { compact } from '../../../../base/compact.ts';
+import { failedPrecondition, invalidArgument, SwarmdError } from '../../../../base/errors.ts';
+import { LEVEL_0_4, reportedLevel } from '../../../../base/feature-level.ts';
+import { newId } from '../../../../model/ids.ts';
+import type { Service } from '../../../../model/objects.ts';
+import { writtenSources, writtenVolumes } from '../../../../model/placement/local-volumes.ts';
+import { isOccupied } from '../../../../model/slots/slot.ts';
+import type { SavedService } from '../../../../model/stack/backups.ts';
+import { isAnonymousOf } from '../../../../model/stack/project.ts';
+import { keepsRunning } from '../../../../model/task-state.ts';
+import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
+import { isGlobal, isJob } from '../../../../model/workload/service-mode.ts';
+import { readinessOf } from '../../../planning/dependencies/readiness.ts';
+import { slotsOf } from '../../../planning/orchestrator/slots.ts';
+import { dirtyCheck } from '../../../planning/update/dirty.ts';
+import { sharerIndex } from '../../../state/sharer-index.ts';
+import { volumeGroup } from '../../../planning/volumes/group.ts';
+import { isBackedUp, objectParts } from '../../../records/stacks/kubernetes-objects.ts';
+import { createRevisions, revisionsOf } from '../../../records/stacks/revisions.ts';
+import { deployedServices, objectsOf } from '../../../records/stacks/snapshot.ts';
+import type { Action } from '../../../state/actions.ts';
+import { backupsOf } from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { defaultTarget, policyOf } from '../../../state/volume-policy.ts';
+import { credentialsOf, type DeploymentContext, stateBefore } from '../../stacks/deployment.ts';
+import { requireData } from '../core/drafts.ts';
+import { findVolume } from '../core/lookup.ts';
+import { backupDraft, planDraft, type PlannedRequest } from '../core/requests.ts';
+import { dataOfStack, isBorrowed, type StackData } from './data.ts';
+import { type PlannedWhole, planWhole, requireIdle } from './whole.ts';
+
+export function planStackBackup(context: DeploymentContext, stack: string, target?: string): PlannedWhole {
+  const { view, random } = context;
+  const nowMs = context.nowMs();
+  requireIdle(view, stack, 'backup');
+  const [all, services] = [dataOfStack(view, stack), deployedServices(objectsOf(view, stack))];
+  requireReports(view, services, all);
+  const omissions = [
+    ...all.flatMap((one) => omission(view, stack, one) ?? []),
+    ...services
+      .flatMap(({ spec }) => writtenSources(spec.task))
+      .flatMap(({ name, isLocal }) =>
+        isLocal ? [] : `this leaves out ${name}, which is not stored on a node`,
+      ),
+  ];
+  const volumes = all
+    .filter((one) => omission(view, stack, one) === null)
+    .map(({ name, nodeId }) => findVolume(view, { name, node: nodeId }, nowMs, random))
+    .map((one) => ({ ...one, stack: one.stack || (one.name.startsWith(`${stack}_`) ? stack : '') }));
+  if (volumes.length === 0)
+    throw new SwarmdError('NOT_FOUND', [`stack ${stack} has no data to back up`, ...omissions].join('; '), {
+      details: omissions.length === 0 ? { reason: 'no-data' } : {},
+    });
+  const id = newId(random);
+  const groups = Map.groupBy(
+    volumes,
+    ({ name, nodeId }) => `${nodeId} ${volumeGroup(view, [name], nodeId).names[0]}`,
+  );
+  const parts = Array.from(groups.values(), (group): PlannedRequest => {
+    const first = { ...(group[0] as ManagedVolume), stack };
+    const drafting = { view, volume: first, cause: 'user', nowMs, random } as const;
+    for (const volume of group) requireData({ ...drafting, volume });
+    const node = view.get('node', first.nodeId);
+    if (node !== undefined && reportedLevel(node) < LEVEL_0_4)
+      throw failedPrecondition(
+        `swarmd on node ${first.hostname} is too old to back up a stack: upgrade it first`,
+      );
+    const hasTargets = group.every((one) => policyOf(view, one)?.backup);
+    const named = target ?? (hasTargets ? undefined : likelyTarget(view, stack, [...group, ...volumes]));
+    return planDraft(drafting, 'backup', { ...backupDraft(view, group, named), partOf: id });
+  });
+  const notes = [
+    `taking ${volumes.map(({ name, hostname }) => `${name} on ${hostname}`).join(', ')}`,
+    ...omissions,
+    ...parts
+      .flatMap(({ operation }) => (operation.capture.mode === 'live' ? operation.volumes : []))
+      .map(({ name }) => `${name} is read while its tasks run, as its x-capture says`),
+    ...services
+      .filter((one) => [...view.tasksOfService(one.id)].filter(keepsRunning).some(dirtyCheck(view, one)))
+      .map(({ spec }) => `the update of ${spec.name} has not ended, and a restore runs its new version`),
+  ];
+  const whole = planWhole({ id, kind: 'backup', stack, notes, phaseSince: nowMs }, {}, parts);
+  return { ...whole, actions: [...whole.actions, ...saveRevision(context, stack, id, volumes)] };
+}
+
+function omission(view: StateView, stack: string, data: StackData): string | null {
+  const policy = policyOf(view, data);
+  const lead = `this leaves out ${data.path ?? data.name}`;
+  if (policy?.noBackup) return `${lead}, which has "x-backup: false"`;
+  if (!data.isDefault && !policy?.backup) return `${lead}, which is a path of the host without x-backup`;
+  return isBorrowed(view, stack, data) ? `${lead}, which another stack uses too` : null;
+}
+
+/** A node takes seconds to report the anonymous volumes of a new container. */
+function requireReports(view: StateView, services: readonly Service[], data: readonly StackData[]): void {
+  const task = services
+    .flatMap(({ id }) => [...view.tasksOfService(id)])
+    .filter((one) => keepsRunning(one) && one.status.container?.hasLastingVolumes)
+    .find((one) => !data.some(({ name }) => isAnonymousOf(name, one)));
+  if (task === undefined) return;
+  throw new SwarmdError(
+    'FAILED_PRECONDITION',
+    `the anonymous volumes of ${task.serviceAnnotations.name} are not reported yet; try again shortly`,
+    { details: { reason: 'unreported' } },
+  );
+}
+
+/** For volumes without a policy: where the stack's other backups go or went, or else the only target. */
+function likelyTarget(view: StateView, stack: string, volumes: readonly ManagedVolume[]): string {
+  const all = Array.from(view.all('backupTarget'), ({ id }) => id).sort();
+  const found = [
+    ...volumes.map((one) => policyOf(view, one)?.backup?.to),
+    defaultTarget(view)?.id,
+    ...volumes.map(({ id }) => backupsOf(view, id)[0]?.target),
+    ...(all.length === 1 ? all : []),
+  ].find((one = '') => all.includes(one));
+  if (found !== undefined) return found;
+  throw invalidArgument(
+    all.length === 0
+      ? 'there is no backup target; create one with "swarmd backup-target create --default NAME URL"'
+      : `stack ${stack} has no backup target yet; choose one, as in "swarmd stack backup ${stack} --to ${all[0]}"`,
+  );
+}
+
+/** It has what runs, which other commands may have changed since the last deployment. */
+function saveRevision(
+  context: DeploymentContext,
+  stack: string,
+  id: string,
+  volumes: readonly ManagedVolume[],
+): Action[] {
+  const { view, random } = context;
+  const [current, deployed] = [revisionsOf(view, stack).at(-1), deployedServices(objectsOf(view, stack))];
+  const services = deployed.map((service): SavedService => {
+    const slots = slotsOf(view, service).filter((one) => isJob(service.spec) || isOccupied(one));
+    const isComplete =
+      !isGlobal(service) &&
+      service.spec.schedule === undefined &&
+      slots.length > 0 &&
+      slots.every(({ active }) => active.length === 0) &&
+      readinessOf(view, service, 'completed', context.nowMs()).state === 'ready' &&
+      // Its sharers would need its container.
+      view.derived(sharerIndex).sharersOf(service.spec.name).length === 0 &&
+      slots
+        .flatMap(({ tasks }) => tasks.slice(-1).flatMap(writtenVolumes))
+        .every(({ name }) => volumes.some((one) => one.name === name));
+    const numbers = isGlobal(service) ? [] : slots.map(({ number }) => number);
+    return { name: service.spec.name, id: service.id, slots: numbers, ...(isComplete && { isComplete }) };
+  });
+  const objects = objectParts(view, stack, isBackedUp);
+  const revision = {
+    number: current?.number ?? 0,
+    cause: 'adopted',
+    note: '',
+    ...credentialsOf(view, deployed),
+    backup: { id, backupIds: [], services },
+    snapshot: {
+      ...stateBefore(view, stack, current).before,
+      ...compact({ kubernetesObjects: objects[0] && objects }),
+    },
+  } as const;
+  return createRevisions(view, stack, [revision], () => newId(random)).actions;
+}

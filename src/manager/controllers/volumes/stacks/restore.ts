@@ -1,0 +1,132 @@
+/** Plans the restore of a stack: one part for each node, which replaces all its volumes or none. It throws its refusals. */
+import { compact } from '../../../../base/compact.ts';
+import { failedPrecondition, invalidArgument } from '../../../../base/errors.ts';
+import type { Caller } from '../../../../model/access/caller.ts';
+import { newId } from '../../../../model/ids.ts';
+import { immovablePath } from '../../../../model/placement/host-paths.ts';
+import type { ServiceSpec } from '../../../../model/spec.ts';
+import type { StackRestoreChoice } from '../../../../model/stack/backups.ts';
+import type { StoredRevision } from '../../../../model/stack/objects.ts';
+import { isLost } from '../../../planning/orchestrator/node-fit.ts';
+import { servicesOf } from '../../../records/stacks/revisions.ts';
+import { deployedServices, objectsOf } from '../../../records/stacks/snapshot.ts';
+import { reservedServiceId } from '../../../state/stack-operations.ts';
+import { type DeploymentContext, restored } from '../../stacks/deployment.ts';
+import { destination, replacementNotes, timeText } from '../core/drafts.ts';
+import { nodeRefusal } from '../core/records.ts';
+import { planDraft, type PlannedRequest } from '../core/requests.ts';
+import { planTransfers, type Transfer } from './destinations.ts';
+import type { Renaming } from './names.ts';
+import { choosePoint, commandOf, type Point } from './points.ts';
+import { prepareReturn } from './resume.ts';
+import { type PlannedWhole, planWhole, requireIdle } from './whole.ts';
+
+/** @param by the non-admin who asks. */
+export function planStackRestore(
+  context: DeploymentContext,
+  choice: StackRestoreChoice,
+  by?: Caller,
+): PlannedWhole {
+  const { view, random } = context;
+  const [stack, nowMs] = [choice.into ?? choice.stack, context.nowMs()];
+  if (choice.backup !== undefined && choice.until !== undefined)
+    throw invalidArgument('give either the parameter backup or the parameter until');
+  requireIdle(view, stack, 'restore');
+  const point = choosePoint(view, choice);
+  const isCurrent = point.id === '' && point.revision?.number === view.get('stack', stack)?.revision;
+  const revision = choice.into !== undefined || isCurrent ? undefined : point.revision;
+  const deployment = revision && prepareReturn(context, revision, by);
+  const renaming = renamingOf(context, choice, point, revision);
+  const { transfers, notes: omissions } = planTransfers(context, point.sources, renaming);
+  if (transfers.length === 0)
+    throw failedPrecondition(['there is nothing to restore', ...omissions].join('; '));
+  const moved = revision && transfers.find(({ volume, to }) => volume.directory?.path !== to.directory?.path);
+  if (moved !== undefined)
+    throw failedPrecondition(
+      `the backup's revision has ${moved.to.name} in another directory; deploy the earlier files, then run "${commandOf(point, { stack, into: stack })}"`,
+    );
+  const id = newId(random);
+  const command = commandOf(point, choice);
+  const insist = (choice.backup ?? choice.until) === undefined ? `run "${command}"` : null;
+  const parts = Array.from(Map.groupBy(transfers, ({ to }) => to.nodeId).values(), (own) =>
+    planPart(context, own, { id, stack, insist }),
+  );
+  const changes = (deployment?.plan.changes ?? [])
+    .filter(({ kind, action }) => kind === 'service' && action !== 'keep')
+    .map(({ action, name }) => `${action}s ${name}`);
+  const notes = [
+    point.id === ''
+      ? "taking each volume's own backup, so they may be of different moments"
+      : `restoring backup ${point.id.slice(0, 12)}, from ${timeText(point.at, nowMs)}`,
+    changes.length > 0
+      ? `returning to ${revision?.number ? `revision ${revision.number}` : 'the services of that time'}, which ${changes.join(', ')}`
+      : renaming.after.length === 0
+        ? `stack ${stack} has no services; its next deployment finds the data`
+        : 'the services stay as they are, and restart',
+    ...omissions,
+    ...(deployment?.plan.warnings ?? []),
+    ...(revision ? hostFileNotes(renaming.after) : []),
+    ...transfers.map(
+      ({ volume, backup, to }) =>
+        `${to.name} gets ${to.name === volume.name ? 'its backup' : `the backup of ${volume.name}`} from ${timeText(backup.at, nowMs)}`,
+    ),
+  ];
+  const work = { command, ...compact({ revisionId: revision?.id, by }) };
+  return planWhole({ id, kind: 'restore', stack, notes, phaseSince: nowMs }, work, parts);
+}
+
+/** Code and settings that a service reads from its host are in neither the data nor the revision. */
+function hostFileNotes(services: readonly ServiceSpec[]): string[] {
+  const paths = new Set(services.flatMap((spec) => [immovablePath(spec) ?? []].flat()));
+  return paths.size === 0 ? [] : [`these files of the host stay as they are: ${[...paths].join(', ')}`];
+}
+
+function renamingOf(
+  { view, random }: DeploymentContext,
+  { stack: from, into = from }: StackRestoreChoice,
+  point: Point,
+  revision: StoredRevision | undefined,
+): Renaming {
+  const specsOf = (stack: string): ServiceSpec[] =>
+    deployedServices(objectsOf(view, stack)).map(({ spec }) => spec);
+  const after = revision ? restored(view, revision).services : specsOf(into);
+  // A service in another mode is created again.
+  const staying = deployedServices(objectsOf(view, into)).filter(({ spec }) =>
+    after.some(({ name, mode }) => name === spec.name && mode.kind === spec.mode.kind),
+  );
+  const ids = new Map<string, string>(staying.map(({ id, spec }) => [spec.name, id]));
+  return {
+    from,
+    into,
+    before: point.revision ? servicesOf(view, point.revision) : specsOf(from),
+    after,
+    nameOfService: (id) =>
+      (point.revision?.backup?.services.find((one) => one.id === id) ?? view.get('service', id)?.spec)?.name,
+    idOfService: (name) =>
+      ids.getOrInsertComputed(name, () => reservedServiceId(view, into, name) ?? newId(random)),
+  };
+}
+
+function planPart(
+  context: DeploymentContext,
+  transfers: readonly Transfer[],
+  { id, stack, insist }: { readonly id: string; readonly stack: string; readonly insist: string | null },
+): PlannedRequest {
+  const { view, random } = context;
+  const volumes = transfers.map(({ to }) => to);
+  const volume = { ...(transfers[0] as Transfer).to, stack };
+  const drafting = { view, volume, cause: 'user', nowMs: context.nowMs(), random } as const;
+  const node = view.get('node', volume.nodeId);
+  const isAbsent = volumes.every(({ removed, directory }) => removed && !directory);
+  const leaves = isLost(node) || (isAbsent && node?.spec.availability !== 'active');
+  const toNode = leaves ? destination(drafting, volumes) : volume.nodeId;
+  const refusal = nodeRefusal(view, toNode);
+  if (refusal !== null) throw failedPrecondition(refusal);
+  const notes = transfers.flatMap(({ to, backup }) => replacementNotes(drafting, to, backup, insist));
+  if (leaves || isAbsent)
+    notes.push(
+      `node ${view.get('node', toNode)?.description.hostname} gets ${volumes.map(({ name }) => name).join(', ')}`,
+    );
+  const backupIds = new Map(transfers.map(({ to, backup }) => [to.id, backup.id]));
+  return planDraft(drafting, 'restore', { volumes, backupIds, toNode, notes, partOf: id });
+}

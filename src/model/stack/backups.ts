@@ -1,0 +1,66 @@
+/** Backups and restores of a whole stack (ADR 148). */
+import type { Caller } from '../access/caller.ts';
+
+/** What the revision of a backup knows beside the specs. */
+export interface SavedStack {
+  /** That of the operation which took it. */
+  readonly id: string;
+  /** The ids of its volumes' backups. Empty until all of them are made. */
+  readonly backupIds: readonly string[];
+  readonly services: readonly SavedService[];
+}
+
+export interface SavedService {
+  readonly name: string;
+  /** The id and the slots are in the names of its volumes. */
+  readonly id: string;
+  readonly slots: readonly number[];
+  /** It had run to its end, like a migration, and the backup has all volumes that it wrote. */
+  readonly isComplete?: true;
+}
+
+/** What the operation of a whole stack adds to those of its volumes. */
+export interface StackWork {
+  /** The ids of the volumes' operations. */
+  readonly parts: readonly string[];
+  /** For a backup: how often its parts were started again, because one had missed the common moment. */
+  readonly repeats?: number;
+  /** For a restore: the id of the revision that comes back with the data. */
+  readonly revisionId?: string;
+  /** For a restore: the command that repeats it. */
+  readonly command?: string;
+  /** The non-admin who asked for the restore, and whose rights its deployment has. */
+  readonly by?: Caller;
+  /** The restore has failed after it had replaced data, so the stack stays stopped. */
+  readonly isMixed?: true;
+}
+
+export interface StackBackupView {
+  /** '' for the newest backups of single volumes, which a restore puts together. */
+  readonly id: string;
+  readonly at: number;
+  /** The number that its revision had; 0 for none. */
+  readonly revision: number;
+  readonly volumes: readonly string[];
+  readonly targets: readonly string[];
+  readonly sizeBytes: number;
+  readonly isDamaged: boolean;
+}
+
+export interface StackRestoreChoice {
+  readonly stack: string;
+  /** A prefix of a backup's id. */
+  readonly backup?: string;
+  /** Takes the newest data up to this time. */
+  readonly until?: number;
+  /** The stack that gets the data, without the revision. It may be the same stack. */
+  readonly into?: string;
+}
+
+export function restoreCommand(stack: string, backupId: string): string {
+  return `swarmd stack restore ${stack} --backup ${backupId.slice(0, 12)}`;
+}
+
+export function mixtureText(stack: string, { command }: StackWork): string {
+  return `stack ${stack} stays stopped, because it is only partly restored; run "${command}" again or, to start it as it is, "swarmd stack cancel ${stack}"`;
+}

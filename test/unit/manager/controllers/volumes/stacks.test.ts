@@ -1,0 +1,289 @@
+/** Backups and restores of whole stacks, through the API, with the real planners. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { failedPrecondition } from '../../../../../src/base/errors.ts';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { remove } from '../../../../../src/manager/controllers/volumes/core/records.ts';
+import type { Caller } from '../../../../../src/model/access/caller.ts';
+import type { ApiParams } from '../../../../../src/model/api.ts';
+import { localVolumes } from '../../../../../src/model/placement/local-volumes.ts';
+import { REVISIONS_MAX } from '../../../../../src/model/stack/limits.ts';
+import { holdsPlace } from '../../../../../src/model/task-state.ts';
+import type { VolumeOperation } from '../../../../../src/model/volumes/objects.ts';
+import { target } from '../../../../support/fixtures/stack-cluster.ts';
+import { N1, N2, N3, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
+
+const on = (node: string): string =>
+  `deploy: { placement: { constraints: [node.hostname==host-${node}], x-volume-affinity: required } }`;
+const deployer = (...stacks: string[]): Caller => ({
+  name: 'ci',
+  role: 'deployer',
+  stacks,
+  via: 'socket',
+  from: 'test',
+});
+const OLD = 'db:1=old files:1=old web:1=';
+const NEW = 'db:2=new files:2=new web:2=';
+
+class Site extends VolumeRig {
+  /** Each task that was placed, with the data that the stack had then. */
+  readonly starts = new Map<string, string>();
+  filesKeys = '';
+  dbKeys = '';
+
+  static async open(keys: Partial<Pick<Site, 'filesKeys' | 'dbKeys'>> = {}): Promise<Site> {
+    const site = Object.assign(new Site(), keys);
+    site.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+    for (const id of [N1, N2, N3]) {
+      site.join(id);
+      site.changeNode(id, ({ description }) => ({
+        description: { ...description, featureLevel: LEVEL_0_4 },
+      }));
+    }
+    site.cluster.fate = ({ id, spec: { container } }) => {
+      site.starts.getOrInsert(id, `${container.image} ${site.data()}`);
+      return container.image.startsWith('migrate') ? 'complete' : 'run';
+    };
+    await site.release(1, 'old');
+    return site;
+  }
+
+  async release(version: number, content?: string, stack = 'shop'): Promise<void> {
+    const file = `
+services:
+  db: { image: "db:${version}", volumes: [db:/db], secrets: [key], ${on(N1)}, ${this.dbKeys} }
+  files: { image: "files:${version}", volumes: [files:/files], ${on(N2)} }
+  migrate: { image: "migrate:${version}", deploy: { mode: replicated-job } }
+  web: { image: "web:${version}", depends_on: { migrate: { condition: service_completed_successfully } } }
+volumes: { db: {}, files: { ${this.filesKeys} } }
+secrets: { key: { environment: KEY } }`;
+    await this.call('stack.apply', {
+      ...target(file, { KEY: `key ${version}` }, stack),
+      prune: true,
+      digest: null,
+    });
+    await this.pass(30_000, 6_000);
+    if (content !== undefined) this.write(content);
+  }
+
+  override write(content: string): void {
+    for (const task of this.view.all('task').filter(holdsPlace))
+      for (const { name } of localVolumes(task)) this.nodes.disk(task.nodeId).volumes.set(name, content);
+  }
+
+  data(): string {
+    return `${this.nodes.disk(N1).volumes.get('shop_db')} ${this.nodes.disk(N2).volumes.get('shop_files')}`;
+  }
+
+  running(stack = 'shop'): string {
+    return this.view
+      .all('task')
+      .filter((task) => holdsPlace(task) && task.serviceAnnotations.name.startsWith(stack))
+      .map(
+        (task) =>
+          `${task.spec.container.image}=${localVolumes(task)
+            .map(({ name }) => this.nodes.disk(task.nodeId).volumes.get(name))
+            .join()}`,
+      )
+      .sort()
+      .join(' ');
+  }
+
+  async backUp(): Promise<VolumeOperation> {
+    return await this.run((await this.call('stack.backup', { stack: 'shop' })).id);
+  }
+
+  async restore(params: Partial<ApiParams<'stack.restore'>> = {}, caller?: Caller): Promise<VolumeOperation> {
+    return await this.run((await this.call('stack.restore', { stack: 'shop', ...params }, caller)).id);
+  }
+
+  async listed(): Promise<string[]> {
+    return (await this.call('stack.backups', { stack: 'shop' })).backups.map(({ id }) => id);
+  }
+
+  /** Returns whether that write has come. */
+  changeLeaderAtWrite(count: number, then = (): void => {}): () => boolean {
+    let left = count;
+    this.beforeWrite = () => {
+      if (--left !== 0) return;
+      this.changeLeader();
+      then();
+    };
+    return () => left <= 0;
+  }
+}
+
+async function afterBadRelease(keys?: Parameters<typeof Site.open>[0]): Promise<Site> {
+  const site = await Site.open(keys);
+  assert.equal((await site.backUp()).error, '');
+  await site.release(2, 'new');
+  assert.equal(site.running(), NEW);
+  return site;
+}
+
+test('only the old code starts, only on the old data, and no migration runs, whenever the leader changes', async () => {
+  for (let write = 1, isReached = true; isReached; write++) {
+    const site = await afterBadRelease();
+    const [earlier, hasChanged] = [site.starts.size, site.changeLeaderAtWrite(write)];
+    const atSwitch = new Set<string>();
+    site.nodes.before = (_node, { step }) => void (step === 'activate' && atSwitch.add(site.running()));
+    assert.equal((await site.restore()).error, '');
+    assert.deepEqual([...atSwitch], ['']);
+    assert.deepEqual([...site.starts.values()].slice(earlier).sort(), [
+      'db:1 old old',
+      'files:1 old old',
+      'web:1 old old',
+    ]);
+    assert.equal(site.view.byName('service', 'shop_db')?.previousSpec, undefined);
+    isReached = hasChanged();
+  }
+});
+
+for (const filesKeys of ['', 'x-capture: { mode: stop }'])
+  test(`a node waits for a slow one (${filesKeys || 'pause'})`, async () => {
+    const site = await Site.open({ filesKeys });
+    const slow = Promise.withResolvers<void>();
+    site.nodes.before = (node) => (node === N2 ? slow.promise : undefined);
+    const { id } = await site.call('stack.backup', { stack: 'shop' });
+    await site.pass(5_000);
+    site.write('later');
+    slow.resolve();
+    await site.run(id);
+    site.write('last');
+    await site.restore({ backup: id.slice(0, 8) });
+    assert.equal(site.data(), 'later later');
+  });
+
+test('a backup is of one moment whenever the leader changes', async () => {
+  for (let write = 1, isReached = true; isReached; write++) {
+    const site = await Site.open();
+    const hasChanged = site.changeLeaderAtWrite(write, () => site.write('later'));
+    assert.equal((await site.backUp()).error, '');
+    isReached = hasChanged();
+    site.beforeWrite = () => {};
+    site.write('last');
+    await site.restore();
+    assert.match(site.data(), /^(old old|later later)$/);
+  }
+});
+
+test('a node that needs a second pause makes all pause again', async () => {
+  const site = await Site.open();
+  site.nodes.after = async (node, { step, params }) => {
+    if (node !== N2 || step !== 'capture' || !params.moment?.mayClone) return;
+    site.write('later');
+    await params.moment.reach?.('ready');
+  };
+  assert.equal((await site.backUp()).whole?.repeats, 1);
+  await site.restore();
+  assert.equal(site.data(), 'later later');
+});
+
+test('a failed backup is not listed, and a failed download stops nothing', async () => {
+  const site = await afterBadRelease();
+  const [listed, revisions, starts] = [await site.listed(), site.view.count('revision'), site.starts.size];
+  site.nodes.before = (node, { step }) => {
+    if (node === N2 && step !== 'discard') throw failedPrecondition('disk full');
+  };
+  assert.match((await site.backUp()).error, /shop_files: .*disk full/);
+  assert.match((await site.restore()).error, /shop_files: .*disk full; no data was replaced/);
+  assert.deepEqual(
+    [await site.listed(), site.view.count('revision'), site.starts.size],
+    [listed, revisions, starts],
+  );
+  assert.equal(site.running(), NEW);
+});
+
+for (const remedy of ['restore', 'cancel'])
+  test(`a partly restored stack stays stopped until a ${remedy}`, async () => {
+    const site = await afterBadRelease();
+    site.nodes.isInUse = (node) => node === N2;
+    assert.match((await site.restore()).error, /already restored: shop_db; stack shop stays stopped/);
+    site.nodes.isInUse = () => false;
+    await site.pass(600_000, 60_000);
+    assert.equal(site.running(), '');
+    await assert.rejects(site.release(3), /only partly restored/);
+    await (remedy === 'restore' ? site.restore() : site.call('stack.cancel', { stack: 'shop' }));
+    await site.pass(5_000);
+    assert.equal(site.running(), remedy === 'restore' ? OLD : 'db:2=old files:2=new web:2=');
+  });
+
+test('the revision and its secrets outlast the history and the stack, and go with the backup', async () => {
+  const site = await afterBadRelease();
+  for (let version = 3; version < REVISIONS_MAX + 3; version++) await site.release(version);
+  await site.call('stack.remove', { stack: 'shop' });
+  await site.pass(5_000);
+  assert.equal((await site.restore()).error, '');
+  assert.equal(site.running(), OLD);
+  assert.deepEqual(
+    site.view.all('secret').map(({ spec }) => atob(spec.data)),
+    ['key 1'],
+  );
+  await site.call('stack.remove', { stack: 'shop' });
+  site.cluster.apply(site.view.all('volumeBackup').map((one) => remove('volumeBackup', one)));
+  await site.pass(120_000, 60_000);
+  assert.equal(site.view.count('revision') + site.view.count('part'), 0);
+});
+
+test('backups of single volumes come from one revision, and bring it back', async () => {
+  const site = await Site.open();
+  for (const name of ['shop_db', 'shop_files']) await site.run({ kind: 'backup', name, target: 'offsite' });
+  await site.release(2, 'new');
+  await site.run({ kind: 'backup', name: 'shop_db', target: 'offsite' });
+  assert.deepEqual(await site.listed(), ['']);
+  assert.match((await site.restore()).notes.join(), /each volume's own backup.*returning to revision 1/);
+  assert.equal(site.running(), OLD);
+  await site.call('stack.remove', { stack: 'shop' });
+  await site.pass(5_000);
+  await site.release(3, 'newest');
+  await assert.rejects(site.restore(), /--into shop"/);
+  await site.restore({ into: 'shop' });
+  assert.equal(site.running(), 'db:3=new files:3=old web:3=');
+});
+
+test('another stack gets the data alone, before or after its deployment', async () => {
+  const site = await afterBadRelease();
+  await site.restore({ into: 'staging' });
+  await site.release(5, undefined, 'staging');
+  assert.equal(site.running('staging'), 'db:5=old files:5=old web:5=');
+  site.write('new');
+  await site.restore({ into: 'staging' }, deployer('shop', 'staging'));
+  assert.deepEqual([site.running(), site.running('staging')], [NEW, 'db:5=old files:5=old web:5=']);
+});
+
+test('a volume that both stacks share is not touched', async () => {
+  const site = await afterBadRelease();
+  site.filesKeys = 'name: shop_files, external: true';
+  await site.release(5, undefined, 'staging');
+  assert.match((await site.restore({ into: 'staging' })).notes.join(), /shop_files is shared by both stacks/);
+  assert.deepEqual([site.running(), site.running('staging')], [NEW, 'db:5=old files:5=new web:5=']);
+});
+
+test('a deployer needs both stacks, and restores no locked service', async () => {
+  const site = await afterBadRelease({ dbKeys: 'cap_add: [SYS_ADMIN]' });
+  const denied = { code: 'PERMISSION_DENIED' };
+  for (const own of ['shop', 'staging'])
+    await assert.rejects(site.restore({ into: 'staging' }, deployer(own)), denied);
+  for (const params of [{}, { into: 'shop' }])
+    await assert.rejects(site.restore(params, deployer('shop')), denied);
+  for (const method of ['stack.backup', 'stack.backups', 'stack.cancel'] as const)
+    await assert.rejects(site.call(method, { stack: 'shop' }, deployer('staging')), denied);
+});
+
+test("a deployer's backup and restore are audited, and a dry run writes nothing", async () => {
+  const site = await Site.open();
+  await site.run((await site.call('stack.backup', { stack: 'shop' }, deployer('shop'))).id);
+  await site.release(2, 'new');
+  const { index } = site.view;
+  const { volumes } = await site.call('stack.restore', { stack: 'shop', dryRun: true });
+  assert.deepEqual([volumes, site.view.index], [['shop_db', 'shop_files'], index]);
+  await site.restore({}, deployer('shop'));
+  assert.equal(site.running(), OLD);
+  assert.match(
+    site.view
+      .all('audit')
+      .map(({ packed }) => packed)
+      .join(),
+    /"ci".*"stack.backup".*"ci".*"stack.restore"/,
+  );
+});
