@@ -56,6 +56,26 @@ test('a target is stored only if it can be used', async () => {
   assert.match(String((await create({ key })).warnings), /was used before/);
 });
 
+test('one target at a time is the default, and each weakening is a warning', async () => {
+  const update = async (...flags: string[]) =>
+    (await manager.cli(['backup-target', 'update', name, ...flags])).stderr;
+  await assert.rejects(manager.call('backup-target.update', { name, schedule: '@daily' }), /add --default/);
+  for (const policy of [{ schedule: 'often' }, { keep: {} }])
+    await assert.rejects(
+      manager.call('backup-target.update', { name, default: true, ...policy }),
+      /invalid default policy/,
+    );
+  mkdirSync(`${url}2`);
+  const second = { name: 'second', url: `${url}2`, clusterSchedule: '', schedule: '@hourly' };
+  await manager.call('backup-target.create', { ...second, default: true });
+  await assert.rejects(manager.call('backup-target.remove', { name: 'second', force: true }), /--no-default/);
+  assert.match(await update('--default'), /second is no longer the default.*to offsite \(@hourly\)/s);
+  await manager.call('backup-target.remove', { name: 'second' });
+  assert.match(await update('--keep', 'dayly=1'), /example: daily=7/);
+  assert.match(await update('--keep', 'daily=1'), /keeps fewer backups .*daily from 7 to 1/);
+  assert.match(await update('--no-default'), /no longer backed up/);
+});
+
 test('a failed save is shown until one succeeds', async () => {
   await manager.call('backup-target.update', { name, clusterSchedule: '@yearly' });
   renameSync(url, `${url}.gone`);

@@ -28,7 +28,7 @@ import type { Served } from './world/rpc.ts';
 import { type Process, VirtualTime } from './world/virtual-time.ts';
 import { Releases } from './releases.ts';
 import { Workload } from './workload.ts';
-import { TARGET } from './mix/service-settings.ts';
+import { DEFAULT_POLICY, TARGET } from './mix/service-settings.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 
@@ -224,7 +224,11 @@ class Simulation {
         () => [...(state()?.all('cluster') ?? [])][0]?.featureLevel === SUPPORTED_FEATURE_LEVEL,
         SETUP_MS,
       );
-      void this.machines.addTarget(TARGET);
+      const isDefault = this.draws.theme?.includes('setDefault');
+      void this.machines.addTarget({
+        ...TARGET,
+        ...(isDefault && { default: { ...DEFAULT_POLICY, since: 0 } }),
+      });
       await this.#until(() => state()?.count('backupTarget') === 1, SETUP_MS);
     }
     void operator.setUp(this.#workload.client()).then(() => (isDone = true));

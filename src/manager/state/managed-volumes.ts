@@ -1,6 +1,6 @@
 /** Lookups of managed volumes, their backups, operations and policies. Each index is built on its first use. */
-import type { Service } from '../../model/objects.ts';
-import { isTemplate } from '../../model/task-template.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import { isTemplate, expandTemplate, taskTemplateData } from '../../model/task-template.ts';
 import {
   hasEnded,
   type ManagedVolume,
@@ -118,15 +118,21 @@ export function servicesWithPolicies(view: StateView): Service[] {
   return services(view, ANY);
 }
 
-function namesVolume(view: StateView, service: Service, source: string, name: string): boolean {
+/** Whether a policy of the service with this source would be that of the volume. */
+export function namesVolume(view: StateView, service: Service, source: string, name: string): boolean {
   if (isMountSource(source)) return isMountedAs(service, source, name);
   if (!isTemplate(source)) return source === name;
   if (!name.startsWith(source.slice(0, source.indexOf(TEMPLATE)))) return false;
   const isIts = (slot: number): boolean => nameInSlot(source, service, slot) === name;
+  const isOnItsNode = (task: Task): boolean => {
+    const node = view.get('node', task.nodeId);
+    const expanded = node && expandTemplate(source, taskTemplateData(task, node.description));
+    return expanded?.ok === true && expanded.value === name;
+  };
   const records = view.derived(volumeIndex).records(name);
   return (
     records.some(({ user }) => user !== undefined && isIts(user.slot)) ||
-    [...view.tasksOfService(service.id)].some(({ slot }) => isIts(slot))
+    [...view.tasksOfService(service.id)].some((task) => isIts(task.slot) || isOnItsNode(task))
   );
 }
 

@@ -4,7 +4,11 @@ import { formatDuration } from '../../model/quantities.ts';
 import { PAUSE_MS_MAX } from '../../model/volumes/policy.ts';
 import type { DataItem } from './data-list.ts';
 import type { StateView } from './view.ts';
-import { managedVolumesNamed } from './managed-volumes.ts';
+import { managedVolumesNamed, namesVolume } from './managed-volumes.ts';
+import { allMounts } from '../../model/volumes/directories.ts';
+import { isNamedVolume } from '../../model/volumes/mounts.ts';
+import { mountSource } from '../../model/volumes/policy-rules.ts';
+import { shellWord } from '../../base/shell-word.ts';
 
 /** One change, as a compose key without its `x-`, and as an option of `--volume-policy`. */
 export interface PolicyChange {
@@ -28,11 +32,23 @@ export function policyAdvice(
   { name, kind, serviceIds }: DataItem,
   { key, value, option }: PolicyChange,
 ): string {
-  const spec = view.get('service', serviceIds[0] ?? '')?.spec;
-  if (spec?.labels[STACK_LABEL] === undefined)
-    return `run "swarmd service update --volume-policy source=${name},${option} ${spec?.name}"`;
+  const users = serviceIds.flatMap((id) => view.get('service', id) ?? []);
+  // Another service could only contradict the one that has a policy already.
+  const service =
+    users.find((one) =>
+      one.spec.volumePolicies?.some(({ source }) => namesVolume(view, one, source, name)),
+    ) ?? users[0];
+  if (service === undefined) return `set "x-${key}: ${value}" for it`;
+  const { spec } = service;
+  if (spec.labels[STACK_LABEL] === undefined) {
+    const source = allMounts(spec.task)
+      .map((one) => (isNamedVolume(one) ? (one.source ?? '') : mountSource(spec, one)))
+      .find((one) => namesVolume(view, service, one, name));
+    return `run "swarmd service update --volume-policy ${shellWord(`source=${source},${option}`)} ${spec.name}"`;
+  }
   const place = kind === 'volume' ? 'the top-level volume' : `its mount in ${spec.name}, in the long syntax`;
-  return `set "x-${key}: ${value}" on ${place}, and deploy`;
+  const mount = kind === 'anonymous' ? ' (add the mount if only the image declares it)' : '';
+  return `set "x-${key}: ${value}" on ${place}${mount}, and deploy`;
 }
 
 /** It names the node only if several have a volume of the name. */

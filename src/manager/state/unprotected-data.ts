@@ -5,6 +5,7 @@ import { lastGoodBackup, liveVolumesOn } from './managed-volumes.ts';
 import { OPT_IN, OPT_OUT, policyAdvice, backupCommand } from './policy-advice.ts';
 import type { StateView } from './view.ts';
 import { defaultTarget, policyOf } from './volume-policy.ts';
+import { isOfSystem } from '../../model/volumes/directories.ts';
 
 /** Null if a policy covers the data. That its backups are late or fail is a condition of the volume. */
 export function whyUnprotected(view: StateView, data: DataItem): Unprotected | null {
@@ -22,6 +23,10 @@ export function whyUnprotected(view: StateView, data: DataItem): Unprotected | n
   }
   if (defaultTarget(view) === undefined && data.isDefault)
     return { nodeId, reason: 'NoDefault', remedy: defaultAdvice(view) };
+  if (data.path === undefined || isOfSystem(data.path)) {
+    const remedy = `swarmd restores neither a device nor a system directory; back it up yourself, then ${policyAdvice(view, data, OPT_OUT)}`;
+    return { nodeId, reason: 'Unsupported', remedy };
+  }
   const first = defaultTarget(view) === undefined ? `${defaultAdvice(view)}, then ` : '';
   const remedy = `a path of the host is backed up only on request: ${first}${policyAdvice(view, data, OPT_IN)}; write ${OPT_OUT.value} instead if it needs no backup`;
   return { nodeId, reason: 'OnRequest', remedy };

@@ -57,6 +57,6 @@ export interface VolumeSize {
 export interface Unprotected {
   readonly nodeId: string;
   /** `OnRequest`: the default policy takes no path of the host. `OptedOut` is a choice, and has no remedy. */
-  readonly reason: 'NoDefault' | 'NoSchedule' | 'OnRequest' | 'OptedOut';
+  readonly reason: 'NoDefault' | 'NoSchedule' | 'OnRequest' | 'Unsupported' | 'OptedOut';
   readonly remedy: string;
 }

@@ -5,7 +5,7 @@ import type { Machines } from '../faults/membership.ts';
 import type { Archive } from '../world/archive.ts';
 import type { Ledger } from './ledger.ts';
 import type { Patch } from './recipe.ts';
-import { STACK, TARGET } from './service-settings.ts';
+import { DEFAULT_POLICY, STACK, TARGET } from './service-settings.ts';
 import { backupsOf, openOperationOf } from '../../../src/manager/state/managed-volumes.ts';
 import { hasEnded, holdsTasks, type ManagedVolume } from '../../../src/model/volumes/objects.ts';
 import { policyOf } from '../../../src/manager/state/volume-policy.ts';
@@ -24,6 +24,7 @@ export const dataActionNames = [
   'dropLeftovers',
   'loseRepository',
   'stackRestore',
+  'setDefault',
 ] as const;
 export type DataActions = Record<(typeof dataActionNames)[number], () => Promise<unknown>>;
 
@@ -125,6 +126,12 @@ export function dataActions({ archive, ledger, machines, call, anyCaller, deploy
   let isClusterLost = false;
   return {
     chooseOwner,
+    setDefault: async () => {
+      const caller = dice.chance(150) ? OPERATOR : undefined;
+      const policy = dice.chance(850) ? { default: true, ...DEFAULT_POLICY } : { default: false };
+      await call('backup-target.update', { name: TARGET.id, ...policy }, caller);
+      if (caller !== undefined) violation('data: an operator may choose the default target');
+    },
     // Once in a run. The snapshot is older than a move, whose source may not have heard of its end.
     restoreSnapshot: async () => {
       await until(() => records().length > 0);

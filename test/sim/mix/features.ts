@@ -20,6 +20,7 @@ const themeActions: readonly ActionName[] = [
   'sicken',
   'upOne',
   'stackRestore',
+  'setDefault',
 ];
 
 const actionNames = [

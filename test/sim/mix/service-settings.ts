@@ -39,6 +39,7 @@ export const TARGET: BackupTarget = {
   credentials: {},
   cluster: { schedule: '0 0 * * *', keep: { last: 1 } },
 };
+export const DEFAULT_POLICY = { schedule: '* * * * *', keep: { last: 1 } };
 /** Where a slot's own volume is mounted. */
 export const SLOT_PATH = '/slot';
 /** Each has a route and a published port, and listens where the variable of its name says. */
@@ -201,6 +202,12 @@ export const controllerSettings = {
 
 /** Only a theme draws these, because they would stall most seeds. */
 export const themeSettings = {
+  adjustedBackup: (dice, { name }) =>
+    protectedVolume(
+      dice,
+      `${name}-adjusted`,
+      dice.chance(500) ? { noBackup: true } : { backup: { exclude: ['tmp'] } },
+    ),
   soleReplica: (dice) => ({
     labels: { ...OF_PROJECT, ...(dice.chance(100) && { [VIRTUAL_IP_LABEL]: 'true' }) },
     mode: { replicas: 1 },

@@ -125,9 +125,11 @@ function mountProblem(spec: ServiceSpec, policy: VolumePolicy): string | null {
     if (!lasts || facts.locality !== 'node' || !facts.isWritten)
       return 'keeps no data that the service writes, so it cannot have a policy';
     if (policy.singleWriter) return 'needs a name to have a single writer';
-  } else if (!followsSlot(facts) || (spec.mode.kind !== 'replicated' && facts.nameDependsOn === 'slot'))
-    // Without replicas, the slot may be the node's id.
-    return 'has another name on each node or in each task, so it cannot have a policy';
+  } else if (!followsSlot(facts) || (spec.mode.kind !== 'replicated' && facts.nameDependsOn === 'slot')) {
+    // Without replicas, the slot may be the node's id. The default target takes what is named after its node.
+    if (facts.nameDependsOn === 'task' || protectsData(policy) || policy.singleWriter)
+      return 'has another name on each node or in each task, so it cannot have a policy';
+  }
   if ((policy.backup ?? policy.copies ?? policy.capture) !== undefined) {
     const unbound = volumes.filter(({ driverOptions }) => !bindsDirectory(driverOptions));
     if (

@@ -75,7 +75,8 @@ export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
     const { content } = volume;
     const { backup, copies } = policyOf(store, volume) ?? {};
     const isCaptured = content?.hasLaterBackups || JSON.stringify(before.content) !== JSON.stringify(content);
-    loss.wasUnprotected ||= !backup && !copies && isCaptured;
+    // The default policy also takes caches, and so suspends nothing.
+    loss.wasUnprotected ||= (!backup || backup.isDefault === true) && !copies && isCaptured;
     const areGivenUp =
       before.copies.length > 0 &&
       (!copies || before.copies.every(({ nodeId }) => !store.get('node', nodeId)));

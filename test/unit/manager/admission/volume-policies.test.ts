@@ -5,6 +5,10 @@ import { composePath } from '../../../../src/presentation/stack-changes.ts';
 import { clusterWithTarget, withVolume } from '../../../support/fixtures/backed-up-stack.ts';
 import { deriveEvents } from '../../../../src/manager/records/events/core/derive.ts';
 import { policyOf } from '../../../../src/manager/state/volume-policy.ts';
+import { LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
+import { put } from '../../../../src/manager/controllers/volumes/core/records.ts';
+import { withDefault } from '../../../../src/manager/controllers/backup-targets/default-target.ts';
+import { serviceUses } from '../../../../src/model/settings/levels.ts';
 
 const BACKUP = 'x-backup: { to: offsite, schedule: "@daily" }';
 const SINGLE = 'driver: rclone, x-single-writer: true';
@@ -203,4 +207,24 @@ test('a deployment says that a bind mount rules copies out', async () => {
     withVolume('x-copies: {}', 'db: { image: db, volumes: [data:/data, "/srv/conf:/conf:ro"] }'),
   );
   assert.match(warnings.join(), /shop_data gets no standby copy while shop_db also uses .srv.conf/);
+});
+
+test('a policy without a target needs the default, and changes under the default say what they end', async () => {
+  const cluster = await running(BACKUP);
+  const warningsOf = async (keys: string) => (await cluster.apply(withVolume(keys))).warnings;
+  cluster.log.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  await assert.rejects(warningsOf('x-backup: true'), /none is the default/);
+  const target = cluster.store.get('backupTarget', 'offsite') ?? assert.fail();
+  cluster.log.apply([put('backupTarget', withDefault(cluster.store, target, { default: true }, 0))]);
+  assert.deepEqual(await warningsOf('x-backup: { exclude: [tmp] }'), []);
+  assert.deepEqual(await warningsOf(''), [
+    'volume shop_data falls back to the default policy of offsite; its backups stay',
+  ]);
+  assert.deepEqual(await warningsOf('x-backup: false'), [ENDED]);
+  assert.equal(policyOf(cluster.store, { name: 'shop_data' })?.backup, undefined);
+  assert.ok(
+    serviceUses.some((use) => use.level === LEVEL_0_4 && use.isUsed(cluster.service('shop_db').spec)),
+  );
+  await cluster.rollBack(3);
+  assert.equal(policyOf(cluster.store, { name: 'shop_data' })?.backup?.to, 'offsite');
 });

@@ -165,7 +165,10 @@ test("the cluster's backup becomes overdue too, but none that is only on demand"
 });
 
 test("a failed verification of the cluster's backups is one alert and a finding, until one passes", async (t) => {
-  const { pass, alerts, put, events, elect, cluster } = await setUp(t, '');
+  const { pass, alerts, put, events, elect, cluster } = await setUp(
+    t,
+    'x-backup: { to: offsite, schedule: "@yearly" }',
+  );
   const verify = async (error: string) => {
     const at = cluster.log.nowMs;
     put('backupTarget', 'offsite', {
