@@ -119,6 +119,12 @@ export function canLinkPods(capabilities: NetworkCapabilities, engineHost: strin
   return canEnter && capabilities.features?.policyRouting === true;
 }
 
+export function withDirectories(description: NodeDescription, local: readonly string[]): NodeDescription {
+  const { volumes } = description;
+  if (volumes === undefined || local.length === 0) return description;
+  return { ...description, volumes: mergedVolumes([volumes, { engineId: '', local, other: [] }]) };
+}
+
 /** The engine's volumes and those of processes. */
 function mergedVolumes(reports: readonly NodeVolumes[]): NodeVolumes {
   return {

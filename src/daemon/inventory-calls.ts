@@ -19,6 +19,7 @@ export function withInventoryCalls(
   handlers: RpcHandlers,
   nodeId: string,
   { engineHost, dataDir }: { readonly engineHost: string | null; readonly dataDir: string },
+  forgetDirectory?: (name: string) => Promise<void>,
 ): RpcHandlers {
   const engine = (signal: AbortSignal): EngineRequest => {
     if (engineHost === null) throw failedPrecondition('the node has no container engine');
@@ -37,6 +38,8 @@ export function withInventoryCalls(
     [REMOVE_VOLUME_METHOD]: async (params, { signal }) => {
       const volume = params as { stack: string | null; name: string };
       const { stack, name } = volume;
+      // The user's files stay.
+      await forgetDirectory?.(name);
       if (stack !== null || (engineHost !== null && !(await hasVolume(dataDir, name))))
         return await removeEngineVolume(engine(signal), nodeId, volume);
       // Lists show the two as one, so a person may know of only one.

@@ -11,6 +11,7 @@ import type { NodeVolumes, NodeVolumesDependencies } from '../worker/volumes/nod
 import { callManagers } from './manager-client.ts';
 import { connectForTransfer, type MemberImagesDependencies } from './member-images.ts';
 import type { NodeOptions } from './types.ts';
+import { KnownDirectories } from '../worker/volumes/paths/known.ts';
 
 /** How long a stopping daemon waits for aborted steps and their hooks. */
 const STOP_STEPS_MS = 10_000;
@@ -21,6 +22,7 @@ type Dependencies = MemberImagesDependencies &
 
 export class MemberVolumes {
   readonly hooks: OwedHooks;
+  readonly directories: KnownDirectories;
   readonly #options: NodeOptions;
   readonly #member: Dependencies;
   readonly #root: string;
@@ -30,6 +32,7 @@ export class MemberVolumes {
     this.#options = options;
     this.#member = member;
     this.#root = join(options.dataDir, 'volume-data');
+    this.directories = new KnownDirectories(options.dataDir);
     this.hooks = new OwedHooks(join(this.#root, 'hooks'), {
       ...member,
       killHook: (runId, signal) => killHook(runId, member.clock, signal),
@@ -47,6 +50,7 @@ export class MemberVolumes {
 
   /** Undoes what a crash interrupted. It must end before the worker starts a task. */
   async start(): Promise<void> {
+    await this.directories.load();
     if (existsSync(this.#root)) await this.#load();
   }
 
@@ -73,6 +77,7 @@ export class MemberVolumes {
           log: member.log.child({ part: 'volumes' }),
           dataDir,
           root: this.#root,
+          directories: this.directories,
           runHooks: this.hooks.run,
           engineHost: runtimes.includes('docker') ? engineHost : null,
           connect: (source, signal) => connectForTransfer(member, source, signal),

@@ -51,7 +51,7 @@ import { readBindings } from '../worker/tasks/port-faults.ts';
 import type { RoutingState, Runtime } from '../worker/types.ts';
 import { askHelper } from './credential-helpers.ts';
 import { hostNetworks } from './addresses.ts';
-import { canLinkPods, listenersOf, nodeDescriber } from './describe.ts';
+import { canLinkPods, listenersOf, nodeDescriber, withDirectories } from './describe.ts';
 import { emulatedArchitectures } from './emulators.ts';
 import type { Identity } from './identity/identity.ts';
 import { Predecessors } from './recovery/predecessors.ts';
@@ -77,6 +77,8 @@ export interface WorkerAssemblyDependencies {
   readonly clusterImages?: NodeImages;
   readonly sessionStreams?: RpcHandlers['streams'];
   readonly readSyncs?: ReadSyncs;
+  /** The names of the projects' directories that are at home here. */
+  directories?(): Promise<readonly string[]>;
   /** The problems of the node's other parts. */
   warnings?(): readonly string[];
   connect(
@@ -325,7 +327,7 @@ export class WorkerAssembly {
           const certificateAuthority = dependencies.certificateAuthority();
           const goneContainers = this.#networks.containers?.gone ?? [];
           const emulates = await emulatedArchitectures();
-          const description = await describe();
+          const description = withDirectories(await describe(), (await dependencies.directories?.()) ?? []);
           this.#hadEngine ||= description.runtimes.includes('docker');
           await this.#host.refresh();
           const slowness = await this.#slowness.read();

@@ -227,6 +227,59 @@ test('a snapshot becomes kept data beside a volume that is in use', async () => 
   assert.doesNotMatch(await sh(`docker rm -f user; docker volume rm small ${keptAs}; ls $V`), /scratch/);
 });
 
+const atPath = (id: string, path: string, epoch = 1): VolumeRef => ({
+  ...ref(id, epoch),
+  name: `s_host.${id}`,
+  path: join(host.directory, path),
+});
+const captureOf = (volume: VolumeRef): Promise<Steps['capture']['result']> =>
+  step('capture', {
+    items: [{ volume, key: 'key', keep: [] }],
+    capture: { mode: 'pause', maxPauseMs: 60_000 },
+    runsHooks: false,
+  });
+
+for (const [id, file, setup] of [
+  ['link', '/file', 'mkdir disk; ln -s ../disk app/link'],
+  ['point', '/file', 'mkdir app/point; mount -t tmpfs tmpfs app/point'],
+  ['single', '', 'touch app/single'],
+] as const)
+  test(`a host path is restored in place, and a stopped container sees it: ${id}`, async () => {
+    const path = `app/${id}`;
+    await sh(`mkdir -p app; ${setup}; echo old >${path}${file}; chown 70:71 ${path}; chmod 750 ${path}
+      docker run -d --network none --name ${id} -v $PWD/${path}:/data ${BUSYBOX_IMAGE} sleep 600`);
+    const { captured, pausedMs } = await captureOf(atPath(id, path));
+    assert.ok(pausedMs > 0);
+    await sh(`echo later >${path}${file}; chown 0:0 ${path}; chmod 755 ${path}`);
+    const item = { volume: atPath(id, path, 2), snapshot: captured[0]?.snapshot ?? '' };
+    await step('stage', { ...item, source: { key: 'key' }, sizeBytes: 1 });
+    assert.match(JSON.stringify(await step('activate', { items: [item] })), /runs on volume/);
+    await sh(`docker kill ${id}`);
+    const result = await step('activate', { items: [item] });
+    const [kept] = 'keptAs' in result ? result.keptAs : assert.fail(result.refusal);
+    assert.equal(
+      await sh(`echo $(docker start ${id}; docker exec ${id} cat /data${file}; stat -Lc %u:%g:%a ${path}; cat $V/${kept}/_data/file
+        find . -maxdepth 3 -name .swarmd-data)`),
+      `${id} old 70:71:750 later`,
+    );
+    await sh(`docker rm -f ${id}; docker volume rm ${kept}; ! mountpoint -q ${path} || umount ${path}`);
+  });
+
+test("a link that a container made is not followed, and the daemon's data is not read", async () => {
+  await sh(
+    `mkdir open private; docker run --name linker --network none -v $PWD/open:/open ${BUSYBOX_IMAGE} ln -s ../private /open/data`,
+  );
+  const volume = atPath('linked', 'open/data');
+  await assert.rejects(captureOf(volume), /open\/data is not followed/);
+  await assert.rejects(
+    step('stage', { volume, snapshot: 'any', source: { key: 'key' }, sizeBytes: 1 }),
+    /is not followed/,
+  );
+  for (const path of ['node', 'engine'])
+    await assert.rejects(captureOf(atPath('own', path)), /overlaps the data of swarmd/);
+  await sh('docker rm linker');
+});
+
 test('a volume may be a btrfs subvolume, but not contain one', async () => {
   await sh(`mkdir btrfs; truncate -s 128M btrfs.img; mkfs.btrfs -q btrfs.img; mount -o loop btrfs.img btrfs
     btrfs subvolume create btrfs/top; mkdir btrfs/top/d; echo x >btrfs/top/d/file

@@ -7,6 +7,7 @@ import { silentLogger } from '../../src/base/log.ts';
 import type { StepRequest } from '../../src/model/volumes/steps.ts';
 import { TICK_MS } from '../../src/worker/volumes/capture/quiet.ts';
 import { NodeVolumes } from '../../src/worker/volumes/node-volumes.ts';
+import { KnownDirectories } from '../../src/worker/volumes/paths/known.ts';
 
 const [dataDir = '', engineHost = ''] = process.argv.slice(2);
 const alone = (): Promise<never> => Promise.reject(new Error('there is no other node'));
@@ -26,6 +27,7 @@ const opened = NodeVolumes.open({
       return clock.setTimer(delayMs, callback);
     },
   },
+  directories: new KnownDirectories(dataDir),
   log: silentLogger,
   connect: alone,
   admit: alone,

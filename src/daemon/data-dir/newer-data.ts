@@ -18,6 +18,7 @@ export async function rejectNewerData(dataDir: string): Promise<void> {
     ...(await processFiles(join(dataDir, 'tasks'))),
     join(dataDir, 'leftovers.json'),
     join(dataDir, 'volume-data', 'ledger.json'),
+    join(dataDir, 'directories.json'),
   ];
   for (const path of ofWorker) await rejectNewerFile(path, WORKER_FORMAT);
 }

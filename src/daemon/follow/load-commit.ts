@@ -10,7 +10,7 @@ import { decodeText } from '../../base/text-file.ts';
 import { toDefinition } from '../../stacks/compose/definition.ts';
 import type { ReadFile, ReadMode } from '../../stacks/compose/load-context.ts';
 import { type LoadStackInput, loadStack, type StackPlan } from '../../stacks/compose/load-stack.ts';
-import { DEFAULT_FILES } from '../../stacks/compose/paths.ts';
+import { DEFAULT_FILES } from '../../model/stack/file-names.ts';
 import { withVariableFiles } from '../../stacks/compose/variables.ts';
 import { readManifests } from '../../stacks/formats/detect.ts';
 import { givenManifests } from '../../stacks/formats/kubernetes/given.ts';

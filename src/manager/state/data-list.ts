@@ -10,7 +10,7 @@ import {
 } from '../../model/placement/local-volumes.ts';
 import { isPinnedTo, parseAnonymous } from '../../model/stack/project.ts';
 import { hasRun, isLive } from '../../model/task-state.ts';
-import { allMounts, boundPath, directoryAt, asVolumes } from '../../model/volumes/directories.ts';
+import { allMounts, boundPath, directoryAt, isHostName, asVolumes } from '../../model/volumes/directories.ts';
 import { classifyMount, isNamedVolume } from '../../model/volumes/mounts.ts';
 import { nameInSlot } from '../../model/volumes/policy-rules.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
@@ -203,5 +203,5 @@ export function dataNamed(view: StateView, name: string): readonly DataItem[] {
 
 /** Spares the names of other data the cost of the list. */
 export function hostPathsNamed(view: StateView, name: string): DataItem[] {
-  return name.includes('_host.') ? dataNamed(view, name).filter(({ kind }) => kind === 'host') : [];
+  return isHostName(name) ? dataNamed(view, name).filter(({ kind }) => kind === 'host') : [];
 }

@@ -16,6 +16,7 @@ const volume = z.object({
   runtime: z.enum(['docker', 'process']),
   labels: record(text),
   epoch: integer(0),
+  targets: list(nonEmptyText).exactOptional(),
   path: hostPath.exactOptional(),
   isFile: z.literal(true).exactOptional(),
 });

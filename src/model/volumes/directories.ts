@@ -62,6 +62,11 @@ export function isBindName(name: string): boolean {
   return stackOfBind(name) !== undefined;
 }
 
+/** Whether the name stands for a host path that is no directory of a project. */
+export function isHostName(name: string): boolean {
+  return name.includes('_host.');
+}
+
 export function stackOfBind(name: string): string | undefined {
   return /^(.+?)_bind\./.exec(name)?.[1];
 }

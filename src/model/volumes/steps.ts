@@ -18,6 +18,8 @@ export type VolumeRef = Pick<ManagedVolume, 'id' | 'name' | 'runtime' | 'labels'
   /** On this node the data is this host path, and no volume of the runtime. */
   readonly path?: string;
   readonly isFile?: true;
+  /** The directories of backup targets, which the path must not overlap. */
+  readonly targets?: readonly string[];
 };
 
 /** A repository at a target. */

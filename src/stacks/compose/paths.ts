@@ -9,6 +9,3 @@ export function absolutePath(context: Pick<LoadContext, 'directory' | 'home'>, p
   if (isAbsolute(path) || /^[A-Za-z]:[\\/]/.test(path) || path.startsWith('\\')) return path;
   return join(context.directory, path).replace(/(.)\/+$/, '$1');
 }
-
-/** The files that Compose looks for, in the order in which it prefers them. */
-export const DEFAULT_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];

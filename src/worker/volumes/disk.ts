@@ -46,15 +46,16 @@ export async function isEmpty(path: string): Promise<boolean> {
 /** A mount point below the directory, relative to it. The mounts of tasks are in other namespaces, and do not count. */
 export async function mountBelow(directory: string): Promise<string | undefined> {
   const prefix = `${(await realpath(directory).catch(ignoreMissing)) ?? directory}/`;
+  return (await mountPoints()).find((point) => point.startsWith(prefix))?.slice(prefix.length);
+}
+
+export async function mountPoints(): Promise<string[]> {
   return (await readFile('/proc/self/mounts', 'utf8'))
     .split('\n')
-    .map((line) =>
-      line
-        .split(' ')[1]
-        ?.replaceAll(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))),
-    )
-    .find((point) => point?.startsWith(prefix))
-    ?.slice(prefix.length);
+    .flatMap((line) => line.split(' ')[1] ?? [])
+    .map((point) =>
+      point.replaceAll(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))),
+    );
 }
 
 /** A btrfs subvolume below the directory, relative to it. `cp`, `find` and `du` take one for another file system. */
@@ -101,7 +102,7 @@ export async function requireRoom(path: string, neededBytes: number, purpose: st
       : 'is nearly full';
   throw new SwarmdError(
     'RESOURCE_EXHAUSTED',
-    `not enough room ${purpose}: the disk of ${path} ${amount}; free some space there`,
+    `not enough room ${purpose}: the disk of ${await realpath(path)} ${amount}; free some space there`,
   );
 }
 

@@ -1,4 +1,5 @@
 /** What a node must remember of its volumes through a crash. One file, so that one write commits an activation. */
+import type { Stats } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { syncDirectory, writeFileAtomically } from '../../base/durable-files.ts';
@@ -17,13 +18,33 @@ export interface Rename {
   readonly inode: string;
 }
 
+export type Attributes = Pick<Stats, 'uid' | 'gid' | 'mode' | 'mtimeMs'>;
+
+/** The replacement of a host path's contents. Its paths have no links. */
+export interface Swap {
+  readonly path: string;
+  readonly isFile: boolean;
+  readonly staged: string;
+  readonly kept: string;
+  /** Null if the path did not exist. */
+  readonly before: Attributes | null;
+  /** An undo needs these, which may be mounted after the daemon starts. */
+  readonly mounts: readonly string[];
+}
+
 /** How to undo an activation that is not committed. */
 export interface Journal {
   readonly created: readonly Pick<VolumeRef, 'name' | 'runtime'>[];
   readonly renames: readonly Rename[];
+  readonly swaps?: readonly Swap[];
+  /** The earlier contents of all swaps are saved. */
+  readonly isFilling?: boolean;
 }
 
-interface Content {
+/** Lists of host paths: the scratch directories to remove, and those that were captured as single files. */
+type PathList = 'scratches' | 'files';
+
+interface Content extends Partial<Record<PathList, readonly string[]>> {
   /** By volume id. `keptAs` is present while the data that was activated for the epoch is in place. */
   readonly volumes: Readonly<Record<string, { readonly epoch: number; readonly keptAs?: readonly string[] }>>;
   readonly journal: Journal | null;
@@ -81,9 +102,25 @@ export class Ledger implements Epochs {
       if (epoch > this.epochOf(id)) await this.write({ volumes: { [id]: { epoch } } });
   }
 
+  marked(list: PathList): readonly string[] {
+    return this.#content[list] ?? [];
+  }
+
+  async mark(list: PathList, path: string, isMarked: boolean): Promise<void> {
+    if (this.marked(list).includes(path) === isMarked) return;
+    await this.#update(() => ({
+      [list]: [...this.marked(list).filter((one) => one !== path), ...(isMarked ? [path] : [])],
+    }));
+  }
+
   /** Other volumes keep their entries. */
   write(change: Partial<Content>): Promise<void> {
+    return this.#update(() => change);
+  }
+
+  #update(changeOf: () => Partial<Content>): Promise<void> {
     return this.#writes.run(NEVER, async () => {
+      const change = changeOf();
       const next = { ...this.#content, ...change, volumes: { ...this.#content.volumes, ...change.volumes } };
       await writeFileAtomically(this.#path, encodeWorkerFile(next));
       this.#content = next;

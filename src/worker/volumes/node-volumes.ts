@@ -2,7 +2,7 @@
  * A node's side of volume operations. Its files are in `<dataDir>/volume-data`: the ledger, the lists of what is paused,
  * and a directory for each volume with its repositories.
  */
-import { mkdir } from 'node:fs/promises';
+import { mkdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { timeLimit } from '../../base/abort.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
@@ -29,6 +29,10 @@ import { engineStore } from './stores/engine.ts';
 import { processStore } from './stores/process.ts';
 import type { StoredVolume, StoreOf, VolumeStore } from './stores/types.ts';
 import { VolumeSwitch } from './switch.ts';
+import { isHostName } from '../../model/volumes/directories.ts';
+import { HostPaths } from './paths/host-paths.ts';
+import type { KnownDirectories } from './paths/known.ts';
+import { isExposed, Scratches, workDirectoryOf } from './paths/scratches.ts';
 
 const RECOVERY_RETRY_MS = 2_000;
 
@@ -41,6 +45,7 @@ export interface NodeVolumesDependencies extends Pick<MirrorDependencies, 'conne
   readonly engineHost: string | null;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly directories: KnownDirectories;
   readonly runHooks: CaptureContext['runHooks'];
   /** Volumes were created or removed. It must not reject. */
   onChange(): Promise<void>;
@@ -58,10 +63,15 @@ export class NodeVolumes {
   readonly #dependencies: NodeVolumesDependencies;
   readonly #restic: Restic;
   readonly #switch: VolumeSwitch;
+  readonly #paths: HostPaths;
+  readonly #scratches: Scratches;
   readonly #runner: StepRunner;
   readonly #runtimes = new Map<RuntimeName, RuntimeVolumes>();
   /** By volume id. No staging directory outlives the daemon. */
-  readonly #staged = new Map<string, { readonly snapshot: string; readonly directory: string }>();
+  readonly #staged = new Map<
+    string,
+    { readonly snapshot: string; readonly directory: string; readonly work: string | null }
+  >();
   readonly #running = new Set<Promise<unknown>>();
   readonly #abort = new AbortController();
   readonly #storeOf: StoreOf = (runtime) => this.#runtime(runtime).store;
@@ -72,6 +82,8 @@ export class NodeVolumes {
   static async open(dependencies: NodeVolumesDependencies): Promise<NodeVolumes> {
     const volumes = new NodeVolumes(dependencies, await Ledger.open(join(dependencies.root, 'ledger.json')));
     await volumes.#switch.undoRenames();
+    // Its disk may be mounted later. The leader holds the tasks of that path until the node has answered.
+    await volumes.#switch.undoSwaps().catch(() => {});
     for (const runtime of volumes.#runtimes.keys()) void volumes.#track(volumes.#keepRecovering(runtime, 0));
     return volumes;
   }
@@ -91,7 +103,9 @@ export class NodeVolumes {
     if (engineHost !== null) add('docker', engineStore(engineHost, dataDir, dependencies));
     this.#restic = new Restic({ directory: join(dataDir, 'restic'), dockerHost: engineHost, clock, log });
     this.mirror = new Mirror({ ...dependencies, directoryOf: this.#repositoriesOf });
-    this.#switch = new VolumeSwitch(ledger, this.#storeOf, clock);
+    this.#paths = new HostPaths(dataDir, ledger, this.#storeOf);
+    this.#scratches = new Scratches(ledger);
+    this.#switch = new VolumeSwitch(ledger, this.#storeOf, clock, this.#paths, this.#scratches);
     this.#runner = serialized(this.#handlers(), ledger);
   }
 
@@ -112,6 +126,7 @@ export class NodeVolumes {
   };
 
   async has({ name, runtime }: Pick<VolumeRef, 'name' | 'runtime'>, signal: AbortSignal): Promise<boolean> {
+    if (this.#dependencies.directories.has(name) || isHostName(name)) return true;
     return (await this.#storeOf(runtime).find(name, signal)) !== null;
   }
 
@@ -119,11 +134,13 @@ export class NodeVolumes {
   async stop(): Promise<void> {
     this.#abort.abort(new SwarmdError('UNAVAILABLE', 'the node is stopping'));
     await Promise.allSettled(this.#running);
+    await this.#scratches.close();
   }
 
   /** For a node that leaves, after {@link stop}. */
   async removeScratch(): Promise<void> {
     await this.#switch.recover();
+    await this.#scratches.sweep();
     for (const { store } of this.#runtimes.values()) await store.removeScratch();
   }
 
@@ -142,10 +159,13 @@ export class NodeVolumes {
     const own = this.#runtime(runtime);
     await own.pauses.resumeAbandoned();
     await this.#switch.recover();
-    own.swept ??= own.store.removeScratch().catch((error: unknown) => {
-      own.swept = null;
-      throw error;
-    });
+    own.swept ??= own.store
+      .removeScratch()
+      .then(() => this.#scratches.sweep())
+      .catch((error: unknown) => {
+        own.swept = null;
+        throw error;
+      });
     await own.swept;
   }
 
@@ -166,9 +186,14 @@ export class NodeVolumes {
     }
   }
 
-  async #placed({ id, name, runtime }: VolumeRef, signal: AbortSignal): Promise<Placed> {
-    const directory = (await this.#storeOf(runtime).find(name, signal))?.directory;
-    const createdAt = directory ? await birthTime(directory, signal) : '';
+  async #placed(volume: VolumeRef, signal: AbortSignal): Promise<Placed> {
+    const { id, name } = volume;
+    const path = await this.#paths.boundPath(volume, signal);
+    if (path !== null && !isHostName(name)) await this.#dependencies.directories.set(name, path);
+    await using held = new AsyncDisposableStack();
+    // The activation is committed, so a path that has become unreadable must not fail the answer.
+    const found = await this.#paths.open(volume, held, signal).catch(() => null);
+    const createdAt = found?.directory && !found.isFile ? await birthTime(found.directory, signal) : '';
     return { id, createdAt, at: this.#dependencies.clock.nowMs() };
   }
 
@@ -179,6 +204,8 @@ export class NodeVolumes {
       ...this.#dependencies,
       restic,
       storeOf: this.#storeOf,
+      paths: this.#paths,
+      scratches: this.#scratches,
       homeOf: this.#homeOf,
       pausesOf: (runtime: RuntimeName) => this.#runtime(runtime).pauses,
     };
@@ -200,9 +227,12 @@ export class NodeVolumes {
         );
         return null;
       },
-      stage: (params, signal, onProgress) => this.#stage(params, signal, onProgress).then(() => null),
+      stage: async (params, signal, onProgress) => {
+        await this.#stage(params, await this.#replaced(params.volume, signal), signal, onProgress);
+        return null;
+      },
       keep: async (params, signal, onProgress) => {
-        const directory = await this.#stage(params, signal, onProgress);
+        const directory = await this.#stage(params, null, signal, onProgress);
         const keptAs = await this.#switch
           .keep(params.volume, directory, signal)
           .finally(() => this.#unstage(params.volume));
@@ -216,15 +246,14 @@ export class NodeVolumes {
         });
         const result = await this.#switch.activate(staged, signal);
         if ('keptAs' in result) for (const { volume } of items) await this.#unstage(volume);
+        const activated = 'refusal' in result ? [] : items;
+        const placed = await Promise.all(activated.map(({ volume }) => this.#placed(volume, signal)));
         await onChange();
-        if ('refusal' in result) return result;
-        return {
-          ...result,
-          placed: await Promise.all(items.map(({ volume }) => this.#placed(volume, signal))),
-        };
+        return 'refusal' in result ? result : { ...result, placed };
       },
       setAside: async ({ volume }, signal) => {
         const keptAs = await this.#switch.setAside(volume, signal);
+        await this.#dependencies.directories.set(volume.name);
         await onChange();
         return { keptAs };
       },
@@ -244,17 +273,30 @@ export class NodeVolumes {
     };
   }
 
-  async #stage(
-    { volume, source, snapshot, sizeBytes }: Steps['stage']['params'],
-    signal: AbortSignal,
-    onProgress: OnProgress,
-  ): Promise<string> {
-    const replaced = await this.#switch.findReplaceable(volume, signal);
+  /** Fails if the volume's data cannot be replaced. */
+  async #replaced(volume: VolumeRef, signal: AbortSignal): Promise<StoredVolume | null> {
+    const replaced =
+      (await this.#paths.findReplaceable(volume, signal)) ??
+      (await this.#switch.findReplaceable(volume, signal));
     const mount = replaced && (await mountBelow(replaced.directory));
     if (mount)
       throw failedPrecondition(
         `volume ${volume.name} has another file system mounted at ${join(replaced.directory, mount)}, which would go with the replaced data; unmount it first`,
       );
+    return replaced;
+  }
+
+  async #stage(
+    { volume, source, snapshot, sizeBytes }: Steps['stage']['params'],
+    replaced: StoredVolume | null,
+    signal: AbortSignal,
+    onProgress: OnProgress,
+  ): Promise<string> {
+    const store = this.#storeOf(volume.runtime);
+    const work = await workDirectoryOf(store, replaced);
+    // What a container could have changed is not built on.
+    const isFresh = work !== null && (await isExposed(store, work));
+    if (isFresh || this.#staged.get(volume.id)?.work !== work) await this.#unstage(volume);
     const repository =
       'key' in source
         ? {
@@ -266,15 +308,15 @@ export class NodeVolumes {
     this.#staged.delete(volume.id);
     const purpose = `for the data of volume ${volume.name}`;
     try {
-      const scratch = await this.#storeOf(volume.runtime).scratch(volume.id);
+      const scratch = await this.#scratches.create(store, volume.id, work);
       const directory = join(scratch, 'data');
       if (base === undefined) await requireRoom(scratch, sizeBytes, purpose);
       await withinRoom([scratch], purpose, { clock: this.#dependencies.clock, signal }, (inner) =>
-        this.#restic.restore(repository, snapshot, directory, { signal: inner, onProgress, base }),
+        this.#restic.restore(repository, snapshot, directory, { signal: inner, onProgress, base, isFresh }),
       );
       await syncFileSystem(directory, signal);
       await requireRoom(scratch, 0, purpose);
-      this.#staged.set(volume.id, { snapshot, directory });
+      this.#staged.set(volume.id, { snapshot, work, directory: join(await realpath(scratch), 'data') });
       return directory;
     } catch (error) {
       // If this fails too, `discard` or the next daemon removes it.
@@ -285,22 +327,27 @@ export class NodeVolumes {
 
   async #unstage({ id, runtime }: VolumeRef): Promise<void> {
     this.#staged.delete(id);
-    await this.#runtimes.get(runtime)?.store.removeScratch(id);
+    if (this.#runtimes.has(runtime)) await this.#scratches.remove(this.#storeOf(runtime), id);
   }
 
   async #measure(
-    { names, withinMs }: Steps['measure']['params'],
+    { names, withinMs, paths = {} }: Steps['measure']['params'],
     signal: AbortSignal,
   ): Promise<Steps['measure']['result']> {
     const found = new Map<string, StoredVolume>();
+    await using held = new AsyncDisposableStack();
     let freeBytes: number | null = null;
     // The engine comes last, and so counts if it answers.
-    for (const { store } of this.#runtimes.values()) {
+    for (const [runtime, { store }] of this.#runtimes) {
       const root = await store.root(signal).catch(() => null);
       if (root === null) continue;
       freeBytes = await roomBytes(root).catch(() => null);
       for (const name of names) {
-        const volume = await store.find(name, signal);
+        const volume = await this.#paths.inspect(
+          { name, runtime, labels: {}, ...(Object.hasOwn(paths, name) && { path: paths[name] as string }) },
+          held,
+          signal,
+        );
         if (volume !== null) found.set(name, volume);
       }
     }
@@ -311,6 +358,7 @@ export class NodeVolumes {
         directory === null ? null : await usedBytes(directory, limit.signal).catch(() => null);
       volumes.push({ name, sizeBytes, ...(unmovable === undefined ? {} : { unmovable }) });
     }
-    return { volumes, freeBytes };
+    // A path may be on another disk, which the step `stage` looks at.
+    return { volumes, freeBytes: Object.keys(paths).length > 0 ? null : freeBytes };
   }
 }

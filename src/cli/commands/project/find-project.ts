@@ -3,7 +3,7 @@ import { statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { LoadStackInput } from '../../../stacks/compose/load-stack.ts';
-import { DEFAULT_FILES } from '../../../stacks/compose/paths.ts';
+import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { Lookup } from '../../../stacks/compose/substitute.ts';
 import type { CliEnv } from '../../context.ts';

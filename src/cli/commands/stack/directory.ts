@@ -2,7 +2,7 @@
 import { type Dirent, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { SwarmdError } from '../../../base/errors.ts';
-import { DEFAULT_FILES } from '../../../stacks/compose/paths.ts';
+import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
 import type { CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 

@@ -178,7 +178,8 @@ async function activate(run: Run, taken: readonly Taken[]): Promise<void> {
   }
   run.note(
     ...result.keptAs.map(
-      (name) => `the data that this replaced is kept as volume ${name} on node ${hostname}`,
+      (name) =>
+        `the data that this replaced is kept ${name.startsWith('/') ? 'in' : 'as volume'} ${name} on node ${hostname}`,
     ),
   );
   await run.succeed(result.placed);

@@ -1,6 +1,6 @@
 /** Captures volumes at one moment (ADR 101). Invariant: no pause waits for a network. */
-import { constants, copyFile, statfs, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { constants, copyFile, mkdir, statfs, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import {
   errorMessage,
   failedPrecondition,
@@ -32,6 +32,9 @@ import type { OwedHooks } from './owed-hooks.ts';
 import { allEnded, type Pauses } from './pause.ts';
 import { type QuietWork, type VolumeSet, whileQuiet } from './quiet.ts';
 import { Series, type SeriesContext } from './series.ts';
+import type { HostPaths } from '../paths/host-paths.ts';
+import { isExposed, type Scratches, WORK_DIRECTORY, workDirectoryOf } from '../paths/scratches.ts';
+import { FILE_ENTRY } from '../../../model/volumes/directories.ts';
 
 /** The magic numbers of XFS, btrfs, bcachefs and ZFS. */
 const MAY_HAVE_REFLINKS = [0x58465342, BTRFS_MAGIC, 0xca451a4e, 0x2fc12fc1];
@@ -42,6 +45,8 @@ const PURPOSE = 'to capture a volume';
 export interface CaptureContext extends SeriesContext {
   readonly log: Logger;
   readonly storeOf: StoreOf;
+  readonly paths: HostPaths;
+  readonly scratches: Scratches;
   readonly runHooks: OwedHooks['run'];
   pausesOf(runtime: VolumeRef['runtime']): Pauses;
   homeOf(volumeId: string): string;
@@ -78,24 +83,34 @@ export class Capture {
   }
 
   async run(signal: AbortSignal): Promise<Result> {
-    const { storeOf, restic, log } = this.#context;
+    const { paths, restic, log } = this.#context;
+    await using held = new AsyncDisposableStack();
     for (const item of this.#params.items) {
-      const { name, runtime } = item.volume;
-      const found = await storeOf(runtime).find(name, signal);
+      const { name } = item.volume;
+      const found = await paths.open(item.volume, held, signal);
       if (found === null) throw new SwarmdError('NOT_FOUND', `volume ${name} does not exist on its node`);
       if (found.directory === null)
         throw failedPrecondition(`volume ${name} cannot be read: ${found.unmovable}`);
+      await paths.settleKind(item.volume, found);
+      const shown = found.hostPath ?? found.directory;
       const mount = await mountBelow(found.boundAt ?? found.directory);
       if (mount !== undefined)
         throw failedPrecondition(
-          `volume ${name} has another file system mounted at ${join(found.directory, mount)}, whose files would be left out; unmount it, and give the service a separate volume for it`,
+          `volume ${name} has another file system mounted at ${join(shown, mount)}, whose files would be left out; unmount it, and give the service a separate volume for it`,
         );
       const subvolume = await subvolumeBelow(found.directory, signal);
       if (subvolume !== undefined)
         throw failedPrecondition(
-          `volume ${name} has a btrfs subvolume at ${join(found.directory, subvolume)}, whose files would be left out; replace it with a directory`,
+          `volume ${name} has a btrfs subvolume at ${join(shown, subvolume)}, whose files would be left out; replace it with a directory`,
         );
-      this.#sources.push({ ...found, directory: found.directory, item });
+      const hasWork =
+        found.isFile === false && (await inodeOf(join(found.directory, WORK_DIRECTORY))) !== null;
+      const exclude = [...(item.exclude ?? []), WORK_DIRECTORY];
+      this.#sources.push({
+        ...found,
+        directory: found.directory,
+        item: hasWork ? { ...item, exclude } : item,
+      });
     }
     await restic.ready(signal);
     const captured = await this.#attempt(signal)
@@ -147,6 +162,7 @@ export class Capture {
         item: { remote },
         labels,
         directory,
+        isFile,
       } of this.#parts) {
         let { snapshot } = series.result;
         if (series.isLocal && remote !== undefined) {
@@ -160,8 +176,9 @@ export class Capture {
           snapshot,
           sizeBytes,
           labels,
-          createdAt: await birthTime(directory, signal),
-          ...(await fileAges(directory, signal)),
+          // Editors replace a file whenever they save it.
+          createdAt: isFile ? '' : await birthTime(directory, signal),
+          ...(!isFile && (await fileAges(directory, signal))),
         });
       }
     } finally {
@@ -237,22 +254,29 @@ export class Capture {
     if (this.#params.moment?.mayClone === false) return false;
     const clones = new Map<string, string>();
     await using cleanup = new AsyncDisposableStack();
-    for (const {
-      directory,
-      item: { volume },
-    } of this.#sources) {
+    const { scratches } = this.#context;
+    for (const source of this.#sources) {
+      const [{ directory, hostPath }, { volume }] = [source, source.item];
       if (!MAY_HAVE_REFLINKS.includes((await statfs(directory)).type >>> 0)) return false;
       const [store, key] = [this.#context.storeOf(volume.runtime), cloneKey(volume)];
-      await store.removeScratch(key);
+      const work = await workDirectoryOf(store, source);
+      if (work !== null && (dirname(work) === hostPath || (await isExposed(store, work)))) return false;
+      await scratches.remove(store, key);
       cleanup.defer(() =>
-        store.removeScratch(key).catch((error: unknown) => {
+        scratches.remove(store, key).catch((error: unknown) => {
           this.#warnings.push(
             `the clone of volume ${volume.name} could not be removed: ${errorMessage(error)}`,
           );
         }),
       );
-      const scratch = await store.scratch(key);
-      if (!(await hasReflinks(scratch))) return false;
+      const scratch = await scratches.create(store, key, work).catch((error: unknown) => {
+        // The daemon may be unable to write beside the path.
+        if (work === null) throw error;
+        return null;
+      });
+      if (scratch === null || !(await hasReflinks(scratch))) return false;
+      // The clone of a file that has become a link is a link, which restic does not follow in a directory.
+      if (source.isFile) await mkdir(join(scratch, 'data'));
       clones.set(directory, join(scratch, 'data'));
     }
     const cloneOf = ({ directory }: Source): string => clones.get(directory) as string;
@@ -260,7 +284,14 @@ export class Capture {
       let isCloned = true;
       const clone = (part: Part, inner: AbortSignal): Promise<unknown> =>
         runTool(
-          ['cp', '-axT', '--preserve=xattr', '--reflink=always', part.directory, cloneOf(part)],
+          [
+            'cp',
+            '-axT',
+            '--preserve=xattr',
+            '--reflink=always',
+            part.directory,
+            join(cloneOf(part), part.isFile ? FILE_ENTRY : ''),
+          ],
           inner,
         ).catch((error: unknown) => {
           inner.throwIfAborted();
@@ -279,7 +310,7 @@ export class Capture {
       for (const part of isCloned ? this.#parts : []) {
         const { volume } = part.item;
         const store = this.#context.storeOf(volume.runtime);
-        await part.series.addClone(cloneOf(part), () => store.hasScratch(cloneKey(volume)), signal);
+        await part.series.addClone(cloneOf(part), () => scratches.has(store, cloneKey(volume)), signal);
       }
       return isCloned;
     });

@@ -32,8 +32,13 @@ export interface QuietWork {
   readonly advice: string;
 }
 
-async function writersOf({ store, volumes }: VolumeSet, signal: AbortSignal): Promise<VolumeUser[]> {
-  return (await store.users(volumes, signal)).filter(({ writes }) => writes);
+/** The leader does not stop a task that binds a directory above a host path, but the node can pause it. */
+async function writersOf(
+  { store, volumes }: VolumeSet,
+  mode: CapturePolicy['mode'],
+  signal: AbortSignal,
+): Promise<VolumeUser[]> {
+  return (await store.users(volumes, signal, mode === 'pause')).filter(({ writes }) => writes);
 }
 
 /** Returns how long the writers were paused. In the mode `stop` there must be none. */
@@ -56,7 +61,7 @@ export async function whileQuiet(
   let pausedAtMs: number | null = null;
   const requireQuiet = async (problem: string): Promise<void> => {
     for (const set of sets)
-      for (const writer of await writersOf(set, signal))
+      for (const writer of await writersOf(set, mode, signal))
         if (mode === 'stop' || (await set.store.unpaused([writer], signal)).length > 0)
           throw failedPrecondition(`${writer.title} ${problem}`);
   };
@@ -65,7 +70,7 @@ export async function whileQuiet(
     await using held = new AsyncDisposableStack();
     if (mode === 'stop') await requireQuiet(`still runs on ${subject}; stop it first`);
     for (const set of mode === 'stop' ? [] : sets) {
-      const writers = await writersOf(set, signal);
+      const writers = await writersOf(set, mode, signal);
       let entries = await set.store.unpaused(writers, signal);
       if (entries.length === 0) continue;
       const pause = held.use(await set.pauses.begin(maxPauseMs, signal));

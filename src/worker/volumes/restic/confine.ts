@@ -4,15 +4,21 @@
  * its id throughout, and is killed when the daemon dies.
  */
 import { existsSync } from 'node:fs';
+import { realpath } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { shellQuote } from '../../../base/shell-word.ts';
 import { TOOLS_PATH } from '../disk.ts';
+import { errorMessage, failedPrecondition } from '../../../base/errors.ts';
+import { FILE_ENTRY } from '../../../model/volumes/directories.ts';
+import { isPinned, type Pin, pinEntry } from '../paths/pin.ts';
 
 export interface Mount {
   readonly source: string;
   readonly target: string;
   readonly options: string;
   readonly isFile?: boolean;
+  /** A path that must lead to what was mounted. A descriptor of another namespace cannot be mounted itself. */
+  readonly sameAs?: string;
 }
 
 /** What a run of restic needs. The needs of its repositories and its volume add up. */
@@ -43,17 +49,30 @@ export function hostFile(source: string, target = source): Mount {
   return { source, target, options: 'bind,ro', isFile: true };
 }
 
+/** Opens what restic reads or fills. A link is followed only in the daemon's own paths. */
+export async function openData(path: string): Promise<Pin> {
+  try {
+    return await pinEntry(isPinned(path) ? path : await realpath(path));
+  } catch (error) {
+    throw failedPrecondition(`cannot open the directory ${path}: ${errorMessage(error)}`);
+  }
+}
+
 /** Tasks can make devices and links. `nosymfollow` is ignored before Linux 5.10 and util-linux 2.38. */
-export function volumeNeeds(source: string, target: string, mode: 'ro' | 'rw'): Needs {
+export async function volumeNeeds(opened: Pin, at: string, mode: 'ro' | 'rw'): Promise<Needs> {
+  const [source, isFile] = [await realpath(opened.path), opened.stats.isFile()];
   const path = shellQuote(source);
-  const checks = [check(`[ -d ${path} ]`, `cannot open the directory ${source}`, EXIT_REFUSED)];
+  const checks: string[] = [];
   // A user namespace shows every other owner as nobody.
   if (uid !== 0) {
-    const isAllOwn = `[ -z "$(find ${path}/ \\( ! -uid ${uid} -o ! -gid ${gid} \\) -print -quit)" ]`;
+    const isAllOwn = `[ -z "$(find ${path} \\( ! -uid ${uid} -o ! -gid ${gid} \\) -print -quit)" ]`;
     const refusal = `${source} has files of other users or groups; run the daemon as root`;
     checks.push(check(isAllOwn, refusal, EXIT_REFUSED));
   }
-  return { checks, mounts: [{ source, target, options: `bind,${mode},nodev,nosuid,nosymfollow` }] };
+  const target = isFile ? `${at}/${FILE_ENTRY}` : at;
+  const options = `bind,${mode},nodev,nosuid,nosymfollow`;
+  // A user namespace cannot see the daemon's descriptors.
+  return { checks, mounts: [{ source, target, options, isFile, ...(uid === 0 && { sameAs: opened.path }) }] };
 }
 
 /** `root` is an empty directory, which any number of runs may share. */
@@ -90,6 +109,15 @@ export function confinedCommand(
     ...mounts.filter(({ isFile }) => isFile).map(({ target }) => `: >${at(target)}`),
     ...mounts.map(
       ({ source, target, options }) => `mount -n -o ${options} ${shellQuote(source)} ${at(target)}`,
+    ),
+    ...mounts.flatMap(({ source, target, sameAs }) =>
+      sameAs === undefined
+        ? []
+        : check(
+            `[ ${at(target)} -ef ${shellQuote(sameAs)} ]`,
+            `${source} was replaced while it was opened`,
+            EXIT_REFUSED,
+          ),
     ),
     `echo ${CONFINED}`,
     `exec chroot ${at('')} /restic "$@"`,

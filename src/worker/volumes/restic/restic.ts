@@ -15,7 +15,7 @@ import type { Captured, StepProgress } from '../../../model/volumes/steps.ts';
 import { SingleFlight } from '../../runtime/single-flight.ts';
 import { runTool } from '../disk.ts';
 import { Caches } from './cache.ts';
-import { type Needs, volumeNeeds } from './confine.ts';
+import { type Needs, openData, volumeNeeds } from './confine.ts';
 import { createRepository } from './create.ts';
 import { findRestic, type ProgramOptions } from './program.ts';
 import {
@@ -67,6 +67,8 @@ export interface RestoreOptions extends CallOptions {
   readonly include?: readonly string[];
   /** A snapshot that the directory is known to equal. Files that both have in common are then not read. */
   readonly base?: string | undefined;
+  /** The directory is new, so only the confined restic needs to look into it. */
+  readonly isFresh?: boolean;
 }
 
 export interface Snapshot {
@@ -175,7 +177,8 @@ export class Restic {
     const onMessage = (message: Message): void => {
       if (message.message_type === 'summary') summary = message;
     };
-    const volume = volumeNeeds(resolve(directory), '/data', 'ro');
+    await using opened = await openData(directory);
+    const volume = await volumeNeeds(opened, '/data', 'ro');
     const command: Command = { args, access: 'write', volume, isLive, activity: 'reading', onMessage };
     try {
       await this.#write(repository, command, options);
@@ -237,11 +240,12 @@ export class Restic {
     ];
     args.push(...include.map((path) => `--include=${join('/data', path)}`));
     await mkdir(directory, { recursive: true, mode: 0o700 });
-    await unlinkShared(directory, options.signal);
+    await using opened = await openData(directory);
+    if (!options.isFresh) await unlinkShared(directory, options.signal);
     const changed = base === undefined ? null : await this.#changedFiles(repository, base, snapshot, options);
     if (changed !== null && (await markChanged(directory, changed))) args.push('--overwrite=if-changed');
-    else await deleteSparse(directory, options.signal);
-    const volume = volumeNeeds(resolve(directory), '/restore/data', 'rw');
+    else if (!options.isFresh) await deleteSparse(directory, options.signal);
+    const volume = await volumeNeeds(opened, '/restore/data', 'rw');
     await this.#run(repository, { args, access: 'read', volume, activity: 'restoring' }, options);
   }
 

@@ -6,34 +6,25 @@ import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { access, chmod, realpath } from 'node:fs/promises';
 import { connect } from 'node:net';
-import { dirname, isAbsolute, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { Clock } from '../../../base/clock.ts';
 import { failedPrecondition, hasCode } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { TaskId } from '../../../model/ids.ts';
-import type { Labels } from '../../../model/meta.ts';
 import { requestText } from '../../images/engine.ts';
 import { taskOfListed, ownName, shapeOfContainer } from '../../runtime/docker/ownership.ts';
 import { DockerContainers } from '../../runtime/docker/containers.ts';
 import { DockerEngine, engineAddress } from '../../runtime/docker/engine.ts';
 import { SUBPATHS_ROOT } from '../../runtime/docker/storage/host-mounts.ts';
 import { DockerVolumes, type EngineVolume, SCRATCH_VOLUME_PREFIX } from '../../runtime/docker/volumes.ts';
-import { isWithin } from '../../runtime/process/sandbox/hidden-paths.ts';
 import { isEmpty, NEVER, removeTree } from '../disk.ts';
 import { withoutDeadlock } from './freezer.ts';
 import type { StoredVolume, VolumeStore, VolumeUser } from './types.ts';
 import { bindsDirectory } from '../../../model/workload/volumes.ts';
 import { ADOPTED_LABEL, dataNameOf, dataVolumeOf } from '../../runtime/docker/anonymous-volumes.ts';
 import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
-
-interface Container {
-  readonly Id: string;
-  readonly Names: readonly string[];
-  readonly Labels: Labels;
-  readonly Mounts: readonly { readonly Name?: string; readonly Source: string; readonly RW: boolean }[];
-}
-
-const titleOf = ({ Names, Id }: Container): string => `container ${Names[0]?.slice(1) ?? Id}`;
+import { type Container, engineHost, listResolved, OUT_OF_REACH, titleOf } from './engine-paths.ts';
+import { reaches } from './sources.ts';
 
 async function stored(volume: EngineVolume, isOnThisMachine: boolean): Promise<StoredVolume> {
   const { Name: name, Driver, Mountpoint = '' } = volume;
@@ -47,12 +38,12 @@ async function stored(volume: EngineVolume, isOnThisMachine: boolean): Promise<S
     () => isOnThisMachine,
     () => false,
   );
-  if (!isVisible)
-    return unreadable("swarmd cannot reach the engine's files; run it as root on the engine's machine");
+  if (!isVisible) return unreadable(OUT_OF_REACH);
   if (isBind)
     return {
       ...base,
       directory: await realpath(device).catch(() => null),
+      device,
       unmovable: `its driver options bind ${device}`,
       ...(!o.split(',').includes('rbind') && { boundAt: Mountpoint }),
     };
@@ -60,14 +51,10 @@ async function stored(volume: EngineVolume, isOnThisMachine: boolean): Promise<S
   return { ...base, directory: Mountpoint, ...(hasOptions && { unmovable: 'it has driver options' }) };
 }
 
-/** A container that binds a parent directory, as monitoring agents do, is not taken for a user. */
-function asUser(container: Container, volumes: readonly StoredVolume[]): VolumeUser[] {
+function asUser(container: Container, volumes: readonly StoredVolume[], withParents: boolean): VolumeUser[] {
   const { Id: id, Labels: labels, Mounts } = container;
   const mounts = Mounts.filter(({ Name, Source }) =>
-    volumes.some(
-      ({ name, directory }) =>
-        Name === name || (directory !== null && isAbsolute(Source) && isWithin(directory, Source)),
-    ),
+    volumes.some((one) => Name === one.name || reaches(Source, one, withParents)),
   );
   if (mounts.length === 0) return [];
   const subpaths = Mounts.filter(({ Source }) => Source.startsWith(`${SUBPATHS_ROOT}/`));
@@ -107,6 +94,14 @@ export function engineStore(
     return [...new Set([name, found === null ? name : dataNameOf(found)])];
   };
   const store: VolumeStore = {
+    host: {
+      ...engineHost(engine, containers, socketPath !== ''),
+      async removeBound(name, signal) {
+        if ((await store.find(name, signal))?.device === undefined) return;
+        await store.release(name, signal);
+        await remove(`/volumes/${name}`);
+      },
+    },
     async find(name, signal) {
       const found = await volumes.find(encodeURIComponent(name), signal);
       const data = await dataVolumeOf(found, (one) => volumes.find(one, signal));
@@ -161,10 +156,12 @@ export function engineStore(
     },
     root: async (signal) =>
       join((await engine.json<{ DockerRootDir: string }>('GET', '/info', signal)).DockerRootDir, 'volumes'),
-    users: async (wanted, signal) =>
-      (await engine.json<Container[]>('GET', '/containers/json', signal)).flatMap((one) =>
-        asUser(one, wanted),
-      ),
+    async users(wanted, signal, withParents = false) {
+      const running = wanted.some(({ hostPath }) => hostPath !== undefined)
+        ? await listResolved(engine, signal)
+        : await engine.json<Container[]>('GET', '/containers/json', signal);
+      return running.flatMap((one) => asUser(one, wanted, withParents));
+    },
     async unpaused(users, signal) {
       const found = await Promise.all(users.map(({ id }) => containers.inspect(id, signal)));
       return found.flatMap((one) => (one?.State.Status === 'running' ? one.Id : []));

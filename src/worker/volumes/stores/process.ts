@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { ignoreMissing } from '../../../base/errors.ts';
 import { readOrEmpty } from '../../../system/read-or-empty.ts';
 import { readRelocatedRecord } from '../../runtime/process/relocate.ts';
-import { isWithin } from '../../runtime/process/sandbox/hidden-paths.ts';
 import { isAlive, type ProcessStat, readStat, sendSignal } from '../../runtime/process/shim.ts';
 import {
   listTaskDirectories,
@@ -16,6 +15,8 @@ import {
 import { SCRATCH_DIRECTORY } from '../../runtime/process/volumes.ts';
 import { inodeOf, isEmpty, removeTree } from '../disk.ts';
 import type { PauseEntry, VolumeStore, VolumeUser } from './types.ts';
+import { withRealPaths } from '../paths/links.ts';
+import { reaches } from './sources.ts';
 
 function mountNamespace(pid: number): string | null {
   try {
@@ -77,16 +78,18 @@ export function processStore(dataDir: string): VolumeStore {
     hasScratch: async (key) => (await inodeOf(join(root, SCRATCH_DIRECTORY, key))) !== null,
     removeScratch: (key = '') => removeTree(join(root, SCRATCH_DIRECTORY, key)),
     root: async () => ((await inodeOf(root)) === null ? dataDir : root),
-    async users(volumes) {
+    async users(volumes, _signal, withParents = false) {
       const users: VolumeUser[] = [];
       for (const id of await listTaskDirectories(tasks)) {
         const record = (await liveRun(id)) && (await readRelocatedRecord(taskDirectory(tasks, id)));
         if (record === null) continue;
         const linked = (record.linked ?? []).map((source) => ({ source, readOnly: false }));
-        const mounts = [...(record.surroundings?.mounts ?? []), ...linked].filter(
-          ({ source }) =>
-            source !== undefined && volumes.some(({ name }) => isWithin(join(root, name), source)),
-        );
+        const mounts = [];
+        for (const { source, readOnly } of [...(record.surroundings?.mounts ?? []), ...linked]) {
+          const paths = await withRealPaths(source === undefined ? [] : [source]);
+          if (paths.some((path) => volumes.some((one) => reaches(path, one, withParents))))
+            mounts.push({ readOnly });
+        }
         const taskId = record.pod?.taskId ?? id;
         if (mounts.length > 0)
           users.push({

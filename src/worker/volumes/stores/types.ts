@@ -1,4 +1,5 @@
 /** What the steps need from the runtime that has a volume. */
+import type { Stats } from 'node:fs';
 import type { Socket } from 'node:net';
 import type { Labels } from '../../../model/meta.ts';
 import type { VolumeRef } from '../../../model/volumes/steps.ts';
@@ -10,6 +11,12 @@ export interface StoredVolume {
   readonly directory: string | null;
   /** Where tasks get the directory from, if that may lack the mounts below it. */
   readonly boundAt?: string;
+  /** The path that its driver options bind. */
+  readonly device?: string;
+  /** Its data is this path of the machine, which has no links. `directory` leads there too. */
+  readonly hostPath?: string;
+  /** `directory` is a single file. */
+  readonly isFile?: boolean;
   /** Why its directory cannot be replaced, or read. */
   readonly unmovable?: string;
 }
@@ -29,7 +36,19 @@ export interface VolumeUser {
 /** A paused container, or a stopped process, as one line that says how to resume it. */
 export type PauseEntry = string;
 
+export interface EngineHost {
+  /** Fails unless the engine's paths are those of the daemon. */
+  dataRoot(signal: AbortSignal): Promise<string>;
+  /** Also those of stopped containers. */
+  writtenPaths(signal: AbortSignal): Promise<string[]>;
+  /** The title of a running container that binds the path, and has another directory than this one. */
+  userOfOther(path: string, found: Pick<Stats, 'dev' | 'ino'>, signal: AbortSignal): Promise<string | null>;
+  /** Removes the volume if it has `o: bind`, which deletes no file. */
+  removeBound(name: string, signal: AbortSignal): Promise<void>;
+}
+
 export interface VolumeStore {
+  readonly host?: EngineHost;
   find(name: string, signal: AbortSignal): Promise<StoredVolume | null>;
   /** Returns the directory. The volume may exist. */
   create(name: string, labels: Labels): Promise<string>;
@@ -44,7 +63,8 @@ export interface VolumeStore {
   removeScratch(key?: string): Promise<void>;
   /** A directory on the volumes' file system. */
   root(signal: AbortSignal): Promise<string>;
-  users(volumes: readonly StoredVolume[], signal: AbortSignal): Promise<VolumeUser[]>;
+  /** `withParents` adds those that bind a directory above a host path. */
+  users(volumes: readonly StoredVolume[], signal: AbortSignal, withParents?: boolean): Promise<VolumeUser[]>;
   /** What of these users is not paused. */
   unpaused(users: readonly VolumeUser[], signal: AbortSignal): Promise<PauseEntry[]>;
   pause(entry: PauseEntry): Promise<void>;

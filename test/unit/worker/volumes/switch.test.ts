@@ -18,6 +18,8 @@ import { NEVER } from '../../../../src/worker/volumes/disk.ts';
 import { type Journal, Ledger } from '../../../../src/worker/volumes/ledger.ts';
 import { processStore } from '../../../../src/worker/volumes/stores/process.ts';
 import { VolumeSwitch } from '../../../../src/worker/volumes/switch.ts';
+import { HostPaths } from '../../../../src/worker/volumes/paths/host-paths.ts';
+import { Scratches } from '../../../../src/worker/volumes/paths/scratches.ts';
 
 const BEFORE = { 'volumes/a': 'old a', 'staged/a': 'new a', 'staged/b': 'new b' };
 const KEPT = 'a.kept-19700101-000000';
@@ -50,7 +52,13 @@ function scene(t: TestContext) {
       ledger.write = (change) =>
         onCommit && change.volumes ? onCommit(ledger.journal as Journal) : write(change);
       const store = { ...processStore(root), hasScratch: async () => hasScratch };
-      return new VolumeSwitch(ledger, () => store, { ...systemClock(), nowMs: () => 0 });
+      return new VolumeSwitch(
+        ledger,
+        () => store,
+        { ...systemClock(), nowMs: () => 0 },
+        new HostPaths(root, ledger, () => store),
+        new Scratches(ledger),
+      );
     },
   };
 }

@@ -2,7 +2,7 @@
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { isOfSystem } from '../../../../model/volumes/directories.ts';
-import { DEFAULT_FILES } from '../../../../stacks/compose/paths.ts';
+import { DEFAULT_FILES } from '../../../../model/stack/file-names.ts';
 import type { DirectoryFacts } from './directories.ts';
 
 /** A missing path becomes a directory. So does one that only a container's user may look at. */

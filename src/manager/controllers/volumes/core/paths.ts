@@ -20,7 +20,12 @@ function withPath(view: StateView, nodeId: string, ref: VolumeRef): VolumeRef {
   if (node === undefined || directory === undefined || !isHome(directory.home, node)) return ref;
   if (reportedLevel(node) < LEVEL_0_4)
     throw failedPrecondition('upgrade swarmd there to work on its directories');
-  return { ...ref, ...compact({ path: directory.path, isFile: directory.isFile }) };
+  const targets = [...view.all('backupTarget')].map(({ url }) => url).filter((url) => url.startsWith('/'));
+  return {
+    ...ref,
+    ...(targets.length > 0 && { targets }),
+    ...compact({ path: directory.path, isFile: directory.isFile }),
+  };
 }
 
 export function withPaths<Params extends object>(view: StateView, nodeId: string, params: Params): Params {
