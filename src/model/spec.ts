@@ -28,7 +28,7 @@ import type { VolumePolicy } from './volumes/policy.ts';
 
 export type * from './container-spec.ts';
 export type { Labels } from './meta.ts';
-import type { Directory } from './volumes/home.ts';
+import type { Directory, FileCopy } from './volumes/home.ts';
 
 /** Name and labels, common to all specs. */
 export interface Annotations {
@@ -104,6 +104,8 @@ export interface Placement {
   readonly replicaLimits?: readonly ReplicaLimit[];
   /** The host paths among its mounts that are volumes too (ADR 144). */
   readonly directories?: readonly Directory[];
+  /** The binds among its mounts of which other nodes get a copy (ADR 100). */
+  readonly copies?: readonly FileCopy[];
 }
 
 /**

@@ -7,6 +7,7 @@ import { reachesRoutedPorts, taskEndpointSpec } from './routes/task-ports.ts';
 import { lastingPart } from './workload/live-files.ts';
 import { taskSpecOf } from './workload/identity.ts';
 import { isSpared } from './workload/update-policy.ts';
+import { hasOtherFiles } from './stack/file-copies.ts';
 
 /** Whether an update would keep the task, ignoring placement. Scaling, for example, leaves all tasks up to date. */
 export function isUpToDate(
@@ -14,11 +15,18 @@ export function isUpToDate(
   task: Task,
 ): boolean {
   if (service.specVersion === task.specVersion || isSpared(service.spec, task)) return true;
-  if (predatesRestart(service, task)) return false;
+  if (predatesRestart(service, task) || needsNewCopy(service, task)) return false;
   return runSameTasks(
     { task: task.spec, endpoint: task.endpointSpec ?? service.spec.endpoint },
     service.spec,
   );
+}
+
+/** Whether the task has outdated copies of its binds. As at home, an edit does not repeat finished work. */
+export function needsNewCopy({ spec }: Pick<Service, 'spec'>, task: Task): boolean {
+  const isDone =
+    task.jobIteration !== undefined || (task.finished === true && task.status.state === 'complete');
+  return !isDone && hasOtherFiles(task, spec.task);
 }
 
 /** Whether the task is older than its service's last restart after an updated dependency. */

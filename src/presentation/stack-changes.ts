@@ -182,6 +182,16 @@ export function keyText(kind: string, { path }: FieldChange): string {
   return kind === 'service' ? composePath(path) : path.join('.');
 }
 
+function isOfCopies({ path }: FieldChange): boolean {
+  return path.join('.') === 'task.placement.copies';
+}
+
+/** Whether a service changes in more than the copies of files that its tasks bind. */
+export function changesService({ kind, action, fields, restarts = [] }: ObjectChange): boolean {
+  const onlyStores = fields.length > 0 && fields.every(isOfCopies) && restarts.length === 0;
+  return kind === 'service' && action !== 'keep' && !onlyStores;
+}
+
 /** Labels that record a command or a default. No file has them. */
 const INTERNAL_LABELS = [...STOP_LABELS, DEFAULT_RESTART_LABEL, PAUSE_LABEL, HOME_LABEL];
 
@@ -193,6 +203,8 @@ export function withoutInternalLabels(change: ObjectChange): ObjectChange {
       const old = field.old.filter((one) => one !== NOWHERE);
       return deepEqual(old, field.new) ? [] : [{ ...field, old }];
     }
+    // The new version of a secret shows an edit.
+    if (isOfCopies(field)) return [];
     if (section !== 'labels') return [field];
     if (label === CONTAINER_NAME_LABEL) return [{ ...field, path: ['containerName'] }];
     if (label === VIRTUAL_IP_LABEL)

@@ -221,6 +221,7 @@ import { RESTART_PERIODS_MAX, HEARTBEAT_PERIODS_MAX } from '../../src/model/sess
 import { table } from './markdown.ts';
 import { SENT_HISTORY_BYTES_MAX } from '../../src/model/stack/sent-files.ts';
 import { LINK_SILENCE_MS } from '../../src/model/task-io.ts';
+import { COPIED_BYTES_MAX, COPIED_FILES_MAX } from '../../src/model/stack/file-copies.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
@@ -328,7 +329,11 @@ const blocks: readonly string[] = [
     ['namespaces and `volumes_from` entries that a service shares', count(SHARES_MAX), 'rejected'],
     ['volumes of a service that have a policy', count(volumePolicy.VOLUME_POLICIES_MAX), 'rejected'],
     ['backups that a policy keeps', count(volumePolicy.KEPT_BACKUPS_MAX), 'rejected'],
-    ['recent manual backups of a volume that retention spares', count(volumePolicy.MANUAL_BACKUPS_MAX), '`keep` decides on older ones'],
+    [
+      'recent manual backups of a volume that retention spares',
+      count(volumePolicy.MANUAL_BACKUPS_MAX),
+      '`keep` decides on older ones',
+    ],
     ['paths that a policy excludes', count(volumePolicy.EXCLUDED_PATHS_MAX), 'rejected'],
     ['backups of a volume at a target without a policy', count(volumePolicy.KEPT_BACKUPS_MAX), 'rejected'],
     [
@@ -395,6 +400,11 @@ const blocks: readonly string[] = [
       'the files that a remote `up` sends',
       `${SENT_FILES_MAX.toLocaleString('en-US')} with their directories, ${size(SENT_BYTES_MAX)}, ${size(SENT_PACKED_BYTES_MAX)} compressed`,
       'refused',
+    ],
+    [
+      'the read-only files that a local `up` copies',
+      `${count(COPIED_FILES_MAX)} with their directories, ${size(COPIED_BYTES_MAX)}`,
+      'the bind keeps its service on this node',
     ],
     ['a stack as JSON, with its secrets and configs in base64', size(STACK_REQUEST_BYTES_MAX), 'rejected'],
     ['a package', size(PACKAGE_BYTES_MAX), 'rejected'],

@@ -4,7 +4,7 @@ import { type Caller, includesRole, isInScope, matchesPattern } from '../../mode
 import { patternsOverlap } from '../../model/access/quota.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
-import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
+import { configIdsOf, neededSecretIdsOf } from '../../model/file-references.ts';
 import {
   type Config,
   type Network,
@@ -200,7 +200,7 @@ export class CallerScope {
       .flatMap(taskSpecsInUse)
       .flatMap((task) => [
         ...task.networks.map(({ target }) => target),
-        ...secretIdsOf(task),
+        ...neededSecretIdsOf(task),
         ...configIdsOf(task),
       ]);
     return new Set([...ids, ...services.flatMap(({ spec }) => routeFileIds(spec))]);

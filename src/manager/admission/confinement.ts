@@ -25,6 +25,7 @@ import { isOwnReach } from './reach-grants.ts';
 import { type Finding, refusalOf } from './refusal.ts';
 import { ServiceNeeds } from './service-needs.ts';
 import { HostNeeds } from './route-hosts.ts';
+import { COPY_LABEL } from '../../model/stack/file-copies.ts';
 
 type StackObjectChange = Extract<Change, { table: 'service' | 'network' | 'secret' | 'config' }>;
 
@@ -147,6 +148,13 @@ function objectFindings(judge: Judge, change: StackObjectChange): Finding[] {
     return change.after === null ? [] : serviceFindings(judge, change.before, change.after, names);
   if (change.table === 'secret' && isNew !== (change.after === null) && isAdminsCredentials(state, spec.name))
     return problem(object, 'has the credentials of a repository that an admin follows');
+  if (
+    change.table === 'secret' &&
+    change.before &&
+    change.after &&
+    change.before.spec.labels[COPY_LABEL] !== change.after.spec.labels[COPY_LABEL]
+  )
+    return problem(object, `has the label ${COPY_LABEL}, which only an admin may change`);
   if (!isNew) return [];
   const access = 'driver' in spec ? networkAccess(spec) : 'data' in spec ? fileAccess(spec) : [];
   return lacking(object, stack, [...names, ...state.ungranted(stack, access)]);

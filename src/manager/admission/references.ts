@@ -4,17 +4,19 @@ import { STACK_LABEL } from '../../model/objects.ts';
 import { podLists } from '../../model/pod.ts';
 import type { AffinityTerm, ContainerSpec, Labels, Mount, ServiceSpec } from '../../model/spec.ts';
 import { networkAccess } from './host-access.ts';
-import { volumeNeeds } from './mounts.ts';
+import { volumeNeeds, bindNeeds } from './mounts.ts';
 import { foreignName, foreignVolume } from './names.ts';
 import { below, each, need, type Need } from './needs.ts';
 import { stackOf, volumePatterns } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
 import { keptLineage } from '../../model/volumes/kept.ts';
-import { filesOfRoute } from '../../model/routes/files.ts';
+import { filesOfRoute, routeFileIds } from '../../model/routes/files.ts';
 import { readAuthUrl } from '../../model/routes/forward-auth.ts';
 import type { ForwardAuth } from '../../model/routes/route.ts';
 import { ONE_OFF_LABEL, originOf } from '../../model/stack/one-off.ts';
 import { namedForms } from '../../model/volumes/directories.ts';
+import { COPY_LABEL, copyPartsOf, copiesOf } from '../../model/stack/file-copies.ts';
+import { neededSecretIdsOf } from '../../model/file-references.ts';
 
 function inContainers({ task }: ServiceSpec, needsOf: (container: ContainerSpec) => Need[]): Need[] {
   return [
@@ -87,6 +89,17 @@ function authServiceNeeds(stack: string, auth: ForwardAuth | undefined): Need[] 
   ];
 }
 
+/** The copy of a host path reveals as much as a bind of it. The service's own binds are judged as such. */
+export function copyNeeds(state: ProposedState, spec: ServiceSpec): Need[] {
+  const paths = [...neededSecretIdsOf(spec.task), ...routeFileIds(spec)]
+    .flatMap((id) => state.get('secret', id)?.spec.labels[COPY_LABEL] ?? [])
+    .filter((path) => !copiesOf(spec.task).some(({ source }) => source === path));
+  return below(
+    'task.container.secrets',
+    paths.flatMap((path) => bindNeeds(path, true)),
+  );
+}
+
 /** What a service has of other stacks, or from outside stacks. */
 export function foreignReferences(state: ProposedState, spec: ServiceSpec): Need[] {
   const stack = stackOf(spec);
@@ -141,6 +154,10 @@ export function foreignReferences(state: ProposedState, spec: ServiceSpec): Need
     ...below(
       'task.networks',
       each(networks, ({ target }) => object('network', target)),
+    ),
+    ...below(
+      'task.placement.copies',
+      copyPartsOf(spec.task).flatMap(({ id }) => object('secret', id)),
     ),
     ...below(
       'task.shares',

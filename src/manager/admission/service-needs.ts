@@ -16,7 +16,7 @@ import { below, each, need, type Need } from './needs.ts';
 import { NeighbourNames } from './neighbour-names.ts';
 import { mayOverlap, stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
-import { foreignReferences, indirectAccess, inVolumes } from './references.ts';
+import { foreignReferences, indirectAccess, inVolumes, copyNeeds } from './references.ts';
 import { anonymousPattern } from '../../model/stack/project.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 
@@ -136,6 +136,7 @@ export class ServiceNeeds {
     const host = this.#hostAccess.getOrInsertComputed(spec, () => [
       ...serviceAccess(spec, (port) => port !== 0 && state.nodePorts().has(port)),
       ...indirectAccess(state, spec),
+      ...copyNeeds(state, spec),
     ]);
     // A grant for another stack's service includes that service's secrets and networks.
     return this.#isScoped && stackOf(spec) === stack ? [...host, ...foreignReferences(state, spec)] : host;

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
 import type { ApiParams } from '../../model/api.ts';
-import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
+import { configIdsOf, neededSecretIdsOf } from '../../model/file-references.ts';
 import { PAYLOADS_BYTES_MAX } from '../../model/defaults.ts';
 import { newId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
@@ -132,7 +132,7 @@ const secretHandlers = handlersOf<Secret>({
   table: 'secret',
   find: findSecret,
   parse: parseSecretSpec,
-  isUsed: ({ id }, service) => taskSpecsInUse(service).flatMap(secretIdsOf).includes(id),
+  isUsed: ({ id }, service) => taskSpecsInUse(service).flatMap(neededSecretIdsOf).includes(id),
   shown: withoutData,
 });
 

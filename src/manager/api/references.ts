@@ -1,6 +1,6 @@
 /** The API method `reference.list`. It counts the same uses as the removal of these objects does. */
 import { type Authority, isInScope } from '../../model/access/caller.ts';
-import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
+import { configIdsOf, neededSecretIdsOf } from '../../model/file-references.ts';
 import { type Service, STACK_LABEL } from '../../model/objects.ts';
 import { routeFileIds } from '../../model/routes/files.ts';
 import type { Annotations } from '../../model/spec.ts';
@@ -12,7 +12,10 @@ import type { StateView } from '../state/view.ts';
 function idsUsedBy(service: Service, kind: ReferenceKind): readonly string[] {
   const tasks = taskSpecsInUse(service);
   if (kind === 'network') return tasks.flatMap(({ networks }) => networks.map(({ target }) => target));
-  return [...tasks.flatMap(kind === 'secret' ? secretIdsOf : configIdsOf), ...routeFileIds(service.spec)];
+  return [
+    ...tasks.flatMap(kind === 'secret' ? neededSecretIdsOf : configIdsOf),
+    ...routeFileIds(service.spec),
+  ];
 }
 
 export function listReferences(view: StateView, caller: Authority, kind: ReferenceKind): References[] {

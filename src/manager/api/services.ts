@@ -239,7 +239,11 @@ export function listTasks({ view, nowMs }: ReadContext, params: ApiParams<'task.
   // Few tasks are ever displaced, and finding them by their records is cheaper than examining every task's mounts.
   const displaced = new Set(Array.from(view.all('volume'), (record) => record.displaced?.taskId));
   return selectTasks(view, params).map((task) =>
-    taskView(view, waits, displaced.has(task.id) ? withVolumeWarnings(view, task) : task),
+    taskView(
+      view,
+      waits,
+      displaced.has(task.id) || task.spec.placement.copies ? withVolumeWarnings(view, task) : task,
+    ),
   );
 }
 

@@ -20,6 +20,7 @@ import { keptSettings } from '../../model/settings/kept.ts';
 import { serviceSettings } from '../../model/settings/service.ts';
 import { taskSettings } from '../../model/settings/task.ts';
 import { mountsOfVolume, withImpliedSettings } from '../../model/volumes/policy-rules.ts';
+import { mapCopyParts } from '../../model/stack/file-copies.ts';
 
 /** Parses the spec that a client sent for a new service, or for one that has the spec `current`. */
 export function requestedSpec(sent: ServiceSpec, current?: ServiceSpec): ServiceSpec {
@@ -103,7 +104,8 @@ export function resolveReferences(view: StateView, spec: ServiceSpec): ServiceSp
   });
   const problem = namesOnlyProblem({ networks }, (id) => view.get('network', id)?.spec);
   if (problem !== null) throw invalidArgument(problem);
-  const task = mapContainers(spec.task, (container) => resolveFiles(view, container));
+  const copied = mapCopyParts(spec.task, (part) => ({ ...part, id: findFile(view, 'secret', part).id }));
+  const task = mapContainers(copied, (container) => resolveFiles(view, container));
   return mapRouteFiles({ ...spec, task: { ...task, networks } }, (kind, reference) => {
     const object = findFile(view, kind, reference);
     return { id: object.id, name: object.spec.name };

@@ -30,7 +30,7 @@ export interface DataItem {
   readonly name: string;
   /** The node may be down, or removed. */
   readonly nodeId: NodeId;
-  /** `host`: a written host path that is no directory of a project. */
+  /** `host`: a host path that is no directory of a project. */
   readonly kind: 'volume' | 'anonymous' | 'directory' | 'host';
   /** That of its claim, or else of its first service; '' for none. */
   readonly stack: string;

@@ -17,6 +17,7 @@ import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
+import { withCopiesMounted } from '../../model/stack/file-copies.ts';
 
 type MovedVolume = ManagedVolume & { readonly directory: Directory };
 
@@ -63,8 +64,14 @@ export function isOfOtherCheckout(
   return directory === undefined || !isSameHome(directory.home, record.directory.home);
 }
 
-/** The task's spec for its node. Only the directories that are at home there remain, and remain binds. */
-export function specOnNode(view: StateView, { spec, nodeId, serviceAnnotations }: Task): TaskSpec {
+/** The task's spec for its node: away from home, binds become volumes and copies. */
+export function specOnNode(view: StateView, task: Task): TaskSpec {
+  const spec = withDirectoriesMounted(view, task);
+  return spec.placement.copies ? withCopiesMounted(spec, view.get('node', task.nodeId)) : spec;
+}
+
+/** Only the directories that are at home there remain, and remain binds. */
+function withDirectoriesMounted(view: StateView, { spec, nodeId, serviceAnnotations }: Task): TaskSpec {
   const { directories } = spec.placement;
   if (directories === undefined) return spec;
   const node = view.get('node', nodeId);

@@ -377,7 +377,8 @@ export class DirtySet implements Follower, Scope {
   #track(id: ServiceId, service: Service | null): void {
     if (service !== null && isGlobal(service)) this.#global.add(id);
     else this.#global.delete(id);
-    if (service?.spec.rebalance === undefined) this.#rebalanced.delete(id);
+    if ((service?.spec.rebalance ?? service?.spec.task.placement.copies) === undefined)
+      this.#rebalanced.delete(id);
     else this.#rebalanced.add(id);
   }
 

@@ -18,6 +18,7 @@ import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { replicaKey } from '../../model/slots/slot.ts';
 import { hasLastingReplicas } from '../../model/workload/in-place.ts';
+import { hasOtherFiles } from '../../model/stack/file-copies.ts';
 
 export function keepsStoppedTasks(view: StateView, { spec }: Service): boolean {
   return hasLastingReplicas(spec) && clusterLevel(view) >= LEVEL_0_4;
@@ -35,6 +36,7 @@ export function hasKeptContainers(view: StateView, { id }: Service): boolean {
 
 /** Whether the task's container is what the service would create now. */
 export function fitsService({ spec }: Service, task: Task): boolean {
+  if (hasOtherFiles(task, spec.task)) return false;
   return runSameTasks({ task: task.spec, endpoint: task.endpointSpec ?? spec.endpoint }, spec);
 }
 

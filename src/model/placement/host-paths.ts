@@ -2,8 +2,17 @@
 import { containersOf } from '../pod.ts';
 import type { ServiceSpec, Annotations, TaskSpec } from '../spec.ts';
 import { classifyMount, isSystemPath } from '../volumes/mounts.ts';
-import { allMounts, asVolumes, boundPath, DATA_NAME_MAX, escapedPath } from '../volumes/directories.ts';
+import {
+  allMounts,
+  asVolumes,
+  boundPath,
+  DATA_NAME_MAX,
+  escapedPath,
+  isOfSystem,
+} from '../volumes/directories.ts';
 import { STACK_LABEL } from '../meta.ts';
+import { copyAt } from '../stack/file-copies.ts';
+import { traitsOf } from '../workload/traits.ts';
 
 export interface HostPath {
   readonly path: string;
@@ -11,10 +20,11 @@ export interface HostPath {
   readonly isWritten: boolean;
 }
 
-/** The paths of bind mounts, of devices, and of volumes that stand for either. */
+/** The paths of bind mounts, of devices, and of volumes that stand for either. A bind with a copy needs none. */
 export function hostPaths(spec: ServiceSpec): HostPath[] {
   const mounted = containersOf(spec.task)
     .flatMap(({ mounts }) => mounts)
+    .filter((mount) => copyAt(spec.task, mount) === undefined)
     .flatMap((mount) => {
       const { kind, locality, isWritten } = classifyMount(mount);
       const device = locality === 'node' ? mount.volume?.driverOptions?.['device'] : undefined;
@@ -38,11 +48,15 @@ export function hostVolume(owner: string, path: string): string {
   return prefix + (escapedPath(path.slice(1)) || '_').slice(prefix.length - DATA_NAME_MAX);
 }
 
-/** The written binds that are no directories of a project, with their names as volumes. */
+/**
+ * The binds that are neither directories of a project nor copied, with their names as volumes. A read-only
+ * bind counts if it ties a project's service to its node.
+ */
 export function hostData(service: Annotations, spec: TaskSpec): { name: string; path: string }[] {
   return allMounts(asVolumes(spec)).flatMap((mount) => {
-    const path = mount.type === 'bind' && !mount.readOnly ? boundPath(mount) : undefined;
+    const path = mount.type === 'bind' && copyAt(spec, mount) === undefined ? boundPath(mount) : undefined;
     if (path === undefined || isSystemPath(path)) return [];
+    if (mount.readOnly && (isOfSystem(path) || !traitsOf(service).pinFollowsData)) return [];
     return { name: hostVolume(service.labels[STACK_LABEL] || service.name, path), path };
   });
 }

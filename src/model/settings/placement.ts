@@ -78,6 +78,7 @@ export const placementSettings = {
     access: 'safe',
   },
   directories: { since: { level: LEVEL_0_4, name: 'a directory as a volume' }, access: 'grant' },
+  copies: { since: { level: LEVEL_0_4, name: 'a copy of a bind', workers: true }, access: 'safe' },
   preferredConstraints: {
     value: textList,
     flag: flag(

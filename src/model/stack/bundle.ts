@@ -3,7 +3,7 @@
  *
  * It is gzipped JSON lines, cut into secrets. Their targets name the volume, and are not mounted.
  */
-import type { ContainerSpec } from '../spec.ts';
+import type { ContainerSpec, Mount } from '../spec.ts';
 
 /** For all binds of a project. Directories count as files. */
 export const SENT_FILES_MAX = 20_000;
@@ -40,6 +40,25 @@ export function bundlePrefix(stack: string): string {
 
 export function partTarget(volume: string, index: number, count = 1): string {
   return `/run/swarmd-bundles/${volume}/${index}-of-${count}`;
+}
+
+export function partFile(
+  volume: string,
+  index: number,
+  count: number,
+): ContainerSpec['secrets'][number]['file'] {
+  return { name: partTarget(volume, index, count), uid: '0', gid: '0', mode: 0o400 };
+}
+
+/** Mounts a task's own copy of a bundle in place of a bind. */
+export function bundleMount(volume: string, { target, readOnly }: Mount): Mount {
+  return {
+    type: 'volume',
+    source: volume,
+    target,
+    readOnly,
+    volume: { scope: 'task', subpath: BUNDLE_ROOT },
+  };
 }
 
 /** The volume whose bundle the secret is a part of; null for any other secret. */

@@ -43,7 +43,7 @@ import { updateSettings } from '../settings/update.ts';
 import { settingsSchema, valueSchema } from './settings-schema.ts';
 import { PORT_MAX } from '../network/port-syntax.ts';
 import { volumePolicySchema } from './workload/volume-policies.ts';
-import { directorySchema } from './workload/directories.ts';
+import { directorySchema, copySchema } from './workload/directories.ts';
 
 const texts = list(text);
 const labels = record(text);
@@ -103,6 +103,7 @@ const placement = settingsSchema<Placement, typeof placementSettings>(placementS
   spreadLimits: list(workload.spreadLimitSchema).optional(),
   replicaLimits: list(workload.replicaLimitSchema).optional(),
   directories: list(directorySchema).optional(),
+  copies: list(copySchema).optional(),
 });
 
 const attachment = object<NetworkAttachmentConfig>({

@@ -3,6 +3,7 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import type { ConfigId, SecretId } from '../ids.ts';
 import { containersOf, mapContainers, podContainers } from '../pod.ts';
 import type { ContainerSpec, FileReference, Mount, TaskSpec } from '../spec.ts';
+import { withoutCopies } from '../stack/file-copies.ts';
 
 type Reference = FileReference<SecretId | ConfigId>;
 
@@ -41,10 +42,10 @@ const lastingParts = new WeakMap<TaskSpec, TaskSpec>();
 
 /** For comparisons only: the spec without what can change under a task. */
 export function lastingPart(spec: TaskSpec): TaskSpec {
-  if (!outlivesFiles(spec)) return spec;
+  if (!outlivesFiles(spec)) return withoutCopies(spec);
   return lastingParts.getOrInsertComputed(spec, () => {
     // A task that runs has its files already, and one that waits gets them when they come.
-    const { waitsFor: _missing, ...rest } = spec;
+    const { waitsFor: _missing, ...rest } = withoutCopies(spec);
     return mapContainers(rest, (container) => {
       const lasts = (one: Reference): boolean => !isLiveFile(container, one) && !isKept(one);
       return {

@@ -6,7 +6,7 @@
  * - A name reveals nothing about the content.
  * - A version that a service, its rollback or a live task could need is never pruned.
  */
-import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
+import { configIdsOf, neededSecretIdsOf } from '../../model/file-references.ts';
 import { type Config, type Secret, type Service, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { routeFileIds } from '../../model/routes/files.ts';
 import type { SecretSpec, ServiceSpec, TaskSpec } from '../../model/spec.ts';
@@ -170,7 +170,7 @@ export function withFileReferences(
 
 /** Ids of the secrets and configs of tasks. */
 export function fileIdsOf(specs: readonly TaskSpec[]): ReadonlySet<string> {
-  return new Set(specs.flatMap((spec) => [...secretIdsOf(spec), ...configIdsOf(spec)]));
+  return new Set(specs.flatMap((spec) => [...neededSecretIdsOf(spec), ...configIdsOf(spec)]));
 }
 
 /** Those of `files` that are not in use, and would not be after the rollback of a service. */

@@ -7,6 +7,7 @@ import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
 import type { StackDefinition, StackObjectKind } from '../../model/stack/definition.ts';
 import { mapRouteFiles } from '../../model/routes/files.ts';
+import { mapCopyParts } from '../../model/stack/file-copies.ts';
 
 /** Ids of existing objects by name. */
 export interface IdsByName {
@@ -57,9 +58,10 @@ interface Reference {
 
 type FileChange = (kind: 'secret' | 'config', reference: Reference) => Reference;
 
-/** Applies `change` to every secret and config reference of the service's containers and routes. */
+/** Applies `change` to every secret and config reference of the service's containers, copies and routes. */
 export function mapServiceFiles(spec: ServiceSpec, change: FileChange): ServiceSpec {
-  const task = mapContainers(spec.task, (container) => mapFiles(container, change));
+  const copied = mapCopyParts(spec.task, (part) => ({ ...part, ...change('secret', part) }) as typeof part);
+  const task = mapContainers(copied, (container) => mapFiles(container, change));
   return mapRouteFiles({ ...spec, task }, change);
 }
 

@@ -158,11 +158,20 @@ export const controllerSettings = {
     const live = { file: { name: 'live' }, directory: '/live' };
     const kept = { file: { name: 'KEPT' }, variable: true, onChange: 'keep' } as const;
     const isSecretLive = dice.chance(500);
-    return container({
+    const secret = file<SecretId>(dice);
+    const files = {
       liveDirectories: { '/live': 'files' },
       keptSources: { env: 'files' },
-      secrets: [{ ...file<SecretId>(dice), ...(isSecretLive ? live : kept) }],
+      secrets: [{ ...secret, ...(isSecretLive ? live : kept) }],
       configs: [{ ...file<ConfigId>(dice), ...(isSecretLive ? kept : live) }],
+    };
+    if (isSecretLive) return container(files);
+    // The machine of the bind is gone, so each task gets the copy.
+    const bind = { source: '/srv/shop/conf', target: '/conf' };
+    const home = { nodeId: 'gone', hostname: 'gone', engineId: 'gone' };
+    return task({
+      container: { ...files, mounts: [{ ...bind, type: 'bind', readOnly: true }] },
+      placement: { copies: [{ ...bind, home, parts: [secret] }] },
     });
   },
   moreProbes: (dice) =>

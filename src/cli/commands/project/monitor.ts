@@ -4,6 +4,7 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
 import { plannedChanges } from '../stack/deployment.ts';
+import { changesService } from '../../../presentation/stack-changes.ts';
 
 function monitored(spec: ServiceSpec, monitorMs: number): ServiceSpec {
   return isJob(spec) ? spec : { ...spec, update: { ...spec.update, monitorMs } };
@@ -27,7 +28,7 @@ export function withMonitor(
     );
     if (services.every(({ update }) => update.monitorMs === monitorMs)) return services;
     const changed = (await plannedChanges(api, { ...plan, services }, options))
-      .filter(({ kind, action }) => kind === 'service' && action !== 'keep')
+      .filter(changesService)
       .map(({ name }) => name)
       .concat(recreated);
     return services.map((spec) => (changed.includes(spec.name) ? monitored(spec, monitorMs) : spec));

@@ -6,7 +6,7 @@ import { composeName } from '../../../model/stack/compose-names.ts';
 import { isBetweenRuns } from '../../../model/status/restarts.ts';
 import { nextPage } from '../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError } from '../../output/format.ts';
+import { printError, printWarnings } from '../../output/format.ts';
 import { type DeployedProject, hasStarted } from './deployed.ts';
 import { clusterDigest, shownName } from '../../../model/images/reference.ts';
 import { familiarImage } from '../../../model/summary/texts.ts';
@@ -14,6 +14,7 @@ import { sleep } from '../../../base/clock.ts';
 import { isStopped } from '../../../model/task-state.ts';
 import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { POLL_MS } from '../../wait.ts';
+import { lastingWarnings } from '../../output/rows.ts';
 
 const CALLS_MAX = 8;
 
@@ -71,4 +72,9 @@ export async function forContainers<T>(
   };
   const results = new Map((await Promise.all(tasks.map(attempt))).flat());
   return { results, exitCode: results.size === tasks.length ? 0 : 1 };
+}
+
+/** People restart or signal a service to apply an edit, which does not reach a task on a copy of its binds. */
+export function warnOfCopies(cli: CliEnv, tasks: readonly Task[]): void {
+  printWarnings(cli, new Set(tasks.filter(({ spec }) => spec.placement.copies).flatMap(lastingWarnings)));
 }

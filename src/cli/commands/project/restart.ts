@@ -24,6 +24,7 @@ import { awaitServices, type Flags, inStartOrder, registerVerb, requireLastingVo
 import { warnOfNewContainers, keepsNoContainer } from './lifecycle-notes.ts';
 import { timeoutLabels } from './stop-timeout.ts';
 import { warnOfEditedFiles } from './edited-files.ts';
+import { warnOfCopies, runningContainers } from './replicas.ts';
 
 /** How long a node may take to restart a container, beyond the container's time to stop. */
 const RESTART_WAIT_MS = 120_000;
@@ -66,6 +67,7 @@ async function restart(
   await requireLastingVolumes(api, { ...project, services: replaced, tasks }, { force, stops: false });
   await warnOfNewContainers(cli, api, { services: chosen, tasks });
   await warnOfEditedFiles(cli, api, command, services);
+  warnOfCopies(cli, runningContainers(project));
   const canConverge = (one: ServiceView): boolean =>
     !isInPlace(one) || isStartable(one, tasks) || !hasOpenUpdate(one);
   for (let rest = services; rest.length > 0; ) {

@@ -9,7 +9,7 @@ import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
-import { containerName, forContainers, pollTasks, runningContainers } from './replicas.ts';
+import { containerName, forContainers, pollTasks, runningContainers, warnOfCopies } from './replicas.ts';
 import { type DeployedProject, findDeployed, narrowed, SERVICES_ARGUMENT } from './deployed.ts';
 import { canStop, stop as stopServices } from './lifecycle.ts';
 import { findDeclared } from './declared.ts';
@@ -93,6 +93,7 @@ async function signalServices(
   const running = runningContainers(project);
   const { results, exitCode } = await forContainers(cli, project, running, (task) => send(api, task, signal));
   for (const task of results.keys()) printLine(cli, `Sent ${signal} to ${containerName(project, task)}`);
+  warnOfCopies(cli, running);
   const keepDown = async ({ id, spec }: DeployedProject['services'][number]): Promise<void> => {
     const own = running.filter(({ serviceId }) => serviceId === id);
     const { container, restart } = spec.task;

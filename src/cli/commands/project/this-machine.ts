@@ -2,7 +2,7 @@
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { imagesOfServices, withExactImages, withExactMounts } from '../../../model/images/resolve.ts';
-import { LEVEL_0_3, LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
 import { type ConstraintNode, parseConstraint } from '../../../model/placement/constraint.ts';
 import { predatesProjects } from '../../../model/stack/project.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
@@ -28,6 +28,8 @@ import { outdatedServices, withoutImages } from '../../../stacks/plan/project/lo
 import { withNewDefaults } from '../../../stacks/plan/project/defaults.ts';
 import { withDirectories, withMovedDirectories, withoutDirectories } from './binds/directories.ts';
 import { pathKind } from './binds/path-kind.ts';
+import { withCopies } from './binds/copies.ts';
+import { homeAt } from '../../../model/volumes/directories.ts';
 
 export interface PlacedPlan extends StackPlan {
   /** The services whose containers have an image that has lost its name. Their specs may not show that. */
@@ -66,14 +68,27 @@ export async function keepWithData(
   ]);
   const paths = { inventory: found, nodes, local: isRemote(endpoint) ? undefined : here, kindOf: pathKind };
   const moved = withMovedDirectories(loaded, paths);
-  const { plan, lines, roots } = replaceBinds(moved.plan, {
-    deployed: deployed.map(({ spec }) => spec),
+  const specs = deployed.map(({ spec }) => spec);
+  const {
+    plan: replaced,
+    lines,
+    roots,
+  } = replaceBinds(moved.plan, {
+    deployed: specs,
     inventory: withoutDirectories(withoutStaleRecords(found)),
     inactive: inactive === undefined ? [] : bindUses(inactive),
     reader: bindReader(),
     isRemote: isRemote(endpoint),
     hasBundles:
       level >= LEVEL_0_3 && !nodes.some((node) => node.status.state === 'ready' && predatesProjects(node)),
+  });
+  const own = nodes.find(
+    (node) => node.id === paths.local && Math.min(level, reportedLevel(node)) >= LEVEL_0_4,
+  );
+  const { plan, lines: uncopied } = withCopies(replaced, {
+    home: own && homeAt(own),
+    deployed: specs,
+    inactive,
   });
   const { relativeBinds } = plan;
   const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));
@@ -94,7 +109,7 @@ export async function keepWithData(
     await rejectRunningCompose(cli, endpoint, stack);
   if (!dryRun && errors.length > 0) throw failedPrecondition(errors.map(escapeValue).join('\n'));
   printWarnings(cli, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
-  for (const line of [...moved.lines, ...lines, ...newVolumeLines(roots, services, found)])
+  for (const line of [...moved.lines, ...lines, ...uncopied, ...newVolumeLines(roots, services, found)])
     printError(cli, line);
   for (const [service, binds] of Map.groupBy(relativeBinds, (bind) => bind.service)) {
     const sources = [...new Set(binds.map(({ source }) => source))].join(', ');

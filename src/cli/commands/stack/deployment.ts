@@ -22,6 +22,7 @@ import {
   dryRunLines,
   manifestLines,
   victimLines,
+  changesService,
 } from '../../../presentation/stack-changes.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
@@ -154,7 +155,7 @@ export async function applyTarget(
       : [];
   const { plan, revision, changes } = await planAndApply(cli, api, target, services, options);
   if (!options.quiet && !showsDiff) print([...manifestLines(plan, false), ...appliedLines(changes)]);
-  const changed = changes.filter(({ kind, action }) => kind === 'service' && action !== 'keep');
+  const changed = changes.filter(changesService);
   // An object of the files may change the service of one that is only stored.
   const reached = plan.manifests === undefined ? [] : changed.filter(({ action }) => action !== 'remove');
   return {

@@ -15,13 +15,14 @@ import { volumeWarnings } from '../../planning/volumes/records.ts';
 import type { StateView } from '../../state/view.ts';
 import { mountKey } from '../../state/volume-holds.ts';
 import { ownerOf } from '../../state/volume-locations.ts';
+import { awayWarnings } from '../../state/copy-warnings.ts';
 
 /**
- * Adds a warning for each volume whose data the task was placed away from. This is done on read, because workers
+ * Adds a warning for the data and the files that the task was placed away from. This is done on read, because workers
  * overwrite the stored status.
  */
 export function withVolumeWarnings(view: StateView, task: Task): Task {
-  const warnings = volumeWarnings(view, task);
+  const warnings = [...volumeWarnings(view, task), ...awayWarnings(view, task)];
   if (warnings.length === 0) return task;
   const notes = warnings.map((warning) => ` (${warningNote(warning)})`);
   return { ...task, status: { ...task.status, message: task.status.message + notes.join('') } };

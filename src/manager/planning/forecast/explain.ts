@@ -46,6 +46,7 @@ import { isBehindError, replacesSchedulingError, WaitReader } from '../replaceme
 import { needsPerson, waitCondition, waitHelp } from '../replacement/wait-texts.ts';
 import type { Wait } from '../replacement/wait.ts';
 import { victimsFor } from '../preemption/preempt.ts';
+import { homeOfFiles } from '../../../model/stack/file-copies.ts';
 
 /** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for the next task. */
 export function explainService(view: StateView, service: Service, nowMs: number): ServiceExplanation {
@@ -151,6 +152,7 @@ function evaluateNodes(
     nowMs,
     accepts: (info) => pipeline.accepts(info) && !ofGroup.has(info),
     unmet: pipeline.unmet,
+    home: homeOfFiles(task.spec),
     replaced,
   });
   for (let best = ranking.best(); best !== null; best = ranking.best()) {

@@ -25,6 +25,7 @@ import { traitsOf } from '../../../model/workload/traits.ts';
 import { policyFor, updateLimits } from '../../../model/workload/update-policy.ts';
 import { copyWarnings, policyWarnings } from '../update/policy-warnings.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
+import { leavingWarnings } from '../../state/copy-warnings.ts';
 
 /** Judges by the new spec, also while dependencies hold it back. */
 function suitsNoNode(view: StateView, { dependencyStatus: _held, ...service }: Service): boolean {
@@ -132,8 +133,13 @@ export function nodeStopWarnings(
     apply([{ kind: 'update', table: 'node', object: after, expect: before.meta.version }]);
     for (const task of withoutRoom(store, evicted, nowMs)) names.add(task.serviceAnnotations.name);
   });
-  if (names.size === 0) return [];
+  const copies = leavingWarnings(
+    evicted.filter(({ slot, serviceAnnotations: { name } }) => slot > 0 && !names.has(name)),
+    before,
+  );
+  if (names.size === 0) return copies;
   return [
+    ...copies,
     `tasks of ${[...names].sort().join(', ')} have to leave ${after.description.hostname}, and no other node can take them now`,
   ];
 }

@@ -11,6 +11,8 @@
  *    a failed move. Both derive from stored timestamps, so a new leader continues where the old one stopped.
  * 5. A task with a local volume is never moved, nor is one that shares with another service, nor one below a
  *    partition, whose spec may not fit the target.
+ * 6. A task on a copy of its binds returns to their machine without opting in, but only start-first. No task
+ *    leaves that machine, so this terminates too (ADR 100).
  */
 import { spreadValue } from '../../../model/placement/constraint.ts';
 import type { Service, Task } from '../../../model/objects.ts';
@@ -35,19 +37,22 @@ import { sharerIndex } from '../../state/sharer-index.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
 import { isSpared } from '../../../model/workload/update-policy.ts';
+import { copiesOn, homeOfFiles } from '../../../model/stack/file-copies.ts';
+import { isHome } from '../../../model/volumes/directories.ts';
+import { defaultRebalanceConfig } from '../../../model/defaults.ts';
 
 /** Advances the moves in progress, and starts new ones. */
 export function planRebalancing(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
   for (const service of eachService(builder, view)) {
     if (service.pendingDelete || service.spec.mode.kind !== 'replicated') continue;
-    if (service.spec.rebalance === undefined && !hasMoved(view, service)) continue;
+    const config = service.spec.rebalance ?? (mayReturn(view, service) ? defaultRebalanceConfig : undefined);
+    if (config === undefined && !hasMoved(view, service)) continue;
     const slots = slotsOf(view, service);
     const planned = builder.actions.length;
     const inProgress = advanceMoves(builder, view, service, slots);
     // Wait for the next iteration, whose state shows whether the finished moves failed and what they freed.
     if (builder.actions.length > planned) continue;
-    const config = service.spec.rebalance;
     if (config === undefined || inProgress >= config.maxMoves) continue;
     if (view.derived(sharerIndex).includes(service)) continue;
     if (isSettled(builder, view, service, config, slots)) {
@@ -56,6 +61,15 @@ export function planRebalancing(view: StateView, context: PlanContext): Plan {
     }
   }
   return finishPlan(builder);
+}
+
+/** Whether a task runs away from its files, although the service does not ask to be spread. */
+function mayReturn(view: StateView, { id, spec }: Service): boolean {
+  const { placement } = spec.task;
+  if (placement.copies === undefined || spreadKeysOf(placement).length > 0) return false;
+  return [...view.tasksOfService(id)].some(
+    (task) => isUp(task) && copiesOn(spec.task, view.get('node', task.nodeId)).length > 0,
+  );
 }
 
 /** Whether any task came from a move. A service that has turned rebalancing off may still have moves to finish. */
@@ -132,6 +146,8 @@ function beginMoves(work: Work, view: StateView, slots: readonly Slot[], inProgr
   const movable = slots.flatMap((slot) => {
     const state = classifySlot(slot, facts);
     if (state.kind !== 'serving' || state.surplus.length > 0) return [];
+    if (service.spec.rebalance === undefined && !mayOverlap(view, service, state.task, 'rebalance'))
+      return [];
     return isSpared(service.spec, state.task) || hasHome(view, state.task) ? [] : [state.task];
   });
   const sample = movable[0];
@@ -173,12 +189,15 @@ function bestTarget({ builder, usage, service, config }: Work, sample: Task): No
   const keys = spreadKeysOf(probe.spec.placement);
   const { unmet } = pipeline;
   const group = { serviceId: service.id, version, keys, strategy: 'spread', nowMs, accepts, unmet } as const;
-  return rankAll(usage.nodes, group).best();
+  return rankAll(usage.nodes, { ...group, home: homeOfFiles(probe.spec) }).best();
 }
 
 /** How far the source's task count exceeds the target's, at the outermost level where they differ. */
 function gainOf({ usage, service }: Work, source: NodeInfo, target: NodeInfo): number {
-  if (source === target) return 0;
+  const home = homeOfFiles(service.spec.task);
+  if (source === target || isHome(home, source.node)) return 0;
+  if (service.spec.rebalance === undefined)
+    return isHome(home, target.node) ? defaultRebalanceConfig.margin : 0;
   const { placement } = service.spec.task;
   const inDomain = (key: string, { node }: NodeInfo): number =>
     usage.nodes.reduce(

@@ -33,6 +33,8 @@ import { unpublishedPorts } from '../../../model/routes/task-ports.ts';
 import { requiredConstraints } from '../../../model/placement/requirements.ts';
 import { barringTaint, matchesExclusive, type Taint, taintText } from '../../../model/placement/taints.ts';
 import { type OverlayNeeds, overlayProblem } from './overlay.ts';
+import { homeOfFiles, withCopiesMounted } from '../../../model/stack/file-copies.ts';
+import { isHome } from '../../../model/volumes/directories.ts';
 
 /** Whether a node passes a filter, for the task that the check was prepared for. */
 export type NodeCheck = (info: NodeInfo) => boolean;
@@ -185,17 +187,26 @@ const clusterImageFilter: Filter = {
   explain: (count) => `swarmd is ${phrases['cluster-images']} on ${nodesText(count)}`,
 };
 
+function engineCheck(spec: Task['spec']): ReturnType<Filter['prepare']> {
+  const needs = engineRequirements(spec);
+  if (needs.length === 0) return null;
+  const fewer = engineRequirements(spec, true);
+  return ({ node: { description } }) =>
+    unmetRequirement(description.mountsSubpaths ? fewer : needs, description.engineVersion) === undefined;
+}
+
 const engineFilter: Filter = {
   name: 'engine',
   prepare(task) {
-    const needs = engineRequirements(task.spec);
-    if (needs.length === 0) return null;
-    const fewer = engineRequirements(task.spec, true);
-    return ({ node: { description } }) =>
-      unmetRequirement(description.mountsSubpaths ? fewer : needs, description.engineVersion) === undefined;
+    const [own, home] = [engineCheck(task.spec), homeOfFiles(task.spec)];
+    if (home === undefined) return own;
+    const away = engineCheck(withCopiesMounted(task.spec, undefined));
+    return (info) => (isHome(home, info.node) ? own : away)?.(info) ?? true;
   },
   explain(count, task) {
-    const newest = engineRequirements(task.spec).toSorted((a, b) => b.major - a.major)[0];
+    const newest = engineRequirements(withCopiesMounted(task.spec, undefined)).toSorted(
+      (a, b) => b.major - a.major,
+    )[0];
     return `${phrases.engine} ${newest?.major} (needed for ${newest?.what}) on ${nodesText(count)}`;
   },
 };

@@ -3,11 +3,12 @@
  *
  * The tree is built once per group and updated after each placement, in O(log nodes). A branch's `tasks` counts the
  * service's tasks on all its nodes, including rejected ones. Nodes compare by:
- * 1. recent failures of this version, from {@link FAILURES_MIN} on;
- * 2. pressure;
- * 3. unmet preferences;
- * 4. the strategy's scores;
- * 5. id.
+ * 1. whether the node has the files that the tasks bind, of which the others get a copy;
+ * 2. recent failures of this version, from {@link FAILURES_MIN} on;
+ * 3. pressure;
+ * 4. unmet preferences;
+ * 5. the strategy's scores;
+ * 6. id.
  */
 import { spreadValue } from '../../../model/placement/constraint.ts';
 import type { ServiceId } from '../../../model/ids.ts';
@@ -20,6 +21,7 @@ import {
   tasksOf,
   type NodeInfo,
 } from './node-info.ts';
+import { type Home, isHome } from '../../../model/volumes/directories.ts';
 
 /** With this many recent failures of a service version, a node is ranked last for it. */
 export const FAILURES_MIN = 5;
@@ -37,6 +39,8 @@ export interface RankedGroup {
   readonly admits?: ((info: NodeInfo) => boolean) | undefined;
   /** Counts the preferred constraints and affinities that a node does not meet. Null if there are none. */
   readonly unmet: ((info: NodeInfo) => number) | null;
+  /** The machine whose files the tasks bind, if other nodes can take them too. */
+  readonly home?: Home | undefined;
   /** Tasks of the service to ignore, counted by node id (see replaced.ts). */
   readonly replaced?: ReadonlyMap<string, number>;
 }
@@ -63,6 +67,7 @@ export interface Shortlist {
 
 interface Candidate {
   readonly info: NodeInfo;
+  readonly away: number;
   readonly faults: number;
   unmet: number;
   first: number;
@@ -80,6 +85,7 @@ interface Branch {
 
 function compare(a: Candidate, b: Candidate): number {
   return (
+    a.away - b.away ||
     a.faults - b.faults ||
     a.info.pressure - b.info.pressure ||
     a.unmet - b.unmet ||
@@ -115,7 +121,8 @@ function measure(candidate: Candidate, group: RankedGroup): Candidate {
 function candidateOf(info: NodeInfo, group: RankedGroup): Candidate {
   const failures = recentFailures(info, group.version, group.nowMs);
   const faults = failures >= FAILURES_MIN ? failures : 0;
-  return measure({ info, faults, unmet: 0, first: 0, second: 0 }, group);
+  const away = isHome(group.home, info.node) ? 0 : 1;
+  return measure({ info, away, faults, unmet: 0, first: 0, second: 0 }, group);
 }
 
 type Order<T> = (a: T, b: T) => number;

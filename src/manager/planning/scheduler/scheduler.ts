@@ -60,6 +60,7 @@ import { byPriority, groupTasks, withoutHeld } from './queue.ts';
 import { volumeHold } from '../../state/volume-holds.ts';
 import { JOINT_RETURN_MS, jointReturnAt, meetsLostTask } from '../../state/outage-index.ts';
 import { isDue } from '../../state/deadline.ts';
+import { homeOfFiles } from '../../../model/stack/file-copies.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
@@ -450,6 +451,7 @@ function rank(
     accepts: (info: NodeInfo) => pipeline.mayAccept(info),
     admits: pipeline.isCoupled ? (info: NodeInfo) => pipeline.accepts(info) : undefined,
     unmet: pipeline.unmet,
+    home: homeOfFiles(spec),
     replaced,
   };
   return binding === null ? rankFor(usage, tasks, pipeline, group) : rankAll([...binding.nodes], group);

@@ -36,7 +36,9 @@ export function rankFor(
     const named = pinnedTo.flatMap((name) => usage.nodesNamed(name));
     return rankAll([...new Set([...named, ...usage.nodesOf(task.serviceId)])], group);
   }
-  const prefersByName = constraintsOf(preferredConstraints).some(({ identifiesNode }) => identifiesNode);
+  const prefersByName =
+    group.home !== undefined ||
+    constraintsOf(preferredConstraints).some(({ identifiesNode }) => identifiesNode);
   const few = usage.nodeCount * FEW_SHARE;
   const classCount = (): number => usage.classes(group.strategy, true).size;
   const needsClasses = group.keys.length > 0 || group.unmet !== null || pipeline.terms.length > 0;

@@ -11,6 +11,7 @@ import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import type { Candidate, GroupFit } from './group-fit.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
+import { homeOfFiles } from '../../../model/stack/file-copies.ts';
 
 interface LastChoice {
   readonly key: string;
@@ -74,6 +75,7 @@ export class GroupRanking {
       nowMs: this.#nowMs,
       accepts,
       unmet: preferences.length === 0 ? null : unmet,
+      home: candidates.flatMap((one) => homeOfFiles(one.task.spec) ?? [])[0],
       replaced,
     };
     const usage = view.derived(clusterUsage);

@@ -10,7 +10,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { hasEnded } from '../../../model/task-state.ts';
 import { isPinnedTo } from '../../../model/stack/project.ts';
-import { predatesRestart, taskEndpoint } from '../../../model/task-currency.ts';
+import { predatesRestart, taskEndpoint, needsNewCopy } from '../../../model/task-currency.ts';
 import type { StateView } from '../../state/view.ts';
 import { nodeVerdict, type NodeVerdict } from '../orchestrator/global.ts';
 import { isOccupied, type Slot } from '../../../model/slots/slot.ts';
@@ -63,7 +63,7 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
   const endpoint = taskEndpoint(service.spec.endpoint, service.spec.task);
   return (task) => {
     if (task.specVersion === service.specVersion || isSpared(service.spec, task)) return false;
-    if (predatesRestart(service, task)) return true;
+    if (predatesRestart(service, task) || needsNewCopy(service, task)) return true;
     if (task.endpointSpec !== undefined && taskEndpoint(task.endpointSpec, task.spec) !== endpoint)
       return true;
     const hasPorts = reachesRoutedPorts(task.endpointSpec ?? service.spec.endpoint, routed);

@@ -1,9 +1,11 @@
-/** The schema of a project's directories. */
+/** The schema of a project's directories, and of the copies of its files. */
 import * as z from 'zod';
 import { cleanPath } from '../../access/grant.ts';
 import { DATA_NAME_MAX, type Directory, type Home, isOfSystem } from '../../volumes/directories.ts';
 import { SAFE_VOLUME_NAME } from '../../workload/volumes.ts';
-import { nonEmptyText, object, text } from '../schema.ts';
+import { nonEmptyText, object, text, list } from '../schema.ts';
+import type { CopyPart, FileCopy } from '../../volumes/home.ts';
+import type { SecretId } from '../../ids.ts';
 
 export const homeSchema = object<Home>({ nodeId: nonEmptyText, hostname: text, engineId: text });
 
@@ -15,4 +17,14 @@ export const directorySchema = object<Directory>({
     .refine((path) => !isOfSystem(path), 'belongs to the system'),
   home: homeSchema,
   isFile: z.literal(true).optional(),
+});
+
+export const copySchema = object<FileCopy>({
+  source: nonEmptyText,
+  target: nonEmptyText,
+  home: homeSchema,
+  parts: list(object<CopyPart>({ id: text.transform((id) => id as SecretId), name: nonEmptyText })).refine(
+    (parts) => parts.length > 0,
+    'must not be empty',
+  ),
 });

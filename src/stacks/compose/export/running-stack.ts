@@ -1,8 +1,10 @@
 /** Selects what an export needs from the objects of a cluster. */
 import { type Config, type Network, type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { containersOf, mapContainers } from '../../../model/pod.ts';
-import type { ConfigSpec, ContainerSpec, NetworkSpec, ServiceSpec } from '../../../model/spec.ts';
+import type { ConfigSpec, ContainerSpec, NetworkSpec, ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import type { NetworkId } from '../../../model/ids.ts';
+import { homeOfFiles, withoutCopies } from '../../../model/stack/file-copies.ts';
+import { PIN } from '../../../model/stack/project.ts';
 
 /** A stack whose services refer to other objects by name. The networks and configs are its own, not external ones. */
 export interface ExportedStack {
@@ -20,6 +22,14 @@ export interface ClusterObjects {
   readonly networks: readonly Pick<Network, 'id' | 'spec'>[];
   /** Those of the stack need their data. */
   readonly configs: readonly Pick<Config, 'id' | 'spec'>[];
+}
+
+/** A compose file cannot state the copies of binds, so it keeps the service with the originals. */
+function pinnedToFiles(spec: TaskSpec): TaskSpec {
+  const [home, plain] = [homeOfFiles(spec), withoutCopies(spec)];
+  if (home === undefined) return plain;
+  const constraints = [...new Set([...plain.placement.constraints, PIN + home.nodeId])];
+  return { ...plain, placement: { ...plain.placement, constraints } };
 }
 
 /** The stack as it runs. Versions of configs that no service uses are omitted. */
@@ -43,7 +53,7 @@ export function runningStack(name: string, objects: ClusterObjects): ExportedSta
         ...one,
         target: (names.get(one.target) ?? one.target) as NetworkId,
       }));
-      return { ...spec, task: { ...mapContainers(spec.task, withNames), networks } };
+      return { ...spec, task: { ...mapContainers(pinnedToFiles(spec.task), withNames), networks } };
     });
   const used = new Set(
     services

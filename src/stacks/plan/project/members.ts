@@ -15,6 +15,7 @@ import { asksForNodes, hostTies, nodeVolumes, replicasOf } from './ties.ts';
 import { type HostPath, hostPaths } from '../../../model/placement/host-paths.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { asVolumes } from '../../../model/volumes/directories.ts';
+import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 
 export interface ProjectFacts {
   readonly nodes: readonly ClusterNode[];
@@ -149,6 +150,20 @@ export function onlyHoldersOf(inventory: StackInventory, image: string): string[
   return nodesWith(inventory, ({ images }) => images.some(({ name }) => name === image));
 }
 
+/**
+ * Whether the service needs the project's directory. Copies free it, but a deployed service keeps its pin
+ * where a job would run again without it, or a global service start on further nodes.
+ */
+export function isBoundHere({ bound, deployed, here }: ProjectFacts, spec: ServiceSpec): boolean {
+  if (bound.has(spec.name)) return true;
+  const keepsPin = isGlobal({ spec }) || (isJob(spec) && spec.schedule === undefined);
+  return (
+    keepsPin &&
+    spec.task.placement.copies !== undefined &&
+    deployed.some((one) => one.spec.name === spec.name && pinsOf(one.spec).includes(here))
+  );
+}
+
 export function memberOf(facts: ProjectFacts, spec: ServiceSpec): Member {
   const { inventory, nodes } = facts;
   const before = facts.deployed.find((one) => one.spec.name === spec.name);
@@ -176,7 +191,7 @@ export function memberOf(facts: ProjectFacts, spec: ServiceSpec): Member {
     (copies.some(({ used }) => used.length > 1) || keeps.some(({ nodeIds }) => nodeIds.length > 1));
   // A deployment that shares no image keeps the cluster image that runs.
   const running = before?.spec.task.container.image ?? '';
-  const isBound = facts.bound.has(spec.name);
+  const isBound = isBoundHere(facts, spec);
   // So far, a spec names only the directories that have moved.
   const moved = (inventory.directories ?? [])
     .filter(({ directory }) => spec.task.placement.directories?.some(({ name }) => name === directory.name))

@@ -11,7 +11,15 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import { isPinnedTo, PIN, PROJECT_LABEL, returnAdvice } from '../../../model/stack/project.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { dataFindings, type Findings, hostsOf } from './data-checks.ts';
-import { holdersOf, type Location, type Member, memberOf, type ProjectFacts, tiesOf } from './members.ts';
+import {
+  holdersOf,
+  type Location,
+  type Member,
+  memberOf,
+  type ProjectFacts,
+  tiesOf,
+  isBoundHere,
+} from './members.ts';
 import { groupsOf, hostTies, nodeVolumes, pathSharers, replicasOf } from './ties.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { nameDependency } from '../../../model/volumes/mounts.ts';
@@ -97,11 +105,12 @@ function recordedNodes({ records }: ProjectFacts['inventory'], volumes: readonly
 }
 
 /** Volume affinity is enough for a single task whose volumes are new or recorded, and it follows a node that rejoins. */
-function needsConstraint({ inventory, bound }: ProjectFacts, group: readonly Member[]): boolean {
+function needsConstraint(facts: ProjectFacts, group: readonly Member[]): boolean {
+  const { inventory } = facts;
   const isUnrecorded = (volume: string): boolean =>
     holdersOf(inventory, volume).length > 0 && recordedNodes(inventory, [volume]).length === 0;
   return group.some(({ spec, volumes, images, pins }) => {
-    if (bound.has(spec.name) || hostTies(spec).length > 0 || images.length > 0) return true;
+    if (isBoundHere(facts, spec) || hostTies(spec).length > 0 || images.length > 0) return true;
     return (
       volumes.length > 0 &&
       (group.length > 1 || replicasOf(spec) > 1 || pins.length > 0 || volumes.some(isUnrecorded))
@@ -136,7 +145,7 @@ function chooseNode(facts: ProjectFacts, part: readonly Member[]): string | unde
     ...part.flatMap(({ images }) => images.map(({ nodeIds }) => nodeIds)),
     facts.nodes.filter((node) => part.every(({ spec }) => takes(node, spec))).map(({ id }) => id),
     part.flatMap(({ pins }) => pins),
-    part.some(usesHost) ? [facts.here] : [],
+    part.some((one) => usesHost(one) || one.spec.task.placement.copies) ? [facts.here] : [],
     part.flatMap(({ current }) => current),
     [facts.here],
   ];

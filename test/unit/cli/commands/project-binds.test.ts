@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { failedPrecondition } from '../../../../src/base/errors.ts';
-import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
 import { reportedInventory, type StackInventory } from '../../../../src/model/stack/project.ts';
 import { pinsOf } from '../../../../src/stacks/plan/project/members.ts';
 import { volumeFates } from '../../../../src/stacks/plan/project/deletion.ts';
@@ -36,6 +36,14 @@ import { makeTask } from '../../../support/fixtures/worker.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import { addRevisions } from '../../../../src/manager/records/stacks/revisions.ts';
 import type { StateView } from '../../../../src/manager/state/view.ts';
+import {
+  copiesOf,
+  copyPartsOf,
+  COPIED_BYTES_MAX,
+  withCopiesMounted,
+} from '../../../../src/model/stack/file-copies.ts';
+import { hostData, immovablePath } from '../../../../src/model/placement/host-paths.ts';
+import { runSameTasks } from '../../../../src/model/task-currency.ts';
 
 async function project(t: TestContext, initial: Record<string, string> = {}, featureLevel = LEVEL_0_3) {
   const cli = await ManagedCli.start(t);
@@ -595,3 +603,104 @@ for (const access of ['ro', 'rw'])
       [...readable, ...hidden.map(() => `got ${MASK}!`)],
     );
   });
+
+async function localProject(t: TestContext, files: Record<string, string>) {
+  const bed = await project(t, files, LEVEL_0_4);
+  bed.cli.node.log.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  /** The files that another node gets for the service's only bind. */
+  const copied = async (name: string): Promise<string[]> => {
+    const { secrets } = withCopiesMounted(bed.spec(name).task, undefined).container;
+    const parts = secrets.map(({ id }) =>
+      Buffer.from(bed.store.get('secret', id)?.spec.data ?? '', 'base64'),
+    );
+    return (await readBundle(parts)).flatMap(({ type, data }) => (type === 'file' ? data : []));
+  };
+  return { ...bed, copied };
+}
+
+test('a local up keeps read-only binds, and stores copies that follow edits and roll back', async (t) => {
+  const { cli, store, at, write, spec, seen, copied, upLocally } = await localProject(t, {
+    'conf/a': 'one',
+    'init.sql': 'sql',
+  });
+  const binds = {
+    web: ['./conf:/conf:ro'],
+    other: ['./conf:/etc/x:ro'],
+    db: ['./init.sql:/docker-entrypoint-initdb.d/1.sql'],
+  };
+  assert.doesNotMatch(await upLocally(binds), /stays on this node/);
+  assert.deepEqual(seen('web'), { '/conf': at('conf') });
+  assert.equal(store.count('secret'), 2);
+  for (const one of Object.keys(binds).map(spec))
+    assert.deepEqual([pinsOf(one), immovablePath(one), hostData(one, one.task)], [[], undefined, []]);
+  const first = spec('web');
+  await upLocally(binds);
+  assert.equal(spec('web'), first);
+  write({ 'conf/a': 'two' });
+  await upLocally(binds);
+  assert.ok(runSameTasks(first, spec('web')));
+  assert.deepEqual([await copied('web'), await copied('db')], [['two'], ['sql']]);
+  assert.equal((await cli.run('secret', 'rm', copyPartsOf(spec('web').task)[0]?.name ?? '')).exitCode, 1);
+  await cli.run('stack', 'rollback', '--detach', 'shop');
+  assert.deepEqual(await copied('web'), ['one']);
+});
+
+test('a bind that cannot travel fails no local up, keeps its node and is listed', async (t) => {
+  const files = [
+    'big/a',
+    'link/a',
+    'repo/.git/HEAD',
+    'certs/fullchain.pem',
+    'db/app.sqlite',
+    'empty/.keep',
+    'parent/in/a',
+  ];
+  const { at, spec, upLocally } = await localProject(
+    t,
+    Object.fromEntries([...files, 'redis.conf', 'small'].map((one) => [one, 'x'])),
+  );
+  truncateSync(at('big/a'), COPIED_BYTES_MAX);
+  symlinkSync('../redis.conf', at('link/out'));
+  const tied = [...files.map((one) => one.replace(/\/.*/, '')), 'missing'];
+  const output = await upLocally({
+    ...Object.fromEntries(tied.map((name) => [name, [`./${name}:/x:ro`]])),
+    whole: ['.:/x:ro'],
+    writer: ['./parent/in:/x', './redis.conf:/etc/redis.conf'],
+    small: ['./small:/x:ro'],
+  });
+  assert.match(output, /no copy of \.\/big, which exceeds/);
+  for (const one of [...tied, 'whole'].map(spec))
+    assert.deepEqual(
+      [copiesOf(one.task), pinsOf(one).length, hostData(one, one.task).length],
+      [[], 1, 1],
+      one.name,
+    );
+  assert.equal(spec('writer').task.placement.directories?.length, 2);
+  assert.equal(copiesOf(spec('small').task).length, 1);
+});
+
+test('the first copies replace no task, repeat no job and spread no global service', async (t) => {
+  const { cli, store, spec, upLocally } = await project(t, { a: 'x' });
+  const volumes = ['./a:/a:ro'];
+  const binds = {
+    web: volumes,
+    job: { volumes, deploy: { mode: 'replicated-job' } },
+    agent: { volumes, deploy: { mode: 'global' } },
+  };
+  await upLocally(binds);
+  const [web, job] = [spec('web'), store.byName('service', 'shop_job')];
+  assert.deepEqual(copiesOf(web.task), []);
+  const node = store.get('node', cli.node.nodeId) ?? assert.fail();
+  const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } };
+  cli.node.log.apply([
+    { kind: 'update', table: 'node', object, expect: node.meta.version },
+    { kind: 'raise-level', level: LEVEL_0_4 },
+  ]);
+  await upLocally(binds);
+  assert.ok(runSameTasks(web, spec('web')));
+  assert.equal(store.byName('service', 'shop_job')?.jobIteration, job?.jobIteration);
+  assert.deepEqual(
+    Object.keys(binds).map((name) => pinsOf(spec(name)).length),
+    [0, 1, 1],
+  );
+});

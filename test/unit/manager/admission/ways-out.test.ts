@@ -1,7 +1,7 @@
 /** Every way from a stack to a node or a neighbour, through swarmd's API and Docker's. The specs are only stored. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
 import { serviceSpecToDocker } from '../../../../src/http/docker/convert/service-spec.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { grantKinds } from '../../../../src/model/access/grant.ts';
@@ -17,6 +17,7 @@ import {
   suggestedGrants,
   usualSettings,
 } from '../../../support/fixtures/ways-out.ts';
+import { COPY_LABEL } from '../../../../src/model/stack/file-copies.ts';
 
 const HIDDEN = /(?:secret|config) not found: (?:blog_x|common)$|^network (?:blog_x|common) not found$/;
 
@@ -189,4 +190,29 @@ test('the tables try every kind of grant', () => {
   // A subscription needs this one, and no spec: ../frameworks/access.test.ts tries it.
   // Nodes act on `reach`, which no spec needs: reach-grants.test.ts tries it.
   assert.deepEqual(new Set([...tried, 'framework-role', 'reach']), new Set(Object.keys(grantKinds)));
+});
+
+test("a copy of a bind opens neither the host's files nor another stack's secret", async () => {
+  reset();
+  node.log.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  const labels = { ...labelsOf('shop'), [COPY_LABEL]: '/srv/key' };
+  await succeeds(call(LOCAL_ADMIN, 'secret.create', { spec: { name: 'shop_key', labels, data: 'eA==' } }));
+  const home = { nodeId: 'gone', hostname: '', engineId: '' };
+  const copying = (name: string): ServiceSpec =>
+    aSpec(
+      {},
+      { placement: { copies: [{ source: '/srv/key', target: '/x', home, parts: [{ id: '', name }] }] } },
+    );
+  for (const [spec, grant] of [
+    [aSpec({}, {}, { secrets: [{ name: 'shop_key', file: { name: 'x' } }] }), 'bind=/srv/key:ro'],
+    [copying('shop_key'), 'bind=/srv/key:ro'],
+    [copying('blog_x'), 'secret=blog_x'],
+  ] as const)
+    assert.deepEqual(suggestedGrants(await isRefused(() => call(DEPLOYER, 'service.create', { spec }))), [
+      grant,
+    ]);
+  const stored = node.log.store.byName('secret', 'shop_key')?.meta.version;
+  await isRefused(() =>
+    call(DEPLOYER, 'secret.update', { ref: 'shop_key', version: stored, labels: labelsOf('shop') }),
+  );
 });

@@ -34,6 +34,7 @@ import type { StackBind } from '../../../../stacks/compose/load-context.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import { directoryVolume, pathOfName } from '../../../../stacks/plan/project/directory-volumes.ts';
 import { pinsOf } from '../../../../stacks/plan/project/members.ts';
+import { copyAt } from '../../../../model/stack/file-copies.ts';
 
 export interface DirectoryFacts {
   readonly inventory: StackInventory;
@@ -63,7 +64,7 @@ function pathUses({ services, binds }: StackPlan): PathUse[] {
   return services.flatMap((service) =>
     allMounts(service.task).flatMap((mount) => {
       const path = boundPath(mount);
-      if (path === undefined) return [];
+      if (path === undefined || copyAt(service.task, mount)) return [];
       const bind = binds.find((one) => one.service === service.name && one.source === mount.source);
       return { service, mount, path, bind, key: bind === undefined ? path : keyOf(path, bind) };
     }),

@@ -1,6 +1,6 @@
-/** Reads the sources of relative binds for a remote daemon. It stops at the first limit, and stays inside the project. */
+/** Reads the sources of relative binds. It stops at the first limit, and stays inside the project. */
 import { lstatSync, opendirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { errorMessage, SwarmdError } from '../../../../base/errors.ts';
 import { type BundleEntry, SENT_BYTES_MAX, SENT_FILES_MAX } from '../../../../model/stack/bundle.ts';
 import { type BindContent, bindError, type BindReader, type BindUse, pathInside } from './uses.ts';
@@ -8,18 +8,33 @@ import { type BindContent, bindError, type BindReader, type BindUse, pathInside 
 /** Files that do not make a directory full. */
 const PLACEHOLDERS: ReadonlySet<string> = new Set(['.gitkeep', '.keep', '.gitignore', '.DS_Store']);
 
-export function bindReader(): BindReader {
+export function isPlaceholder(name: string): boolean {
+  return PLACEHOLDERS.has(basename(name));
+}
+
+/** For all that one reader reads. */
+interface Limits {
+  readonly files: number;
+  readonly bytes: number;
+  /** The problem of a bind that exceeds them at `path`. */
+  text(path: string): string;
+}
+
+const SENT_LIMITS: Limits = {
+  files: SENT_FILES_MAX,
+  bytes: SENT_BYTES_MAX,
+  text: (path) =>
+    `is too large to send, at ${path}: the limit is ${SENT_FILES_MAX} files or ${SENT_BYTES_MAX / 2 ** 20} MiB for the project`,
+};
+
+export function bindReader(limits = SENT_LIMITS): BindReader {
   const sizes = new Map<string, number>();
   let totalBytes = 0;
   const count = (use: BindUse, path: string, stats: Stats): void => {
     const size = stats.isFile() ? stats.size : 0;
     totalBytes += size - (sizes.get(path) ?? 0);
     sizes.set(path, size);
-    if (totalBytes <= SENT_BYTES_MAX && sizes.size <= SENT_FILES_MAX) return;
-    throw bindError(
-      use,
-      `is too large to send, at ${path}: the limit is ${SENT_FILES_MAX} files or ${SENT_BYTES_MAX / 2 ** 20} MiB for the project`,
-    );
+    if (totalBytes > limits.bytes || sizes.size > limits.files) throw bindError(use, limits.text(path));
   };
   const read: BindReader['read'] = (use, isCovered) => {
     const root = realInside(use, realpathSync.native(use.bind.directory), use.bind.source);
@@ -42,7 +57,7 @@ export function bindReader(): BindReader {
         return;
       }
       count(use, path, stats);
-      if (stats.isFile()) return void content.entries.push(entry('file', readFileSync(real, 'latin1')));
+      if (stats.isFile()) return void content.entries.push(entry('file'));
       if (stats.isSymbolicLink()) {
         // Under Compose, a link does not reach the rest of the project either.
         const target = relative(dirname(real), realInside(use, root, real)) || '.';
@@ -50,16 +65,19 @@ export function bindReader(): BindReader {
       }
       if (!stats.isDirectory()) throw bindError(use, `cannot be sent: ${path} is a socket, pipe or device`);
       content.entries.push(entry('directory'));
-      const children = namesIn(real);
-      if (children.length > SENT_FILES_MAX)
-        throw bindError(use, `is too large to send: the limit is ${SENT_FILES_MAX} files`);
+      const children = namesIn(real, limits.files);
+      if (children.length > limits.files) throw bindError(use, limits.text(path));
       for (const child of children) {
         if (child === '.git') content.omitted.push(join(name, child));
         else visit(join(name, child));
       }
     };
     visit('');
-    return content;
+    // Nothing is read of a bind that turns out to be too large.
+    const entries = content.entries.map((one) =>
+      one.type === 'file' ? { ...one, data: readFileSync(join(root, one.name), 'latin1') } : one,
+    );
+    return { ...content, entries };
   };
   return {
     kindOf: (use) => reading(use, () => kindOf(use)),
@@ -83,11 +101,11 @@ function realInside(use: BindUse, root: string, path: string): string {
 }
 
 /** Sorted, and at most one more than the limit. */
-function namesIn(path: string): string[] {
+function namesIn(path: string, limit = SENT_FILES_MAX): string[] {
   const names: string[] = [];
   const directory = opendirSync(path);
   try {
-    for (let one = directory.readSync(); one && names.length <= SENT_FILES_MAX; one = directory.readSync())
+    for (let one = directory.readSync(); one && names.length <= limit; one = directory.readSync())
       names.push(one.name);
   } finally {
     directory.closeSync();

@@ -6,6 +6,7 @@ import type { ContainerSpec, ServiceSpec } from '../../../../model/spec.ts';
 import type { StackInventory } from '../../../../model/stack/project.ts';
 import { hostPaths } from '../../../../model/placement/host-paths.ts';
 import { bindError, type BindUse, isOutside, overlaps } from './uses.ts';
+import { copiesOf } from '../../../../model/stack/file-copies.ts';
 
 /** The path on a node that the deployed stack binds in the place of `use`, if a service may have written there. */
 export function writtenOnNode(
@@ -43,7 +44,11 @@ export function requireDispensable(use: BindUse, deployed: readonly ServiceSpec[
       ({ type, readOnly, target, volume }) =>
         (type === 'bind' || volume?.scope === 'task') && readOnly && resolve('/', target) === use.target,
     );
-  if (deployed.some(({ name, task }) => name === use.service.name && containersOf(task).some(hasFiles)))
+  const task = deployed.find(({ name }) => name === use.service.name)?.task;
+  if (
+    task &&
+    (containersOf(task).some(hasFiles) || copiesOf(task).some(({ target }) => target === use.mount.target))
+  )
     throw bindError(
       use,
       'does not exist here, but the deployed service has files there',

@@ -3,7 +3,7 @@
  *
  * What is only read becomes a copy for each task. What may be written lives in a volume on its node.
  */
-import { join, resolve } from 'node:path/posix';
+import { join } from 'node:path/posix';
 import { STACK_LABEL } from '../../../../model/objects.ts';
 import { payloadFields } from '../../../../model/payloads.ts';
 import { mapContainers } from '../../../../model/pod.ts';
@@ -13,6 +13,7 @@ import {
   type BundleEntry,
   parentsOf,
   SENT_PACKED_BYTES_MAX,
+  bundleMount,
 } from '../../../../model/stack/bundle.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import { engineVolumes } from '../../../../stacks/plan/project/ties.ts';
@@ -28,6 +29,7 @@ import {
   isBlank,
   pathInside,
   shownPath,
+  isCovered,
 } from './uses.ts';
 import { SENT_LABEL } from '../../../../model/stack/sent-files.ts';
 
@@ -109,14 +111,6 @@ function treat(scene: Scene, use: BindUse): Treatment | null {
     `is deployed as ${onNode} on the node, where a service may have written`,
     'To keep those files, write that path in the compose file, or run "swarmd up" there. To send the files of this machine instead, add ":ro"',
   );
-}
-
-/** Whether another mount of the container hides `name` of the bind. */
-function isCovered({ container, target }: BindUse, name: string): boolean {
-  return container.mounts.some((other) => {
-    const rest = pathInside(target, resolve('/', other.target));
-    return rest !== null && rest !== '' && pathInside(rest, name) !== null;
-  });
 }
 
 /** A bind of a parent directory shows what services write below it. */
@@ -244,7 +238,7 @@ function asSentVolume(scene: Scene, use: BindUse, root: Root, inner: readonly Mo
 
 function asCopy(scene: Scene, use: BindUse, inner: readonly Mount[], onNode: string | undefined): Treatment {
   const { plan, reader } = scene;
-  const { target, readOnly } = use.mount;
+  const { readOnly } = use.mount;
   if (isLent(use, plan.services))
     throw bindError(use, 'cannot be passed on to another container as a copy', 'Give each its own bind');
   if (isBlank(reader.kindOf(use))) {
@@ -281,10 +275,7 @@ function asCopy(scene: Scene, use: BindUse, inner: readonly Mount[], onNode: str
   const source = copyVolume(use);
   return {
     ...base,
-    mounts: [
-      { type: 'volume', source, target, readOnly, volume: { scope: 'task', subpath: BUNDLE_ROOT } },
-      ...inner,
-    ],
+    mounts: [bundleMount(source, use.mount), ...inner],
     secrets: bundleSecrets(plan.name, use, source, [...entries, ...mountPoints]),
   };
 }

@@ -1,11 +1,11 @@
 /** Turns the files of a bind into secrets: one for each file, or the parts of a bundle. */
 import { hash } from 'node:crypto';
 import { basename, join } from 'node:path/posix';
-import { crc32, gzipSync } from 'node:zlib';
+import { constants, crc32, gzipSync } from 'node:zlib';
 import { SECRET_BYTES_MAX } from '../../../../model/defaults.ts';
 import type { SecretId } from '../../../../model/ids.ts';
 import type { ContainerSpec } from '../../../../model/spec.ts';
-import { BUNDLE_BYTES_MAX, type BundleEntry, partTarget } from '../../../../model/stack/bundle.ts';
+import { BUNDLE_BYTES_MAX, type BundleEntry, partFile } from '../../../../model/stack/bundle.ts';
 import { bindError, type BindUse } from './uses.ts';
 
 export interface SentSecret {
@@ -19,6 +19,9 @@ const PART_BYTES = SECRET_BYTES_MAX - 1;
 const GROUP_BYTES = 2 ** 20;
 /** The byte of a gzip header that names the operating system. */
 const GZIP_SYSTEM_OFFSET = 9;
+
+/** A longer name leaves a secret's name no room for its version. */
+export const STACK_NAME_MAX = 45;
 
 /** Short enough for a version's suffix, and recognizable in a diff. */
 function secretName(stack: string, path: string, key: string): string {
@@ -62,6 +65,7 @@ export function bundleSecrets(
   use: BindUse,
   volume: string,
   entries: readonly BundleEntry[],
+  level: number = constants.Z_DEFAULT_COMPRESSION,
 ): SentSecret[] {
   const lines = entries.map((one) => ({ name: one.name, bytes: Buffer.from(`${JSON.stringify(one)}\n`) }));
   const size = lines.reduce((sum, { bytes }) => sum + bytes.length, 0);
@@ -69,7 +73,7 @@ export function bundleSecrets(
   const count = 2 ** Math.ceil(Math.log2(Math.max(1, size / GROUP_BYTES)));
   const parts: { name: string; content: Buffer }[] = [];
   for (const [group, members] of Map.groupBy(lines, ({ name }) => crc32(name) % count)) {
-    const packed = gzipSync(Buffer.concat(members.map(({ bytes }) => bytes)));
+    const packed = gzipSync(Buffer.concat(members.map(({ bytes }) => bytes)), { level });
     packed[GZIP_SYSTEM_OFFSET] = 0xff;
     for (let start = 0; start < packed.length; start += PART_BYTES) {
       const name = secretName(stack, use.path, `/${volume}/${group}/${start}`);
@@ -77,7 +81,7 @@ export function bundleSecrets(
     }
   }
   return parts.map(({ name, content }, index) => {
-    const file = { name: partTarget(volume, index, parts.length), uid: '0', gid: '0', mode: 0o400 };
+    const file = partFile(volume, index, parts.length);
     return { reference: { id: '' as SecretId, name, file }, content };
   });
 }

@@ -50,6 +50,16 @@ export function bindUses({ services, relativeBinds }: StackPlan): BindUse[] {
 
 export { overlaps, pathInside };
 
+/** The names in the bind at which the container has other mounts. */
+export function coveredNames({ container, target }: BindUse): string[] {
+  return container.mounts.flatMap((other) => pathInside(target, resolve('/', other.target)) || []);
+}
+
+/** Whether another mount of the container hides `name` of the bind. */
+export function isCovered(use: BindUse, name: string): boolean {
+  return coveredNames(use).some((one) => pathInside(one, name) !== null);
+}
+
 export function isBlank(kind: ReturnType<BindReader['kindOf']>): boolean {
   return kind === 'missing' || kind === 'empty';
 }
@@ -69,5 +79,6 @@ export function bindError(use: BindUse, problem: string, advice = OTHER_WAYS): S
   return new SwarmdError(
     'COMPOSE',
     escapeValue(`${use.bind.origin}: ${shownPath(use)} ${problem}. ${advice}`),
+    { details: { problem } },
   );
 }

@@ -320,7 +320,7 @@ export function sentFiles(view: StateView, nodeId: NodeId): SentFiles {
   };
   for (const task of view.tasksOfNode(nodeId)) {
     if (taskStateRank[task.status.state] > taskStateRank.running || !isDispatchable(view, task)) continue;
-    for (const id of secretIdsOf(task.spec)) add('secret', id);
+    for (const id of secretIdsOf(specOnNode(view, task))) add('secret', id);
     for (const id of configIdsOf(task.spec)) add('config', id);
     addCredential(task);
   }

@@ -44,6 +44,7 @@ import { omissionNotes } from './backup-marks.ts';
 import { isOfSystem } from '../../../../model/volumes/directories.ts';
 import { requireLevel } from '../../../state/feature-levels.ts';
 import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { leavingWarnings } from '../../../state/copy-warnings.ts';
 
 export interface Drafting {
   readonly view: StateView;
@@ -148,6 +149,11 @@ function togetherNotes({ volume }: Drafting, volumes: readonly ManagedVolume[]):
     : [`this includes ${others.join(', ')}, which tasks use together with ${volume.name}`];
 }
 
+function fileNotes({ view, volume: { name, nodeId } }: Drafting): string[] {
+  const tasks = volumeGroup(view, [name], nodeId).users.map(({ task }) => task);
+  return leavingWarnings(tasks, view.get('node', nodeId));
+}
+
 /** The names of the other volumes that the tasks of `taken` need. */
 function leftOut(drafting: Drafting, taken: readonly ManagedVolume[]): string[] {
   const { view, volume } = drafting;
@@ -196,7 +202,11 @@ export function draftMove(drafting: Drafting, to: NodeId): Draft {
   requireData(drafting);
   if (to === volume.nodeId) reject(`volume ${volume.name} is already on node ${volume.hostname}`);
   const volumes = groupOf(drafting);
-  return { volumes, toNode: destination(drafting, volumes, to), notes: togetherNotes(drafting, volumes) };
+  return {
+    volumes,
+    toNode: destination(drafting, volumes, to),
+    notes: [...togetherNotes(drafting, volumes), ...fileNotes(drafting)],
+  };
 }
 
 /** Whether its node is up and has its data. */
