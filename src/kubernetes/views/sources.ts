@@ -90,6 +90,7 @@ function isSame(a: View, b: View): boolean {
     a.claimStack === b.claimStack &&
     a.serviceId === b.serviceId &&
     a.owner?.isPrivate === b.owner?.isPrivate &&
+    a.owner?.heldSince === b.owner?.heldSince &&
     deepEqual(a.document, b.document)
   );
 }

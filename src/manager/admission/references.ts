@@ -146,9 +146,11 @@ export function foreignReferences(state: ProposedState, spec: ServiceSpec): Need
     ]),
     ...inVolumes(spec, (_volume, mount, original) => {
       const why = foreignVolume(state, stack, original);
+      // Whoever has the grant for another stack's volume may create it in that stack's name.
+      const namesOwner = why !== null && original.startsWith(`${mount.volume?.labels?.[STACK_LABEL]}_`);
       return [
         ...(why === null ? [] : [{ ...need('volume', original), why }]),
-        ...below('volume.labels', label(mount.volume?.labels)),
+        ...below('volume.labels', namesOwner ? [] : label(mount.volume?.labels)),
       ];
     }),
     ...below(

@@ -79,8 +79,8 @@ export function precedence(a: KubernetesObject, b: KubernetesObject): number {
   return compareHolders(holderOf(a), holderOf(b));
 }
 
-function holderOf({ stack, isPrivate, meta }: KubernetesObject): NameHolder {
-  return { stack, isPrivate: isPrivate === true, createdAt: meta.createdAt };
+function holderOf({ stack, isPrivate, meta, heldSince }: KubernetesObject): NameHolder {
+  return { stack, isPrivate: isPrivate === true, createdAt: heldSince ?? meta.createdAt };
 }
 
 /** Factory for `view.derived`. */

@@ -98,6 +98,8 @@ export interface KubernetesObject extends ObjectName {
   readonly boundTo?: string;
   /** Of a claim that the managers created, or that outlives its files or its stack. No revision has it. */
   readonly isUndeclared?: true;
+  /** Of a claim: the age by which it ranks among namesakes, so that clients see it beside its own workload. */
+  readonly heldSince?: number;
   /** Of a claim: what its annotations ask for. */
   readonly policy?: ClaimPolicy;
   /** Of the claim of a StatefulSet's replica. */

@@ -99,7 +99,7 @@ function planWrite(
       kind === 'Namespace'
         ? planNamespaceRemoval(context, name)
         : planDeletion(context, stack, [before as KubernetesObject]);
-    return { id, before, ...planned };
+    return { id, before, ...planned, warnings: [...planned.warnings, ...otherClaims(context, stack, write)] };
   }
   if (kind === 'Pod' && before !== undefined) requireSameLabels(before, document);
   const notice = `${kind} ${name} belongs to stack ${stack}, whose deployer has no rights in this namespace`;
@@ -122,6 +122,13 @@ function planWrite(
       ...warnings,
     ],
   };
+}
+
+/** A client sees one claim of each name, and would take the next for the one that it has deleted. */
+function otherClaims({ view, caller }: StackContext, stack: string, claim: ObjectWrite): string[] {
+  return (claim.kind === CLAIM ? view.derived(kubernetesIndex).namesakes(claim) : [])
+    .filter((one) => one.stack !== stack && isInScope(caller, one.stack))
+    .map((one) => `this deletes the claim of stack ${stack}; stack ${one.stack} has another of this name`);
 }
 
 /** They are its containers', so a change would empty its volumes, and run a finished Pod again. */

@@ -79,8 +79,7 @@ export function deriveStack({
     if (claims === undefined || manifest === undefined) continue;
     const named = Array.from(
       claims.named,
-      ([name, to]) =>
-        [name, typeof to === 'string' || to === null ? to : (read(to, to.key) ?? null)] as const,
+      ([name, to]) => [name, to !== null && 'kind' in to ? (read(to, to.key) ?? null) : to] as const,
     );
     manifests.set(object, { ...manifest, claims: { ...claims, named: new Map(named) } });
   }

@@ -1,6 +1,7 @@
 /** The objects of Kubernetes manifests, as the parts of the front end pass them on. */
 import type { Labels, PortProtocol, ServiceSpec } from '../../../model/spec.ts';
 import type { Field } from '../field.ts';
+import type { ClaimPlace } from '../../../model/kubernetes/objects.ts';
 
 export { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
 
@@ -26,10 +27,10 @@ export interface Manifest {
 
 /** The claims that the managers have found for a workload, beyond those that its stack declares. */
 export interface BoundClaims<PersistentVolume> {
-  /** By the claim's name: the name of its local volume, its PersistentVolume, or null if it is missing. */
-  readonly named: ReadonlyMap<string, string | PersistentVolume | null>;
-  /** By the name of a claim template: the names of its volumes, up to the ordinal. */
-  readonly stems: ReadonlyMap<string, string>;
+  /** By the claim's name: the place of its local volume, its PersistentVolume, or null if it is missing. */
+  readonly named: ReadonlyMap<string, ClaimPlace | PersistentVolume | null>;
+  /** By the name of a claim template: the place of its volumes, up to the ordinal. */
+  readonly stems: ReadonlyMap<string, ClaimPlace>;
   /** One of its claims fails over by itself, so its pods must stop when their node is cut off. */
   readonly isFenced: boolean;
 }

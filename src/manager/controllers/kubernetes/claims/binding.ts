@@ -69,19 +69,19 @@ export class ClaimBinder {
     const [names, templates] = [namedClaims(workload), claimTemplates(workload)];
     if (names.length + templates.size === 0) return undefined;
     const used = this.#claimsIn(workload).filter((claim) => usesClaim(workload, claim));
-    const named = new Map<string, string | KubernetesObject | null>();
+    const named = new Map<string, ClaimPlace | KubernetesObject | null>();
     for (const name of names) {
       const claim = used.find((one) => one.name === name);
       const isOwn = stackOfClaim(workload, name) === this.#stack;
       if (isOwn && claim !== undefined && claim.isUndeclared !== true) continue;
       const replica = claim ?? this.#futureReplica(workload, name);
       if (claim !== undefined && !isLocalClaim(claim)) named.set(name, this.#persistentVolume(claim));
-      else if (replica !== undefined) named.set(name, volumeAt(replica));
+      else if (replica !== undefined) named.set(name, { stack: replica.stack, key: replica.key });
       else if (!isOwn) named.set(name, null);
     }
     return {
       named,
-      stems: new Map(Array.from(templates.values(), ({ name, place }) => [name, volumeAt(place)])),
+      stems: new Map(Array.from(templates.values(), ({ name, place }) => [name, place])),
       isFenced: [workload, ...used].flatMap(policiesOf).some((one) => needsFence({ ...one, source: '' })),
     };
   }

@@ -150,6 +150,7 @@ function newClaim(view: StateView, id: string, origin: Origin, random: Random): 
     boundTo: '',
     isUndeclared: true,
     ...compact({
+      heldSince: set?.meta.createdAt || view.get('stack', stack)?.meta.createdAt,
       isPrivate: isPrivate || undefined,
       // No file has had any of its fields.
       fromFiles: isFromFiles ? { json: '{}' } : undefined,

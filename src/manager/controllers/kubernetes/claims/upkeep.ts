@@ -64,6 +64,7 @@ export function planClaims(view: StateView, nowMs: number, random: Random): Clai
     let next = hasData && claim.boundTo === undefined ? { ...claim, boundTo: '' } : claim;
     if (set !== undefined && governs(view, set, claim)) {
       next = asReplicaOf(view, set, next);
+      if (next.heldSince !== set.meta.createdAt) next = { ...next, heldSince: set.meta.createdAt };
       const isSurplus = next.replica?.scalesWith !== undefined && !hasReplica(view, set, claim);
       if (isSurplus && !isInUse(view, claim)) next = { ...next, deletedAt: nowMs };
       isWaiting ||= isSurplus;

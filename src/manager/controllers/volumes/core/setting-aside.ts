@@ -13,6 +13,7 @@ import type { StateView } from '../../../state/view.ts';
 import { holderOf, namedRecords } from '../../../state/volume-locations.ts';
 import { newVolume, nextEpoch, nodesWith } from './adoption.ts';
 import { asRemoved, put, withNodes } from './records.ts';
+import type { VolumeLocation, ClusterNode } from '../../../../model/objects.ts';
 
 /** Null while an operation has the volume. No task may be using it. */
 export function planSettingAside(
@@ -29,7 +30,14 @@ export function planSettingAside(
   // A node that is down may have started a task without reporting it.
   const holders = new Set([...nodesWith(view, name), ...records.flatMap((one) => holderOf(view, one) ?? [])]);
   const others = [...holders].filter(({ id }) => !covered.has(id));
-  const volumes = [...live, ...others.map((node) => newVolume(view, name, node, nowMs, random))];
+  const lost = records.filter(
+    (one) => one.machine && !one.isSetAside && !covered.has(one.nodeId) && holderOf(view, one) === undefined,
+  );
+  const volumes = [
+    ...live,
+    ...others.map((node) => newVolume(view, name, node, nowMs, random)),
+    ...new Map(lost.map((record) => [record.nodeId, onRemovedNode(view, record, nowMs, random)])).values(),
+  ];
   const superseded = new Set(records.map(({ id }) => removedId(id)));
   return [
     ...volumes.map((one) => put('managedVolume', givenUp(one, nextEpoch(known, nowMs)))),
@@ -42,6 +50,24 @@ export function planSettingAside(
         return retireRecord(view, record, { removedFrom, abandoned: true, isSetAside: true });
       }),
   ];
+}
+
+/** The node's machine may join again, with the data. */
+function onRemovedNode(
+  view: StateView,
+  record: VolumeLocation,
+  nowMs: number,
+  random: Random,
+): ManagedVolume {
+  const { nodeId, removedFrom: hostname = '', machine, meta } = record;
+  // Nothing of this node remains in the result.
+  const [member] = view.all('node');
+  return {
+    ...newVolume(view, volumeName(record), member as ClusterNode, nowMs, random),
+    nodeId,
+    hostname,
+    formerMachines: { [nodeId]: { hostname, engineId: '', lostAt: meta.createdAt, ...machine } },
+  };
 }
 
 function givenUp(volume: ManagedVolume, epoch: number): ManagedVolume {

@@ -72,9 +72,9 @@ export class PodVolumes {
       const name = field.required('metadata').required('name').text();
       readClaimTemplate(field);
       readClaimPolicy(field, pod.stack.cluster?.level);
-      const own = localVolume(replicaStem(name, pod.manifest.key), pod.stack);
-      const stem = pod.manifest.claims?.stems.get(name) ?? own.source;
-      const storage = { ...own, source: `${stem}${template([ORDINAL])}` };
+      const own = { stack: pod.stack.name, key: replicaStem(name, pod.manifest.key) };
+      const { stack, key } = pod.manifest.claims?.stems.get(name) ?? own;
+      const storage = localVolume(key + template([ORDINAL]), { name: stack });
       this.#read.set(name, { storage: this.#grouped(this.#owned(storage)) });
     }
   }

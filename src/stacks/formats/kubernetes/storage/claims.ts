@@ -1,5 +1,5 @@
 /** PersistentVolumeClaims, and the PersistentVolumes in the files that they bind. An unbound claim is a local volume. */
-import { formerId, type ObjectName } from '../../../../model/kubernetes/objects.ts';
+import { formerId, type ObjectName, type ClaimPlace } from '../../../../model/kubernetes/objects.ts';
 import type { Field } from '../../field.ts';
 import type { StackBuilder } from '../../stack-builder.ts';
 import { matchesLabels, readLabelSelector } from '../label-selector.ts';
@@ -9,8 +9,9 @@ import { type NodeTerms, readNodeTerms } from '../placement/node-selector.ts';
 import { template } from '../pod/text.ts';
 import { readQuantity } from '../quantities.ts';
 import { readNodePath, readStorage, type Storage } from './volume-source.ts';
-import { CLAIM } from '../../../../model/kubernetes/claims.ts';
+import { CLAIM, volumeAt } from '../../../../model/kubernetes/claims.ts';
 import { readClaimPolicy } from './policy.ts';
+import { STACK_LABEL } from '../../../../model/meta.ts';
 
 export interface Claim {
   readonly storage: Storage;
@@ -110,10 +111,10 @@ export class Claims {
       );
   }
 
-  #useFound(volume: string | Manifest, origin: Field): Claim {
-    if (typeof volume !== 'string') return readPersistentVolume(volume, this.#stack);
-    return this.#claims.getOrInsertComputed(volume, () => ({
-      storage: { ...localVolume('', this.#stack), source: template([volume]) },
+  #useFound(volume: ClaimPlace | Manifest, origin: Field): Claim {
+    if ('kind' in volume) return readPersistentVolume(volume, this.#stack);
+    return this.#claims.getOrInsertComputed(volumeAt(volume), () => ({
+      storage: localVolume(template([volume.key]), { name: volume.stack }),
       local: { origin, isForOneNode: true },
     }));
   }
@@ -192,9 +193,9 @@ function classOf(object: Field, spec: Field): string {
 }
 
 /** The volume `key` of the stack. Like every volume in Kubernetes, it hides what the image has at its path. */
-export function localVolume(key: string, stack: StackBuilder): Storage {
-  const volume = { noCopy: true, labels: stack.labels };
-  return { type: 'volume', source: stack.fullName(key), readOnly: false, volume };
+export function localVolume(key: string, { name: stack }: Pick<StackBuilder, 'name'>): Storage {
+  const volume = { noCopy: true, labels: { [STACK_LABEL]: stack } };
+  return { type: 'volume', source: volumeAt({ stack, key }), readOnly: false, volume };
 }
 
 /** Reads the template of a StatefulSet's claims, or of an ephemeral volume, except its annotations. */

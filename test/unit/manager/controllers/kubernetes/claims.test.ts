@@ -10,7 +10,7 @@ import {
 import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 import { volumeWarnings } from '../../../../../src/manager/planning/volumes/records.ts';
 import { policyOf } from '../../../../../src/manager/state/volume-policy.ts';
-import { NEW_META } from '../../../../../src/model/meta.ts';
+import { NEW_META, STACK_LABEL } from '../../../../../src/model/meta.ts';
 import type { Task } from '../../../../../src/model/objects.ts';
 import { localVolumes } from '../../../../../src/model/placement/local-volumes.ts';
 import { isLive, keepsRunning } from '../../../../../src/model/task-state.ts';
@@ -103,6 +103,9 @@ describe('the data that a workload gets', () => {
       assert.deepEqual(await site.names(CLAIM, { labelSelector: 'app=db' }), ['data-db-0']);
       await site.settle(site.put(database({ replicas: 2 })));
       assert.deepEqual(site.mounted(), ['shop_db blog_data-db-0', 'shop_db blog_data-db-1']);
+      assert.deepEqual(site.task('shop_db').spec.container.mounts[0].volume?.labels, {
+        [STACK_LABEL]: 'blog',
+      });
       assert.deepEqual(await site.claims(), ['data-db-0 Bound', 'data-db-1 Bound']);
       await assert.rejects(
         site.deployFiles('blog', [database()]),
@@ -190,6 +193,35 @@ describe('the data that a workload gets', () => {
     assert.deepEqual(site.tidy(), ['shop_data-db-0']);
   });
 
+  test("a deployer changes a workload on another stack's claim only with a grant, and cannot delete it", async () => {
+    const [site, deployer] = [new Site(), deployerOf('shop')];
+    const identity = {
+      id: 'ci',
+      meta: NEW_META,
+      name: 'ci',
+      kind: 'token',
+      role: 'deployer',
+      stacks: ['shop'],
+    };
+    site.log.apply([{ kind: 'create', table: 'identity', object: identity }]);
+    await site.settle(site.deployFiles('bank', [database()]));
+    await site.settle(site.delete(database()));
+    await site.settle(site.put(database()));
+    const persistentVolumeClaimRetentionPolicy = { whenScaled: 'Delete', whenDeleted: 'Delete' };
+    const changed = database(
+      { minReadySeconds: 1, persistentVolumeClaimRetentionPolicy },
+      { 'swarmd.backup': 'false' },
+    );
+    await site.denies(() => site.put(changed, deployer), /volume=bank_data-db-/);
+    await site.grant('volume=bank_data-db-*');
+    await site.settle(site.put(changed, deployer));
+    await site.settle(site.delete(changed, deployer));
+    assert.deepEqual(
+      [await site.claims(), site.stored(claim('data-db-0'))?.policy],
+      [['data-db-0 Bound'], undefined],
+    );
+  });
+
   test("nobody's data goes into the claim of a deployer without rights in the namespace", async () => {
     const site = new Site();
     await site.deployFiles('blog', [claim('data-db-0')], {}, deployerOf('blog'));
@@ -261,6 +293,24 @@ describe('a deleted claim', () => {
     await site.settle();
     assert.deepEqual([site.tidy(), site.mounted()], [['shop_data-db-0'], ['shop_db shop_data-db-0']]);
   });
+
+  for (const order of ['before', 'after'])
+    test(`is set aside on a machine that rejoins, if its node was removed ${order} the deletion`, async () => {
+      const site = new Site();
+      await site.settle(site.put(database()));
+      const [node] = site.store.all('node');
+      site.addNode();
+      site.setState('down');
+      await site.settle(site.delete(database()));
+      const steps = [
+        () => site.call('node.remove', { ref: 'n1', force: true }),
+        () => site.delete(claim('data-db-0')),
+      ];
+      for (const step of order === 'before' ? steps : steps.toReversed()) await site.settle(step());
+      assert.deepEqual([await site.claims(), site.tidy()], [[], []]);
+      site.log.apply([{ kind: 'create', table: 'node', object: { ...node, id: 'n3' } }]);
+      assert.deepEqual(site.tidy(), ['shop_data-db-0']);
+    });
 
   test('follows from the retention policy, which spares the claims that it has not seen in use', async () => {
     const site = new Site();
@@ -340,13 +390,17 @@ test('the claims of 0.3.0 appear with their data, also the hidden ones, and no p
   const hidden = database({}, {}, { namespace: 'old' });
   const files = [database(), user('files')];
   await site.put(hidden);
-  for (const stack of ['prod', 'test']) await site.settle(site.deployFiles(stack, files));
+  for (const stack of ['test', 'prod']) await site.settle(site.deployFiles(stack, files));
   await site.settle(site.delete(hidden));
   const services = site.store.all('service');
   site.changeNodes((node) => ({ ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } }));
   site.log.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
   await site.settle();
   assert.deepEqual(await site.names(CLAIM, { namespace: 'old', labelSelector: 'app=db' }), ['data-db-0']);
+  assert.deepEqual(
+    [database(), claim('data-db-0'), claim('files')].map((one) => site.stored(one)?.stack),
+    ['test', 'test', 'test'],
+  );
   for (const stack of ['prod', 'test']) {
     assert.deepEqual(await site.names(CLAIM, {}, deployerOf(stack)), ['data-db-0', 'files']);
     await site.settle(site.deployFiles(stack, files));
