@@ -4,9 +4,12 @@ import type { SecureContext } from 'node:tls';
 /** Parsing the authorities takes longer than a request. */
 let context: SecureContext | undefined;
 
-export function systemTrust(): SecureContext {
+/** In PEM format. */
+export function trustedAuthorities(): string[] {
   const tls = process.getBuiltinModule('node:tls');
-  return (context ??= tls.createSecureContext({
-    ca: [...new Set([...tls.getCACertificates('default'), ...tls.getCACertificates('system')])],
-  }));
+  return [...new Set([...tls.getCACertificates('default'), ...tls.getCACertificates('system')])];
+}
+
+export function systemTrust(): SecureContext {
+  return (context ??= process.getBuiltinModule('node:tls').createSecureContext({ ca: trustedAuthorities() }));
 }

@@ -64,6 +64,14 @@ export function openOperation({ managed }: NodeVolume): VolumeOperationView | un
   return managed?.operations.find((one) => !hasEnded(one));
 }
 
+/** The last time that the data of its backups was read, such as `3 hours ago (2/30)`. */
+export function checkText({ managed }: NodeVolume, nowMs: number): string {
+  if (managed?.check === undefined) return '';
+  const [{ outcome, part, parts }, age] = [managed.check, ageText(managed.check, nowMs)];
+  if (outcome !== 'intact') return `${age} (${outcome})`;
+  return parts > 1 ? `${age} (${part}/${parts})` : age;
+}
+
 export function verifiedText(backup: VolumeBackupView, nowMs: number): string {
   return isDamaged(backup) ? 'damaged' : ageText(backup.verified, nowMs);
 }

@@ -67,6 +67,7 @@ export const threadModules = [
   'data-plane/routers/thread',
   'ingress/routing/bcrypt-thread',
   'system/remount-thread',
+  'worker/volumes/trees/thread',
 ] as const;
 
 /** Starts a thread that runs one of {@link threadModules}. */

@@ -153,8 +153,12 @@ test('a damaged image costs neither the state nor the other images', async ({ si
   assert.match(String(notes), /repository is damaged/);
 });
 
-test('a save finds that damage, and a new repository ends it', async ({ signal }) => {
+test('a save repairs that damage, and a new repository ends what it cannot repair', async ({ signal }) => {
   const save = ['backup-target', 'save', name];
+  assert.match((await manager.cli(save)).stderr, /was damaged, and has been repaired/);
+  const source = { url, key, credentials: {}, untilMs: Infinity };
+  assert.doesNotMatch(String((await fetchBackup(directory, restic, source, signal)).notes), /damaged/);
+  writeFileSync(join(url, 'cluster/snapshots', 'a'.repeat(64)), randomBytes(200));
   assert.match((await manager.attempt(...save)).stderr, /it is damaged.*--new-repository/);
   assert.match((await manager.attempt('doctor')).stdout, /cluster at offsite are damaged/);
   renameSync(join(url, 'cluster'), join(url, 'damaged'));

@@ -2,7 +2,8 @@
  * The cluster's repository at a backup target. A snapshot has `state`, and `images/` as a node stores them.
  * Invariants:
  * - The state is encrypted before it touches the disk.
- * - Other clusters may write there too, so only stale locks are cleared, and only this cluster's snapshots forgotten.
+ * - Other clusters may write there too, so only this cluster's snapshots are forgotten.
+ * - A recovery must find the repository, so damage is repaired in place.
  */
 import { createHmac } from 'node:crypto';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
@@ -13,7 +14,14 @@ import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
 import { isDatedAhead } from '../../base/steady-time.ts';
-import { errorMessage, failedPrecondition, hasCode, SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import {
+  errorMessage,
+  failedPrecondition,
+  hasCode,
+  ignoreMissing,
+  SwarmdError,
+  toSwarmdError,
+} from '../../base/errors.ts';
 import type { ClusterArchive } from '../../manager/controllers/backup-targets/archive.ts';
 import { retained } from '../../model/volumes/retention.ts';
 import type { SnapshotInPieces } from '../../model/api.ts';
@@ -24,6 +32,7 @@ import { Sealer } from '../../raft/storage/encryption.ts';
 import { version } from '../../system/program.ts';
 import type { NodeImages } from '../../worker/images/node-images.ts';
 import { ImageStore } from '../../worker/images/store.ts';
+import type { CallOptions } from '../../worker/volumes/restic/command.ts';
 import type { Restic } from '../../worker/volumes/restic/restic.ts';
 import { decodeSnapshotFile, encodeSnapshotFile, type SnapshotFile } from './snapshot-file.ts';
 
@@ -52,7 +61,11 @@ async function scratch(path: string): Promise<AsyncDisposable & { readonly path:
   return { path, [Symbol.asyncDispose]: remove };
 }
 
-/** Later saves would share the damaged data. */
+function writerOptions(target: BackupTarget, signal: AbortSignal): CallOptions {
+  return { signal, owner: `swarmd-${writerTag(target)}` };
+}
+
+/** For damage that a repair has not ended. */
 function damaged({ id }: Pick<BackupTarget, 'id'>, damage: string): SwarmdError {
   return new SwarmdError(
     'CORRUPT',
@@ -87,15 +100,33 @@ export function clusterArchive(
         await store.linkInto(digest, join(staged.path, 'images'), signal).catch(() => missing.push(digest));
       signal.throwIfAborted();
       const tags = backupTags(target, state.clusterId);
+      let isRepaired = false;
+      const onWarning = (): void => void (isRepaired = true);
       // A new link changes the ctime of a layer.
-      const options = { signal, tags, ignoresInodes: true, clearsStaleLocks: true };
-      const { snapshot } = await restic.backup(repository(target), staged.path, options);
-      return { snapshot, missing };
+      const options = { ...writerOptions(target, signal), tags, ignoresInodes: true, onWarning };
+      try {
+        const { snapshot } = await restic.backup(repository(target), staged.path, options);
+        return { snapshot, missing, isRepaired };
+      } catch (error) {
+        if (!hasCode(error, 'CORRUPT')) throw error;
+      }
+      const examination = restic.examine(repository(target), options);
+      await examination.dropBrokenPacks('none');
+      // Storing the images again also mends the earlier states that have them.
+      const anew = { ...options, readsAll: true, skipsCheck: true };
+      const { snapshot } = await restic.backup(repository(target), staged.path, anew);
+      await examination.trimSnapshots();
+      const { damage } = await examination.findings([snapshot], 'none');
+      if (damage !== '') throw damaged(target, damage);
+      return { snapshot, missing, isRepaired: true };
     },
     async verify(target, signal) {
       const last = target.clusterBackup ? [target.clusterBackup.snapshot] : [];
-      const damage = await restic.check(repository(target), last, { signal });
-      if (damage !== '') throw damaged(target, damage);
+      const examination = restic.examine(repository(target), writerOptions(target, signal));
+      const { damage } = await examination.findings(last, 'all');
+      if (damage === '') return;
+      await examination.dropBrokenPacks('all');
+      throw damaged(target, damage);
     },
     async prune(target, signal) {
       if (target.cluster === undefined) return;
@@ -109,7 +140,7 @@ export function clusterArchive(
       const expired = own
         .filter((one) => !kept.has(one) && one.id !== target.clusterBackup?.snapshot)
         .map(({ id }) => id);
-      await restic.forget(repository(target), expired, { signal, prunes: true, clearsStaleLocks: true });
+      await restic.forget(repository(target), expired, { ...writerOptions(target, signal), prunes: true });
     },
   };
 }
@@ -124,7 +155,7 @@ export interface FetchedBackup {
   readonly notes: readonly string[];
 }
 
-/** Reads a backup's state, and makes its images those of the data directory. It writes nothing to the target. */
+/** Reads a backup's state, and makes its images those of the data directory. At the target it only rebuilds a lost index. */
 export async function fetchBackup(
   dataDir: string,
   restic: Restic,
@@ -145,19 +176,19 @@ export async function fetchBackup(
         `${errorMessage(error)}; try a state before ${new Date(backup.at).toISOString()} with --at`,
       );
     });
-  const opened = sealerOf(source.key).open(await readFile(join(staged.path, 'state')), 0);
+  // A repair leaves a state without the data that it had lost.
+  const sealed = await readFile(join(staged.path, 'state')).catch(ignoreMissing);
+  const opened = sealed && sealerOf(source.key).open(sealed, 0);
   const file = opened && decodeSnapshotFile(await promisify(gunzip)(opened));
   if (!file?.ok)
     throw new SwarmdError(
       'CORRUPT',
-      `the saved state cannot be used: ${file?.reason ?? 'the key does not open it'}; try an earlier one with --at`,
+      `the saved state cannot be used: ${file?.reason ?? 'it is damaged'}; try an earlier one with --at`,
     );
   // Every save shares the packs of an image, so one that is damaged must not cost the cluster.
   await restic.restore(repository, backup.id, staged.path, { signal }).catch((error: unknown) => {
     if (!hasCode(error, 'CORRUPT')) throw error;
-    notes.push(
-      `the cluster's repository is damaged: ${damaged({ id: tagOf(backup, 'target') }, errorMessage(error)).message}`,
-    );
+    notes.push(`the cluster's repository is damaged, and the next save repairs it: ${errorMessage(error)}`);
   });
   const images = await intactImages(new ImageStore(join(staged.path, 'images')));
   await rm(join(dataDir, 'images'), { recursive: true, force: true });

@@ -26,7 +26,7 @@ const results: { readonly [N in StepName]: z.ZodType<Steps[N]['result']> } = {
     preparedTasks: texts.exactOptional(),
     hookFailures: texts.exactOptional(),
   }),
-  upload: z.object({ snapshot }),
+  upload: z.object({ snapshot, warnings: texts.exactOptional() }),
   pull: z.null(),
   stage: z.null(),
   activate: z.union([
@@ -37,7 +37,11 @@ const results: { readonly [N in StepName]: z.ZodType<Steps[N]['result']> } = {
   keep: z.object({ keptAs: z.string().max(512) }),
   discard: z.null(),
   forget: z.null(),
-  verify: z.object({ damage: z.string() }),
+  verify: z.object({
+    damage: z.string(),
+    intact: texts.exactOptional(),
+    isRepaired: z.boolean().exactOptional(),
+  }),
   measure: z.object({
     volumes: z.array(
       z.object({ name: z.string(), sizeBytes: size.nullable(), unmovable: z.string().exactOptional() }),

@@ -63,7 +63,11 @@ const schemas: { readonly [N in StepName]: z.ZodType<Steps[N]['params']> } = {
   setAside: z.object({ volume }),
   discard: z.object({ volume, keepsRepository: z.boolean() }),
   forget: atTarget,
-  verify: atTarget,
+  verify: atTarget.extend({
+    reading: z
+      .union([z.enum(['none', 'all']), z.object({ part: integer(1), parts: integer(1) })])
+      .exactOptional(),
+  }),
   measure: z.object({
     names: list(text).transform((names) => names.filter((one) => name.safeParse(one).success)),
     withinMs: number(0),

@@ -2,6 +2,7 @@
 import type { NodeId } from '../ids.ts';
 import type { Labels, Meta } from '../meta.ts';
 import type { StackWork } from '../stack/backups.ts';
+import type { BackupCheck } from './checks.ts';
 import type { CapturePolicy, DefaultBackup, Retention } from './policy.ts';
 import type { Directory } from './home.ts';
 
@@ -44,6 +45,8 @@ export interface BackupTarget {
   readonly clusterFailure?: Failure;
   /** When all data of the cluster's repository was last read. `error` is '' if it was intact. */
   readonly clusterVerified?: { readonly at: number; readonly error: string };
+  /** When a save last repaired that repository. */
+  readonly clusterRepairedAt?: number;
   /** When the cluster came back from a backup. Earlier backups are the former cluster's, which may still run. */
   readonly recoveredAt?: number;
   /** On the target that it came back from: what `init --from-backup` reported. */
@@ -148,6 +151,7 @@ export interface ManagedVolume {
     /** `haveLasted`: whether the capture before had any of them. */
     readonly files?: Omit<FileAges, 'oldestAt'> & { readonly haveLasted?: boolean };
   };
+  readonly check?: BackupCheck;
   /** The id of the last backup before all its files were replaced. Retention keeps it. */
   readonly keptBackup?: string;
   /** When all its files were last replaced, and when that last raised an alert. `keptAs` has its copy from before the alert. */

@@ -79,6 +79,9 @@ export interface Moment {
   readonly reach?: (stage: Stage) => Promise<void>;
 }
 
+/** How much of the data a check reads, beside the structure. Parts count from 1. */
+export type Reading = 'none' | 'all' | { readonly part: number; readonly parts: number };
+
 type Step<Params, Result = null> = { readonly params: Readonly<Params>; readonly result: Result };
 
 export interface Steps {
@@ -96,7 +99,7 @@ export interface Steps {
     }
   >;
   /** Copies a snapshot of the node's repository to a target, where it gets the returned id. */
-  upload: Step<{ item: RemoteItem; snapshot: string }, { snapshot: string }>;
+  upload: Step<{ item: RemoteItem; snapshot: string }, { snapshot: string; warnings?: readonly string[] }>;
   /** Mirrors another node's repository, durably. The snapshots in `keep` stay whole, whatever that node has. */
   pull: Step<{
     volume: VolumeRef;
@@ -134,10 +137,19 @@ export interface Steps {
     snapshots: readonly string[];
     isWriter: boolean;
   }>;
-  /** Reads all data. It fails if the target cannot be read, and returns the damage, or ''. */
+  /**
+   * Reads all data, by default. It fails if the target cannot be read. It returns the damage or '', the snapshots
+   * that the damage has spared, and whether it has rebuilt the index.
+   */
   verify: Step<
-    { volume: VolumeRef; remote: RemoteRepository; snapshots: readonly string[]; isWriter: boolean },
-    { damage: string }
+    {
+      volume: VolumeRef;
+      remote: RemoteRepository;
+      snapshots: readonly string[];
+      isWriter: boolean;
+      reading?: Reading;
+    },
+    { damage: string; intact?: readonly string[]; isRepaired?: boolean }
   >;
   /** Sizes on disk, as far as they can be found within the time. Volumes that the node lacks are omitted. */
   measure: Step<

@@ -47,12 +47,24 @@ export function parseTargetUrl(url: string): Result<TargetAddress> {
   return ok({ kind: 'directory', path });
 }
 
-/** Keys are required, because restic would otherwise use the identity of whichever machine it runs on. */
+/** The lines of an S3 target's credentials that are settings, with their values. They need feature level 9. */
+export const S3_SETTINGS: Readonly<Record<string, readonly string[]>> = {
+  AWS_INSTANCE_ROLE: ['true'],
+  S3_BUCKET_LOOKUP: ['auto', 'dns', 'path'],
+};
+
+/** Without keys, restic uses the identity of whichever machine it runs on, so a target must ask for that. */
 const CREDENTIALS: Record<TargetAddress['kind'], Record<'required' | 'optional', readonly string[]>> = {
   directory: { required: [], optional: [] },
   s3: {
     required: ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'],
-    optional: ['AWS_SESSION_TOKEN', 'AWS_DEFAULT_REGION', 'AWS_REGION', 'CA_CERTIFICATE'],
+    optional: [
+      'AWS_SESSION_TOKEN',
+      'AWS_DEFAULT_REGION',
+      'AWS_REGION',
+      'CA_CERTIFICATE',
+      ...Object.keys(S3_SETTINGS),
+    ],
   },
   sftp: { required: ['SSH_PRIVATE_KEY', 'SSH_KNOWN_HOSTS'], optional: [] },
 };
@@ -89,11 +101,17 @@ export function checkTarget(url: string, credentials: Labels): Result<TargetAddr
   const { required, optional } = CREDENTIALS[kind];
   const allowed = [...required, ...optional];
   const missing = required.filter((name) => !credentials[name]);
-  if (missing.length > 0) return refuse(`an ${kind} target needs the credentials ${missing.join(' and ')}`);
+  const hasRole = kind === 's3' && 'AWS_INSTANCE_ROLE' in credentials;
+  if (hasRole && missing.length < required.length)
+    return refuse('an s3 target takes either keys or AWS_INSTANCE_ROLE');
+  if (!hasRole && missing.length > 0)
+    return refuse(`an ${kind} target needs the credentials ${missing.join(' and ')}`);
   for (const [name, value] of Object.entries(credentials)) {
     if (kind === 'directory') return refuse('a directory takes no credentials');
     if (!allowed.includes(name))
       return refuse(`an ${kind} target takes only the credentials ${allowed.join(', ')}`);
+    if (S3_SETTINGS[name]?.includes(value) === false)
+      return refuse(`${name} must be ${S3_SETTINGS[name].join(' or ')}`);
     if (value.includes('\0') || Buffer.byteLength(value) > CREDENTIAL_BYTES_MAX)
       return refuse(`the credential ${name} must be text of at most ${CREDENTIAL_BYTES_MAX} bytes`);
   }

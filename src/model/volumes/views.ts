@@ -26,7 +26,8 @@ export interface VolumeOperationView
 export type VolumeBackupView = Omit<VolumeBackup, 'meta' | 'volumeId' | 'operationId' | 'index'>;
 
 /** One node's volume, once it has a policy or had an operation. */
-export interface ManagedVolumeView extends Pick<ManagedVolume, 'id' | 'stack' | 'nodeId' | 'hostname'> {
+export interface ManagedVolumeView
+  extends Pick<ManagedVolume, 'id' | 'stack' | 'nodeId' | 'hostname' | 'check'> {
   /** Its data was deleted from the node. */
   readonly isRemoved: boolean;
   /** Nodes whose data of this name is not the current one, and has yet to be set aside. */

@@ -1,4 +1,4 @@
-/** Work on whole directory trees. coreutils and findutils do it: they follow no link, and keep the daemon's memory flat. */
+/** Work on disks and whole directory trees. It follows no link, and needs no variant of a tool (ADR 147). */
 import { spawn } from 'node:child_process';
 import { lstat, opendir, readFile, realpath, statfs } from 'node:fs/promises';
 import { type Clock, sleep } from '../../base/clock.ts';
@@ -6,6 +6,8 @@ import { ignoreMissing, SwarmdError } from '../../base/errors.ts';
 import { formatBytes } from '../../model/quantities.ts';
 import type { FileAges } from '../../model/volumes/objects.ts';
 import { RESERVED_BYTES } from '../verified-files.ts';
+import { loadLibc } from '../../system/libc.ts';
+import { runJob } from './trees/run-job.ts';
 
 export const TOOLS_PATH = '/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin:/run/current-system/sw/bin';
 /** For cleaning up, which an aborted step must still do. */
@@ -58,33 +60,49 @@ export async function mountPoints(): Promise<string[]> {
     );
 }
 
-/** A btrfs subvolume below the directory, relative to it. `cp`, `find` and `du` take one for another file system. */
+/** A btrfs subvolume below the directory, relative to it. A walk takes one for another file system. */
 export async function subvolumeBelow(directory: string, signal: AbortSignal): Promise<string | undefined> {
   if ((await statfs(directory)).type >>> 0 !== BTRFS_MAGIC) return undefined;
-  // The root of every subvolume has this inode number.
-  const root = ['-mindepth', '1', '-type', 'd', '-inum', '256', '-printf', '%P', '-quit'];
-  return (await runTool(['find', directory, '-xdev', ...root], signal, true)) || undefined;
+  return await runJob('findSubvolume', directory, [], signal);
 }
 
 export async function removeTree(path: string): Promise<void> {
-  if ((await inodeOf(path)) !== null) await runTool(['rm', '-rf', '--one-file-system', path], NEVER);
+  if ((await inodeOf(path)) !== null) await runJob('remove', path, [], NEVER);
 }
 
 export async function syncFileSystem(path: string, signal: AbortSignal): Promise<void> {
-  await runTool(['sync', '-f', path], signal);
+  await (loadLibc() === null ? runTool(['sync'], signal) : runJob('sync', path, [path], signal));
+}
+
+/** Rejects unless every file has become a reflink. */
+export async function cloneTree(from: string, to: string, signal: AbortSignal): Promise<void> {
+  await runJob('copy', from, [to, true], signal);
+}
+
+export async function copyTree(from: string, to: string, signal: AbortSignal): Promise<void> {
+  await runJob('copy', from, [to, false], signal);
 }
 
 /** Files may vanish meanwhile, and a missing directory has no bytes. */
 export async function usedBytes(path: string, signal: AbortSignal): Promise<number> {
-  return (Number.parseInt(await runTool(['du', '-skx', path], signal, true), 10) || 0) * 1_024;
+  return await runJob('measure', path, [], signal);
 }
 
 /** Of the files in the top three levels, where databases keep those that they never replace. */
 export async function fileAges(path: string, signal: AbortSignal): Promise<{ files?: FileAges }> {
-  const script = `find "$1" -xdev -maxdepth 3 -type f -exec stat -c %.3W {} + | sort -n | sed -n '1p;$p;$='`;
-  const lines = await runTool(['sh', '-c', script, 'sh', path], signal, true);
-  const [oldestAt = 0, newestAt = 0, count = 0] = lines.replaceAll('.', '').split('\n').map(Number);
-  return oldestAt > 0 && count > 0 ? { files: { count, oldestAt, newestAt } } : {};
+  const files = await runJob('date', path, [3], signal);
+  return files.count > 0 && files.oldestAt > 0 && (await readsBirthTimes()) ? { files } : {};
+}
+
+/** In seconds with nine decimals; '' if it is unknown. It identifies a directory, whose inode number is reused. */
+export async function birthTime(path: string): Promise<string> {
+  const { birthtimeNs } = await lstat(path, { bigint: true });
+  return birthtimeNs > 0n && (await readsBirthTimes()) ? String(birthtimeNs).replace(/\d{9}$/, '.$&') : '';
+}
+
+/** Without `statx`, Node reports the ctime instead, and so also for /proc, which has no birth times. */
+async function readsBirthTimes(): Promise<boolean> {
+  return (await lstat('/proc/self')).birthtimeMs === 0;
 }
 
 /** The free bytes, less a reserve for the tasks, which is a tenth of a small file system. */

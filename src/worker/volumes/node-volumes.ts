@@ -10,9 +10,10 @@ import { syncDirectory } from '../../base/durable-files.ts';
 import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { Placed, StepHandlers, Steps, VolumeRef } from '../../model/volumes/steps.ts';
-import { birthTime, Capture, type CaptureContext } from './capture/capture.ts';
+import { Capture, type CaptureContext } from './capture/capture.ts';
 import { Pauses } from './capture/pause.ts';
 import {
+  birthTime,
   mountBelow,
   removeTree,
   requireRoom,
@@ -193,7 +194,7 @@ export class NodeVolumes {
     await using held = new AsyncDisposableStack();
     // The activation is committed, so a path that has become unreadable must not fail the answer.
     const found = await this.#paths.open(volume, held, signal).catch(() => null);
-    const createdAt = found?.directory && !found.isFile ? await birthTime(found.directory, signal) : '';
+    const createdAt = found?.directory && !found.isFile ? await birthTime(found.directory) : '';
     return { id, createdAt, at: this.#dependencies.clock.nowMs() };
   }
 
@@ -213,11 +214,14 @@ export class NodeVolumes {
       capture: (params, signal, onProgress) => new Capture(params, { ...context, onProgress }).run(signal),
       upload: async ({ item: { volume, key, remote }, snapshot }, signal, onProgress) => {
         const local = { directory: ownRepository(this.#repositoriesOf(volume.id)), password: key };
-        const options = { mayCreate: remote.mayCreate, isWriter: true, signal, onProgress };
+        const warnings: string[] = [];
+        const onWarning = (text: string): number => warnings.push(text);
+        const options = { mayCreate: remote.mayCreate, isWriter: true, signal, onProgress, onWarning };
         try {
-          return { snapshot: await restic.copy(local, remote, snapshot, options) };
+          return { snapshot: await restic.copy(local, remote, snapshot, options), warnings };
         } catch (error) {
-          if (hasCode(error, 'CORRUPT')) await removeTree(local.directory);
+          if (hasCode(error, 'RUNTIME') && (await restic.check(local, [], { signal })) !== '')
+            await removeTree(local.directory);
           throw error;
         }
       },
@@ -266,9 +270,8 @@ export class NodeVolumes {
         await restic.forget(remote, snapshots, { prunes: true, isWriter, signal, onProgress });
         return null;
       },
-      verify: async ({ remote, snapshots, isWriter }, signal, onProgress) => ({
-        damage: await restic.check(remote, snapshots, { isWriter, signal, onProgress }),
-      }),
+      verify: ({ remote, snapshots, isWriter, reading = 'all' }, signal, onProgress) =>
+        restic.examine(remote, { isWriter, signal, onProgress }).findings(snapshots, reading),
       measure: (params, signal) => this.#measure(params, signal),
     };
   }

@@ -14,7 +14,7 @@ import { STACK_LABEL } from '../../model/objects.ts';
 import { keptName } from '../../model/volumes/kept.ts';
 import type { Steps, VolumeRef } from '../../model/volumes/steps.ts';
 import { ownerOf } from '../runtime/docker/volumes.ts';
-import { inodeOf, isEmpty, NEVER, requireRoom, runTool, syncFileSystem, usedBytes } from './disk.ts';
+import { copyTree, inodeOf, isEmpty, NEVER, requireRoom, syncFileSystem, usedBytes } from './disk.ts';
 import type { Ledger, Rename, Swap } from './ledger.ts';
 import type { ReadableVolume, StoredVolume, StoreOf } from './stores/types.ts';
 import { pathInside } from '../../model/volumes/directories.ts';
@@ -203,7 +203,7 @@ export class VolumeSwitch {
       try {
         const copy = join(await store.scratch(`${id}-kept`), 'data');
         await requireRoom(dirname(copy), bytes, 'for kept data');
-        await runTool(['cp', '-axT', source.path, copy], signal);
+        await copyTree(source.path, copy, signal);
         await syncFileSystem(copy, signal);
         await record(await this.keep(volume, copy, signal));
       } finally {

@@ -3,7 +3,7 @@
  * @needs hosts chromium restic
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
@@ -342,11 +342,9 @@ test('an operator backs a volume up, restores it, removes the kept data, moves i
 
       const name = 'offsite';
       await manager.call('backup-target.update', { name, clusterSchedule: '@yearly' });
-      const data = join((await manager.call('backup-target.save', { name })).url, 'cluster/data');
-      const packs = readdirSync(data, { recursive: true, encoding: 'utf8' }).filter((one) =>
-        one.includes('/'),
-      );
-      for (const pack of packs) rmSync(join(data, pack));
+      const { url: folder } = await manager.call('backup-target.save', { name });
+      // No repair removes a snapshot that cannot be read.
+      writeFileSync(join(folder, 'cluster/snapshots', 'a'.repeat(64)), 'damaged'.repeat(30));
       await assert.rejects(manager.call('backup-target.save', { name }), /--new-repository/);
       await tour.open('#/');
       await visitor.sees('The backups of the cluster at offsite are damaged');

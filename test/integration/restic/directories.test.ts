@@ -12,6 +12,7 @@ import { after, it } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
 import { repositoryOf } from '../../../src/model/volumes/target.ts';
 import { NetworkNamespace } from '../../../src/system/network-namespace.ts';
+import { copyTree, removeTree, usedBytes } from '../../../src/worker/volumes/disk.ts';
 import { adoptRepository } from '../../../src/worker/volumes/mirror.ts';
 import { createRepository } from '../../../src/worker/volumes/restic/create.ts';
 import { probeRestic } from '../../../src/worker/volumes/restic/probe.ts';
@@ -116,6 +117,17 @@ it('updates an earlier restore, also where size and mtime stayed the same', asyn
   }
 });
 
+it('copies, measures and removes a tree as GNU coreutils do', async () => {
+  const copy = join(root, 'copié');
+  await copyTree(volume, copy, plain.signal);
+  assert.deepEqual(contentsOf(copy), contentsOf(volume));
+  assert.ok(statSync(join(copy, 'holes')).blocks < 4096);
+  assert.equal(await usedBytes(copy, plain.signal), Number(sh(copy, 'du -sB1 | cut -f1')));
+  sh(copy, 'ln -s ../volume up');
+  await removeTree(copy);
+  assert.deepEqual([copy, join(volume, 'random')].map(existsSync), [false, true]);
+});
+
 it('trusts no name of a hard link, which a live backup may have read at different times', async () => {
   const staging = join(root, 'linked');
   sh(root, 'cp -a volume linked; cd linked; echo TWIN >twin; touch -r ../volume/twin twin');
@@ -158,7 +170,7 @@ it('takes neither a wrong key nor a target that is gone for an empty target', as
   sh(root, 'mount "$PWD/disk"; mkdir disk/cluster; touch disk/cluster/config');
   t.after(() => sh(root, 'umount disk /etc/fstab'));
   await assert.rejects(restic.backup(disk, volume, creating), {
-    code: 'RESOURCE_EXHAUSTED',
+    code: 'RUNTIME',
     message: /no space/,
   });
 });

@@ -6,7 +6,9 @@ import { join } from 'node:path';
 import { mock } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
 import { loadLibc } from '../../../src/system/libc.ts';
-import { type Repository, Restic } from '../../../src/worker/volumes/restic/restic.ts';
+import { Restic } from '../../../src/worker/volumes/restic/restic.ts';
+import type { RemoteRepository } from '../../../src/model/volumes/steps.ts';
+import type { LocalRepository } from '../../../src/worker/volumes/restic/repository.ts';
 
 export const plain = { signal: new AbortController().signal };
 export const creating = { ...plain, mayCreate: true };
@@ -42,8 +44,8 @@ export function resticIn(directory: string): Restic {
 /** Copies a snapshot, with restic's own listing as the judge of its id, which the first copy must not need. */
 export async function checkCopy(
   directory: string,
-  from: Repository,
-  to: Repository,
+  from: LocalRepository,
+  to: RemoteRepository,
   snapshot: string,
 ): Promise<string> {
   const restic = resticIn(directory);

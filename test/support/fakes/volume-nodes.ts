@@ -192,6 +192,7 @@ export class FakeVolumeNodes<T = string> {
       },
       verify: async ({ remote, snapshots }) => ({
         damage: snapshots.every((one) => this.#remote(remote).has(one)) ? '' : 'a snapshot is missing',
+        intact: [...this.#remote(remote).keys()],
       }),
       measure: async ({ names }) => ({
         volumes: names

@@ -1,25 +1,28 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { mkdtempDisposable, open } from 'node:fs/promises';
+import { mkdtempDisposable, open, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
 import { CACHE_BYTES_MAX, Caches } from '../../../src/worker/volumes/restic/cache.ts';
 import { Failures, RETRY_MS_MAX } from '../../../src/worker/volumes/restic/failures.ts';
+import { areRaces } from '../../../src/worker/volumes/restic/races.ts';
 
-it('gives up only on a request that keeps failing, and masks secrets', () => {
-  const failures = new Failures(['hidden']);
-  const retry = (pack: string): string =>
-    `Save(<data/${pack}>) returned error, retrying after 1.2s: busy for hidden`;
-  failures.add(retry('a'), 0);
-  failures.add('Save(<data/a>) operation successful after 1 retries', 1);
-  for (const pack of ['a', 'b']) failures.add(retry(pack), RETRY_MS_MAX);
-  assert.equal(failures.isHopeless, false);
-  failures.add(retry('b'), 2 * RETRY_MS_MAX);
+it('gives up only on complaints without progress, whatever they say, and masks secrets', () => {
+  const failures = new Failures(['hidden'], 'once-working', 0);
+  const complain = (round: number, doneBytes: number): boolean => {
+    failures.addOutput(`{"seconds_elapsed":${round},"bytes_done":${doneBytes}}`);
+    for (const request of [0, 1, 2]) failures.add('busy for hidden', round * RETRY_MS_MAX + request);
+    return failures.isHopeless;
+  };
+  assert.equal(
+    [1, 1, 2, 3, 3, 3].findIndex((doneBytes, round) => complain(round, doneBytes)),
+    5,
+  );
   for (const exit of [130, 10, 12]) {
     const { code, message } = failures.toError('there', exit, true);
-    assert.deepEqual([code, message], ['UNAVAILABLE', 'there: busy for ***']);
+    assert.deepEqual([code, message], ['UNAVAILABLE', 'there: its requests keep failing (busy for ***)']);
   }
 });
 
@@ -39,4 +42,14 @@ it('deletes the least recently used caches, but none in use', async () => {
     assert.deepEqual(paths.map(existsSync), [true, false, true]);
   });
   assert.deepEqual(paths.map(existsSync), [false, false, true]);
+});
+
+it('lets a live backup lack only files that have gone or changed', async () => {
+  await using root = await mkdtempDisposable(join(tmpdir(), 'swarmd-races-'));
+  await writeFile(join(root.path, 'file'), 'text');
+  const later = Date.now() + 60_000;
+  assert.equal(await areRaces(root.path, ['/data/gone', '/data/file/below'], later), true);
+  assert.equal(await areRaces(root.path, ['/data/file'], 0), true);
+  for (const path of ['/data/file', '/data', '/data/\uFFFD'])
+    assert.equal(await areRaces(root.path, ['/data/gone', path], later), false, path);
 });

@@ -55,3 +55,16 @@ it('refuses anything else without repeating it', () => {
     [],
   );
 });
+
+it("takes a machine's role only on request, and instead of keys", () => {
+  const role = { AWS_INSTANCE_ROLE: 'true' };
+  const isTaken = (credentials: Record<string, string>): boolean => checkTarget('s3:host/b', credentials).ok;
+  assert.ok(isTaken({ ...role, S3_BUCKET_LOOKUP: 'dns' }));
+  const wrong = [
+    {},
+    { AWS_INSTANCE_ROLE: 'false' },
+    { ...role, AWS_ACCESS_KEY_ID: 'a' },
+    { ...role, S3_BUCKET_LOOKUP: 'x' },
+  ];
+  assert.deepEqual(wrong.filter(isTaken), []);
+});

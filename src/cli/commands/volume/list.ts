@@ -3,6 +3,7 @@ import { formatBytes } from '../../../model/quantities.ts';
 import { shortId } from '../../../presentation/format.ts';
 import {
   ageText,
+  checkText,
   backupNote,
   lastBackup,
   type NodeVolume,
@@ -61,10 +62,20 @@ function registerList(parent: SwarmdCommand, run: Run): void {
         UsedBy: usersOf(one).join(', '),
         LastCopy: ageText(one.managed?.copies[0], nowMs),
         LastBackup: ageText(lastBackup(one), nowMs),
+        LastCheck: checkText(one, nowMs),
         Status: statusText(one),
       }))
       .filter(({ Name }, at, sorted) => !isQuiet || sorted[at - 1]?.Name !== Name);
-    const columns = columnsOf('Name', 'Node', 'Size', 'UsedBy', 'LastCopy', 'LastBackup', 'Status');
+    const columns = columnsOf(
+      'Name',
+      'Node',
+      'Size',
+      'UsedBy',
+      'LastCopy',
+      'LastBackup',
+      'LastCheck',
+      'Status',
+    );
     const paths = rows.some(({ Path }) => Path !== '') ? columnsOf('Path') : [];
     printList(cli, rows, [...columns, ...paths], options, 'Name');
     if (isQuiet || options.format !== undefined) return;

@@ -124,6 +124,7 @@ export function managedViews(
         isRemoved,
         formerNodes,
         ...(policy && { policy }),
+        ...(volume.check && { check: volume.check }),
         conditions,
         failures,
         copies,

@@ -16,7 +16,13 @@ import { type Labels, NEW_META } from '../../../model/meta.ts';
 import { checkFileObjectName } from '../../../model/validation/names.ts';
 import type { BackupTarget } from '../../../model/volumes/objects.ts';
 import { DEFAULT_RETENTION } from '../../../model/volumes/policy.ts';
-import { checkTarget, parseCredentials, repositoryOf, repositoryUrl } from '../../../model/volumes/target.ts';
+import {
+  checkTarget,
+  parseCredentials,
+  S3_SETTINGS,
+  repositoryOf,
+  repositoryUrl,
+} from '../../../model/volumes/target.ts';
 import { commit, commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import { findSecret } from '../../calls/lookup.ts';
@@ -35,6 +41,9 @@ import { targetConditions } from '../../state/volume-conditions.ts';
 import { defaultWarnings, takeOverDefault, withDefault } from './default-target.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';
 import { claimsWithPolicies } from '../../state/volume-claims.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { REPAIRED_TEXT } from '../../../model/volumes/checks.ts';
+import { requireLevel } from '../../state/feature-levels.ts';
 
 export interface TargetContext extends ApiContext {
   /** Only on the leader. */
@@ -67,7 +76,10 @@ function inspectTarget({ view }: ApiContext, { name }: { readonly name: string }
 }
 
 function credentialsIn(view: StateView, secret: string): Labels {
-  return required(parseCredentials(Buffer.from(findSecret(view, secret).spec.data, 'base64').toString()));
+  const text = Buffer.from(findSecret(view, secret).spec.data, 'base64').toString();
+  const credentials = required(parseCredentials(text));
+  for (const name of Object.keys(S3_SETTINGS)) if (name in credentials) requireLevel(view, LEVEL_0_4, name);
+  return credentials;
 }
 
 function withSchedule(target: BackupTarget, schedule: string | undefined): BackupTarget {
@@ -246,7 +258,9 @@ async function saveCluster(
       `the cluster was saved, but the verification failed: ${target.clusterVerified.error}`,
     );
   const missing = target.clusterBackup?.missingImages ?? [];
-  return { ...target, warnings: missing.map((name) => `image ${name} was left out: no node provided it`) };
+  const warnings = missing.map((name) => `image ${name} was left out: no node provided it`);
+  if (target.clusterRepairedAt !== stored.clusterRepairedAt) warnings.push(REPAIRED_TEXT);
+  return { ...target, warnings };
 }
 
 async function flush(

@@ -13,6 +13,8 @@ import type { Action, Change } from '../../state/actions.ts';
 import { Rounds } from '../rounds.ts';
 import type { ClusterArchive } from './archive.ts';
 import { isVerificationDue, saveDueAt } from './schedule.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 
 export interface SaverDependencies {
   readonly archive: ClusterArchive;
@@ -116,7 +118,7 @@ export class ClusterSaver {
     try {
       const [state, at, images] = [this.#dependencies.checkpoint(), nowMs(), [...view.all('image')]];
       const content = { state, at, images: images.map(({ id }) => id) };
-      const { snapshot, missing } = await this.archive.save(target, content, signal);
+      const { snapshot, missing, isRepaired } = await this.archive.save(target, content, signal);
       const missingImages = images.filter(({ id }) => missing.includes(id)).map(({ pushedAs }) => pushedAs);
       const clusterBackup = {
         at,
@@ -124,16 +126,19 @@ export class ClusterSaver {
         snapshot,
         ...(missing.length > 0 && { missingImages }),
       };
-      await this.#record(target, { clusterBackup });
+      await this.#record(target, { clusterBackup, ...(isRepaired && this.#repaired()) });
     } catch (error) {
       signal.throwIfAborted();
-      // Damage can fail a save once, and then go unnoticed. Retries do not read everything again.
-      const isSuspect = hasCode(error, 'RUNTIME', 'CORRUPT');
-      if (isSuspect) await this.#verify(name, target.clusterFailure === undefined);
-      const damage = isSuspect && view.get('backupTarget', name)?.clusterVerified?.error;
-      await this.#record(target, { clusterFailure: { at: nowMs(), message: errorMessage(error) } });
-      throw damage ? failedPrecondition(damage) : error;
+      const [at, message] = [nowMs(), errorMessage(error)];
+      const damage = hasCode(error, 'CORRUPT') && { clusterVerified: { at, error: message } };
+      await this.#record(target, { clusterFailure: { at, message }, ...damage });
+      throw error;
     }
+  }
+
+  #repaired(): Pick<BackupTarget, 'clusterRepairedAt'> {
+    const { view, nowMs } = this.#context;
+    return clusterLevel(view) < LEVEL_0_4 ? {} : { clusterRepairedAt: nowMs() };
   }
 
   #record({ id, meta }: BackupTarget, outcome: Partial<BackupTarget>): Promise<void> {
@@ -151,7 +156,17 @@ export class ClusterSaver {
     const [{ view, nowMs }, { signal }] = [this.#context, this.#abort];
     const target = view.get('backupTarget', name);
     if (target === undefined || !(isAsked || isVerificationDue(target, nowMs()))) return;
-    const error = await this.archive.verify(target, signal).then(() => '', errorMessage);
+    const repair = async (cause: unknown): Promise<void> => {
+      if (!hasCode(cause, 'CORRUPT')) throw cause;
+      await this.#save(name);
+      const saved = view.get('backupTarget', name) ?? target;
+      await this.archive.verify(saved, signal);
+      if (saved.clusterRepairedAt === target.clusterRepairedAt) await this.#record(target, this.#repaired());
+    };
+    const error = await this.archive
+      .verify(target, signal)
+      .catch(repair)
+      .then(() => '', errorMessage);
     signal.throwIfAborted();
     await this.#record(target, { clusterVerified: { at: nowMs(), error } });
   }

@@ -35,7 +35,8 @@ import { planForgetting } from './core/retention.ts';
 import { type Chore, choresOf, planChoreEnd, planRefusedChore, planUpkeep } from './core/upkeep.ts';
 import { Job, laterEpoch, type VolumeDependencies } from './job.ts';
 import { Run } from './run.ts';
-import { backUp, copy, verify } from './saving.ts';
+import { verify } from './checking.ts';
+import { backUp, copy } from './saving.ts';
 import { failOver, move, resolveDoubt, restore } from './switching.ts';
 import { isRecovering } from '../../state/volume-doubts.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';
@@ -181,7 +182,7 @@ export class VolumeController {
     const { view, clock, random } = this.#dependencies;
     const kind = find()?.kind;
     if (kind === undefined) return;
-    const isRoutine = kind === 'backup' || kind === 'copy';
+    const isRoutine = kind === 'backup' || kind === 'copy' || kind === 'verify';
     const build = (): readonly Action[] => {
       const request = find();
       if (request?.kind !== kind) return [];

@@ -1,30 +1,24 @@
-/** The flows that leave a volume as it is: backup, copy and verify. A record follows the data that it names. */
+/** The flows that leave a volume as it is: backup and copy. A record follows the data that it names. */
 import { compact } from '../../../base/compact.ts';
 import { errorMessage, failedPrecondition, hasCode } from '../../../base/errors.ts';
 import { newId, type NodeId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
-import { holdsTasks, type ManagedVolume, type VolumeBackup } from '../../../model/volumes/objects.ts';
+import { damagedPath } from '../../../model/volumes/checks.ts';
+import { holdsTasks, type ManagedVolume } from '../../../model/volumes/objects.ts';
 import type { CaptureItem, RemoteItem } from '../../../model/volumes/steps.ts';
 import { volumePath } from '../../../model/volumes/target.ts';
 import { backupsOf } from '../../state/managed-volumes.ts';
-import { nextEpoch } from './core/adoption.ts';
+import { byRepository, type Place, withHealing } from './checking.ts';
 import { copiesWanted, nextHolder } from './core/copies.ts';
-import { readerOf } from './core/drafts.ts';
 import { skippedHookNote } from './core/hooks.ts';
-import { changeVolume, MESSAGE_LENGTH_MAX, put, refOf, withNodes } from './core/records.ts';
-import { expiryNotes, isInherited, planRetention } from './core/retention.ts';
+import { put, refOf, withNodes } from './core/records.ts';
+import { expiryNotes, planRetention } from './core/retention.ts';
 import { itemOf, type Run, type Taken } from './run.ts';
 import { policyOf } from '../../state/volume-policy.ts';
 import { backupMarks, exclusionNotes } from './core/backup-marks.ts';
 
 /** Nodes that may fail to take a copy before a round gives up. */
 const FAILED_HOLDERS_MAX = 3;
-
-type Place = Pick<VolumeBackup, 'target' | 'path'>;
-
-function byRepository<T extends Place>(snapshots: readonly T[]): [T, ...T[]][] {
-  return [...Map.groupBy(snapshots, ({ target, path }) => `${target} ${path}`).values()] as [T, ...T[]][];
-}
 
 /** The first pass leaves little to read while the tasks are stopped. */
 async function captureStopped(run: Run, runsHooks: boolean, item = itemOf): Promise<Taken[]> {
@@ -50,6 +44,7 @@ export async function backUp(run: Run): Promise<void> {
   } catch (error) {
     if (
       !hasCode(error, 'NOT_FOUND', 'CORRUPT') ||
+      damagedPath(error) !== undefined ||
       run.volumes.every(({ id }) => backupsOf(view, id).length === 0)
     )
       throw error;
@@ -77,7 +72,8 @@ async function takeBackups(run: Run): Promise<void> {
   const placeOf = (volume: ManagedVolume): Place => {
     const target = targets.get(volume.id);
     if (target === undefined) throw failedPrecondition(`volume ${volume.name} no longer has x-backup`);
-    return { target, path: volumePath(volume) };
+    // Damage changes the path.
+    return { target, path: volumePath(view.get('managedVolume', volume.id) ?? volume) };
   };
   const marks = new Map(run.volumes.map((one) => [one.id, backupMarks(view, operation, one)]));
   run.note(...run.volumes.flatMap((one) => exclusionNotes(view, one)));
@@ -93,16 +89,11 @@ async function takeBackups(run: Run): Promise<void> {
     );
     return { ...localItem(volume), remote: { ...run.repository(place), mayCreate } };
   };
-  const taken: Taken[] = [];
+  let taken: Taken[];
   if (operation.capture.mode === 'stop') {
-    for (const { volume, capture } of await captureStopped(run, true, localItem)) {
-      const { snapshot } = await run.step(volume.nodeId, 'upload', {
-        item: remoteItem(volume),
-        snapshot: capture.snapshot,
-      });
-      taken.push({ volume, capture: { ...capture, snapshot } });
-    }
-  } else taken.push(...(await run.capture(operation.capture.mode, remoteItem, true)));
+    const stopped = await captureStopped(run, true, localItem);
+    taken = await withHealing(run, placeOf, () => upload(run, stopped, remoteItem));
+  } else taken = await withHealing(run, placeOf, () => run.capture(operation.capture.mode, remoteItem, true));
   const { preBackup = {} } = run.operation;
   for (const { id, name } of run.volumes) {
     const hasLostHook = preBackup[id] === undefined && backupsOf(view, id)[0]?.preBackup !== undefined;
@@ -129,18 +120,33 @@ async function takeBackups(run: Run): Promise<void> {
   ]);
 }
 
+async function upload(
+  run: Run,
+  taken: readonly Taken[],
+  item: (volume: ManagedVolume) => RemoteItem,
+): Promise<Taken[]> {
+  const uploaded: Taken[] = [];
+  for (const { volume, capture } of taken) {
+    const params = { item: item(volume), snapshot: capture.snapshot };
+    const { snapshot, warnings = [] } = await run.step(volume.nodeId, 'upload', params);
+    run.note(...warnings);
+    uploaded.push({ volume, capture: { ...capture, snapshot } });
+  }
+  return uploaded;
+}
+
 /** A failure leaves the backup good, and the next one tries again. */
 async function forgetExpired(run: Run, volume: ManagedVolume): Promise<void> {
   for (const group of byRepository(volume.expired ?? [])) {
     const [place] = group;
     const snapshots = group.map(({ snapshot }) => snapshot);
     try {
-      const isWriter = place.path === volumePath(volume);
       await run.step(volume.nodeId, 'forget', {
         volume: refOf(volume),
         remote: run.repository(place),
         snapshots,
-        isWriter,
+        // A lock in an earlier repository is that of a former owner, whose steps have ended.
+        isWriter: true,
       });
     } catch (error) {
       run.signal.throwIfAborted();
@@ -209,63 +215,4 @@ async function copyTo(run: Run, nodeId: NodeId, taken: readonly Taken[]): Promis
       ...taken.flatMap(({ volume, capture }) => (volume.id === id ? { ...capture, nodeId, epoch } : [])),
     ],
   }));
-}
-
-export async function verify(run: Run): Promise<void> {
-  const { view } = run;
-  const errors: string[] = [];
-  for (const volume of run.volumes) {
-    const reader = readerOf(view, volume);
-    if (reader === undefined) throw failedPrecondition('no node is available to read the backups');
-    for (const backups of byRepository(backupsOf(view, volume.id))) {
-      const [newest] = backups;
-      try {
-        const { damage } = await run
-          .step(reader, 'verify', {
-            volume: refOf(volume),
-            remote: run.repository(newest),
-            snapshots: backups.map(({ snapshot }) => snapshot),
-            isWriter:
-              reader === volume.nodeId && newest.path === volumePath(volume) && !isInherited(view, newest),
-          })
-          .catch((error: unknown) => {
-            // Another node may just lack the owner's directory.
-            if (reader === volume.nodeId && hasCode(error, 'NOT_FOUND'))
-              return { damage: errorMessage(error) };
-            throw error;
-          });
-        await recordCheck(run, backups, damage);
-        if (damage !== '')
-          errors.push(`the backups of ${volume.name} at ${newest.target} are damaged: ${damage}`);
-      } catch (error) {
-        // One target that cannot be read says nothing about the others.
-        run.signal.throwIfAborted();
-        errors.push(errorMessage(error));
-      }
-    }
-  }
-  if (errors.length > 0) throw failedPrecondition(errors.join('; '));
-  await run.succeed();
-}
-
-/** Records what reading these backups of one repository has found. */
-export async function recordCheck(
-  run: Run,
-  backups: readonly [VolumeBackup, ...VolumeBackup[]],
-  damage: string,
-): Promise<void> {
-  const [{ view }, [{ volumeId, path }]] = [run, backups];
-  const verified = { at: run.dependencies.nowMs(), error: damage.slice(0, MESSAGE_LENGTH_MAX) };
-  await run.write(() => {
-    const volume = view.get('managedVolume', volumeId);
-    return [
-      ...backups
-        .flatMap(({ id }) => view.get('volumeBackup', id) ?? [])
-        .map((one) => put('volumeBackup', { ...one, verified })),
-      // Later backups would share the damaged data, so they start a new repository.
-      ...(volume && damage !== '' && volumePath(volume) === path
-        ? changeVolume(volume, { backupEpoch: nextEpoch([volume], verified.at) })
-        : []),
-    ];
-  });
 }

@@ -14,7 +14,7 @@ import { intactText } from './core/drafts.ts';
 import { mayHaveActivated, planSuccess, STALE_TEXT } from './core/outcomes.ts';
 import { put, refOf, withNodes } from './core/records.ts';
 import { itemOf, type Run, type Taken } from './run.ts';
-import { recordCheck } from './saving.ts';
+import { recordDamage } from './checking.ts';
 import { hostnameOf } from '../../state/hostname.ts';
 
 /** What changes during a longer pass is copied by another, and not while the tasks are stopped. */
@@ -84,7 +84,7 @@ export async function restore(run: Run): Promise<void> {
     for (const one of taken)
       await stage(run, one, run.repository(one.capture)).catch(async (error: unknown) => {
         if (!hasCode(error, 'CORRUPT')) throw error;
-        await recordCheck(run, [one.capture], errorMessage(error));
+        await recordDamage(run, one.capture, errorMessage(error));
         const { name } = view.get('managedVolume', one.capture.volumeId) ?? one.volume;
         throw new SwarmdError(
           'CORRUPT',

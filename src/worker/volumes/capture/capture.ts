@@ -9,9 +9,12 @@ import {
   toSwarmdError,
 } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
+import { damagedPath } from '../../../model/volumes/checks.ts';
 import type { Captured, CaptureItem, Steps, VolumeRef } from '../../../model/volumes/steps.ts';
 import {
+  birthTime,
   BTRFS_MAGIC,
+  cloneTree,
   fileAges,
   inodeOf,
   mountBelow,
@@ -19,7 +22,6 @@ import {
   removeTree,
   requireRoom,
   roomBytes,
-  runTool,
   subvolumeBelow,
   syncFileSystem,
   usedBytes,
@@ -79,7 +81,7 @@ export class Capture {
 
   constructor(params: Steps['capture']['params'], context: CaptureContext) {
     this.#params = params;
-    this.#context = context;
+    this.#context = { ...context, onWarning: (text) => this.#warnings.push(text) };
   }
 
   async run(signal: AbortSignal): Promise<Result> {
@@ -138,6 +140,7 @@ export class Capture {
   /** The node's repository has nothing that the volume lacks, and standby copies do not depend on it. */
   async #removeDamaged(error: unknown, signal: AbortSignal): Promise<boolean> {
     if (!hasCode(error, 'CORRUPT', 'PERMISSION_DENIED', 'NOT_FOUND', 'RUNTIME')) return false;
+    if (damagedPath(error) !== undefined) return false;
     let isRemoved = false;
     for (const { series } of this.#parts) {
       if (!series.isLocal || (await inodeOf(series.local.directory)) === null) continue;
@@ -152,7 +155,7 @@ export class Capture {
   }
 
   async #attempt(signal: AbortSignal): Promise<Captured[]> {
-    const { restic, onProgress } = this.#context;
+    const { restic, onProgress, onWarning } = this.#context;
     const { mode } = this.#params.capture;
     const captured: Captured[] = [];
     try {
@@ -166,7 +169,7 @@ export class Capture {
       } of this.#parts) {
         let { snapshot } = series.result;
         if (series.isLocal && remote !== undefined) {
-          const options = { mayCreate: remote.mayCreate, isWriter: true, signal, onProgress };
+          const options = { mayCreate: remote.mayCreate, isWriter: true, signal, onProgress, onWarning };
           snapshot = await restic.copy(series.local, remote, snapshot, options);
         }
         // restic counts holes, which need no room in a restore. Only a snapshot without data has the size 0.
@@ -177,7 +180,7 @@ export class Capture {
           sizeBytes,
           labels,
           // Editors replace a file whenever they save it.
-          createdAt: isFile ? '' : await birthTime(directory, signal),
+          createdAt: isFile ? '' : await birthTime(directory),
           ...(!isFile && (await fileAges(directory, signal))),
         });
       }
@@ -201,12 +204,13 @@ export class Capture {
   }
 
   async #prune(hasSucceeded: boolean, signal: AbortSignal): Promise<void> {
-    const { root, clock, log } = this.#context;
+    const { root, clock, log, restic } = this.#context;
     for (const { series, name } of this.#parts) {
       await withinRoom([root], PURPOSE, { clock, signal }, (inner) =>
         series.prune(hasSucceeded, inner),
-      ).catch((error: unknown) => {
-        if (hasCode(error, 'CORRUPT')) throw error;
+      ).catch(async (error: unknown) => {
+        const damage = hasCode(error, 'RUNTIME') ? await restic.check(series.local, [], { signal }) : '';
+        if (damage !== '') throw new SwarmdError('CORRUPT', damage);
         log.warn("cannot prune the node's repository of a volume", {
           volume: name,
           error: errorMessage(error),
@@ -283,17 +287,7 @@ export class Capture {
     return await this.#withSeries(true, [...clones.keys()], outer, async (signal) => {
       let isCloned = true;
       const clone = (part: Part, inner: AbortSignal): Promise<unknown> =>
-        runTool(
-          [
-            'cp',
-            '-axT',
-            '--preserve=xattr',
-            '--reflink=always',
-            part.directory,
-            join(cloneOf(part), part.isFile ? FILE_ENTRY : ''),
-          ],
-          inner,
-        ).catch((error: unknown) => {
+        cloneTree(part.directory, join(cloneOf(part), part.isFile ? FILE_ENTRY : ''), inner).catch((error: unknown) => {
           inner.throwIfAborted();
           // As with a file on btrfs that has copy-on-write turned off.
           this.#context.log.warn('cannot clone a volume', { volume: part.name, error: errorMessage(error) });
@@ -392,12 +386,6 @@ export class Capture {
         this.#hookFailures.push(...((await runHooks(taskId, 'postBackup', NEVER)) ?? []));
     }
   }
-}
-
-/** Inode numbers are reused at once, and Node reports the ctime where it cannot read this. */
-export async function birthTime(directory: string, signal: AbortSignal): Promise<string> {
-  const time = (await runTool(['stat', '-c', '%.9W', directory], signal)).trim();
-  return Number(time) > 0 ? time : '';
 }
 
 async function hasReflinks(directory: string): Promise<boolean> {

@@ -1,7 +1,7 @@
 /** Finds the changes that restic, which compares a file's size and times with an earlier snapshot's, would miss. */
-import { rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
-import { runTool } from '../disk.ts';
+import { open } from 'node:fs/promises';
+import type { Listed } from '../trees/jobs.ts';
+import { runJob } from '../trees/run-job.ts';
 
 /** In wall-clock milliseconds. */
 export interface Period {
@@ -10,21 +10,12 @@ export interface Period {
 }
 
 /** Some file systems store whole seconds. */
-const TIMESTAMP_SLACK_MS = 1_050;
+export const TIMESTAMP_SLACK_MS = 1_050;
 
-function between(time: 'm' | 'c', fromMs: number, toMs: number): string[] {
-  const at = (ms: number): string => `@${(ms / 1_000).toFixed(3)}`;
-  return [`-newer${time}t`, at(fromMs), '!', `-newer${time}t`, at(toMs)];
-}
-
-function succeeds(work: Promise<unknown>, signal: AbortSignal): Promise<boolean> {
-  return work.then(
-    () => true,
-    () => {
-      signal.throwIfAborted();
-      return false;
-    },
-  );
+async function orFalse(work: Promise<boolean>, signal: AbortSignal): Promise<boolean> {
+  const result = await work.catch(() => false);
+  signal.throwIfAborted();
+  return result;
 }
 
 /**
@@ -37,13 +28,9 @@ export function markModified(
   { fromMs, toMs }: Period,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const modified = between('m', fromMs - TIMESTAMP_SLACK_MS, toMs + 1);
-  const touch = ['-execdir', 'touch', '-a', '-c', '-h', '{}', '+'];
-  return succeeds(
-    runTool(
-      ['find', directory, '-ignore_readdir_race', '-xdev', '-type', 'f', ...modified, ...touch],
-      signal,
-    ),
+  const touched = runJob('touchModified', directory, [fromMs - TIMESTAMP_SLACK_MS, toMs + 1], signal);
+  return orFalse(
+    touched.then(() => true),
     signal,
   );
 }
@@ -55,12 +42,7 @@ export async function wasWritten(
   listing: string | null,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const written = [...between('c', fromMs, toMs), '!', '-type', 'p', '-printf', 'written', '-quit'];
-  const list =
-    listing === null ? [] : ['-o', '-type', 'f', '-fprintf', listing, String.raw`%i:%C@ %s:%T@:%P\0`];
-  return (
-    (await runTool(['find', directory, '-ignore_readdir_race', '-xdev', ...written, ...list], signal)) !== ''
-  );
+  return await runJob('findWritten', directory, [fromMs, toMs, listing], signal);
 }
 
 /**
@@ -72,13 +54,23 @@ export async function timesShowAllChanges(
   now: string,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const merged = `${now}.merged`;
-  const compare = async (): Promise<void> => {
-    await runTool(
-      ['sort', '-zu', '-S32M', '-T', dirname(now), '-k2', '-k1,1', '-o', merged, before, now],
-      signal,
-    );
-    await runTool(['sort', '-zuC', '-k2', merged], signal);
+  const compare = async (): Promise<boolean> => {
+    await using earlier = linesOf(before, signal);
+    let { value: old } = await earlier.next();
+    for await (const [path, looks, identity] of linesOf(now, signal)) {
+      while (old !== undefined && old[0] < path) ({ value: old } = await earlier.next());
+      if (old?.[0] === path && old[1] === looks && old[2] !== identity) return false;
+    }
+    return true;
   };
-  return await succeeds(compare(), signal).finally(() => rm(merged, { force: true }));
+  return await orFalse(compare(), signal);
+}
+
+/** It rejects a listing of version 0.3, which is not JSON. */
+async function* linesOf(listing: string, signal: AbortSignal): AsyncGenerator<Listed, undefined> {
+  await using file = await open(listing);
+  for await (const line of file.readLines()) {
+    signal.throwIfAborted();
+    yield JSON.parse(line) as Listed;
+  }
 }

@@ -3,13 +3,13 @@
  * Invariant: restic skips files only by a parent whose record here shows that this misses no change.
  */
 import { hash } from 'node:crypto';
-import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Clock } from '../../../base/clock.ts';
 import { writeFileAtomically } from '../../../base/durable-files.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { Captured, CaptureItem } from '../../../model/volumes/steps.ts';
-import { runTool, usedBytes } from '../disk.ts';
+import { usedBytes } from '../disk.ts';
 import { dropCopies, ownRepository } from '../mirror.ts';
 import { localSnapshots, type Restic } from '../restic/restic.ts';
 import type { OnProgress } from '../step-server.ts';
@@ -32,6 +32,7 @@ export interface SeriesContext {
   readonly restic: Restic;
   readonly clock: Clock;
   readonly onProgress: OnProgress;
+  readonly onWarning?: (text: string) => void;
 }
 
 export class Series {
@@ -109,7 +110,8 @@ export class Series {
       await this.#context.restic.forget(remote, [this.result.snapshot], { isWriter: true, signal });
       throw failedPrecondition(`another program removed the clone of volume ${volume.name}; try again`);
     }
-    await runTool(['sync', this.listing], signal);
+    await using listing = await open(this.listing);
+    await listing.sync();
     await rename(this.listing, join(this.#directory, this.result.snapshot));
     await this.#record(null);
   }
@@ -131,7 +133,7 @@ export class Series {
     directory: string,
     options: { readonly isLive?: boolean; readonly ignoresInodes?: boolean; readonly signal: AbortSignal },
   ): Promise<void> {
-    const { restic, onProgress } = this.#context;
+    const { restic, onProgress, onWarning } = this.#context;
     const { remote, exclude } = this.#item;
     const direct = this.isLocal ? undefined : remote;
     const isFirst = (await localSnapshots(this.local.directory)).length === 0;
@@ -144,6 +146,7 @@ export class Series {
       mayCreate: direct?.mayCreate ?? true,
       isWriter: true,
       onProgress,
+      onWarning,
     });
     if (!isFirst) this.#replacedBytes += addedBytes;
     this.result = { snapshot, sizeBytes, addedBytes: this.result.addedBytes + addedBytes };

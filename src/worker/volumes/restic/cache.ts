@@ -3,9 +3,15 @@ import { hash } from 'node:crypto';
 import { mkdir, readdir, rm, stat, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.ts';
+import type { Needs } from './confine.ts';
 
 /** Of the caches that are not in use. */
 export const CACHE_BYTES_MAX = 1024 ** 3;
+
+export function cacheNeeds(source: string | null): Needs {
+  if (source === null) return { args: ['--no-cache'] };
+  return { args: ['--cache-dir=/cache'], mounts: [{ source, target: '/cache', options: 'bind' }] };
+}
 
 export class Caches {
   readonly #directory: string;

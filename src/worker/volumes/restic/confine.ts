@@ -28,6 +28,8 @@ export interface Needs {
   /** Shell commands that run first, on the host's files. A hung file system blocks them, and not the daemon. */
   readonly checks?: readonly string[];
   readonly mounts?: readonly Mount[];
+  /** The name of restic's user, which it writes into its locks. */
+  readonly user?: string | undefined;
   /** Contents by path. They stay in memory. */
   readonly files?: Readonly<Record<string, string>>;
 }
@@ -65,7 +67,7 @@ export async function volumeNeeds(opened: Pin, at: string, mode: 'ro' | 'rw'): P
   const checks: string[] = [];
   // A user namespace shows every other owner as nobody.
   if (uid !== 0) {
-    const isAllOwn = `[ -z "$(find ${path} \\( ! -uid ${uid} -o ! -gid ${gid} \\) -print -quit)" ]`;
+    const isAllOwn = `[ -z "$(find ${path} \\( ! -user ${uid} -o ! -group ${gid} \\) | head -n 1)" ]`;
     const refusal = `${source} has files of other users or groups; run the daemon as root`;
     checks.push(check(isAllOwn, refusal, EXIT_REFUSED));
   }
@@ -75,9 +77,9 @@ export async function volumeNeeds(opened: Pin, at: string, mode: 'ro' | 'rw'): P
   return { checks, mounts: [{ source, target, options, isFile, ...(uid === 0 && { sameAs: opened.path }) }] };
 }
 
-/** `root` is an empty directory, which any number of runs may share. */
+/** `root` is an empty directory, which any number of runs may share. Without a program it only tries. */
 export function confinedCommand(
-  program: string,
+  program: string | null,
   root: string,
   needs: readonly Needs[],
 ): { readonly argv: readonly [string, ...string[]]; readonly env: Record<string, string> } {
@@ -87,13 +89,14 @@ export function confinedCommand(
       target: path,
       options: 'rbind,ro',
     })),
-    hostFile(program, '/restic'),
+    ...(program === null ? [] : [hostFile(program, '/restic')]),
     hostFile('/dev/null'),
     hostFile('/dev/urandom'),
     ...needs.flatMap((one) => one.mounts ?? []),
   ];
   const files = needs.flatMap((one) => Object.entries(one.files ?? {}));
-  files.push(['/etc/passwd', `${uid === 0 ? 'root' : 'swarmd'}:x:${uid}:${gid}::/tmp:/bin/sh`]);
+  const user = needs.find((one) => one.user !== undefined)?.user ?? (uid === 0 ? 'root' : 'swarmd');
+  files.push(['/etc/passwd', `${user}:x:${uid}:${gid}::/tmp:/bin/sh`]);
   const directories = [
     '/tmp',
     ...mounts.map(({ target, isFile }) => (isFile ? dirname(target) : target)),
@@ -120,7 +123,8 @@ export function confinedCommand(
           ),
     ),
     `echo ${CONFINED}`,
-    `exec chroot ${at('')} /restic "$@"`,
+    // The variants of `chroot` disagree on whose options follow the command.
+    `exec unshare --root=${at('')} --wd=/ ${program === null ? '/bin/sh -c :' : '/restic "$@"'}`,
   ].join('\n');
   const env: Record<string, string> = { PATH: TOOLS_PATH, HOME: '/tmp' };
   for (const one of needs) Object.assign(env, one.env);

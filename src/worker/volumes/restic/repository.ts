@@ -27,12 +27,13 @@ export type Repository = LocalRepository | RemoteRepository;
 /** `recover` also deletes the unfinished files of a killed restic. `source` reads the second repository of a command. */
 export type Access = 'read' | 'write' | 'create' | 'recover' | 'source';
 
-const CA_BUNDLES = [
-  '/etc/ssl/certs/ca-certificates.crt',
-  '/etc/pki/tls/certs/ca-bundle.crt',
-  '/etc/ssl/ca-bundle.pem',
-  '/etc/ssl/cert.pem',
+/** Where the daemon's environment says that its role's keys are, as on ECS. Otherwise restic asks EC2's service. */
+const ROLE_VARIABLES = [
+  'AWS_CONTAINER_CREDENTIALS_RELATIVE_URI',
+  'AWS_CONTAINER_CREDENTIALS_FULL_URI',
+  'AWS_CONTAINER_AUTHORIZATION_TOKEN',
 ];
+const LINK_LOCAL = '169.254.0.0/16';
 
 const SSH_CONFIG = `BatchMode yes
 IdentityFile /ssh/key
@@ -45,8 +46,9 @@ ConnectTimeout 15
 ServerAliveInterval 10
 LogLevel ERROR
 # The key is gone before restic reads a volume, so no link leads to it.
+# The shell empties it, because not every rm runs without /proc.
 PermitLocalCommand yes
-LocalCommand rm /ssh/key`;
+LocalCommand : >/ssh/key; rm /ssh/key 2>&-`;
 
 export function nameOf(repository: Repository): string {
   return 'directory' in repository ? repository.directory : repositoryUrl(repository);
@@ -59,6 +61,15 @@ export function proxyNoteOf(repository: Repository): string {
   const { endpoint } = target.value;
   const url = URL.parse(endpoint.includes('://') ? endpoint : `https://${endpoint}`);
   return url === null ? '' : proxyNote(url);
+}
+
+/** The end of a message about a repository that does not open. */
+export function openingAdvice(repository: Repository): string {
+  if (!isOverNetwork(repository)) return '';
+  const credentials = nameOf(repository).startsWith('sftp:')
+    ? 'SSH_KNOWN_HOSTS and SSH_PRIVATE_KEY'
+    : 'credentials';
+  return `; check the target's address, and its ${credentials}`;
 }
 
 export function isOverNetwork(repository: Repository): boolean {
@@ -128,25 +139,32 @@ function presenceNeeds(directory: string, needsProof: boolean): Needs {
 
 function directoryNeeds(source: string, target: string, access: Access): Needs {
   const path = shellQuote(source);
-  // Only ENOENT means that there is none.
-  const requireConfig = `error=$(stat ${path}/config 2>&1) || case $error in
-    *': No such file or directory') exit ${EXIT_NO_REPOSITORY};;
-    *) printf '%s\\n' "$error" >&2; exit ${EXIT_UNAVAILABLE};; esac`;
+  // `test` fails alike for a missing file and a broken disk. Only a listing without the name proves the first.
+  const requireConfig = `file=${path}/config
+    [ -e "$file" ] || {
+      until [ -e "\${file%/*}/" ]; do file=\${file%/*}; done
+      names=$(ls -a "\${file%/*}/") || exit ${EXIT_UNAVAILABLE}
+      printf '%s\\n' "$names" | grep -qxF -e "\${file##*/}" || exit ${EXIT_NO_REPOSITORY}
+      ls -L ${path}/config >/dev/null || exit ${EXIT_UNAVAILABLE}
+    }`;
   const checks = [access === 'create' ? `mkdir -p ${path} || exit ${EXIT_UNAVAILABLE}` : requireConfig];
-  if (access === 'recover') checks.push(`find ${path}/data -type f -name '*-tmp-*' -delete || :`);
+  if (access === 'recover') checks.push(`find ${path}/data -type f -name '*-tmp-*' -exec rm -f {} + || :`);
   const mode = access === 'read' || access === 'source' ? 'ro' : 'rw';
   return { checks, mounts: [{ source, target, options: `bind,${mode}` }] };
 }
 
-function s3Needs({ CA_CERTIFICATE: authority, ...keys }: Labels): Needs {
-  const bundle = [process.env['SSL_CERT_FILE'] ?? '', ...CA_BUNDLES].find(existsSync);
-  const env: Record<string, string> = { SSL_CERT_FILE: '/etc/authorities.pem', ...keys };
+function s3Needs(credentials: Labels): Needs {
+  const { CA_CERTIFICATE: _authority, S3_BUCKET_LOOKUP = 'auto', AWS_INSTANCE_ROLE, ...keys } = credentials;
+  const env: Record<string, string> = { ...keys, ...proxyVariables(process.env) };
   env['AWS_DEFAULT_REGION'] ??= keys['AWS_REGION'] ?? '';
-  Object.assign(env, proxyVariables(process.env));
+  if (AWS_INSTANCE_ROLE !== undefined) {
+    for (const name of ROLE_VARIABLES) env[name] = process.env[name] ?? '';
+    // A proxy would answer with the role of its own machine.
+    env['NO_PROXY'] = [env['NO_PROXY'], LINK_LOCAL].filter(Boolean).join();
+  }
   // The S3 library retries in silence. restic's own retries can be watched.
   const args = ['--option=s3.retries=1', '--stuck-request-timeout=1m'];
-  if (authority) return { args, env, files: { '/etc/authorities.pem': authority } };
-  return { args, env, mounts: bundle === undefined ? [] : [hostFile(bundle, '/etc/authorities.pem')] };
+  return { args: [...args, `--option=s3.bucket-lookup=${S3_BUCKET_LOOKUP}`], env };
 }
 
 function sftpNeeds({ user, host, port }: TargetAddress & { kind: 'sftp' }, credentials: Labels): Needs {

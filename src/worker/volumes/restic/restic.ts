@@ -8,19 +8,34 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Clock } from '../../../base/clock.ts';
-import { errorMessage, hasCode, ignoreMissing, invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { hasCode, ignoreMissing, SwarmdError } from '../../../base/errors.ts';
 import { tryParseJson } from '../../../base/json.ts';
 import type { Logger } from '../../../base/log.ts';
-import type { Captured, StepProgress } from '../../../model/volumes/steps.ts';
+import type { Captured, RemoteRepository, StepProgress } from '../../../model/volumes/steps.ts';
 import { SingleFlight } from '../../runtime/single-flight.ts';
-import { runTool } from '../disk.ts';
-import { Caches } from './cache.ts';
+import { requireRoom } from '../disk.ts';
+import { cacheNeeds, Caches } from './cache.ts';
+import { authorityNeeds } from './authorities.ts';
+import { checkedWrite } from './checked-write.ts';
+import {
+  type CallOptions,
+  checkedId,
+  type Command,
+  type CreateOptions,
+  ID,
+  type Message,
+  type Runner,
+} from './command.ts';
+import { Examination, openRepository } from './damage.ts';
+import { EXIT_FATAL, EXIT_NO_REPOSITORY, EXIT_WRONG_PASSWORD, hasExited } from './failures.ts';
+import { Locks } from './locks.ts';
+import { areRaces } from './races.ts';
 import { type Needs, openData, volumeNeeds } from './confine.ts';
 import { createRepository } from './create.ts';
 import { findRestic, type ProgramOptions } from './program.ts';
 import {
-  type Access,
   isOverNetwork,
+  type LocalRepository,
   nameOf,
   proxyNoteOf,
   type Repository,
@@ -33,22 +48,12 @@ import { exclusionPattern } from '../../../model/volumes/exclusions.ts';
 
 export type { Repository };
 
-type ResticOptions = ProgramOptions & { readonly clock: Clock; readonly log?: Logger };
-
-export interface CallOptions {
-  readonly signal: AbortSignal;
-  readonly onProgress?: ((progress: StepProgress) => void) | undefined;
-  /** Whether the caller is the repository's one writer, so that any lock is stale. */
-  readonly isWriter?: boolean | undefined;
-  /** For one of several writers: clears the locks that restic itself finds stale. */
-  readonly clearsStaleLocks?: boolean;
-}
-
-export interface CreateOptions extends CallOptions {
-  readonly mayCreate?: boolean | undefined;
-  /** A new repository splits files as this one does, if it exists, so that copies between them share their data. */
-  readonly like?: Repository | undefined;
-}
+type ResticOptions = ProgramOptions & {
+  readonly clock: Clock;
+  readonly log?: Logger;
+  /** One that is known to run confined. */
+  readonly program?: string;
+};
 
 export interface BackupOptions extends CreateOptions {
   /** Files that look as they did in this snapshot are not read. If it is gone, all are. Default: the latest. */
@@ -60,6 +65,8 @@ export interface BackupOptions extends CreateOptions {
   readonly readsAll?: boolean | undefined;
   readonly exclude?: readonly string[] | undefined;
   readonly tags?: readonly string[];
+  /** For a caller that checks the target itself. */
+  readonly skipsCheck?: boolean;
 }
 
 export interface RestoreOptions extends CallOptions {
@@ -71,6 +78,8 @@ export interface RestoreOptions extends CallOptions {
   readonly isFresh?: boolean;
 }
 
+type Saved = Omit<Captured, 'labels' | 'createdAt'>;
+
 export interface Snapshot {
   readonly id: string;
   readonly at: number;
@@ -80,39 +89,8 @@ export interface Snapshot {
   readonly original: string | undefined;
 }
 
-interface Command {
-  readonly args: readonly string[];
-  readonly access: Access;
-  readonly source?: Repository | undefined;
-  readonly volume?: Needs;
-  readonly isLive?: boolean | undefined;
-  readonly activity?: string;
-  onMessage?(message: Message): void;
-  onLine?(line: string): void;
-  /** After a success, with a directory that has the snapshot files which restic wrote: the repository, or its cache. */
-  afterwards?(directory: string): Promise<void>;
-}
-
-/** The fields of restic's JSON output that are used. It omits those that are zero. */
-type Message = Partial<
-  Record<'message_type' | 'snapshot_id' | 'path' | 'modifier' | 'id' | 'time' | 'original', string> &
-    Record<
-      | 'total_bytes'
-      | 'bytes_done'
-      | 'bytes_restored'
-      | 'bytes_skipped'
-      | 'total_bytes_processed'
-      | 'data_added_packed',
-      number
-    > & {
-      tags: string[];
-      summary: Message;
-    }
->;
-
 /** restic's usual size. `copy` and `check` count only packs. */
 const PACK_BYTES = 16 * 1024 * 1024;
-const ID = /^[\da-f]{64}$/;
 
 /** The ids of the snapshots in a repository of the node. */
 export async function localSnapshots(directory: string): Promise<string[]> {
@@ -125,11 +103,21 @@ export class Restic {
   readonly #options: ResticOptions;
   readonly #caches: Caches;
   readonly #searches = new SingleFlight<string>();
-  #program = '';
+  readonly #runner: Runner;
+  #program: string;
 
   constructor(options: ResticOptions) {
     this.#options = { ...options, directory: resolve(options.directory) };
     this.#caches = new Caches(join(this.#options.directory, 'cache'), options.clock);
+    this.#program = options.program ?? '';
+    this.#runner = {
+      clock: options.clock,
+      run: (...call) => this.#run(...call),
+      write: (...call) => locks.run(...call),
+      withCache: (repository, work) => this.#caches.use(`repository ${nameOf(repository)}`, work),
+      requireCacheRoom: () => requireRoom(this.#options.directory, 0, 'to check a backup'),
+    };
+    const locks = new Locks(this.#runner);
   }
 
   /** Finds or brings restic, and checks that it runs confined. Otherwise the first command does so. */
@@ -148,7 +136,7 @@ export class Restic {
   /** Rejects if the target does not answer, or the password is wrong. */
   async exists(repository: Repository, options: CallOptions): Promise<boolean> {
     try {
-      await this.#run(repository, { args: ['cat', 'config'], access: 'read' }, options);
+      await openRepository(this.#runner, repository, options);
       return true;
     } catch (error) {
       if (hasCode(error, 'NOT_FOUND')) return false;
@@ -157,16 +145,23 @@ export class Restic {
   }
 
   async ensure(repository: Repository, options: CreateOptions): Promise<void> {
-    if (!options.mayCreate) await this.#run(repository, { args: ['cat', 'config'], access: 'read' }, options);
+    if (!options.mayCreate) await openRepository(this.#runner, repository, options);
     else if (!(await this.exists(repository, options))) await this.#init(repository, options);
   }
 
-  /** Rejects unless every file was read. */
-  async backup(
-    repository: Repository,
-    directory: string,
-    options: BackupOptions,
-  ): Promise<Omit<Captured, 'labels' | 'createdAt'>> {
+  /** Rejects unless every file was read, and a target has all that the snapshot needs. */
+  async backup(repository: Repository, directory: string, options: BackupOptions): Promise<Saved> {
+    if ('directory' in repository || options.skipsCheck)
+      return await this.#backup(repository, directory, options);
+    let saved: Saved = { snapshot: '', sizeBytes: 0, addedBytes: 0 };
+    await checkedWrite(this.#runner, repository, options, async () => {
+      saved = await this.#backup(repository, directory, options);
+      return saved.snapshot;
+    });
+    return saved;
+  }
+
+  async #backup(repository: Repository, directory: string, options: BackupOptions): Promise<Saved> {
     const { parent, ignoresInodes, readsAll, isLive, tags = [] } = options;
     const args = ['backup', '/data', '--json', '--host=swarmd', ...tags.map((tag) => `--tag=${tag}`)];
     for (const path of options.exclude ?? []) args.push(`--exclude=${exclusionPattern('/data', path)}`);
@@ -179,50 +174,71 @@ export class Restic {
     };
     await using opened = await openData(directory);
     const volume = await volumeNeeds(opened, '/data', 'ro');
-    const command: Command = { args, access: 'write', volume, isLive, activity: 'reading', onMessage };
+    const startMs = this.#options.clock.nowMs();
+    const mayLack = isLive ? (paths: Iterable<string>) => areRaces(directory, paths, startMs) : undefined;
+    const command: Command = {
+      args,
+      access: 'write',
+      overrides: 'exclusive',
+      volume,
+      mayLack,
+      activity: 'reading',
+      onMessage,
+    };
     try {
       await this.#write(repository, command, options);
     } catch (error) {
       if (readsAll || parent === undefined || !hasCode(error, 'RUNTIME')) throw error;
       if ((await this.snapshots(repository, options)).some(({ id }) => id === parent)) throw error;
-      return await this.backup(repository, directory, { ...options, readsAll: true });
+      return await this.#backup(repository, directory, { ...options, readsAll: true });
     }
     const { snapshot_id: snapshot = '', total_bytes_processed = 0, data_added_packed = 0 } = summary;
     if (!ID.test(snapshot)) throw new SwarmdError('RUNTIME', 'restic reported no snapshot');
     return { snapshot, sizeBytes: total_bytes_processed, addedBytes: data_added_packed };
   }
 
-  /** Returns the snapshot's id in `to`. At most one of the repositories may be on the network. */
-  async copy(from: Repository, to: Repository, snapshot: string, options: CreateOptions): Promise<string> {
+  /** Returns the snapshot's id in `to`, once it has passed the check there. */
+  async copy(
+    from: LocalRepository,
+    to: RemoteRepository,
+    snapshot: string,
+    options: CreateOptions,
+  ): Promise<string> {
     // Only the source goes without a lock.
     const args = ['copy', '--no-lock', checkedId(snapshot)];
     const missing = new SwarmdError(
       'FAILED_PRECONDITION',
       `repository ${nameOf(from)} has no snapshot ${snapshot}`,
     );
-    if ('directory' in from && !(await localSnapshots(from.directory)).includes(snapshot)) throw missing;
-    // restic prints only the start of the id. The file's name has the rest, which saves opening the target again.
-    let prefix: string | undefined;
-    let saved = '';
-    const onLine = (line: string): void => {
-      prefix ??= /^snapshot ([\da-f]{8}) saved/.exec(line)?.[1];
-    };
-    const afterwards = async (directory: string): Promise<void> => {
-      if (prefix !== undefined) saved = await snapshotNames(directory, prefix, options.signal);
-    };
-    await this.#write(
-      to,
-      { args, access: 'write', source: from, activity: 'uploading', onLine, afterwards },
-      { ...options, like: from },
-    );
-    if (ID.test(saved)) return saved;
-    const copy = (await this.snapshots(to, options)).findLast(({ original }) => original === snapshot);
-    if (copy === undefined) throw missing;
-    return copy.id;
+    if (!(await localSnapshots(from.directory)).includes(snapshot)) throw missing;
+    return await checkedWrite(this.#runner, to, options, async () => {
+      // This saves opening the target again. restic prints no id if the target had the snapshot already.
+      let id: string | undefined;
+      const onLine = (line: string): void => {
+        id ??= /^snapshot ([\da-f]{8}) saved/.exec(line)?.[1];
+      };
+      const command: Command = { args, access: 'write', source: from, activity: 'uploading', onLine };
+      await this.#write(to, command, { ...options, like: from });
+      id ??= (await this.snapshots(to, options)).findLast(({ original }) => original === snapshot)?.id;
+      if (id === undefined) throw missing;
+      return id;
+    });
   }
 
   /** Makes `directory`, which nothing else may write, equal to `/data`. It is verified, but not synced. */
-  async restore(
+  restore(
+    repository: Repository,
+    snapshot: string,
+    directory: string,
+    options: RestoreOptions,
+  ): Promise<void> {
+    return this.#restore(repository, snapshot, directory, options).catch(async (error: unknown) => {
+      await this.examine(repository, options).requireRepair(snapshot, error);
+      await this.#restore(repository, snapshot, directory, { ...options, base: undefined });
+    });
+  }
+
+  async #restore(
     repository: Repository,
     snapshot: string,
     directory: string,
@@ -268,7 +284,7 @@ export class Restic {
   ): Promise<void> {
     if (snapshots.length === 0) return;
     const args = ['forget', ...snapshots.map(checkedId), ...(options.prunes ? ['--prune'] : [])];
-    await this.#write(repository, { args, access: 'write' }, options);
+    await this.#write(repository, { args, access: 'write', patience: 'full' }, options);
   }
 
   /** Returns the damage or ''. Rejects if the repository cannot be read. `skipsData`: packs need only have their size. */
@@ -277,31 +293,12 @@ export class Restic {
     snapshots: readonly string[],
     options: CallOptions & { readonly skipsData?: boolean },
   ): Promise<string> {
-    try {
-      await this.#run(
-        repository,
-        {
-          args: ['check', ...(options.skipsData ? [] : ['--read-data'])],
-          access: 'read',
-          activity: 'verifying',
-        },
-        options,
-      );
-    } catch (error) {
-      if (hasCode(error, 'CORRUPT')) return errorMessage(error);
-      throw error;
-    }
-    if (snapshots.length === 0) return '';
-    const present = new Set((await this.snapshots(repository, options)).map(({ id }) => id));
-    const missing = snapshots.filter((id) => !present.has(id)).map((id) => id.slice(0, 8));
-    return missing.length === 0
-      ? ''
-      : `repository ${nameOf(repository)}: snapshots are missing: ${missing.join(', ')}`;
+    const reading = options.skipsData ? 'none' : 'all';
+    return (await this.examine(repository, options).findings(snapshots, reading)).damage;
   }
 
-  /** Removes every lock. Only for the repository's one writer. */
-  async unlock(repository: Repository, options: CallOptions): Promise<void> {
-    await this.#run(repository, { args: ['unlock', '--remove-all'], access: 'recover' }, options);
+  examine(repository: Repository, options: CallOptions): Examination {
+    return new Examination(this.#runner, repository, options);
   }
 
   /** The files of both snapshots whose contents differ; null if they are too many, or the base is gone. */
@@ -330,7 +327,9 @@ export class Restic {
         await createRepository(repository, source && (await this.#polynomialOf(source, options)));
       else await this.#run(repository, { args, access: 'create', source }, options);
     } catch (error) {
-      if (source === undefined || !hasCode(error, 'NOT_FOUND')) throw error;
+      // The upload that follows finds out what is wrong with a target.
+      const isUnread = 'directory' in repository && hasExited(error, EXIT_FATAL, EXIT_WRONG_PASSWORD);
+      if (source === undefined || !(isUnread || hasExited(error, EXIT_NO_REPOSITORY))) throw error;
       await this.#init(repository, { ...options, like: undefined });
     }
   }
@@ -346,21 +345,22 @@ export class Restic {
 
   async #write(repository: Repository, command: Command, options: CreateOptions): Promise<void> {
     try {
-      await this.#run(repository, command, options);
+      await this.#runner.write(repository, command, options);
     } catch (error) {
-      const isWriter = options.isWriter ?? 'directory' in repository;
-      if (hasCode(error, 'NOT_FOUND') && options.mayCreate) await this.#init(repository, options);
-      else if (hasCode(error, 'LOCKED') && isWriter) await this.unlock(repository, options);
-      else if (hasCode(error, 'LOCKED') && options.clearsStaleLocks)
-        await this.#run(repository, { args: ['unlock'], access: 'recover' }, options);
-      else throw error;
+      if (!hasCode(error, 'NOT_FOUND') || !options.mayCreate) throw error;
+      await this.#init(repository, options);
       await this.#run(repository, command, options);
     }
   }
 
-  async #run(repository: Repository, command: Command, { signal, onProgress }: CallOptions): Promise<void> {
-    const { args, access, source, volume = {}, activity, isLive } = command;
-    const needs = [
+  async #run(
+    repository: Repository,
+    command: Command,
+    { signal, onProgress, owner }: CallOptions,
+  ): Promise<void> {
+    const { args, access, source, volume = {}, activity, mayLack, patience, cache } = command;
+    const needs: Needs[] = [
+      { user: owner },
       { args: access === 'read' ? [...args, '--no-lock'] : args, env: { RESTIC_PROGRESS_FPS: '2' } },
       volume,
       ...(source === undefined ? [] : repositoryNeeds(source, 'source')),
@@ -379,45 +379,28 @@ export class Restic {
     // Of two repositories, that at a target is the one that fails.
     const remote = 'directory' in repository ? (source ?? repository) : repository;
     const name = `repository ${nameOf(remote)}`;
+    needs.push(await authorityNeeds(remote, directory));
     const secrets = [repository, source ?? repository].flatMap(secretsOf);
     const run = {
       program: this.#program,
       root: join(directory, 'root'),
       name: name + proxyNoteOf(remote),
       secrets,
-      isLive,
+      mayLack,
+      patience,
+      isReader: access === 'read',
       onLine,
     };
-    const runWith = (cache: Needs): Promise<void> =>
-      runRestic({ ...run, needs: [...needs, cache] }, clock, signal).finally(() =>
+    const runWith = (path: string | null): Promise<void> =>
+      runRestic({ ...run, needs: [...needs, cacheNeeds(path)] }, clock, signal).finally(() =>
         log?.debug('restic ended', {
           command: args[0],
           durationMs: Math.round(clock.monotonicMs() - startMs),
         }),
       );
-    if (!isOverNetwork(repository)) {
-      await runWith({ args: ['--no-cache'] });
-      return await command.afterwards?.(nameOf(repository));
-    }
-    await this.#caches.use(name, async (cache) => {
-      await runWith({
-        args: ['--cache-dir=/cache'],
-        mounts: [{ source: cache, target: '/cache', options: 'bind' }],
-      });
-      await command.afterwards?.(cache);
-    });
+    if (cache === undefined && isOverNetwork(repository)) await this.#runner.withCache(repository, runWith);
+    else await runWith(cache ?? null);
   }
-}
-
-/** The names of the snapshot files with a prefix, joined. A hung file system blocks `find`, and not the daemon. */
-function snapshotNames(directory: string, prefix: string, signal: AbortSignal): Promise<string> {
-  const file = ['-regex', `.*/snapshots/\\(../\\)?${prefix}[0-9a-f]*`, '-printf', '%f'];
-  return runTool(['find', `${directory}/.`, '-name', 'data', '-prune', '-o', ...file], signal, true);
-}
-
-function checkedId(id: string): string {
-  if (!ID.test(id)) throw invalidArgument(`invalid id of a snapshot: ${JSON.stringify(id)}`);
-  return id;
 }
 
 function progressOf(line: string, message: Message = {}): Omit<StepProgress, 'activity'> | null {

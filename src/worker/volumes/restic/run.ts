@@ -6,32 +6,36 @@ import { onAbort } from '../../../base/abort.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
 import { CONFINED, confinedCommand, EXIT_UNAVAILABLE, type Needs } from './confine.ts';
-import { EXIT_INCOMPLETE, Failures } from './failures.ts';
+import { EXIT_INCOMPLETE, Failures, type Patience } from './failures.ts';
 
 /** For an interrupted restic to remove its lock. */
 const STOP_GRACE_MS = 2_000;
 const SETUP_MS_MAX = 60_000;
 
 export interface Run {
-  readonly program: string;
+  readonly program: string | null;
   readonly root: string;
   readonly needs: readonly Needs[];
   /** What errors start with. */
   readonly name: string;
   readonly secrets: readonly string[];
-  readonly isLive?: boolean | undefined;
+  readonly patience?: Patience | undefined;
+  /** It takes no lock, so it can be killed at once. */
+  readonly isReader?: boolean;
+  /** Whether a backup may lack these files. */
+  readonly mayLack?: ((paths: Iterable<string>) => Promise<boolean>) | undefined;
   readonly onLine?: ((line: string) => void) | undefined;
 }
 
 /** Rejects unless the program runs under a root of its own. */
 export function requireConfinement(
-  program: string,
+  program: string | null,
   root: string,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> {
   return runRestic(
-    { program, root, needs: [{ args: ['version'] }], name: program, secrets: [] },
+    { program, root, needs: [{ args: ['version'] }], name: program ?? 'sh', secrets: [] },
     clock,
     signal,
   );
@@ -46,7 +50,7 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
-  const failures = new Failures(run.secrets);
+  const failures = new Failures(run.secrets, run.patience ?? 'once-working', clock.monotonicMs());
   const { pid } = child;
   if (pid === undefined) {
     failures.add(errorMessage((await once(child, 'error'))[0]), clock.monotonicMs());
@@ -69,12 +73,15 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
     if (isStopping) return;
     isStopping = true;
     timer.cancel();
-    timer = clock.setTimer(wasConfined ? STOP_GRACE_MS : 0, kill);
+    timer = clock.setTimer(wasConfined && !run.isReader ? STOP_GRACE_MS : 0, kill);
     if (wasConfined) child.kill('SIGINT');
   };
   createInterface(child.stdout).on('line', (line) => {
     if (isStopping) return;
-    if (wasConfined) return run.onLine?.(line);
+    if (wasConfined) {
+      failures.addOutput(line);
+      return run.onLine?.(line);
+    }
     wasConfined = line === CONFINED;
     if (wasConfined) timer.cancel();
   });
@@ -87,6 +94,6 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
   timer.cancel();
   signal.throwIfAborted();
   exit ??= child.signalCode ?? child.exitCode ?? 1;
-  if (exit === EXIT_INCOMPLETE && run.isLive && !failures.hasUnreadableFile) exit = 0;
+  if (exit === EXIT_INCOMPLETE && failures.files !== null && (await run.mayLack?.(failures.files))) exit = 0;
   if (exit !== 0 || isStopping) throw failures.toError(run.name, exit, wasConfined);
 }

@@ -1,10 +1,11 @@
-/** The ages of a volume's files, on a real file system. */
+/** Walks through a volume's files, on a real file system. */
 import assert from 'node:assert/strict';
-import { mkdir, mkdtempDisposable, stat, utimes, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtempDisposable, rename, stat, symlink, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileAges, NEVER } from '../../../../src/worker/volumes/disk.ts';
+import { treeAt } from '../../../../src/worker/volumes/trees/walk.ts';
 
 test('ages are the birth times of files, and not of directories', async () => {
   await using root = await mkdtempDisposable(join(tmpdir(), 'ages $x '));
@@ -22,4 +23,21 @@ test('ages are the birth times of files, and not of directories', async () => {
     await fileAges(root.path, NEVER),
     oldestAt === 0 ? {} : { files: { count: 2, oldestAt, newestAt } },
   );
+});
+
+test('a walk follows no link that replaces a directory, before or after it has entered', async () => {
+  for (const moment of ['d', 'd/a']) {
+    await using root = await mkdtempDisposable(join(tmpdir(), 'walk-'));
+    const at = (path: string): string => join(root.path, path);
+    for (const path of ['volume/d/a', 'volume/d/b', 'host/b/secret'])
+      await mkdir(at(path), { recursive: true });
+    const seen: string[] = [];
+    for (const { names } of treeAt(at('volume'), () => {})()) {
+      seen.push(names.join('/'));
+      if (seen.at(-1) !== moment) continue;
+      await rename(at('volume/d'), at('volume/moved'));
+      await symlink(at('host'), at('volume/d'));
+    }
+    assert.deepEqual(seen, moment === 'd' ? ['', 'd'] : ['', 'd', 'd/a', 'd/b']);
+  }
 });

@@ -12,6 +12,7 @@ import type { PlanTime } from '../../../state/planner.ts';
 import type { StateView } from '../../../state/view.ts';
 import { usableCopies } from '../../../state/volume-conditions.ts';
 import { nodesWith, presentVolume, recordsAt, hasVanished } from './adoption.ts';
+import { checkDueAt } from './checks.ts';
 import { recoveryBackup } from './lookup.ts';
 import type { VolumeRequest } from './requests.ts';
 import { policyOf, captureOf, policyStart, dataAt } from '../../../state/volume-policy.ts';
@@ -50,6 +51,12 @@ function retryAt(
 
 export function nextDue(view: StateView, volume: ManagedVolume, time: PlanTime): Due | null {
   if (needsRecovery(view, volume)) return recoveryDue(view, volume, time.nowMs);
+  const [due, at] = [policyDue(view, volume, time), checkDueAt(view, volume, time.nowMs)];
+  if (at >= (due?.at ?? Infinity)) return due;
+  return { at, request: { kind: 'verify', name: volume.name, node: volume.nodeId, cause: 'policy' } };
+}
+
+function policyDue(view: StateView, volume: ManagedVolume, time: PlanTime): Due | null {
   const { backup, copies } = policyOf(view, volume) ?? {};
   if (volume.removed === true || (backup ?? copies) === undefined) return null;
   if (recordsAt(view, volume).length === 0 && dataAt(view, volume) === undefined) return null;

@@ -8,11 +8,12 @@ import { hasOwnProtection } from '../../../state/volume-policy.ts';
 
 /** Backups and copies at once on a node. As many moves, restores and failovers run beside them. */
 const OPERATIONS_PER_NODE_MAX = 2;
-/** Backups by the default policy at once in the cluster. A node runs one, which leaves room for other work. */
+/** Default backups and scheduled checks at once in the cluster. A node runs one, to leave room for others. */
 const DEFAULT_BACKUPS_MAX = 8;
 
 export function isByDefault(view: StateView, { kind, cause, volumes }: VolumeOperation): boolean {
-  return kind === 'backup' && cause === 'policy' && !volumes.some((one) => hasOwnProtection(view, one));
+  if (cause !== 'policy') return false;
+  return kind === 'verify' || (kind === 'backup' && !volumes.some((one) => hasOwnProtection(view, one)));
 }
 
 /** With the volumes whose backups it reads, since retention locks their repositories. */

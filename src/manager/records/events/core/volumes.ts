@@ -8,6 +8,7 @@ import {
   type VolumeBackup,
   type VolumeOperation,
 } from '../../../../model/volumes/objects.ts';
+import { INDEX_REBUILT_NOTE, REPAIRED_TEXT } from '../../../../model/volumes/checks.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import { type Risk, targetRisks, volumeRisks } from '../../../state/volume-conditions.ts';
 import { mixtureText } from '../../../../model/stack/backups.ts';
@@ -78,6 +79,8 @@ export function targetEvents(entry: Entry, before: BackupTarget | null, after: B
       emit(entry, subject, 'backup-completed', `backup of the cluster to ${name} completed`);
     if (after.clusterFailure !== undefined && before.clusterFailure === undefined)
       emit(entry, subject, 'backup-failed', `backup of the cluster to ${name} failed`);
+    if (after.clusterRepairedAt !== before.clusterRepairedAt)
+      emit(entry, subject, 'backup-damaged', `backup target ${name}: ${REPAIRED_TEXT}`, { alert: 'data' });
     conditionEvents(entry, subject, before, after, () => targetRisks(after, entry.at));
   }
 }
@@ -128,6 +131,14 @@ export function operationEvents(
       nodeId: toNode,
       nodeName,
     };
+    if (hasEnded(after) && after.notes.includes(INDEX_REBUILT_NOTE))
+      emit(entry, subject, 'backup-damaged', `volume ${name}: ${INDEX_REBUILT_NOTE}`, { alert: 'data' });
+    // One failure may be a short outage of the target.
+    const isUnchecked =
+      kind === 'verify' &&
+      cause === 'policy' &&
+      step === 'failed' &&
+      entry.view.get('managedVolume', objectId)?.failures.verify?.count === 2;
     const text = `${kind === 'verify' ? 'check of the backups' : kind} of volume ${name} ${place} ${step}${isEarlier ? ' from an earlier backup, because of damage' : ''}${isResolved ? ` after a recovery of the cluster; "swarmd volume ls" shows whether another node has data of it` : ''}`;
     emit(
       entry,
@@ -136,7 +147,7 @@ export function operationEvents(
       hasLoss ? `${text}, without the writes since its last copy` : text,
       {
         attributes: { operation: id, trigger: cause },
-        alert: isResolved || isEarlier || (hasLoss && cause === 'policy') ? 'data' : undefined,
+        alert: isResolved || isEarlier || isUnchecked || (hasLoss && cause === 'policy') ? 'data' : undefined,
       },
     );
   }
