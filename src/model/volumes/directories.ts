@@ -129,6 +129,17 @@ export function volumeMountOf(mount: Mount, { name, path, isFile }: Directory, l
   return { type: 'volume', source: name, target, readOnly, ...(group && { group }), volume: options };
 }
 
+/** The mount of a path inside `from`, for the same place inside `to`. */
+export function rebased(mount: Mount, from: string, to: string): Mount {
+  if (from === to) return mount;
+  const source = to + (boundPath(mount) ?? from).slice(from.length);
+  if (mount.type === 'bind') return { ...mount, source };
+  return {
+    ...mount,
+    volume: { ...mount.volume, driverOptions: { ...mount.volume?.driverOptions, device: source } },
+  };
+}
+
 export function mapMounts(spec: TaskSpec, change: (mount: Mount) => Mount | Mount[]): TaskSpec {
   return mapContainers(spec, (one) => ({ ...one, mounts: one.mounts.flatMap(change) }));
 }

@@ -10,6 +10,7 @@ import type { ConfigSpec, ServiceSpec } from '../../model/spec.ts';
 import type { FieldChange } from '../../model/stack/api.ts';
 import type { FileKind } from './file-versions.ts';
 import { type RouteConfig, routeKey } from '../../model/routes/route.ts';
+import type { Directory } from '../../model/volumes/directories.ts';
 
 /** The longest text of a config that a change carries. */
 const CONFIG_TEXT_MAX = 4_096;
@@ -65,6 +66,8 @@ function membersOf(value: unknown, field: string | undefined): ReadonlyMap<strin
   if (field === 'routes') return new Map((value as RouteConfig[]).map((route) => [routeKey(route), route]));
   if (field === 'volumePolicies')
     return new Map((value as Members[]).map(({ source, ...rest }) => [String(source), rest]));
+  if (field === 'directories')
+    return new Map((value as Directory[]).map(({ name, path, home }) => [name, `${home.hostname}:${path}`]));
   if (field !== 'initContainers' && field !== 'sidecars') return null;
   return new Map((value as Members[]).map(({ name, ...rest }) => [String(name), rest]));
 }

@@ -123,6 +123,7 @@ const dataThemes: typeof themes = [
   ['backup', 'backUp', 'verify', 'restore', 'move', 'loseOwner'],
   ['backup', 'backUp', 'restore', 'removeNode', 'abandon', 'pruneVolume', 'removeVolume'],
   ['copies', 'loseOwner', 'move', 'rejoin'],
+  ['directory', 'backUp', 'restore', 'move', 'rollback', 'evacuate'],
   ['copies', 'identity', 'loseOwner', 'backUp', 'restore', 'removeNode'],
   ['backup', 'wipe', 'move', 'rollback', 'evacuate'],
   ['copies', 'wipe', 'move', 'rollback', 'drain'],

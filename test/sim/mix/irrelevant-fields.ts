@@ -8,7 +8,7 @@ const below = (parent: string, names: string): string[] =>
 export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
   "the operator's `up` sets it, and no recipe": [
     'service.task.volumeGeneration',
-    'service.task.placement.directories',
+    'service.task.placement.directories.isFile',
   ],
   'only the runtime reads it, and every simulated engine supports it': [
     ...below(

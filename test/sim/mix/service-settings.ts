@@ -26,6 +26,7 @@ import type { VolumePolicy } from '../../../src/model/volumes/policy.ts';
 import { REPLACE_UNHEALTHY_LABEL } from '../../../src/model/workload/unhealthy.ts';
 import { SAFE_UPDATE_LABEL, PAUSE_LABEL } from '../../../src/model/workload/safe-update.ts';
 import { VIRTUAL_IP_LABEL } from '../../../src/model/network/lasting-addresses.ts';
+import { NO_HOME } from '../../../src/model/volumes/directories.ts';
 
 export const STACK = 'shop';
 export const NETWORK = 'net' as NetworkId;
@@ -142,6 +143,17 @@ export const dataSettings = {
     const keep = dice.chance(700) ? { last: 1 } : { hourly: 1, daily: 1, weekly: 1, monthly: 1, yearly: 1 };
     const backup = { to: TARGET.id, schedule: maybe(dice, '* * * * *'), keep };
     return protectedVolume(dice, `${name}-saved`, { backup, singleWriter: dice.chance(200) || undefined });
+  },
+  // As after a recovery: simulated engines have no host paths, so no node is its home.
+  directory: (_dice, { name: service }) => {
+    const [name, path] = [`${service}-directory`, `/srv/${service}`];
+    const driverOptions = { type: 'none', o: 'bind', device: path };
+    return task({
+      container: {
+        mounts: [{ type: 'volume', source: name, target: '/directory', volume: { driverOptions } }],
+      },
+      placement: { volumeAffinity: 'required', directories: [{ name, path, home: NO_HOME }] },
+    });
   },
   copies: (dice, { name }) => {
     const failover = maybe(dice, { afterMs: dice.oneOf(0, 5_000), maxLossMs: 300_000 });

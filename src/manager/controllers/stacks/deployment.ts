@@ -71,6 +71,8 @@ import { withRollbackWarnings } from '../../../model/status/texts.ts';
 import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.ts';
 import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy-warnings.ts';
 import { adoptionWarnings, servicesWithKeys, withKeysAdopted } from './adopted-keys.ts';
+import { keepMovedData } from '../../planning/volumes/directories.ts';
+import { movedDirectories } from '../../state/directories.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;
@@ -268,10 +270,12 @@ export function restored(view: StateView, revision: StoredRevision): StackDefini
       .reverse()
       .flatMap((one) => servicesOf(view, one)),
   ];
+  const moved = movedDirectories(view, stack).map(({ directory }) => directory);
   const services = (backup ? definition.services : servicesWithKeys(view, stack, revision.number)).map(
     (spec) => {
       const service = view.byName('service', spec.name);
-      const own = withOwnGeneration(spec, revision.meta.createdAt, service);
+      const task = keepMovedData(spec.task, (service?.spec ?? spec).task, moved);
+      const own = withOwnGeneration({ ...spec, task }, revision.meta.createdAt, service);
       return keepRetention(keepInProject(own, service?.spec ?? spec), newestFirst);
     },
   );

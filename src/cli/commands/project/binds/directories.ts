@@ -2,7 +2,7 @@
  * Names the paths that a project writes, which makes them volumes too (ADR 144).
  * Invariant: once swarmd has moved a directory's data, no checkout's files take its place.
  */
-import { join, relative, resolve } from 'node:path/posix';
+import { relative, resolve } from 'node:path/posix';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import { failedPrecondition } from '../../../../base/errors.ts';
 import { LEVEL_0_4, reportedLevel } from '../../../../base/feature-level.ts';
@@ -27,6 +27,7 @@ import {
   overlaps,
   pathInside,
   withDirectoriesOf,
+  rebased,
 } from '../../../../model/volumes/directories.ts';
 import { isNamedVolume } from '../../../../model/volumes/mounts.ts';
 import { isMountSource, mountSource, mountsOfVolume } from '../../../../model/volumes/policy-rules.ts';
@@ -133,13 +134,7 @@ function redirected(mount: Mount, siblings: readonly Mount[], moved: readonly Mo
     return [{ type: 'bind', source: one.directory.path, target, readOnly: mount.readOnly }];
   });
   const own = directoryAmong(moved, mount);
-  if (own === undefined || own.path === own.directory.path) return [mount, ...inner];
-  const source = join(own.directory.path, pathInside(own.path, path) ?? '');
-  const driverOptions = { ...mount.volume?.driverOptions, device: source };
-  return [
-    mount.type === 'bind' ? { ...mount, source } : { ...mount, volume: { ...mount.volume, driverOptions } },
-    ...inner,
-  ];
+  return [own === undefined ? mount : rebased(mount, own.path, own.directory.path), ...inner];
 }
 
 function movedLine(

@@ -1,0 +1,153 @@
+/** A project's directory is a bind at home, and a volume anywhere else. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { ProposedState } from '../../../../../src/manager/admission/proposed-state.ts';
+import { ServiceNeeds } from '../../../../../src/manager/admission/service-needs.ts';
+import { admitDirectory } from '../../../../../src/manager/admission/volume-access.ts';
+import { assignedTask } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
+import { startUpdate } from '../../../../../src/manager/planning/update/start.ts';
+import { dataNamed, listData } from '../../../../../src/manager/state/data-list.ts';
+import { STACK_LABEL } from '../../../../../src/model/meta.ts';
+import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import { N1, N2, N3, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
+
+const name = 'shop_bind.data';
+const labels = { [STACK_LABEL]: 'shop', [PROJECT_LABEL]: 'true' };
+const at = (nodeId: string, path = '/srv/shop/data') => ({
+  name,
+  path,
+  home: { nodeId, hostname: `host-${nodeId}`, engineId: '' },
+});
+
+function taskOf(directory?: ReturnType<typeof at>, source = directory?.path ?? '/srv/shop/data') {
+  return makeTaskSpec({
+    container: { mounts: [{ type: 'bind', source, target: '/data', readOnly: false }] },
+    placement: {
+      constraints: [`node.id==${directory?.home.nodeId ?? N1}`],
+      ...(directory && { directories: [directory] }),
+    },
+  });
+}
+
+async function change(rig: VolumeRig, task: ReturnType<typeof taskOf>): Promise<void> {
+  const service = rig.cluster.service();
+  rig.cluster.apply([put('service', startUpdate(service, { ...service.spec, task }, rig.cluster.nowMs))]);
+  await rig.pass(20_000);
+}
+
+async function started(task = taskOf(at(N1))): Promise<VolumeRig> {
+  const rig = new VolumeRig();
+  rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  for (const id of [N1, N2, N3]) {
+    rig.join(id);
+    rig.changeNode(id, ({ description }) => ({ description: { ...description, featureLevel: LEVEL_0_4 } }));
+  }
+  rig.cluster.create({ name: 'shop_db', labels, task }, 'svc');
+  await rig.pass(3_000);
+  rig.write('one');
+  return rig;
+}
+
+const mounted = ({ cluster, view }: VolumeRig): string =>
+  cluster
+    .up()
+    .map((task) => `${task.nodeId} ${assignedTask(view, task).spec.container.mounts[0].source}`)
+    .join();
+const listed = ({ view }: VolumeRig): string[] =>
+  listData(view, 'shop').map((one) => `${one.name} ${one.kind} ${one.isDefault}`);
+
+test('a bind of 0.3.0 is listed, and becomes a directory without a new task', async () => {
+  const rig = await started(taskOf());
+  const [{ id }] = rig.cluster.up();
+  assert.deepEqual(listed(rig), ['shop_host.srv.shop.data host false']);
+  await change(rig, taskOf(at(N1)));
+  assert.deepEqual(listed(rig), [`${name} directory true`]);
+  assert.deepEqual(dataNamed(rig.view, name), listData(rig.view));
+  await change(rig, taskOf());
+  assert.deepEqual(listed(rig), [`${name} directory true`]);
+  assert.equal(rig.cluster.up()[0].id, id);
+});
+
+test('it moves and returns, no earlier spec brings the outdated files back, and only its home is told the path', async () => {
+  const rig = await started();
+  const told = new Set<string>();
+  rig.nodes.before = (nodeId, { params }) =>
+    void (JSON.stringify(params).includes('/srv/shop') && told.add(nodeId));
+  assert.equal((await rig.run({ kind: 'move', name, to: N2 })).error, '');
+  rig.write('two');
+  for (const earlier of [
+    taskOf(),
+    taskOf(at(N1)),
+    taskOf(at(N2, '/srv/other/data')),
+    taskOf(at(N1, '/srv/first/data')),
+  ]) {
+    await change(rig, earlier);
+    assert.deepEqual([mounted(rig), rig.seen()], [`n2 ${name}`, 'n2 two']);
+  }
+  await change(rig, taskOf(at(N1)));
+  assert.equal((await rig.run({ kind: 'move', name, to: N1 })).error, '');
+  assert.deepEqual([mounted(rig), rig.seen(), [...told]], ['n1 /srv/shop/data', 'n1 two', [N1]]);
+});
+
+test('a move leads the previous spec to the data, whichever checkout or name it had', async () => {
+  const inner = { ...at(N1, '/srv/shop/data/db'), name: `${name}.db` };
+  for (const first of [
+    taskOf(undefined, '/srv/first/data'),
+    taskOf(at(N1, '/srv/first/data')),
+    taskOf(inner),
+  ]) {
+    const rig = await started(first);
+    await change(rig, taskOf(at(N1)));
+    assert.equal((await rig.run({ kind: 'move', name, to: N2 })).error, '');
+    await change(rig, rig.cluster.service().previousSpec.task);
+    assert.equal(mounted(rig), `n2 ${name}`);
+    assert.deepEqual(rig.cluster.service().spec.task.placement.directories, [at(N1)]);
+  }
+});
+
+test('until it has moved, another checkout replaces it, and does not displace its backups', async () => {
+  for (const other of [at(N2), at(N1, '/srv/other/data')]) {
+    const rig = await started();
+    await rig.run({ kind: 'backup', name, target: 'offsite' });
+    const { id } = rig.volume(name);
+    await change(rig, taskOf(other));
+    assert.equal(mounted(rig), `${other.home.nodeId} ${other.path}`);
+    await rig.run({ kind: 'backup', name, target: 'offsite' });
+    assert.deepEqual(rig.volume(name).directory, other);
+    assert.equal(rig.view.get('managedVolume', id)?.removed, true);
+  }
+});
+
+test('it stays while another service binds its parent, and a host path always does', async () => {
+  const rig = await started();
+  rig.cluster.create({ name: 'shop_web', labels, task: taskOf(undefined, '/srv/shop') }, 'web');
+  await rig.pass(3_000);
+  assert.match(rig.refusal({ kind: 'move', name, to: N2 }), /shop_web also uses \/srv\/shop,/);
+  assert.match(rig.refusal({ kind: 'move', name: 'shop_host.srv.shop', to: N2 }), /is a path of its node/);
+});
+
+test('a path of the system is backed up on request, and never replaced', async () => {
+  const [rig, host] = [await started(taskOf(undefined, '/etc/app')), 'shop_host.etc.app'];
+  rig.nodes.disk(N1).volumes.set(host, 'one');
+  assert.equal((await rig.run({ kind: 'backup', name: host, target: 'offsite' })).error, '');
+  assert.match(rig.refusal({ kind: 'restore', name: host }), /never replaced/);
+  assert.equal(rig.refusal({ kind: 'restore', name: host, as: 'shop_copy' }), '');
+});
+
+test('a deployer needs grants for the path and the name that a spec states, and for operations', async () => {
+  const rig = await started(taskOf({ ...at(N1, '/srv/shop'), name: 'bank_bind.data' }, '/srv/shop/data'));
+  const state = new ProposedState(rig.view);
+  const needs = new ServiceNeeds(state, true)
+    .ofService(rig.cluster.service())
+    .map(({ grant }) => String(grant?.value));
+  assert.deepEqual(needs.sort(), ['/srv/shop', '/srv/shop/data', 'bank_bind.data']);
+  const caller = { name: 'dana', role: 'deployer', stacks: ['shop'] };
+  for (const isWrite of [true, false])
+    assert.throws(
+      () => admitDirectory(state, caller, 'shop', { name, stack: 'shop', directory: at(N1) }, isWrite),
+      /needs bind=\/srv\/shop\/data/,
+    );
+});
