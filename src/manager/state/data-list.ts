@@ -10,7 +10,14 @@ import {
 } from '../../model/placement/local-volumes.ts';
 import { isPinnedTo, parseAnonymous } from '../../model/stack/project.ts';
 import { hasRun, isLive } from '../../model/task-state.ts';
-import { allMounts, boundPath, directoryAt, isHostName, asVolumes } from '../../model/volumes/directories.ts';
+import {
+  allMounts,
+  boundPath,
+  directoryAt,
+  isHostName,
+  asVolumes,
+  overlaps,
+} from '../../model/volumes/directories.ts';
 import { classifyMount, isNamedVolume } from '../../model/volumes/mounts.ts';
 import { nameInSlot } from '../../model/volumes/policy-rules.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
@@ -117,6 +124,11 @@ function dataOfClaim(view: StateView, claim: KubernetesObject): DataItem[] {
     .map((nodeId) => ({ name, nodeId, kind: 'volume', stack: claim.stack, serviceIds: [], isDefault: true }));
 }
 
+/** Whether a target is in the path, or the path in a target. Each backup would then contain the earlier ones. */
+function holdsBackups(view: StateView, { path }: Use): boolean {
+  return path !== undefined && [...view.all('backupTarget')].some(({ url }) => overlaps(url, path));
+}
+
 const knownUses = newMemo<readonly Use[]>();
 
 function collect(
@@ -137,7 +149,7 @@ function collect(
       stack: spec.labels[STACK_LABEL] ?? '',
       ...known,
       serviceIds: [...(known?.serviceIds ?? []), id],
-      isDefault: use.isDefault && known?.isDefault !== false,
+      isDefault: use.isDefault && !holdsBackups(view, use) && known?.isDefault !== false,
     });
   };
   const services = [...users].sort((a, b) => a.meta.createdAt - b.meta.createdAt || (a.id < b.id ? -1 : 1));

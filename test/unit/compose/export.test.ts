@@ -66,6 +66,9 @@ test('that file sets every field of a service spec, so a new field needs an expo
   for (const { path, key, value, irregular } of allEntries)
     if (key && value && !irregular && !['list', 'map', 'options', 'target'].includes(value.kind))
       set.add(nameOf(path.at(-2) ?? '', path.at(-1) ?? ''));
+  // `up` derives a project's directories from its mounts.
+  for (const name of declared)
+    if (/^(?:directories|home)\.|^placement\.directories$/.test(name)) set.add(name);
   assert.ok(declared.size > 200, `${declared.size} fields`);
   // A deployment keeps the echo and the volumes' generation, and a seccomp profile is a warning.
   assert.deepEqual([...declared.difference(set)].sort(), [
