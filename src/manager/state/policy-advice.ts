@@ -9,6 +9,8 @@ import { allMounts } from '../../model/volumes/directories.ts';
 import { isNamedVolume } from '../../model/volumes/mounts.ts';
 import { mountSource } from '../../model/volumes/policy-rules.ts';
 import { shellWord } from '../../base/shell-word.ts';
+import { claimOfVolume } from './volume-claims.ts';
+import { kubernetesIndex } from './kubernetes-index.ts';
 
 /** One change, as a compose key without its `x-`, and as an option of `--volume-policy`. */
 export interface PolicyChange {
@@ -32,6 +34,11 @@ export function policyAdvice(
   { name, kind, serviceIds }: DataItem,
   { key, value, option }: PolicyChange,
 ): string {
+  const claim = claimOfVolume(view, name);
+  if (claim?.fromFiles !== undefined)
+    return `give the claim ${claim.name} or its template the annotation "swarmd.${key}: '${value}'" in its files, and deploy`;
+  if (claim !== undefined)
+    return `run "kubectl annotate --overwrite pvc ${claim.name} -n ${claim.namespace} swarmd.${key}=${shellWord(value)}"`;
   const users = serviceIds.flatMap((id) => view.get('service', id) ?? []);
   // Another service could only contradict the one that has a policy already.
   const service =
@@ -40,7 +47,7 @@ export function policyAdvice(
     ) ?? users[0];
   if (service === undefined) return `set "x-${key}: ${value}" for it`;
   const { spec } = service;
-  if (spec.labels[STACK_LABEL] === undefined) {
+  if (spec.labels[STACK_LABEL] === undefined || view.derived(kubernetesIndex).ownerOf(spec.name)) {
     const source = allMounts(spec.task)
       .map((one) => (isNamedVolume(one) ? (one.source ?? '') : mountSource(spec, one)))
       .find((one) => namesVolume(view, service, one, name));

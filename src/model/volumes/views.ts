@@ -60,4 +60,6 @@ export interface Unprotected {
   /** `OnRequest`: the default policy takes no path of the host. `OptedOut` is a choice, and has no remedy. */
   readonly reason: 'NoDefault' | 'NoSchedule' | 'OnRequest' | 'Unsupported' | 'OptedOut';
   readonly remedy: string;
+  /** Of a claim that no service mounts. */
+  readonly stack?: string;
 }

@@ -294,6 +294,8 @@ test('an operator backs a volume up, restores it, removes the kept data, moves i
   await onPage(
     () => visitor,
     async () => {
+      await tour.open('#/stack/shop');
+      await visitor.sees('swarmd backup-target update offsite --default');
       await tour.open('#/volumes');
       await rows(visitor, 'shop_data', 'shop_web', /\d (Ki)?B/).waitFor();
       await follow(visitor, 'shop_data');

@@ -143,14 +143,16 @@ export function listVolumes(
   for (const data of listData(view)) {
     const { name, nodeId, kind, path, serviceIds } = data;
     const users = serviceIds.map((id) => view.get('service', id)).filter(isOwn);
-    const found = users.some((one) => kind !== 'host' || showsPath(caller, one, name))
-      ? entry(name)
-      : undefined;
+    const isIdleClaim = serviceIds.length === 0 && isInScope(caller, data.stack);
+    const found =
+      isIdleClaim || users.some((one) => kind !== 'host' || showsPath(caller, one, name))
+        ? entry(name)
+        : undefined;
     if (found === undefined) continue;
     Object.assign(found, compact({ path, isHostPath: kind === 'host' || undefined }));
     for (const { id } of users) found.services.add(id);
     const gap = whyUnprotected(view, { ...data, serviceIds: users.map(({ id }) => id) });
-    if (gap !== null) (found.unprotected ??= []).push(gap);
+    if (gap !== null) (found.unprotected ??= []).push(isIdleClaim ? { ...gap, stack: data.stack } : gap);
     if (view.get('node', nodeId) !== undefined) found.nodes.add(nodeId);
   }
   for (const [name, managed] of managedViews(view, caller, only, nowMs)) {

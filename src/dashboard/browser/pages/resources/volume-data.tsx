@@ -3,7 +3,19 @@ import type { JSX } from 'preact';
 import { hasEnded } from '../../../../model/volumes/objects.ts';
 import type { VolumeBackupView, VolumeOperationView } from '../../../../model/volumes/views.ts';
 import { capitalized, shortId } from '../../../../presentation/format.ts';
-import { ageText, isDeleted, lastBackup, type NodeVolume, openOperation, operationTitle, progressText, statusText, backupNote, verifiedText, unprotectedByRemedy } from '../../../../presentation/volumes.ts';
+import {
+  ageText,
+  isDeleted,
+  lastBackup,
+  type NodeVolume,
+  openOperation,
+  operationTitle,
+  progressText,
+  statusText,
+  backupNote,
+  verifiedText,
+  unprotectedByRemedy,
+} from '../../../../presentation/volumes.ts';
 import { useQuery } from '../../api/query.ts';
 import { useNow } from '../../app/location.ts';
 import { ActionButton } from '../../ui/dialog.tsx';
@@ -107,7 +119,8 @@ export function UnprotectedNotices({ all }: { readonly all: readonly NodeVolume[
     <>
       {unprotectedByRemedy(all).map(([remedy, names]) => (
         <Notice key={remedy} severity="troubled" title={counted(names.length, 'unprotected volume')}>
-          No backup is scheduled for {names.map((name, at) => [at > 0 && ', ', <Link key={name} kind="volume" name={name} />])}.{' '}
+          No backup is scheduled for{' '}
+          {names.map((name, at) => [at > 0 && ', ', <Link key={name} kind="volume" name={name} />])}.{' '}
           {sentence(remedy)}
         </Notice>
       ))}

@@ -19,7 +19,14 @@ import { type Column, Table } from '../../ui/table.tsx';
 import { useUnusedFilter } from './objects.tsx';
 import { Names, UsersCard } from './users.tsx';
 import { VolumeData, UnprotectedNotices } from './volume-data.tsx';
-import { lastBackup, type NodeVolume, nodeVolumes, statusText, storageText, unprotectedOf } from '../../../../presentation/volumes.ts';
+import {
+  lastBackup,
+  type NodeVolume,
+  nodeVolumes,
+  statusText,
+  storageText,
+  unprotectedOf,
+} from '../../../../presentation/volumes.ts';
 
 /** Conditions change without an event. */
 const REFRESH_MS = 60_000;
@@ -32,7 +39,10 @@ function readVolumes(name: string | null, signal: AbortSignal): Promise<ApiResul
   });
 }
 
-function useVolumes(name: string | null, withSizes = true): { query: Query<ApiResult<'volume.list'>>; all: NodeVolume[] } {
+function useVolumes(
+  name: string | null,
+  withSizes = true,
+): { query: Query<ApiResult<'volume.list'>>; all: NodeVolume[] } {
   const period = Math.floor(useNow(REFRESH_MS) / REFRESH_MS);
   const changes = useServiceChanges(({ id, specVersion, running }): string =>
     query.data?.volumes.some(({ serviceIds }) => serviceIds.includes(id))
@@ -51,10 +61,18 @@ function useVolumes(name: string | null, withSizes = true): { query: Query<ApiRe
   return { query, all: nodeVolumes(volumes, (id) => nodes?.get(id)?.name, sizes.data) };
 }
 
-/** The data of these services that nothing protects. */
-export function UnprotectedData({ services }: { readonly services: readonly { readonly id: string }[] }): JSX.Element {
+/** The data of a stack that nothing protects. */
+export function UnprotectedData({
+  stack,
+  services,
+}: {
+  readonly stack: string;
+  readonly services: readonly { readonly id: string }[];
+}): JSX.Element {
   const { all } = useVolumes(null, false);
-  return <UnprotectedNotices all={all.filter(({ volume }) => services.some(({ id }) => volume.serviceIds.includes(id)))} />;
+  const isOwn = (one: NodeVolume): boolean =>
+    unprotectedOf(one)?.stack === stack || services.some(({ id }) => one.volume.serviceIds.includes(id));
+  return <UnprotectedNotices all={all.filter(isOwn)} />;
 }
 
 const isUnused = ({ serviceIds }: VolumeView): boolean => serviceIds.length === 0;

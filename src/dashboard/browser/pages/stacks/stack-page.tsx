@@ -137,7 +137,7 @@ function Overview({ row: { name: stack, services, view } }: { readonly row: Stac
     <>
       <Findings nodes={NO_NODES} services={services} />
       {view !== undefined && <StackNotices view={view} />}
-      {isPresent && <UnprotectedData services={services} />}
+      {isPresent && <UnprotectedData stack={stack} services={services} />}
       {services.length > 0 && <Graph stack={stack} version={specVersions(services)} />}
       <Card title="Services" flush>
         <ServiceTable services={services} />
