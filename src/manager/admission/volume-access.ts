@@ -14,6 +14,7 @@ import { refusalOf } from './refusal.ts';
 import { ServiceNeeds } from './service-needs.ts';
 import { bindNeeds } from './mounts.ts';
 import { literalPath } from './patterns.ts';
+import { parseAnonymous } from '../../model/stack/project.ts';
 
 /** With an empty `stack`, the name decides whose it is. */
 export type OwnedVolume = Pick<ManagedVolume, 'name' | 'stack' | 'directory'>;
@@ -40,7 +41,9 @@ export function reachingStack(
 /** Whether the caller reaches a volume of this name, or would if there were one. */
 export function reachesName(state: ProposedState, caller: Authority, name: string): boolean {
   const known = managedVolumesNamed(state.view, name);
-  return (known.length > 0 ? known : [{ name, stack: '' }]).some(
+  const stack =
+    state.view.get('service', parseAnonymous(name)?.serviceId ?? '')?.spec.labels[STACK_LABEL] ?? '';
+  return (known.length > 0 ? known : [{ name, stack }]).some(
     (one) => reachingStack(state, caller, one) !== undefined,
   );
 }

@@ -10,7 +10,7 @@ import { isFenced } from '../workload/exclusivity.ts';
 import { protectsData, type VolumePolicy } from './policy.ts';
 import { taskOrdinal } from '../workload/identity.ts';
 import { isNamedVolume } from './mounts.ts';
-import { allMounts, asVolumes } from './directories.ts';
+import { allMounts, asVolumes, directoryAt, isBindName, withDirectoriesOf } from './directories.ts';
 
 interface User {
   readonly id: string;
@@ -34,6 +34,18 @@ export function mountsOfVolume(spec: ServiceSpec, source: string): Mount[] {
   return isMountSource(source)
     ? task.container.mounts.filter((one) => mountSource(spec, one) === source)
     : allMounts(task).filter((one) => isNamedVolume(one) && one.source === source);
+}
+
+/** The spec as a compose file states it: without directories, and with their policies on their binds. */
+export function withoutDirectoryNames(spec: ServiceSpec): ServiceSpec {
+  const { task } = spec;
+  const volumePolicies = spec.volumePolicies?.map((policy) => {
+    const bind = task.container.mounts.find(
+      (one) => isBindName(policy.source) && !one.readOnly && directoryAt(task, one)?.name === policy.source,
+    );
+    return bind === undefined ? policy : { ...policy, source: mountSource(spec, bind) };
+  });
+  return { ...spec, task: withDirectoriesOf(task, []), ...(volumePolicies && { volumePolicies }) };
 }
 
 export function writesSource(spec: ServiceSpec, source: string): boolean {

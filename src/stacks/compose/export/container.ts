@@ -105,6 +105,7 @@ function mountEntry(mount: Mount, declared: Declarations): string | Keys | undef
   ];
   const options = section({
     consistency: mount.consistency,
+    ...declared.mountPolicy(mount),
     'x-group': mount.group?.gid,
     'x-group-when': unless(mount.group?.when, 'always'),
     bind: section({

@@ -7,6 +7,7 @@ import { splitVersion } from '../../plan/file-versions.ts';
 import type { ExportedStack } from './running-stack.ts';
 import { duration, type Keys, section, unless, without } from './values.ts';
 import type { VolumePolicy } from '../../../model/volumes/policy.ts';
+import { isMountSource, mountsOfVolume, withoutDirectoryNames } from '../../../model/volumes/policy-rules.ts';
 
 /** One top-level section, which gives every distinct declaration a key of its own. */
 class Section {
@@ -67,6 +68,7 @@ export class Declarations {
   /** The configs of the stack by their name without a version. */
   readonly #versions: ReadonlyMap<string, readonly ConfigSpec[]>;
   readonly #policies: readonly VolumePolicy[];
+  readonly #mountPolicies = new Map<Mount, VolumePolicy>();
   readonly #configKeys = new Map<string, string>();
   /** For each config that is declared without its version, the name that the file gives it. */
   readonly unversioned = new Map<string, string>();
@@ -74,6 +76,9 @@ export class Declarations {
   constructor({ name, services, networks, configs, inlineSecrets = [] }: ExportedStack) {
     this.stack = name;
     this.#policies = services.flatMap(({ volumePolicies = [] }) => volumePolicies);
+    for (const spec of services.map(withoutDirectoryNames))
+      for (const policy of spec.volumePolicies?.filter(({ source }) => isMountSource(source)) ?? [])
+        for (const mount of mountsOfVolume(spec, policy.source)) this.#mountPolicies.set(mount, policy);
     this.#networks = new Section(name);
     this.#volumes = new Section(name);
     this.#secrets = new Section(name);
@@ -97,6 +102,11 @@ export class Declarations {
   /** Whether the mount's labels and driver come from a declaration of the stack. */
   isOwnVolume({ source = '', volume }: Mount): boolean {
     return source !== '' && volume?.scope === undefined && volume?.labels?.[STACK_LABEL] === this.stack;
+  }
+
+  /** The policy of a bind or an anonymous volume. */
+  mountPolicy(mount: Mount): Keys {
+    return policyKeys(this.#mountPolicies.get(mount) ?? {});
   }
 
   volume(mount: Mount): string {

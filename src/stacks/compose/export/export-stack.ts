@@ -21,7 +21,7 @@ import { Declarations } from './declarations.ts';
 import type { ExportedStack } from './running-stack.ts';
 import { followedTag, serviceKeys } from './service.ts';
 import { escapeDollars, section } from './values.ts';
-import { withDirectoriesOf } from '../../../model/volumes/directories.ts';
+import { withoutDirectoryNames } from '../../../model/volumes/policy-rules.ts';
 
 export interface StackExport {
   /** The compose file. */
@@ -70,7 +70,7 @@ function differencesFrom(text: string, services: readonly ServiceSpec[], declare
   }
   return services.flatMap((spec) => {
     const [was, is] = [spec, loaded.get(spec.name)].map(
-      (one) => one && comparable(normalForm(one), declared.unversioned),
+      (one) => one && comparable(normalForm(withoutDirectoryNames(one)), declared.unversioned),
     );
     const keys = [...new Set(differingPaths(was, is, '').map(keyOf))].sort();
     if (keys.length === 0) return [];
@@ -93,7 +93,7 @@ function comparable(spec: ServiceSpec, unversioned: ReadonlyMap<string, string>)
       }),
     };
   };
-  const { placement, container, ...task } = mapContainers(withDirectoriesOf(spec.task, []), byName);
+  const { placement, container, ...task } = mapContainers(spec.task, byName);
   const isPinned =
     spec.autoUpdate !== undefined || containersOf(spec.task).some(({ image }) => image.includes('@'));
   return {

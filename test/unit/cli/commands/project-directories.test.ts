@@ -9,6 +9,7 @@ import {
 import { asVolumes } from '../../../../src/model/volumes/directories.ts';
 import { loadStack } from '../../../../src/stacks/compose/load-stack.ts';
 import { makeNode } from '../../../support/fixtures/planner.ts';
+import { exportStack } from '../../../../src/stacks/compose/export/export-stack.ts';
 
 const nodes = ['n1', 'n2'].map((id) =>
   makeNode(id, { description: { hostname: id, featureLevel: LEVEL_0_4 } }),
@@ -33,11 +34,12 @@ volumes: { bound: { driver_opts: { type: none, o: bind, device: "\${PWD}/bound" 
     path.endsWith('.db') ? 'file' : path.endsWith('repo') ? 'other' : 'directory';
   const facts = { inventory: { nodes: [], directories }, nodes, local: 'n1', kindOf };
   const { plan } = withMovedDirectories(loaded, facts);
-  const [{ task, volumePolicies }] = withDirectories(plan, facts);
+  const services = withDirectories(plan, facts);
+  const [{ task, volumePolicies }] = services;
   const away = asVolumes(task).container.mounts.map(({ source, volume }) =>
     [source, volume?.subpath ?? []].flat().join(' '),
   );
-  return { task, volumePolicies, away, binds: plan.binds, directories: task.placement.directories };
+  return { services, volumePolicies, away, binds: plan.binds, directories: task.placement.directories };
 }
 
 const FORMS = './data:/a, ./data/sub:/b:ro, "${PWD}/abs/:/c", ../out:/d, ~/own:/e, bound:/f, ./app.db:/g';
@@ -79,10 +81,14 @@ test('a mount states the policy of its directory or anonymous volume', () => {
     'type: bind, source: /srv/media, target: /b',
     'type: volume, target: /c',
   ];
-  const { volumePolicies } = up(mounts.map((one) => `{ ${one}, x-copies: { count: 1 } }`).join());
+  const { services, volumePolicies } = up(mounts.map((one) => `{ ${one}, x-copies: { count: 1 } }`).join());
   assert.deepEqual(
     volumePolicies.map(({ source }) => source),
     ['shop_bind.data', 'shop_bind..srv.media', 'shop_db:/c'],
+  );
+  assert.equal(
+    exportStack({ name: 'shop', services, networks: [], configs: [] }).text.match(/x-copies/g).length,
+    3,
   );
   assert.throws(() => up('{ type: tmpfs, target: /a, x-backup: { to: offsite } }'), /keeps no data/);
 });
