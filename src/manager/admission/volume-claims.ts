@@ -1,4 +1,7 @@
-/** Refuses a claim that would name another stack's volume, and a second copy of a workload on the same claims. */
+/**
+ * Refuses a claim that would name another stack's volume, and a second copy of a workload on the same
+ * claims.
+ */
 import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
 import { isInScope } from '../../model/access/caller.ts';
 import {

@@ -1,4 +1,7 @@
-/** The one list of the data that deployed services and claims have on nodes. It is derived, and never stored. */
+/**
+ * The one list of the data that deployed services and claims have on nodes. It is derived, and never
+ * stored.
+ */
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { type Service, STACK_LABEL, type ClusterNode } from '../../model/objects.ts';
 import { hostData } from '../../model/placement/host-paths.ts';

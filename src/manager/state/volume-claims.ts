@@ -22,7 +22,10 @@ const objects = lookup('kubernetesObject', (one) => [
   ...(one.policy === undefined ? [] : [WITH_POLICY]),
 ]);
 
-/** Below this level, a StatefulSet's claims are only views, and a deleted claim leaves its volume as it is. */
+/**
+ * Below this level, a StatefulSet's claims are only views, and a deleted claim leaves its volume as it
+ * is.
+ */
 export function storesClaims(view: StateView): boolean {
   return clusterLevel(view) >= LEVEL_0_4;
 }
@@ -67,7 +70,10 @@ export function mountsClaim(view: StateView, task: Task, claim: KubernetesObject
   return claim.kind === CLAIM && owner !== undefined && usesClaim(owner, claim);
 }
 
-/** A claim of the task that is being deleted. The task gets no node until the claim's other pods have stopped. */
+/**
+ * A claim of the task that is being deleted. The task gets no node until the claim's other pods have
+ * stopped.
+ */
 export function terminatingClaimOf(view: StateView, task: Task): KubernetesObject | undefined {
   return terminatingObjects(view).find((claim) => mountsClaim(view, task, claim));
 }
@@ -98,7 +104,10 @@ export function claimHold(view: StateView, task: Task, nodeId: NodeId): string |
   return null;
 }
 
-/** A service whose constraints exclude the node of a volume gets an empty one. A claim's new user must not. */
+/**
+ * A service whose constraints exclude the node of a volume gets an empty one. A claim's new user must
+ * not.
+ */
 function otherHolder(view: StateView, task: Task, volume: LocalVolume, nodeId: string): string | undefined {
   const isFirst = task.nodeId === '' && (task.slot <= 1 || volume.isPerSlot);
   if (!isFirst || view.get('volume', volume.id) !== undefined) return undefined;
@@ -111,7 +120,10 @@ function otherHolder(view: StateView, task: Task, volume: LocalVolume, nodeId: s
   return holders.some(({ id }) => id === nodeId) ? undefined : holders[0]?.description.hostname;
 }
 
-/** A workload that returns in another stack has another service, which would not wait for the earlier pods. */
+/**
+ * A workload that returns in another stack has another service, which would not wait for the earlier
+ * pods.
+ */
 function isLeaving(view: StateView, task: Task, { stack }: KubernetesObject): boolean {
   return (
     task.serviceAnnotations.labels[STACK_LABEL] !== stack &&

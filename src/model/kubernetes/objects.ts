@@ -98,7 +98,10 @@ export interface KubernetesObject extends ObjectName {
   readonly boundTo?: string;
   /** Of a claim that the managers created, or that outlives its files or its stack. No revision has it. */
   readonly isUndeclared?: true;
-  /** Of a claim: the age by which it ranks among namesakes, so that clients see it beside its own workload. */
+  /**
+   * Of a claim: the age by which it ranks among namesakes, so that clients see it beside its own
+   * workload.
+   */
   readonly heldSince?: number;
   /** Of a claim: what its annotations ask for. */
   readonly policy?: ClaimPolicy;
@@ -109,7 +112,10 @@ export interface KubernetesObject extends ObjectName {
     /** The uid of the set, if the claim's replica has existed under `whenScaled: Delete`. */
     readonly scalesWith?: string;
   };
-  /** When a claim or a Namespace was deleted. It stays until no pod uses the claim, or the namespace's claims. */
+  /**
+   * When a claim or a Namespace was deleted. It stays until no pod uses the claim, or the namespace's
+   * claims.
+   */
   readonly deletedAt?: number;
   /** Of a workload: its claims in other stacks, by name, and the templates with unusual places, by stem. */
   readonly claimPlaces?: readonly (readonly [name: string, place: ClaimPlace])[];

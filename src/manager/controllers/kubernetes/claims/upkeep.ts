@@ -1,4 +1,7 @@
-/** The keeper's work on claims: creates them, keeps them in step with their StatefulSets, and ends deletions. */
+/**
+ * The keeper's work on claims: creates them, keeps them in step with their StatefulSets, and ends
+ * deletions.
+ */
 import { compact } from '../../../../base/compact.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import type { Random } from '../../../../base/random.ts';

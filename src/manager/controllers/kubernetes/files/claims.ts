@@ -1,4 +1,7 @@
-/** The claims that a deployment of files neither creates nor removes, because they belong to their namespace. */
+/**
+ * The claims that a deployment of files neither creates nor removes, because they belong to their
+ * namespace.
+ */
 import { isInScope } from '../../../../model/access/caller.ts';
 import { CLAIM, isLocalClaim, volumeAt } from '../../../../model/kubernetes/claims.ts';
 import { formerId, type KubernetesObject } from '../../../../model/kubernetes/objects.ts';
