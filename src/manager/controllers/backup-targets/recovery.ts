@@ -40,6 +40,7 @@ import { refillNotes } from '../volumes/core/content.ts';
 import { skippedHookNote } from '../volumes/core/hooks.ts';
 import { commonBackup, recoveryBackup } from '../volumes/core/lookup.ts';
 import { put, remove } from '../volumes/core/records.ts';
+import { copiesOf } from '../../../model/stack/file-copies.ts';
 
 export interface Origin {
   readonly source: BackupSource;
@@ -250,6 +251,8 @@ function serviceNotes({ id, spec, pendingDelete }: Service, own: ClusterNode, ti
     notes.push('is global, so its volumes without a backup start empty, as on any new node');
   for (const { name } of writtenSources(spec.task).filter(({ isLocal }) => !isLocal))
     notes.push(`writes volume ${name}, which is not local: the former cluster must not use it any more`);
+  const copied = copiesOf(spec.task).map(({ target }) => target);
+  if (copied.length > 0) notes.push(`gets ${copied.join(', ')} as last deployed, without any later edits`);
   // The manager has yet to describe its platform and its engine.
   const texts = spec.task.placement.constraints.filter(
     (one) => !/^\s*(engine|node\.platform)\./i.test(one) && !(pinFollowsData && one.startsWith(PIN)),

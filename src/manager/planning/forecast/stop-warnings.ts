@@ -127,14 +127,17 @@ export function nodeStopWarnings(
   const evicted = [...store.tasksOfNode(after.id)].filter(
     (task) => isAvailable(store, task) && leaves(after, task) && !leaves(before, task),
   );
-  if (evicted.length === 0) return [];
+  const moving = [...store.tasksOfNode(after.id)].filter(
+    (task) => isAvailable(store, task) && isDrained(after) && awaitsMove(store, task, after),
+  );
+  if (evicted.length === 0) return leavingWarnings(moving, before);
   const names = new Set<string>();
   store.tentatively(nowMs, (apply) => {
     apply([{ kind: 'update', table: 'node', object: after, expect: before.meta.version }]);
     for (const task of withoutRoom(store, evicted, nowMs)) names.add(task.serviceAnnotations.name);
   });
   const copies = leavingWarnings(
-    evicted.filter(({ slot, serviceAnnotations: { name } }) => slot > 0 && !names.has(name)),
+    [...evicted, ...moving].filter(({ slot, serviceAnnotations: { name } }) => slot > 0 && !names.has(name)),
     before,
   );
   if (names.size === 0) return copies;

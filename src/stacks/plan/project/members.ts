@@ -11,7 +11,7 @@ import {
   type StackInventory,
 } from '../../../model/stack/project.ts';
 import { isActive } from '../../../model/task-state.ts';
-import { asksForNodes, hostTies, nodeVolumes, replicasOf } from './ties.ts';
+import { asksForNodes, hostTies, nodeVolumes, replicasOf, hasHostPorts } from './ties.ts';
 import { type HostPath, hostPaths } from '../../../model/placement/host-paths.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { asVolumes } from '../../../model/volumes/directories.ts';
@@ -222,5 +222,10 @@ export function memberOf(facts: ProjectFacts, spec: ServiceSpec): Member {
 
 /** All that keeps the service on a node, in words. */
 export function tiesOf({ spec, volumes, images }: Member): string[] {
-  return [...hostTies(spec), ...volumes.map((name) => `volume ${name}`), ...images.map(({ what }) => what)];
+  return [
+    ...hostTies(spec),
+    ...volumes.map((name) => `volume ${name}`),
+    ...images.map(({ what }) => what),
+    ...(spec.task.placement.copies && hasHostPorts(spec) ? ['ports in host mode'] : []),
+  ];
 }

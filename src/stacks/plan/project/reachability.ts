@@ -6,7 +6,7 @@ import type { PortConfig, ServiceSpec } from '../../../model/spec.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import type { ProjectFacts } from './members.ts';
-import { usesHostGateway, usesHostNetwork } from './ties.ts';
+import { usesHostGateway, usesHostNetwork, hasHostPorts } from './ties.ts';
 
 type Project = Pick<StackDefinition, 'services' | 'networks'>;
 
@@ -76,8 +76,6 @@ function hasUnpairedPorts({ task, endpoint }: ServiceSpec): boolean {
 
 function hostWarnings(services: readonly ServiceSpec[], here: string): string[] {
   const away = services.filter((spec) => !isGlobal({ spec }) && !isPinnedTo(spec.task, here));
-  const hasHostPorts = ({ endpoint }: ServiceSpec): boolean =>
-    endpoint.ports.some(({ publishMode, dynamic }) => publishMode === 'host' && dynamic !== true);
   return [
     ...about(
       away.filter(hasHostPorts),

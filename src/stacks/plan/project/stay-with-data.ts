@@ -20,7 +20,7 @@ import {
   tiesOf,
   isBoundHere,
 } from './members.ts';
-import { groupsOf, hostTies, nodeVolumes, pathSharers, replicasOf } from './ties.ts';
+import { groupsOf, hostTies, nodeVolumes, pathSharers, replicasOf, hasHostPorts } from './ties.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { nameDependency } from '../../../model/volumes/mounts.ts';
 import { withDirectoriesOf } from '../../../model/volumes/directories.ts';
@@ -111,6 +111,8 @@ function needsConstraint(facts: ProjectFacts, group: readonly Member[]): boolean
     holdersOf(inventory, volume).length > 0 && recordedNodes(inventory, [volume]).length === 0;
   return group.some(({ spec, volumes, images, pins }) => {
     if (isBoundHere(facts, spec) || hostTies(spec).length > 0 || images.length > 0) return true;
+    // Its files could travel, but its clients know the address of their machine.
+    if (spec.task.placement.copies !== undefined && hasHostPorts(spec)) return true;
     return (
       volumes.length > 0 &&
       (group.length > 1 || replicasOf(spec) > 1 || pins.length > 0 || volumes.some(isUnrecorded))

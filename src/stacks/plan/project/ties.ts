@@ -48,6 +48,10 @@ export function usesHostGateway({ task }: ServiceSpec): boolean {
   return (task.container.hosts ?? []).some((line) => line.startsWith('host-gateway '));
 }
 
+export function hasHostPorts({ endpoint }: ServiceSpec): boolean {
+  return endpoint.ports.some(({ publishMode, dynamic }) => publishMode === 'host' && dynamic !== true);
+}
+
 /** All that the service uses of its machine but volumes, in words. */
 export function hostTies(spec: ServiceSpec): string[] {
   const hasRequests = containersOf(spec.task).some(({ deviceRequests = [] }) => deviceRequests.length > 0);

@@ -667,6 +667,7 @@ test('a bind that cannot travel fails no local up, keeps its node and is listed'
     whole: ['.:/x:ro'],
     writer: ['./parent/in:/x', './redis.conf:/etc/redis.conf'],
     small: ['./small:/x:ro'],
+    proxy: { volumes: ['./small:/x:ro'], ports: [{ target: 80, published: 80, mode: 'host' }] },
   });
   assert.match(output, /no copy of \.\/big, which exceeds/);
   for (const one of [...tied, 'whole'].map(spec))
@@ -676,6 +677,7 @@ test('a bind that cannot travel fails no local up, keeps its node and is listed'
       one.name,
     );
   assert.equal(spec('writer').task.placement.directories?.length, 2);
+  assert.equal(pinsOf(spec('proxy')).length, 1);
   assert.equal(copiesOf(spec('small').task).length, 1);
 });
 
