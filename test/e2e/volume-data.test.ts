@@ -251,32 +251,32 @@ test('a backup says whether pre_backup ran', async () => {
   assert.match(await swarmd('volume', 'backups', 'k_data'), /NOTE\n.*pre_backup did not run/);
 });
 
-test('a stack on two nodes comes back with its revision', async () => {
-  const release = async (version: string): Promise<void> => {
-    const service = (host: string) => ({
+test('the command that "up --backup" prints brings a project on two nodes back, also after "down -v"', async () => {
+  const file = join(bed.directory, 'project.yml');
+  const up = (version: number): Promise<string> => {
+    const service = (host: string, volume: string) => ({
       image: NODE_IMAGE,
       entrypoint: ['sh', '-c', `echo ${version} >>/data/log; exec sleep 3600`],
       stop_signal: 'SIGKILL',
-      volumes: [`${host}:/data`],
-      deploy: { placement: { constraints: [`node.hostname==${host}`] } },
+      volumes: [volume],
+      deploy: {
+        labels: { 'swarmd.share-image': 'false' },
+        placement: { constraints: [`node.hostname==${host}`] },
+      },
     });
-    await deployStack('t', {
-      services: { a: service('h1'), b: service('h2') },
-      volumes: { h1: POLICY, h2: POLICY },
-    });
+    const services = { a: service('h1', 'data:/data'), b: service('h2', '/data') };
+    writeFileSync(file, JSON.stringify({ name: 't', services, volumes: { data: POLICY } }));
+    return swarmd('up', '-f', file, '--backup', '--monitor', '0s', '--resolve-image', 'never');
   };
-  const logged = async (text: string): Promise<void> => {
-    for (const node of [h1, h2]) {
-      const file = join(pathOf(node, `t_${node.host.name}`), 'log');
-      await waitFor(file, async () => (await node.host.run(['cat', file])) === text);
-    }
-  };
-  await release('1');
-  for (const name of ['t_a', 't_b']) await h1.daemon.waitForRunning(name, 1);
-  await logged('1\n');
-  assert.match(await swarmd('stack', 'backup', 't'), /t_h1 on h1, t_h2 on h2/);
-  await release('2');
-  await logged('1\n2\n');
-  await swarmd('stack', 'restore', 't');
-  await logged('1\n1\n');
+  assert.match(await up(1), /no data to back up/);
+  const [undo = ''] = /stack restore t --backup \w+/.exec(await up(2)) ?? [];
+  await swarmd('down', '-f', file, '-v');
+  await swarmd(...undo.split(' '));
+  for (const node of [h1, h2]) {
+    const id = (await node.docker('ps', '-qf', 'name=^t_')).trim();
+    await waitFor(
+      'the earlier data',
+      async () => (await node.docker('exec', id, 'cat', '/data/log')).trim() === '1\n1',
+    );
+  }
 });

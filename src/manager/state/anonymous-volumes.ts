@@ -50,6 +50,8 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
  * counts.
  */
 function hasUsedVolumes(task: Task): boolean {
+  // A restore records a completed migration as a task without a node.
+  if (task.nodeId === '') return false;
   return hasRun(task) || (['starting', 'orphaned'].includes(task.status.state) && hadContainer(task));
 }
 

@@ -19,7 +19,7 @@ export const UNKNOWN_EXIT_CODE = 255;
 
 /** The exit code of a task that has ended. One that never ran or was lost has not succeeded. */
 export function exitCodeOf({ status }: Task): number {
-  return status.container?.exitCode ?? UNKNOWN_EXIT_CODE;
+  return status.container?.exitCode ?? (status.state === 'complete' ? 0 : UNKNOWN_EXIT_CODE);
 }
 
 /** The signals that ask a program to end, which may take its whole grace period. */

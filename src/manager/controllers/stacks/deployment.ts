@@ -18,7 +18,7 @@ import type { StackDefinition } from '../../../model/stack/definition.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { Stack, StoredRevision } from '../../../model/stack/objects.ts';
 import { withOwnGeneration } from '../../../stacks/plan/project/volume-generations.ts';
-import { keepInProject } from '../../../model/stack/project.ts';
+import { keepInProject, PIN } from '../../../model/stack/project.ts';
 import { keepRetention } from '../../../model/volumes/retention.ts';
 import { undeployable } from '../../../stacks/plan/diff.ts';
 import { type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
@@ -28,6 +28,9 @@ import { credentialActions } from '../../calls/credentials.ts';
 import { requireNoCycle } from '../../admission/service-conflicts.ts';
 import { withUpdater } from '../../admission/spec-checks.ts';
 import { cancelRemovals } from '../../planning/dependencies/networks.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
+import { immovablePath } from '../../../model/placement/host-paths.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
 import { busyError, reservedServiceId, unsettledOperations } from '../../state/stack-operations.ts';
 import { skipDependants } from '../../planning/dependencies/restarts.ts';
 import type { DraftStore } from '../../planning/forecast/forecast.ts';
@@ -201,7 +204,8 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
           nowMs: context.nowMs(),
           newUid: () => newUid(random),
         })
-      : (request.with?.objectActions(written) ?? [])),
+      : []),
+    ...(request.with?.objectActions(written) ?? []),
   ];
   return {
     plan: described,
@@ -274,12 +278,24 @@ export function restored(view: StateView, revision: StoredRevision): StackDefini
   const services = (backup ? definition.services : servicesWithKeys(view, stack, revision.number)).map(
     (spec) => {
       const service = view.byName('service', spec.name);
-      const task = keepMovedData(spec.task, (service?.spec ?? spec).task, moved);
+      const placed = backup ? withLivePins(view, spec, service) : spec;
+      const task = keepMovedData(placed.task, (service?.spec ?? spec).task, moved);
       const own = withOwnGeneration({ ...spec, task }, revision.meta.createdAt, service);
       return keepRetention(keepInProject(own, service?.spec ?? spec), newestFirst);
     },
   );
   return { ...definition, services };
+}
+
+/** A backup outlives the nodes that its project was pinned to. The service then stays where it is now. */
+function withLivePins(view: StateView, spec: ServiceSpec, current: Service | undefined): ServiceSpec {
+  if (current === undefined || !traitsOf(spec).pinFollowsData || immovablePath(spec)) return spec;
+  const { placement } = spec.task;
+  const pins = current.spec.task.placement.constraints.filter((one) => one.startsWith(PIN));
+  const constraints = placement.constraints.flatMap((one) =>
+    one.startsWith(PIN) && view.get('node', one.slice(PIN.length)) === undefined ? pins : one,
+  );
+  return { ...spec, task: { ...spec.task, placement: { ...placement, constraints } } };
 }
 
 /** The services that the plan creates or updates, by name. */

@@ -14,7 +14,7 @@ interface Member extends Job {
 }
 
 export class Meeting {
-  /** `again`: it had passed the stage before. `late`: the others had. */
+  /** `again`: the same capture had passed the stage before. `late`: the others had. */
   missed: 'again' | 'late' | null = null;
   readonly #run: Member;
   readonly #runs: ReadonlyMap<string, Member>;
@@ -42,9 +42,10 @@ export class Meeting {
     );
   }
 
-  /** For a part: the parameter with which its node reaches the stages. */
+  /** For a part that begins a capture: the parameter with which its node reaches the stages. */
   moment(): { readonly moment?: Moment } {
     const { partOf, skipsClones } = this.#run.operation;
+    this.#rank = -1;
     return partOf === undefined
       ? {}
       : { moment: { mayClone: !skipsClones, reach: (stage) => this.reach(stage) } };

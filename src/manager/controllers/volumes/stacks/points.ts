@@ -5,6 +5,7 @@ import type { StackBackupView, StackRestoreChoice } from '../../../../model/stac
 import type { StoredRevision } from '../../../../model/stack/objects.ts';
 import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
 import { revisionsOf } from '../../../records/stacks/revisions.ts';
+import { policyOf } from '../../../state/volume-policy.ts';
 import { listData } from '../../../state/data-list.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import { savedRevisions } from '../../../state/stack-operations.ts';
@@ -54,7 +55,11 @@ function savedPoints(view: StateView, stack: string): Point[] {
 function singlePoint(view: StateView, stack: string, beforeMs: number): Point | undefined {
   const used = listData(view, stack).filter((one) => !isBorrowed(view, stack, one));
   const found = [...view.all('managedVolume')]
-    .filter((one) => one.stack === stack && !one.isHostPath)
+    .filter(
+      (one) =>
+        one.stack === stack || used.some(({ name, nodeId }) => name === one.name && nodeId === one.nodeId),
+    )
+    .filter((one) => !one.isHostPath || policyOf(view, one)?.backup)
     .filter((one) => used.length === 0 || used.some(({ name }) => name === one.name))
     .flatMap((volume) => {
       const backup = backupsOf(view, volume.id).find(({ at, verified }) => at < beforeMs && !verified?.error);

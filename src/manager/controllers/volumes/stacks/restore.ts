@@ -57,19 +57,21 @@ export function planStackRestore(
   const notes = [
     point.id === ''
       ? "taking each volume's own backup, so they may be of different moments"
-      : `restoring backup ${point.id.slice(0, 12)}, from ${timeText(point.at, nowMs)}`,
+      : `restoring backup ${point.id.slice(0, 12)}, from ${timeText(point.at, nowMs)}: ${transfers.map(({ to }) => to.name).join(', ')}`,
     changes.length > 0
       ? `returning to ${revision?.number ? `revision ${revision.number}` : 'the services of that time'}, which ${changes.join(', ')}`
       : renaming.after.length === 0
         ? `stack ${stack} has no services; its next deployment finds the data`
-        : 'the services stay as they are, and restart',
+        : 'the services restart as they are; a migration that has completed does not run again',
     ...omissions,
     ...(deployment?.plan.warnings ?? []),
     ...(revision ? hostFileNotes(renaming.after) : []),
-    ...transfers.map(
-      ({ volume, backup, to }) =>
-        `${to.name} gets ${to.name === volume.name ? 'its backup' : `the backup of ${volume.name}`} from ${timeText(backup.at, nowMs)}`,
-    ),
+    ...transfers
+      .filter(({ volume, to }) => point.id === '' || to.name !== volume.name)
+      .map(
+        ({ volume, backup, to }) =>
+          `${to.name} gets ${to.name === volume.name ? 'its backup' : `the backup of ${volume.name}`} from ${timeText(backup.at, nowMs)}`,
+      ),
   ];
   const work = { command, ...compact({ revisionId: revision?.id, by }) };
   return planWhole({ id, kind: 'restore', stack, notes, phaseSince: nowMs }, work, parts);
@@ -77,7 +79,11 @@ export function planStackRestore(
 
 /** Code and settings that a service reads from its host are in neither the data nor the revision. */
 function hostFileNotes(services: readonly ServiceSpec[]): string[] {
-  const paths = new Set(services.flatMap((spec) => [immovablePath(spec) ?? []].flat()));
+  const paths = new Set(
+    services.flatMap((spec) =>
+      [immovablePath(spec) ?? [], spec.task.placement.copies?.map(({ source }) => source) ?? []].flat(),
+    ),
+  );
   return paths.size === 0 ? [] : [`these files of the host stay as they are: ${[...paths].join(', ')}`];
 }
 
@@ -123,7 +129,7 @@ function planPart(
   const refusal = nodeRefusal(view, toNode);
   if (refusal !== null) throw failedPrecondition(refusal);
   const notes = transfers.flatMap(({ to, backup }) => replacementNotes(drafting, to, backup, insist));
-  if (leaves || isAbsent)
+  if (leaves || volumes.every(({ removed }) => removed))
     notes.push(
       `node ${view.get('node', toNode)?.description.hostname} gets ${volumes.map(({ name }) => name).join(', ')}`,
     );

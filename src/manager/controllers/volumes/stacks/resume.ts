@@ -15,6 +15,8 @@ import { isLive, isStopped } from '../../../../model/task-state.ts';
 import type { VolumeOperation } from '../../../../model/volumes/objects.ts';
 import { isJob } from '../../../../model/workload/service-mode.ts';
 import { admit } from '../../../admission/admission.ts';
+import { reachActions } from '../../../admission/reach-grants.ts';
+import { objectPartsOf } from '../../../records/stacks/revisions.ts';
 import { holdStart } from '../../../planning/orchestrator/hold.ts';
 import { newPlanBuilder, patchTask, type PlanBuilder } from '../../../planning/orchestrator/plan-builder.ts';
 import { slotsOf } from '../../../planning/orchestrator/slots.ts';
@@ -32,7 +34,16 @@ export function prepareReturn(context: DeploymentContext, restored: StoredRevisi
   const { stack, number: revision, backup } = restored;
   const note = backup ? `with the data of backup ${backup.id.slice(0, 12)}` : 'with its data';
   const request = { stack, definition: null, revision, prune: true, restored, note, ...compact({ by }) };
-  const deployment = prepareDeployment(context, request);
+  // A stack of Kubernetes' objects loses its reach when it is removed.
+  const hasWorkloads = objectPartsOf(context.view, restored).some(
+    ({ object }) => object.service !== undefined,
+  );
+  const reach = {
+    stack: { isReachGiven: true },
+    rescaled: new Set<string>(),
+    objectActions: () => reachActions(context.view, stack, by ?? OWN_CALLER),
+  } as const;
+  const deployment = prepareDeployment(context, { ...request, ...(hasWorkloads && { with: reach }) });
   admit({ view: context.view, caller: by ?? OWN_CALLER }, deployment.objectActions());
   return deployment;
 }

@@ -287,3 +287,68 @@ test("a deployer's backup and restore are audited, and a dry run writes nothing"
     /"ci".*"stack.backup".*"ci".*"stack.restore"/,
   );
 });
+
+test('a backup goes to the volume at the same path, whatever the other stack calls it and its service', async () => {
+  const site = await afterBadRelease();
+  const file = `
+services: { other: { image: "db:5", volumes: [own:/db] } }
+volumes: { own: { name: "staging_data-{{.Task.Slot}}" } }`;
+  await site.call('stack.apply', { ...target(file, {}, 'staging'), digest: null });
+  await site.pass(5_000);
+  await site.restore({ into: 'staging' });
+  assert.equal(site.running('staging'), 'db:5=old');
+});
+
+test('the data of a removed node is restored on another', async () => {
+  const site = await afterBadRelease();
+  site.setState(N2, 'down');
+  await assert.rejects(site.backUp(), /host-n2 is down/);
+  await site.call('node.remove', { ref: N2, force: true });
+  site.changeNode(N3, ({ description }) => ({ description: { ...description, hostname: 'host-n2' } }));
+  await site.pass(5_000);
+  assert.equal((await site.restore()).error, '');
+  assert.equal(site.running(), OLD);
+});
+
+test("a chart's stack gets Helm's record back, and its reach after a removal", async () => {
+  const site = await Site.open();
+  const write = (verb: 'create' | 'update', kind: string, name: string, rest: object, labels = {}) => {
+    const document = { apiVersion: 'v1', kind, metadata: { name, namespace: 'lab', labels }, ...rest };
+    return site.call('kubernetes.write', { verb, kind, namespace: 'lab', name, document, dryRun: false });
+  };
+  const record = (verb: 'create' | 'update', version: number, status: string) =>
+    write(verb, 'Secret', `sh.helm.release.v1.a.v${version}`, {}, { status });
+  const document = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'lab' } };
+  await site.call('kubernetes.write', {
+    verb: 'create',
+    kind: 'Namespace',
+    namespace: '',
+    name: 'lab',
+    document,
+    dryRun: false,
+  });
+  await write('create', 'PersistentVolumeClaim', 'data', {
+    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+  });
+  const containers = [{ name: 'db', image: 'db:1', volumeMounts: [{ name: 'data', mountPath: '/db' }] }];
+  await write('create', 'Pod', 'db', {
+    spec: { containers, volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] },
+  });
+  await record('create', 1, 'deployed');
+  await site.pass(5_000);
+  const state = (): unknown => [
+    site.view.all('kubernetesObject').flatMap(({ kind, json }) => (kind === 'Secret' ? json : [])),
+    site.view.get('grant', 'lab')?.allows,
+    site.running('lab'),
+  ];
+  const before = state();
+  await site.run((await site.call('stack.backup', { stack: 'lab' })).id);
+  await record('update', 1, 'superseded');
+  await record('create', 2, 'deployed');
+  await site.restore({ stack: 'lab' });
+  assert.deepEqual(state(), before);
+  await site.call('stack.remove', { stack: 'lab' });
+  await site.pass(5_000);
+  await site.restore({ stack: 'lab' });
+  assert.deepEqual(state(), before);
+});

@@ -180,7 +180,8 @@ it('masks every field that a table does not list, with the keys inside it', () =
 /** Methods that change the state, but need more than a cluster in memory. Those with secrets are in following.test.ts and sign-in.test.ts;
  * canary-stacks.test.ts has the promotion, and ../frameworks/access.test.ts the calls of frameworks.
  * project-data.test.ts deletes volumes, and integration/backup-targets.test.ts has the targets. `task.remove` and
- * `kubernetes.write` are below, and e2e/stacks/application.test.ts has `task.control`. */
+ * `kubernetes.write` are below, and e2e/stacks/application.test.ts has `task.control`.
+ * volumes/stacks.test.ts has the backups of stacks. */
 const ELSEWHERE =
   /^stack\.(backup|restore|cancel)$|^(?:task\.(?:remove|control)|kubernetes\.write|source\.|backup-target\.|framework\.|image\.|oidc\.|trust\.|network\.(?:dis)?connect$|volume\.(?!abandon)|webhook\.test$|service\.promote$|certificate\.retry$)/;
 
