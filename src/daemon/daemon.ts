@@ -41,6 +41,12 @@ import { version } from '../system/program.ts';
 import { Auditor } from './audit/auditor.ts';
 import { LOCKED_SINK } from './audit/sinks.ts';
 import { withReserve } from '../system/disk-reserve.ts';
+import { readableBackup } from '../manager/api/volumes/files.ts';
+import type { ChannelParams } from '../model/api.ts';
+import type { TaskChannel } from '../model/task-io.ts';
+import { readsBackup } from '../model/volumes/files.ts';
+import { BackupFiles } from './backup-files.ts';
+import { resticOf } from './restic.ts';
 
 const clock = systemClock();
 const random = systemRandom();
@@ -78,6 +84,7 @@ class Daemon implements RunningNode {
   readonly socketPath: string;
   readonly ended: Promise<number>;
   readonly #options: NodeOptions;
+  #backupFiles: BackupFiles | undefined;
   readonly #log: Logger;
   readonly #lock: DataDirLock;
   readonly #end: (exitCode: number) => void;
@@ -260,6 +267,26 @@ class Daemon implements RunningNode {
     });
   }
 
+  async #openChannel(
+    { ref, purpose }: ChannelParams,
+    signal: AbortSignal,
+    caller: Caller,
+  ): Promise<TaskChannel> {
+    const { tasks, stateMachine } = this.#requireMember().requireManager();
+    if (!readsBackup(purpose))
+      return await tasks.openChannel({ ref, purpose }, signal, caller, (taskId, task) =>
+        this.#audit.opening(caller, taskId, task, purpose),
+      );
+    const found = readableBackup(
+      { view: stateMachine.store, caller, random, nowMs: () => clock.nowMs() },
+      ref,
+      purpose,
+    );
+    await this.#audit.readingBackup(caller, found.volume, found.backup.id, purpose);
+    this.#backupFiles ??= new BackupFiles(resticOf(this.#options));
+    return this.#backupFiles.open(found, purpose, signal);
+  }
+
   #httpOptions(): HttpServerOptions {
     return {
       socketPath: this.#options.socketPath,
@@ -284,12 +311,7 @@ class Daemon implements RunningNode {
           this.#requireMember().requireManager().watches.watch(params, signal, caller),
         subscribe: (params, signal, caller) =>
           this.#requireMember().requireManager().frameworks.subscribe(params, signal, caller),
-        openChannel: async (params, signal, caller) =>
-          await this.#requireMember()
-            .requireManager()
-            .tasks.openChannel(params, signal, caller, (taskId, task) =>
-              this.#audit.opening(caller, taskId, task, params.purpose),
-            ),
+        openChannel: (params, signal, caller) => this.#openChannel(params, signal, caller),
       },
       log: this.#log,
     };

@@ -4,14 +4,14 @@ import type { Duplex } from 'node:stream';
 import { joinChannels } from '../base/channel.ts';
 import { invalidArgument, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Caller } from '../model/access/caller.ts';
-import type { TaskChannelParams } from '../model/api.ts';
+import type { ChannelParams } from '../model/api.ts';
 import { readChannelParams } from '../model/validation/task-io-schema.ts';
 import type { TaskChannel } from '../model/task-io.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL, SocketChannel } from './socket-channel.ts';
 import { API_PREFIX } from './wire.ts';
 
 export type OpenChannel = (
-  params: TaskChannelParams,
+  params: ChannelParams,
   signal: AbortSignal,
   caller: Caller,
 ) => Promise<TaskChannel>;

@@ -5,7 +5,7 @@ import { StringDecoder } from 'node:string_decoder';
 import { errorMessage, isErrorCode, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { readBounded } from '../base/read-bounded.ts';
 import { parseToken } from '../model/access/token.ts';
-import type { ApiMethod, ApiParams, ApiResult, TaskChannelParams, WatchingClient } from '../model/api.ts';
+import type { ApiMethod, ApiParams, ApiResult, ChannelParams, WatchingClient } from '../model/api.ts';
 import { type FrameworkEvent, SUBSCRIBE_METHOD, type SubscribeParams } from '../model/frameworks/api.ts';
 import { ClientChannel } from './channel-client.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL, errorFrom, SocketChannel } from './socket-channel.ts';
@@ -211,7 +211,7 @@ async function* stream<T extends object>(
 async function openChannel(
   target: Route,
   host: string,
-  params: TaskChannelParams,
+  params: ChannelParams,
   signal: AbortSignal,
 ): Promise<SocketChannel> {
   const channel = await new Promise<SocketChannel>((resolve, reject) => {

@@ -10,6 +10,7 @@ import type { ServiceLogBatch } from './api/views.ts';
 import type { ChannelPurpose, LogSelection, TaskChannel } from './task-io.ts';
 import type { SummarySelection, WatchMessage } from './summary/api.ts';
 import type { LogFilter } from './log-filter.ts';
+import type { BackupPurpose } from './volumes/files.ts';
 
 export type * from './api/views.ts';
 
@@ -43,6 +44,12 @@ export interface TaskChannelParams {
   readonly purpose: ChannelPurpose;
 }
 
+/** A channel reaches a task, or a backup of the volume `ref`. */
+export interface ChannelParams {
+  readonly ref: string;
+  readonly purpose: ChannelPurpose | BackupPurpose;
+}
+
 /** The client interface of the API. */
 export interface ApiClient {
   call<M extends ApiMethod>(
@@ -56,7 +63,7 @@ export interface ApiClient {
     options: { readonly signal: AbortSignal },
   ): AsyncIterable<ServiceLogBatch>;
   /** If the channel cannot be opened, iterating it throws. */
-  openChannel(params: TaskChannelParams, options: { readonly signal: AbortSignal }): TaskChannel;
+  openChannel(params: ChannelParams, options: { readonly signal: AbortSignal }): TaskChannel;
   /** Optional, so that implementations written for 0.1.0 still fit. */
   watch?: WatchingClient['watch'];
 }

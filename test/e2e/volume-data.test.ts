@@ -141,6 +141,14 @@ test('a backup leaves the task running, and a restore keeps what it replaces', a
   const kept = await readKept(h1, 's_data s_data.kept');
   assert.equal(kept.events, 'start stop');
   assert.ok(kept.transfers >= later);
+
+  assert.match(await swarmd('volume', 'files', 's_data'), / dump$/m);
+  const fetched = join(bed.directory, 'fetched');
+  await swarmd('volume', 'cp', 's_data:/', fetched);
+  await swarmd('volume', 'cp', 's_data:db', `${fetched}.db`);
+  await h1.host.run(['cmp', join(fetched, 'db'), `${fetched}.db`]);
+  assert.equal((await read(h1, fetched)).events, 'start');
+  assert.match(await swarmd('audit'), /volume\/s_data .* backup-out of \w+: db/);
 });
 
 test('a move takes the last write along', async () => {

@@ -174,6 +174,8 @@ import {
 import { defaultLimits, RESERVED_FILES, socketsMax } from '../../src/rpc/limits.ts';
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS } from '../../src/worker/core/probes.ts';
 import { FETCH_SILENCE_MS, RESERVED_BYTES } from '../../src/worker/verified-files.ts';
+import { BACKUP_READERS_MAX } from '../../src/daemon/backup-files.ts';
+import { KEPT_COPY_BYTES_MAX } from '../../src/worker/volumes/switch.ts';
 import { CACHE_BYTES_MAX as RESTIC_CACHE_BYTES_MAX } from '../../src/worker/volumes/restic/cache.ts';
 import { RETRY_MS_MAX as TARGET_RETRY_MS_MAX } from '../../src/worker/volumes/restic/failures.ts';
 import { PULL_SILENCE_MS } from '../../src/worker/runtime/docker/image.ts';
@@ -794,6 +796,16 @@ const blocks: readonly string[] = [
   '## Backup targets',
   table(LIMIT_COLUMNS, [
     ['a request that keeps failing', time(TARGET_RETRY_MS_MAX), 'its next failure ends the operation'],
+    [
+      '`volume cp` and `volume files` at once, on each manager',
+      String(BACKUP_READERS_MAX),
+      'the command fails',
+    ],
+    [
+      'replaced data that is copied from another file system into a kept volume',
+      size(KEPT_COPY_BYTES_MAX),
+      'it stays on its file system',
+    ],
     ["restic's idle caches on a node", size(RESTIC_CACHE_BYTES_MAX), 'the least recently used are deleted'],
   ]),
 

@@ -94,20 +94,32 @@ export async function copyOut(
     for await (const piece of bytes) cli.terminal.stdout.write(piece);
     return;
   }
+  const { directory, name } = await localTarget(cli, target, file).catch((error: unknown) => {
+    channel.destroy();
+    throw error;
+  });
+  const { extract } = await import('tar-fs');
+  await pipeline(Readable.from(bytes), extract(directory, { map: (header) => renamed(header, name) }));
+}
+
+/** Where a copy goes on this machine: into `target` if that is a directory, otherwise in its place. */
+export async function localTarget(
+  cli: CliEnv,
+  target: string,
+  file: { readonly name: string; readonly isFolder: boolean },
+): Promise<{ readonly directory: string; readonly name: string }> {
   const localPath = resolve(cli.cwd, target);
   const exists = await isDirectory(localPath);
-  if (exists === null && (target.endsWith('/') || (await isDirectory(dirname(localPath))) !== true)) {
-    channel.destroy();
-    throw new SwarmdError('NOT_FOUND', `no such directory on this machine: ${dirname(localPath)}`);
-  }
-  if (exists === false && file.isFolder) {
-    channel.destroy();
+  if (exists === null && (target.endsWith('/') || (await isDirectory(dirname(localPath))) !== true))
+    throw new SwarmdError(
+      'NOT_FOUND',
+      `no such directory on this machine: ${target.endsWith('/') ? localPath : dirname(localPath)}`,
+    );
+  if (exists === false && file.isFolder)
     throw new SwarmdError('INVALID_ARGUMENT', `cannot overwrite file ${target} with a directory`);
-  }
-  const { extract } = await import('tar-fs');
-  const [directory, name] =
-    exists === true ? [localPath, file.name] : [dirname(localPath), basename(localPath)];
-  await pipeline(Readable.from(bytes), extract(directory, { map: (header) => renamed(header, name) }));
+  return exists === true
+    ? { directory: localPath, name: file.name }
+    : { directory: dirname(localPath), name: basename(localPath) };
 }
 
 export async function copyIn(

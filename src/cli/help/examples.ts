@@ -25,6 +25,8 @@ const EXAMPLES = [
   'volume ls --filter dangling=true',
   'volume restore --at 2h shop_data',
   'volume restore --as shop_check shop_data',
+  'volume files shop_data:uploads',
+  'volume cp --at 2h shop_data:uploads/logo.png .',
   'volume move shop_data server2',
   'stack deploy -c compose.yml shop',
   'stack deploy --atomic -c compose.yml shop   # rolls back if it fails',

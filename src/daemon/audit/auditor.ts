@@ -33,6 +33,8 @@ import {
 import { AuditOutbox } from './outbox.ts';
 import { Repeats } from './repeats.ts';
 import type { ApiParams, ApiResult } from '../../model/api.ts';
+import type { BackupPurpose } from '../../model/volumes/files.ts';
+import type { ManagedVolume } from '../../model/volumes/objects.ts';
 
 /** The longest that a client of a manager's unix socket waits for its record. */
 export const LOCAL_WAIT_MS = 200;
@@ -123,6 +125,22 @@ export class Auditor implements AccessObserver {
   opening(caller: Caller, taskId: string, task: Task | undefined, purpose: ChannelPurpose): Promise<void> {
     const call = { kind: 'reveal', operation: 'task.channel', outcome: 'allowed' } as const;
     return this.#record(caller, this.#entry(caller, call, channelSubject(taskId, task, purpose)));
+  }
+
+  /** Call before a channel to a backup is opened. */
+  readingBackup(
+    caller: Caller,
+    { id, name, stack }: ManagedVolume,
+    backupId: string,
+    { kind, path }: BackupPurpose,
+  ): Promise<void> {
+    const call = { kind: 'reveal', operation: 'task.channel', outcome: 'allowed' } as const;
+    const objects = [{ kind: 'volume', id, name: short(name) }];
+    const detail = clip(`${kind} of ${backupId}: ${path || '/'}`, AUDIT_TEXT_MAX);
+    return this.#record(
+      caller,
+      this.#entry(caller, call, { objects, ...(stack !== '' && { stack: short(stack) }), detail }),
+    );
   }
 
   async passing({ caller, operation, request }: EngineRequest): Promise<void> {

@@ -14,7 +14,7 @@ import {
   variants,
 } from './schema.ts';
 import { isId, type TaskId } from '../ids.ts';
-import type { ServiceLogsParams, TaskChannelParams } from '../api.ts';
+import type { ServiceLogsParams, ChannelParams } from '../api.ts';
 import { TERMINAL_SIZE_MAX } from '../task-io.ts';
 import type {
   ChannelPurpose,
@@ -64,7 +64,7 @@ const size = object<TerminalSize>({
   rows: integer(1, TERMINAL_SIZE_MAX),
 });
 
-const purpose = variants<ChannelPurpose>({
+const taskPurposes = {
   exec: {
     command: list(text).refine(([program = '']) => program !== '', 'there is no command to run'),
     env: list(text).default([]),
@@ -80,7 +80,15 @@ const purpose = variants<ChannelPurpose>({
   'copy-out': { path: nonEmptyText },
   'copy-in': { path: nonEmptyText },
   dial: { port: portNumber },
-});
+};
+const purpose = variants<ChannelPurpose>(taskPurposes);
+const backupPath = {
+  path: text.default(''),
+  node: nonEmptyText.optional(),
+  backup: nonEmptyText.optional(),
+  until: z.number().optional(),
+  target: nonEmptyText.optional(),
+};
 const taskIds = list(taskId);
 
 const taskAction = variants<TaskAction>({
@@ -92,7 +100,14 @@ const taskAction = variants<TaskAction>({
 const controlRequest = object<ControlRequest>({ taskId, action: taskAction, once: text.optional() });
 
 const channelRequest = object<ChannelRequest>({ taskId, purpose });
-const channelParams = object<TaskChannelParams>({ ref: nonEmptyText, purpose });
+const channelParams = object<ChannelParams>({
+  ref: nonEmptyText,
+  purpose: variants<ChannelParams['purpose']>({
+    ...taskPurposes,
+    'backup-list': { ...backupPath, recursive: z.boolean().optional() },
+    'backup-out': backupPath,
+  }),
+});
 const linkRequest = object<LinkRequest>({ address: nonEmptyText, isNew: z.boolean() });
 
 /** The request schemas of `service.logs` and `task.channel`, for the OpenAPI document. */
@@ -104,7 +119,7 @@ export function readServiceLogsParams(value: unknown): Result<ServiceLogsParams>
 }
 
 /** Parses the first message of a `task.channel` connection. */
-export function readChannelParams(value: unknown): Result<TaskChannelParams> {
+export function readChannelParams(value: unknown): Result<ChannelParams> {
   return parse(channelParams, value);
 }
 

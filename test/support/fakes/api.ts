@@ -18,7 +18,7 @@ import type {
   NodeView,
   ServiceLogBatch,
   ServiceView,
-  TaskChannelParams,
+  ChannelParams,
   TaskStatsView,
 } from '../../../src/model/api.ts';
 import { defaultClusterSpec } from '../../../src/model/defaults.ts';
@@ -70,7 +70,7 @@ export class FakeApi implements ApiClient {
   logBatches: ServiceLogBatch[] = [];
   stats: TaskStatsView = { tasks: [], missing: [] };
   /** Serves the channels that are opened. */
-  openChannel = ({ ref }: TaskChannelParams): TaskChannel => {
+  openChannel = ({ ref }: ChannelParams): TaskChannel => {
     throw new Error(`no channel to ${ref} in this test`);
   };
   tokens = { worker: 'SWMTKN-1-root-worker', manager: 'SWMTKN-1-root-manager' };

@@ -5,20 +5,18 @@ import { escapeValue } from '../../../base/control-characters.ts';
 import type { VolumeChoice } from '../../../model/api/volumes.ts';
 import type { VolumeOperationView } from '../../../model/volumes/views.ts';
 import { operationTitle } from '../../../presentation/volumes.ts';
-import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { type Run, type SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { runForEach } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { parseTime } from '../../flags/time.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { confirmRecoverable } from '../backup-target.ts';
 import { withNodeFlag } from './lookup.ts';
 import { continuationText, waitForOperation } from './wait.ts';
 import { volumeNameOf } from './path-name.ts';
+import { backupChoice, withBackupFlags } from './backup-choice.ts';
 
-type Flags = Partial<
-  Record<'node' | 'to' | 'from' | 'at' | 'backup' | 'as', string> & Record<'detach' | 'dryRun', boolean>
->;
+type Flags = Partial<Record<'node' | 'to' | 'as', string> & Record<'detach' | 'dryRun', boolean>>;
 type Start = (
   api: ApiConnection,
   choice: VolumeChoice,
@@ -76,18 +74,12 @@ export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void 
   runOperation(sub('verify', "read all data of a volume's backups, to find damage"), run, (api, choice) =>
     api.call('volume.verify', choice),
   );
-  const restore = sub('restore', 'restore a backup, and keep the data that it replaces')
-    .value('--at <time>', 'take the newest backup up to this time, such as 2h or "2026-01-31 12:00"')
-    .value('--backup <id>', 'take this backup (default: the newest)')
+  const restore = withBackupFlags(sub('restore', 'restore a backup, and keep the data that it replaces'))
     .value('--as <name>', 'restore into a new volume, and stop no task')
-    .value('--from <backup-target>', 'take a backup of this target')
     .value('--to <node>', 'restore on this node');
-  runOperation(restore, run, (api, choice, { at, backup, as, from, to }) => {
-    if (at !== undefined && backup !== undefined)
-      throw new UsageError('give either --at or --backup', fullName(restore));
-    const until = at === undefined ? undefined : parseTime(restore, '--at', at, run.cli.clock.nowMs());
-    return api.call('volume.restore', { ...choice, ...compact({ until, backup, as, target: from, to }) });
-  });
+  runOperation(restore, run, (api, choice, { as, to }) =>
+    api.call('volume.restore', { ...choice, ...backupChoice(restore, run.cli), ...compact({ as, to }) }),
+  );
   runOperation(
     sub('move', 'move a volume and its tasks to another node').argument('<node>', 'host name or id'),
     run,

@@ -26,7 +26,7 @@ import type { Handler, Handlers } from '../handler.ts';
 import { operationView, redactedOperation, seesOperation } from './views.ts';
 
 /** Comes before planning, whose refusals would tell whether another stack's volume exists. */
-function requireReach({ view, caller }: ApiContext, name: string): void {
+export function requireReach({ view, caller }: Pick<ApiContext, 'view' | 'caller'>, name: string): void {
   if (reachesName(new ProposedState(view), caller, name)) return;
   const { code, message, details } = new CallerScope(caller, view).denial('volume', name);
   throw new SwarmdError(code, `${message}, and no grant volume=${name}`, { details });

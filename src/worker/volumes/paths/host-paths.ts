@@ -130,13 +130,14 @@ To bring it back:    swarmd volume move ${volume.name} THIS_NODE\n`;
     await using opened = await pin(real).catch(ignoreMissing);
     const stats = opened?.stats;
     const directory = stats?.isDirectory() ? opened?.path : undefined;
-    const composeFiles =
-      directory === undefined ? [] : DEFAULT_FILES.map((one) => inodeOf(join(directory, one)));
+    // `up` has taken a project's directory for data, and its program may have begun a repository since.
+    const markNames = isHostName(name) ? [...DEFAULT_FILES, '.git'] : DEFAULT_FILES;
+    const marks = directory === undefined ? [] : markNames.map((one) => inodeOf(join(directory, one)));
     const facts = {
       real,
       links,
       isSpecial: stats?.isFile() === false && directory === undefined,
-      hasComposeFile: (await Promise.all(composeFiles)).some((one) => one !== null),
+      isSourceTree: (await Promise.all(marks)).some((one) => one !== null),
       own: await withRealPaths(own),
       targets: await withRealPaths(targets),
     };

@@ -9,7 +9,7 @@ export type PathUse = 'read' | 'read on request' | 'replace';
 export interface PathFacts extends Resolved {
   /** A socket, a device or a pipe. */
   readonly isSpecial: boolean;
-  readonly hasComposeFile: boolean;
+  readonly isSourceTree: boolean;
   /** The data directories of swarmd and of the engine. */
   readonly own: readonly string[];
   readonly targets: readonly string[];
@@ -25,7 +25,5 @@ export function pathRefusal(facts: PathFacts, use: PathUse): string | null {
   if (facts.targets.some((one) => overlaps(one, real))) return 'overlaps the directory of a backup target';
   if (use !== 'read on request' && links.some((link) => pathInside(real, link) !== null))
     return 'contains the link that leads to it';
-  return use === 'replace' && facts.hasComposeFile
-    ? 'has a compose file, like the source of a project'
-    : null;
+  return use === 'replace' && facts.isSourceTree ? 'is a source tree' : null;
 }

@@ -31,6 +31,7 @@ export interface Command extends Pick<Run, 'patience' | 'mayLack'> {
   readonly overrides?: 'shared' | 'exclusive';
   /** A directory, or null for none. By default a repository on the network has one that lasts. */
   readonly cache?: string | null;
+  readonly output?: NodeJS.WritableStream;
   readonly activity?: string;
   onMessage?(message: Message): void;
   onLine?(line: string): void;

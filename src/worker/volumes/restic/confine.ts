@@ -27,6 +27,8 @@ export interface Needs {
   readonly env?: Readonly<Record<string, string>>;
   /** Shell commands that run first, on the host's files. A hung file system blocks them, and not the daemon. */
   readonly checks?: readonly string[];
+  /** restic prints to descriptor 3. */
+  readonly hasRawOutput?: boolean;
   readonly mounts?: readonly Mount[];
   /** The name of restic's user, which it writes into its locks. */
   readonly user?: string | undefined;
@@ -123,6 +125,7 @@ export function confinedCommand(
           ),
     ),
     `echo ${CONFINED}`,
+    ...(needs.some((one) => one.hasRawOutput) ? ['exec >&3 3>&-'] : []),
     // The variants of `chroot` disagree on whose options follow the command.
     `exec unshare --root=${at('')} --wd=/ ${program === null ? '/bin/sh -c :' : '/restic "$@"'}`,
   ].join('\n');

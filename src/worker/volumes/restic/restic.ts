@@ -7,6 +7,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { PassThrough } from 'node:stream';
 import type { Clock } from '../../../base/clock.ts';
 import { hasCode, ignoreMissing, SwarmdError } from '../../../base/errors.ts';
 import { tryParseJson } from '../../../base/json.ts';
@@ -265,6 +266,21 @@ export class Restic {
     await this.#run(repository, { args, access: 'read', volume, activity: 'restoring' }, options);
   }
 
+  /** The bytes that a reading command prints. restic waits for the caller, and ends with the iteration. */
+  async *output(repository: Repository, args: readonly string[], outer: AbortSignal): AsyncGenerator<Buffer> {
+    const [output, abort] = [new PassThrough(), new AbortController()];
+    const signal = AbortSignal.any([outer, abort.signal]);
+    const ended = this.#run(repository, { args, access: 'read', output }, { signal });
+    const settled = ended.catch(() => {}).then(() => output.end());
+    try {
+      yield* output;
+      await ended;
+    } finally {
+      abort.abort();
+      await settled;
+    }
+  }
+
   /** Oldest first. */
   async snapshots(repository: Repository, options: CallOptions): Promise<Snapshot[]> {
     const found: Snapshot[] = [];
@@ -386,6 +402,7 @@ export class Restic {
       root: join(directory, 'root'),
       name: name + proxyNoteOf(remote),
       secrets,
+      output: command.output,
       mayLack,
       patience,
       isReader: access === 'read',

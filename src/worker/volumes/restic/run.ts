@@ -1,7 +1,8 @@
 /** One run of restic. Its output is handled line by line, and it has ended when the promise settles. */
-import { spawn } from 'node:child_process';
+import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
 import { onAbort } from '../../../base/abort.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
@@ -24,6 +25,8 @@ export interface Run {
   readonly isReader?: boolean;
   /** Whether a backup may lack these files. */
   readonly mayLack?: ((paths: Iterable<string>) => Promise<boolean>) | undefined;
+  /** Gets restic's output instead of `onLine`. */
+  readonly output?: NodeJS.WritableStream | undefined;
   readonly onLine?: ((line: string) => void) | undefined;
 }
 
@@ -43,13 +46,16 @@ export function requireConfinement(
 
 export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Promise<void> {
   signal.throwIfAborted();
-  const { argv, env } = confinedCommand(run.program, run.root, run.needs);
+  const { argv, env } = confinedCommand(run.program, run.root, [
+    ...run.needs,
+    { hasRawOutput: run.output !== undefined },
+  ]);
   const child = spawn(argv[0], argv.slice(1), {
     env,
     cwd: '/',
     detached: true,
-    stdio: ['ignore', 'pipe', 'pipe'],
-  });
+    stdio: ['ignore', 'pipe', 'pipe', run.output ? 'pipe' : 'ignore'],
+  }) as ChildProcessByStdio<null, Readable, Readable>;
   const failures = new Failures(run.secrets, run.patience ?? 'once-working', clock.monotonicMs());
   const { pid } = child;
   if (pid === undefined) {
@@ -61,8 +67,7 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
   let exit: number | string | undefined;
   const kill = (): void => {
     if (child.exitCode === null && child.signalCode === null) process.kill(-pid, 'SIGKILL');
-    child.stdout.destroy();
-    child.stderr.destroy();
+    for (const stream of child.stdio) stream?.destroy();
   };
   let timer = clock.setTimer(SETUP_MS_MAX, () => {
     failures.add('a file system does not answer', clock.monotonicMs());
@@ -76,6 +81,7 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
     timer = clock.setTimer(wasConfined && !run.isReader ? STOP_GRACE_MS : 0, kill);
     if (wasConfined) child.kill('SIGINT');
   };
+  if (run.output) child.stdio[3]?.pipe(run.output, { end: false });
   createInterface(child.stdout).on('line', (line) => {
     if (isStopping) return;
     if (wasConfined) {

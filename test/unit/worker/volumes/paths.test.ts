@@ -53,7 +53,7 @@ test('what is never read by default, never read at all, and never replaced', () 
     real: '/srv/app/data',
     links: [],
     isSpecial: false,
-    hasComposeFile: false,
+    isSourceTree: false,
     own: ['/disk/engine'],
     targets: ['/nas/backups'],
   };
@@ -67,7 +67,7 @@ test('what is never read by default, never read at all, and never replaced', () 
   assert.deepEqual(allowed({ isSpecial: true }), []);
   assert.deepEqual(allowed({ real: '/etc/app' }), ['read on request']);
   assert.deepEqual(allowed({ real: '/srv/app', links: ['/srv/app/data'] }), ['read on request']);
-  assert.deepEqual(allowed({ hasComposeFile: true }), ['read', 'read on request']);
+  assert.deepEqual(allowed({ isSourceTree: true }), ['read', 'read on request']);
 });
 
 const CRASHES = [

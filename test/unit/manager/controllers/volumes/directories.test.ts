@@ -13,6 +13,8 @@ import { STACK_LABEL } from '../../../../../src/model/meta.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { N1, N2, N3, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
+import { systemRandom } from '../../../../../src/base/random.ts';
+import { readableBackup } from '../../../../../src/manager/api/volumes/files.ts';
 
 const name = 'shop_bind.data';
 const labels = { [STACK_LABEL]: 'shop', [PROJECT_LABEL]: 'true' };
@@ -150,4 +152,26 @@ test('a deployer needs grants for the path and the name that a spec states, and 
       () => admitDirectory(state, caller, 'shop', { name, stack: 'shop', directory: at(N1) }, isWrite),
       /needs bind=\/srv\/shop\/data/,
     );
+});
+
+test("reading a backup's files takes the role, the stack and the grant of its path", async () => {
+  const rig = await started();
+  const [target] = rig.view.all('backupTarget');
+  assert.equal((await rig.run({ kind: 'backup', name, target: target.id })).error, '');
+  const read = (role: string, stacks: string[] | null) => () =>
+    readableBackup(
+      {
+        view: rig.view,
+        caller: { name: 'dana', role, stacks },
+        nowMs: () => rig.cluster.nowMs,
+        random: systemRandom(),
+      },
+      name,
+      { path: '' },
+    );
+  assert.equal(read('admin', null)().volume.name, name);
+  assert.throws(read('viewer', null), /needs the role deployer/);
+  assert.throws(read('deployer', ['bank']), /no grant volume=/);
+  for (const denied of [read('deployer', ['shop']), read('operator', null)])
+    assert.throws(denied, /needs bind=\/srv\/shop\/data/);
 });
