@@ -53,7 +53,9 @@ export const importRules: readonly ImportRule[] = [
   { files: ['base/**'], mayImport: [], pure: true },
   // The clock, random, log and file adapters, and the asynchronous queues and channels.
   {
-    files: ['base/{abort,backoff,clock,random,log,durable-files,channel,fan-in,read-bounded,semaphore}.ts'],
+    files: [
+      'base/{abort,backoff,clock,random,log,durable-files,channel,fan-in,read-bounded,line-reader,semaphore}.ts',
+    ],
     mayImport: [],
   },
   { files: ['model/**'], mayImport: ['base/**'], pure: true },

@@ -28,6 +28,8 @@ export interface Swap {
   readonly kept: string;
   /** Null if the path did not exist. */
   readonly before: Attributes | null;
+  /** How many entries `kept` has once the contents are saved. */
+  readonly entries: number;
   /** An undo needs these, which may be mounted after the daemon starts. */
   readonly mounts: readonly string[];
 }

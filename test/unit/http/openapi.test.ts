@@ -67,6 +67,6 @@ describe("swarmd's own API: its description", () => {
     assert.deepEqual(service.properties['labels']?.default, {});
     assert.match(JSON.stringify(service), /"anyOf":\{"type":"array"/, 'a field may be named like a keyword');
     const channel = schemas['ChannelRequest'] as typeof service;
-    assert.equal(channel.properties['purpose']?.anyOf?.length, 5);
+    assert.equal(channel.properties['purpose']?.anyOf?.length, 7);
   });
 });

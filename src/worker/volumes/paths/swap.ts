@@ -40,7 +40,14 @@ export async function planSwap(
       ? { uid: stats.uid, gid: stats.gid, mode: stats.mode, mtimeMs: stats.mtimeMs }
       : null;
   const mounts = (await mountPoints()).filter((point) => isWithin(point, path) || isWithin(point, kept));
-  return { path, isFile, staged, kept, before, mounts };
+  const entries = isFile ? Number(before !== null) : await countEntries(path);
+  return { path, isFile, staged, kept, before, entries, mounts };
+}
+
+async function countEntries(directory: string): Promise<number> {
+  return (
+    (await readdir(directory).catch(ignoreMissing))?.filter((name) => name !== WORK_DIRECTORY).length ?? 0
+  );
 }
 
 async function sync(path: string): Promise<void> {
@@ -113,11 +120,10 @@ export async function requireMounted({ path, mounts }: Swap): Promise<void> {
     );
 }
 
-export async function undoFill({ path, isFile, staged, kept, before }: Swap): Promise<void> {
-  const saved = isFile ? join(kept, FILE_ENTRY) : kept;
-  // If a person has taken the earlier data, the path may have the only data.
-  if (before !== null && (await inodeOf(saved)) === null) return;
-  if (isFile && before !== null) return await copyBytes(saved, path);
+export async function undoFill({ path, isFile, staged, kept, before, entries }: Swap): Promise<void> {
+  // A person may have moved the earlier data back while the daemon was down.
+  if ((await countEntries(kept)) < entries) return;
+  if (isFile && before !== null) return await copyBytes(join(kept, FILE_ENTRY), path);
   if (!isFile && (await inodeOf(path)) !== null) await moveEntries(path, staged);
   if (before === null) await atEntry(path, (entry) => rmdir(entry).catch(() => rm(entry)));
 }

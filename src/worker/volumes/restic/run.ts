@@ -81,6 +81,8 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
     timer = clock.setTimer(wasConfined && !run.isReader ? STOP_GRACE_MS : 0, kill);
     if (wasConfined) child.kill('SIGINT');
   };
+  let rawChunks = 0;
+  child.stdio[3]?.on('data', () => failures.addOutput(String(++rawChunks)));
   if (run.output) child.stdio[3]?.pipe(run.output, { end: false });
   createInterface(child.stdout).on('line', (line) => {
     if (isStopping) return;

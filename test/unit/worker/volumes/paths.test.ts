@@ -79,6 +79,7 @@ const CRASHES = [
   ['after saving', 3, ':'],
   ['while filling', 4, 'mv app/dir/a new/dir; : >app/one'],
   ['after filling', 4, ':'],
+  ['that a person has repaired', 4, 'mv app/dir/* new/dir; mv node/volumes/s_bind.dir.kept-*/* app/dir'],
 ] as const;
 
 for (const [when, lostWrite, unfinished] of CRASHES)

@@ -37,6 +37,7 @@ import type { Placed } from '../../../../model/volumes/steps.ts';
 import { currentHolder } from '../../../state/volume-index.ts';
 import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import { clusterLevel } from '../../../state/feature-levels.ts';
+import { isHome } from '../../../../model/volumes/directories.ts';
 
 const NOTES_MAX = 32;
 
@@ -231,9 +232,7 @@ export function planSuccess(
   });
   const [first] = volumesOf(view, operation);
   const isLeft = operation.fromNode !== operation.toNode && operation.cause !== 'recovery' && !first?.removed;
-  const notes = isLeft
-    ? [`any data that node ${first?.hostname} has is set aside under another name, until you remove it`]
-    : [];
+  const notes = isLeft ? [...new Set(volumesOf(view, operation).map((one) => leftNote(view, one)))] : [];
   if (isChoice) notes.push(CHOICE_NOTE);
   return [put('volumeOperation', withNotes(done, notes)), ...switched, ...giveUpAnonymous(view, operation)];
 }
@@ -359,4 +358,10 @@ export function planPruning(view: StateView, nowMs: number): Action[] {
     )
     .slice(0, 1_000)
     .map((one) => remove('volumeOperation', one));
+}
+
+function leftNote(view: StateView, { directory, nodeId, hostname }: ManagedVolume): string {
+  return isHome(directory?.home, view.get('node', nodeId))
+    ? `the project's files on node ${hostname} stay as they are, and are out of date`
+    : `any data that node ${hostname} has is set aside under another name, until you remove it`;
 }
