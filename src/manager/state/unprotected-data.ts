@@ -1,6 +1,6 @@
 /** The one rule for data that nothing protects. `doctor`, `volume ls` and the dashboard show its result. */
 import type { Unprotected } from '../../model/volumes/views.ts';
-import type { DataItem } from './data-list.ts';
+import { type DataItem, holdsBackups } from './data-list.ts';
 import { lastGoodBackup, liveVolumesOn } from './managed-volumes.ts';
 import { OPT_IN, OPT_OUT, policyAdvice, backupCommand } from './policy-advice.ts';
 import type { StateView } from './view.ts';
@@ -23,8 +23,8 @@ export function whyUnprotected(view: StateView, data: DataItem): Unprotected | n
   }
   if (defaultTarget(view) === undefined && data.isDefault)
     return { nodeId, reason: 'NoDefault', remedy: defaultAdvice(view) };
-  if (data.path === undefined || isOfSystem(data.path)) {
-    const remedy = `swarmd restores neither a device nor a system directory; back it up yourself, then ${policyAdvice(view, data, OPT_OUT)}`;
+  if (data.path === undefined || isOfSystem(data.path) || holdsBackups(view, data)) {
+    const remedy = `swarmd cannot protect a device, a system directory or one with a backup target; back it up yourself, then ${policyAdvice(view, data, OPT_OUT)}`;
     return { nodeId, reason: 'Unsupported', remedy };
   }
   const first = defaultTarget(view) === undefined ? `${defaultAdvice(view)}, then ` : '';

@@ -122,7 +122,9 @@ function mountProblem(spec: ServiceSpec, policy: VolumePolicy): string | null {
       facts.kind === 'anonymous'
         ? facts.lifetime === 'slot' && keepsAnonymousVolumes && !isPod(spec.task)
         : facts.lifetime === 'unlimited';
-    if (!lasts || facts.locality !== 'node' || !facts.isWritten)
+    // A project's read-only path that cannot travel is listed as unprotected, and may ask for backups.
+    const mayBeListed = facts.kind === 'bind' && pinFollowsData && policy.copies === undefined;
+    if (!lasts || facts.locality !== 'node' || !(facts.isWritten || mayBeListed))
       return 'keeps no data that the service writes, so it cannot have a policy';
     if (policy.singleWriter) return 'needs a name to have a single writer';
   } else if (!followsSlot(facts) || (spec.mode.kind !== 'replicated' && facts.nameDependsOn === 'slot')) {

@@ -90,5 +90,8 @@ test('a mount states the policy of its directory or anonymous volume', () => {
     exportStack({ name: 'shop', services, networks: [], configs: [] }).text.match(/x-copies/g).length,
     3,
   );
+  assert.doesNotThrow(() =>
+    up('{ type: bind, source: /srv/a, target: /a, read_only: true, x-backup: true }'),
+  );
   assert.throws(() => up('{ type: tmpfs, target: /a, x-backup: { to: offsite } }'), /keeps no data/);
 });
