@@ -1,6 +1,6 @@
 /** Plans the restore of a stack: one part for each node, which replaces all its volumes or none. It throws its refusals. */
 import { compact } from '../../../../base/compact.ts';
-import { failedPrecondition, invalidArgument } from '../../../../base/errors.ts';
+import { failedPrecondition, invalidArgument, errorMessage, hasCode } from '../../../../base/errors.ts';
 import type { Caller } from '../../../../model/access/caller.ts';
 import { newId } from '../../../../model/ids.ts';
 import { immovablePath } from '../../../../model/placement/host-paths.ts';
@@ -11,7 +11,7 @@ import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { servicesOf } from '../../../records/stacks/revisions.ts';
 import { deployedServices, objectsOf } from '../../../records/stacks/snapshot.ts';
 import { reservedServiceId } from '../../../state/stack-operations.ts';
-import { type DeploymentContext, restored } from '../../stacks/deployment.ts';
+import { type DeploymentContext, restored, type Deployment } from '../../stacks/deployment.ts';
 import { destination, replacementNotes, timeText } from '../core/drafts.ts';
 import { nodeRefusal } from '../core/records.ts';
 import { planDraft, type PlannedRequest } from '../core/requests.ts';
@@ -35,7 +35,7 @@ export function planStackRestore(
   const point = choosePoint(view, choice);
   const isCurrent = point.id === '' && point.revision?.number === view.get('stack', stack)?.revision;
   const revision = choice.into !== undefined || isCurrent ? undefined : point.revision;
-  const deployment = revision && prepareReturn(context, revision, by);
+  const deployment = revision && requireDeployable(context, point, revision, by);
   const renaming = renamingOf(context, choice, point, revision);
   const { transfers, notes: omissions } = planTransfers(context, point.sources, renaming);
   if (transfers.length === 0)
@@ -75,6 +75,22 @@ export function planStackRestore(
   ];
   const work = { command, ...compact({ revisionId: revision?.id, by }) };
   return planWhole({ id, kind: 'restore', stack, notes, phaseSince: nowMs }, work, parts);
+}
+
+/** The data stays within reach if its revision is not, as when another stack has taken its port. */
+function requireDeployable(
+  context: DeploymentContext,
+  point: Point,
+  revision: StoredRevision,
+  by?: Caller,
+): Deployment {
+  try {
+    return prepareReturn(context, revision, by);
+  } catch (error) {
+    if (!hasCode(error, 'FAILED_PRECONDITION')) throw error;
+    const command = commandOf(point, { stack: revision.stack, into: revision.stack });
+    throw failedPrecondition(`${errorMessage(error)}\nTo restore the data alone: ${command}`);
+  }
 }
 
 /** Code and settings that a service reads from its host are in neither the data nor the revision. */

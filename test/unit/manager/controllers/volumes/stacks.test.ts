@@ -352,3 +352,13 @@ test("a chart's stack gets Helm's record back, and its reach after a removal", a
   await site.restore({ stack: 'lab' });
   assert.deepEqual(state(), before);
 });
+
+test('a revision that cannot be deployed is refused at once, and its data stays within reach', async () => {
+  const site = await afterBadRelease();
+  await site.call('stack.remove', { stack: 'shop' });
+  await site.pass(5_000);
+  site.deploy('shop_web', []);
+  await assert.rejects(site.restore(), /does not belong to this stack.*--into shop$/s);
+  await site.restore({ into: 'shop' });
+  assert.equal(site.data(), 'old old');
+});
