@@ -176,7 +176,9 @@ export class Git {
     const args = ['fetch', ...options, '--', spec.url, `+${refOf(spec)}:${FETCHED}`];
     const result = await this.#run(args, fetchMs);
     if (result.code === 0) return;
-    if (!result.stderr.includes('mismatched algorithms')) return await this.#fail(result, args, fetchMs);
+    // A repository with SHA-256 has longer ids.
+    const head = result.exceeded === null ? await this.head().catch(() => '') : '';
+    if (head.length !== 64) return await this.#fail(result, args, fetchMs);
     await rm(join(this.#directory, 'repository'), { recursive: true });
     await this.#output([...INIT, '--object-format=sha256']);
     await this.#output(args, fetchMs);

@@ -25,6 +25,7 @@ export interface ProcessResult {
   readonly stdout: string;
   /** Only its end. */
   readonly stderr: string;
+  readonly killedBy: NodeJS.Signals | null;
 }
 
 /** The shell's exit code for a program that it cannot find. */
@@ -88,7 +89,13 @@ export async function runLimited(
       );
     });
     signal.throwIfAborted();
-    return { code, exceeded, stdout: Buffer.concat(chunks).toString('utf8'), stderr };
+    return {
+      code,
+      exceeded,
+      stdout: Buffer.concat(chunks).toString('utf8'),
+      stderr,
+      killedBy: child.signalCode,
+    };
   } finally {
     clearTimeout(timer);
     signal.removeEventListener('abort', kill);

@@ -97,7 +97,7 @@ export class GitRepositories implements Repositories {
       LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] ?? '',
       NODE_DISABLE_COMPILE_CACHE: '1',
     };
-    const { code, exceeded, stdout, stderr } = await runLimited(
+    const { code, exceeded, stdout, stderr, killedBy } = await runLimited(
       {
         argv: [...program, 'load-commit', String(heapMiB)],
         cwd: directory,
@@ -113,7 +113,8 @@ export class GitRepositories implements Repositories {
     if (exceeded === 'output')
       return tooLarge(`the stack is larger than ${limits.definitionBytes / 2 ** 20} MiB`);
     if (exceeded === 'time') return tooLarge(`the files were not loaded within ${limits.loadMs / 1000}s`);
-    if (/out of memory|invalid size|invalid array length/i.test(stderr))
+    // The loader answers null if its heap is full. V8 ends the process if a single allocation is too large.
+    if (stdout === 'null' || killedBy === 'SIGABRT' || killedBy === 'SIGTRAP')
       return tooLarge(`loading the files takes more than ${heapMiB} MiB of memory`);
     if (code !== 0)
       throw new SwarmdError(

@@ -29,11 +29,12 @@ function ifInstalled(result: Promise<CommandResult>): Promise<CommandResult | nu
 
 /** Rejects if the features cannot be tried. */
 export async function observeKernel(commands: CommandRunner, signal: AbortSignal): Promise<KernelFacts> {
+  const bare = await commands(['unshare', '--net', '--', 'true'], { signal });
+  if (bare.exitCode !== 0) throw new Error(bare.stderr);
   const missing: KernelFeature[] = [];
   for (const [feature, ...argv] of TRIALS) {
-    const { exitCode, stderr } = await commands(['unshare', '--net', '--', ...argv], { signal });
+    const { exitCode } = await commands(['unshare', '--net', '--', ...argv], { signal });
     if (exitCode === NOT_INSTALLED) throw new Error(`${argv[0]} is not installed`);
-    if (stderr.startsWith('unshare:')) throw new Error(stderr);
     if (exitCode !== 0) missing.push(feature);
   }
   // A dry run: loading this module would start to filter every bridge of the host.

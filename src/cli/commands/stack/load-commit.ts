@@ -1,5 +1,6 @@
 /** `load-commit`: the hidden command in which the leader loads a followed repository's files, apart from its own process. */
 import { once } from 'node:events';
+import { systemErrorCode } from '../../../base/errors.ts';
 import { startThread } from '../../../system/program.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 
@@ -13,7 +14,11 @@ export function registerLoadCommit(program: SwarmdCommand, run: Run): void {
       const workerData: unknown = JSON.parse(Buffer.from(await run.cli.readStdin()).toString('utf8'));
       const resourceLimits = { maxOldGenerationSizeMb: Number(heap) };
       const thread = startThread('daemon/follow/load-thread', { workerData, resourceLimits });
-      const [result] = (await once(thread, 'message')) as [string];
+      const [result] = (await once(thread, 'message').catch((error: unknown) => {
+        if (error instanceof RangeError || systemErrorCode(error) === 'ERR_WORKER_OUT_OF_MEMORY')
+          return ['null'];
+        throw error;
+      })) as [string];
       run.cli.openStdio().output.write(result);
     });
 }
