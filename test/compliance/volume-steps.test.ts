@@ -127,7 +127,9 @@ test('a clone misses no change that keeps size and mtime, and what a user paused
     truncate -s 64M holes; chown 70:71 . file; chmod 750 .`);
   await capture('db');
   await sh('cd $V/db/_data; echo new >file; touch -d 2020-01-01 file');
-  const snapshot = await capture('db');
+  // Without GNU's cp, the node makes the clone itself.
+  await sh('mount --bind "$(command -v busybox)" /bin/cp');
+  const snapshot = await capture('db').finally(() => sh('umount /bin/cp'));
   assert.equal(await sh(`restic --no-cache -r ${repository('db')} dump ${snapshot} /data/file`), 'new');
   assert.equal(await sh(`ls ${repository('db')}/snapshots`), snapshot, 'the earlier snapshot is pruned');
   assert.match(

@@ -261,7 +261,10 @@ const checks = {
   restic: [
     root,
     namespaces,
-    commands([{ command: 'python3', from: 'python3' }]),
+    commands([
+      { command: 'python3', from: 'python3' },
+      { command: 'busybox', from: 'busybox-static' },
+    ]),
     condition(
       (machine) => machine.hasCommand('restic'),
       'restic 0.18: export PATH="$(.ci/fetch-conda restic 0.18):$PATH"',

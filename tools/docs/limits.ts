@@ -178,6 +178,8 @@ import { BACKUP_READERS_MAX } from '../../src/daemon/backup-files.ts';
 import { KEPT_COPY_BYTES_MAX } from '../../src/worker/volumes/switch.ts';
 import { CACHE_BYTES_MAX as RESTIC_CACHE_BYTES_MAX } from '../../src/worker/volumes/restic/cache.ts';
 import { RETRY_MS_MAX as TARGET_RETRY_MS_MAX } from '../../src/worker/volumes/restic/failures.ts';
+import { LOCK_STALE_MS, LOCK_WAIT_MS } from '../../src/worker/volumes/restic/locks.ts';
+import { CHECK_PART_BYTES, CHECK_PARTS_MAX } from '../../src/manager/controllers/volumes/core/checks.ts';
 import { PULL_SILENCE_MS } from '../../src/worker/runtime/docker/image.ts';
 import {
   LOG_PAGE_CHARACTERS_MAX,
@@ -795,7 +797,6 @@ const blocks: readonly string[] = [
 
   '## Backup targets',
   table(LIMIT_COLUMNS, [
-    ['a request that keeps failing', time(TARGET_RETRY_MS_MAX), 'its next failure ends the operation'],
     [
       '`volume cp` and `volume files` at once, on each manager',
       String(BACKUP_READERS_MAX),
@@ -805,6 +806,18 @@ const blocks: readonly string[] = [
       'replaced data that is copied from another file system into a kept volume',
       size(KEPT_COPY_BYTES_MAX),
       'it stays on its file system',
+    ],
+    ['requests that keep failing, without progress', time(TARGET_RETRY_MS_MAX), 'the operation fails'],
+    [
+      "daily checks that read all of a volume's backups",
+      `one for each ${size(CHECK_PART_BYTES)} of the volume, at most ${CHECK_PARTS_MAX}`,
+      'each reads a larger part',
+    ],
+    ["another cluster's lock delays a save", time(LOCK_WAIT_MS), 'the lock is removed'],
+    [
+      "another cluster's lock delays the deletion of old states",
+      `${time(LOCK_STALE_MS)} from its last renewal`,
+      'the lock is removed',
     ],
     ["restic's idle caches on a node", size(RESTIC_CACHE_BYTES_MAX), 'the least recently used are deleted'],
   ]),

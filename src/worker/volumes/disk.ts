@@ -74,9 +74,11 @@ export async function syncFileSystem(path: string, signal: AbortSignal): Promise
   await (loadLibc() === null ? runTool(['sync'], signal) : runJob('sync', path, [path], signal));
 }
 
-/** Rejects unless every file has become a reflink. */
+/** Rejects unless every file has become a reflink. Tasks are paused meanwhile, and GNU's cp is the fastest. */
 export async function cloneTree(from: string, to: string, signal: AbortSignal): Promise<void> {
-  await runJob('copy', from, [to, true], signal);
+  const isGnu = (await runTool(['cp', '--version'], signal, true)).startsWith('cp (GNU coreutils)');
+  if (isGnu) await runTool(['cp', '-axT', '--preserve=xattr', '--reflink=always', from, to], signal);
+  else await runJob('copy', from, [to, true], signal);
 }
 
 export async function copyTree(from: string, to: string, signal: AbortSignal): Promise<void> {

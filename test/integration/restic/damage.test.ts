@@ -35,7 +35,7 @@ function copyWith(name: string, script = ''): RemoteRepository {
   return at(name);
 }
 
-it('checks a backup with one more restic, which starts early and waits for it', async (t) => {
+it('checks a backup without a thorough check, by restics that wait for it', async (t) => {
   const repository = copyWith('early');
   await restic.backup(repository, volume, writer);
   const debug = t.mock.fn((_text: string, _fields?: object) => {});
@@ -48,7 +48,7 @@ it('checks a backup with one more restic, which starts early and waits for it', 
   });
   await watched.backup(repository, volume, writer);
   const commands = debug.mock.calls.map((call) => (call.arguments[1] as { command: string }).command);
-  assert.deepEqual(commands, ['backup', 'check']);
+  assert.deepEqual(commands.sort(), ['backup', 'check', 'stats']);
 });
 
 for (const [name, script, spared] of [
@@ -74,6 +74,29 @@ it('rebuilds a lost or damaged index, for a backup and for a restore', async () 
     await restic.restore(repository, small, join(root, 'restored'), plain);
     assert.equal(sh(root, 'cat restored/*; rm -r restored'), 'one');
   }
+});
+
+it('finds that a new snapshot lacks data which the indexes do not miss', async () => {
+  const repository = copyWith('dropped');
+  sh(root, 'mkdir other; echo new >other/file');
+  const drop = 'rm -r dropped/index dropped/data; cp -a whole/index whole/data dropped';
+  const log = {
+    debug: (_text: string, { command }: { command: string }) => command === 'backup' && sh(root, drop),
+  };
+  const losing = new Restic({
+    directory: join(root, 'restic'),
+    dockerHost: null,
+    clock: systemClock(),
+    log: log as never,
+  });
+  await assert.rejects(losing.backup(repository, join(root, 'other'), writer), { code: 'CORRUPT' });
+});
+
+it('takes lost files back', async () => {
+  const repository = copyWith('undeleted', `rm ${PACK}`);
+  assert.match(await restic.check(repository, [], writer), /damaged/);
+  sh(root, 'cp -a whole/data undeleted');
+  assert.equal(await restic.check(repository, [large], writer), '');
 });
 
 it('finds changed bytes in exactly one part', async () => {

@@ -259,6 +259,17 @@ it('is checked by doctor, which warns only on a node that has needed it', async 
   assert.equal(await probe('unused', {}, `unix://${root}/engine.sock`), 'ok');
 });
 
+it("works with BusyBox's shell and tools", async (t) => {
+  const tools = '$(for name in sh ls grep mkdir mkfifo; do readlink -f /bin/$name; done | sort -u)';
+  const paths = sh(root, `echo ${tools}`);
+  sh(root, `for path in ${paths}; do mount --bind "$(command -v busybox)" $path; done`);
+  t.after(() => execFileSync('umount', ['--lazy', ...paths.split(' ')]));
+  const repository = { ...local, directory: join(root, 'busybox/new') };
+  const { snapshot } = await restic.backup(repository, volume, creating);
+  await restic.restore(repository, snapshot, join(root, 'by-busybox'), plain);
+  assert.equal(readFileSync(join(root, 'by-busybox/sub/text'), 'utf8'), 'one\n');
+});
+
 it('says so when the daemon may not make mounts', () => {
   const script = `const { resticIn, plain } = await import(${JSON.stringify(import.meta.resolve('./fixture.ts'))});
     await resticIn('.').ready(plain.signal).catch((error) => console.log(error.message));`;

@@ -1,7 +1,8 @@
 /** Writes a snapshot to a target, and checks it there. restic builds on earlier data without looking for it. */
+import { randomBytes } from 'node:crypto';
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { RemoteRepository } from '../../../model/volumes/steps.ts';
-import type { CreateOptions, Runner } from './command.ts';
+import type { CreateOptions, Message, Runner } from './command.ts';
 import { Examination, openRepository } from './damage.ts';
 import {
   EXIT_FATAL,
@@ -11,7 +12,28 @@ import {
   hasExited,
 } from './failures.ts';
 import { quickCheck } from './quick-check.ts';
-import { nameOf } from './repository.ts';
+import { nameOf, type Repository } from './repository.ts';
+
+const TAG_PREFIX = 'capture=';
+
+/** The check starts before the snapshot has an id, and finds it by this tag. A copy keeps it. */
+export function newTag(): string {
+  return TAG_PREFIX + randomBytes(6).toString('hex');
+}
+
+/** For a snapshot without one, a tag that matches nothing. */
+export async function tagOf(
+  { run }: Runner,
+  repository: Repository,
+  snapshot: string,
+  options: CreateOptions,
+): Promise<string> {
+  let tag: string | undefined;
+  const onMessage = ({ tags }: Message): void =>
+    void (tag ??= tags?.find((one) => one.startsWith(TAG_PREFIX)));
+  await run(repository, { args: ['snapshots', '--json', snapshot], access: 'read', onMessage }, options);
+  return tag ?? newTag();
+}
 
 function damaged({ path }: RemoteRepository, damage: string): SwarmdError {
   return new SwarmdError('CORRUPT', damage, { details: { damagedPath: path } });
@@ -21,7 +43,7 @@ function damaged({ path }: RemoteRepository, damage: string): SwarmdError {
 export async function checkedWrite(
   runner: Runner,
   repository: RemoteRepository,
-  options: CreateOptions,
+  options: CreateOptions & { readonly tag: Promise<string> },
   write: () => Promise<string>,
 ): Promise<string> {
   const examination = new Examination(runner, repository, options);
@@ -37,7 +59,7 @@ export async function checkedWrite(
     if (isRepaired || hasExited(error, EXIT_INCOMPLETE)) return await write();
     throw error;
   });
-  const checked = quickCheck(runner, repository, options, written);
+  const checked = quickCheck(runner, repository, options, { tag: options.tag, written });
   const start = await written.catch((error: unknown) => checked.then(() => Promise.reject(error)));
   options.onProgress?.({ activity: 'checking', doneBytes: 0, totalBytes: null });
   const isNew = (id: string): boolean => id.startsWith(start);

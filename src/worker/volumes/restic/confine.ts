@@ -45,6 +45,15 @@ export const EXIT_REFUSED = 121;
 const PROGRAM_DIRECTORIES = ['/bin', '/lib', '/lib64', '/usr/bin', '/usr/lib', '/usr/lib64', '/nix/store'];
 const [uid, gid] = [process.getuid?.() ?? 0, process.getgid?.() ?? 0];
 
+/** For a bare name, BusyBox's shell may run a built-in variant, which lacks the options of util-linux. */
+function installed(name: string): string {
+  return (
+    TOOLS_PATH.split(':')
+      .map((directory) => `${directory}/${name}`)
+      .find(existsSync) ?? name
+  );
+}
+
 export function check(condition: string, message: string, exitCode: number): string {
   return `${condition} || { printf '%s\\n' ${shellQuote(message)} >&2; exit ${exitCode}; }`;
 }
@@ -105,15 +114,16 @@ export function confinedCommand(
     ...files.map(([path]) => dirname(path)),
   ];
   const at = (path: string): string => shellQuote(root + path);
+  const mount = installed('mount');
   const script = [
     'umask 077',
     ...needs.flatMap((one) => one.checks ?? []),
-    `mount -n -t tmpfs -o mode=700 tmpfs ${at('')}`,
+    `${mount} -n -t tmpfs -o mode=700 tmpfs ${at('')}`,
     `mkdir -p ${directories.map(at).join(' ')}`,
     ...files.map(([path], index) => `printf '%s\\n' "$FILE_${index}" >${at(path)}; unset FILE_${index}`),
     ...mounts.filter(({ isFile }) => isFile).map(({ target }) => `: >${at(target)}`),
     ...mounts.map(
-      ({ source, target, options }) => `mount -n -o ${options} ${shellQuote(source)} ${at(target)}`,
+      ({ source, target, options }) => `${mount} -n -o ${options} ${shellQuote(source)} ${at(target)}`,
     ),
     ...mounts.flatMap(({ source, target, sameAs }) =>
       sameAs === undefined
@@ -127,7 +137,7 @@ export function confinedCommand(
     `echo ${CONFINED}`,
     ...(needs.some((one) => one.hasRawOutput) ? ['exec >&3 3>&-'] : []),
     // The variants of `chroot` disagree on whose options follow the command.
-    `exec unshare --root=${at('')} --wd=/ ${program === null ? '/bin/sh -c :' : '/restic "$@"'}`,
+    `exec ${installed('unshare')} --root=${at('')} --wd=/ ${program === null ? '/bin/sh -c :' : '/restic "$@"'}`,
   ].join('\n');
   const env: Record<string, string> = { PATH: TOOLS_PATH, HOME: '/tmp' };
   for (const one of needs) Object.assign(env, one.env);

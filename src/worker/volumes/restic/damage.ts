@@ -10,7 +10,7 @@ import { CLUSTER_PATH } from '../../../model/volumes/target.ts';
 import { type CallOptions, checkedId, type Command, ID, type Message, type Runner } from './command.ts';
 import { EXIT_UNAVAILABLE } from './confine.ts';
 import { EXIT_FATAL, EXIT_NO_REPOSITORY, EXIT_WRONG_PASSWORD, hasExited, wordsOf } from './failures.ts';
-import { quickCheck } from './quick-check.ts';
+import { readAfresh } from './quick-check.ts';
 import { isOverNetwork, nameOf, openingAdvice, type Repository } from './repository.ts';
 
 /** restic copies each pack that it repairs into its working directory, which is in memory. */
@@ -71,7 +71,12 @@ export class Examination {
       if (fault !== null || snapshots.length === 0) return { damage: fault?.damage ?? '', intact: [] };
       return this.#ofPresent(snapshots, await this.#list());
     }
-    const present = await quickCheck(this.#runner, this.#repository, this.#options);
+    const present = await readAfresh(
+      this.#runner,
+      this.#repository,
+      { args: ['check', '--with-cache'] },
+      this.#options,
+    );
     const loss = present === null ? await this.#loss() : '';
     if (loss !== '') return { damage: loss, intact: [] };
     const first = present === null ? await this.#check('none') : null;
@@ -86,7 +91,12 @@ export class Examination {
     }
     const fault = reading === 'none' ? null : await this.#read(reading);
     if (fault !== null) return { damage: fault.damage, intact: [] };
-    return { ...this.#ofPresent(snapshots, present ?? (await this.#list())), isRepaired: first !== null };
+    // A full disk may have kept a snapshot out of the cache.
+    const hasAll = present !== null && snapshots.length > 0 && snapshots.every((id) => present.includes(id));
+    return {
+      ...this.#ofPresent(snapshots, hasAll ? present : await this.#list()),
+      isRepaired: first !== null,
+    };
   }
 
   /** After reading a snapshot has failed with `error`. Resolves if a repair makes another attempt worthwhile. */

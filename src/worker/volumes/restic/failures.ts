@@ -47,7 +47,7 @@ export class Failures {
   readonly #secrets: readonly string[];
   readonly #patience: Patience;
   readonly #startMs: number;
-  /** The first few, and the last. */
+  /** The first and the last few. */
   #lines: string[] = [];
   #progress: string | undefined;
   /** Since the last progress. */
@@ -102,8 +102,8 @@ export class Failures {
   #quote(text: string): void {
     const masked = this.#secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), text);
     const shown = escapeValue(masked.replaceAll(/\s+/g, ' ').trim().slice(0, LINE_LENGTH_MAX));
-    if (/\w \w/.test(shown) && !this.#lines.includes(shown))
-      this.#lines[Math.min(this.#lines.length, LINES_MAX - 1)] = shown;
+    if (/\w \w/.test(shown) && !this.#lines.includes(shown)) this.#lines.push(shown);
+    if (this.#lines.length > LINES_MAX) this.#lines.splice(LINES_MAX / 2, 1);
   }
 
   /** `status` is a code or a signal's name. */

@@ -1,12 +1,11 @@
 /**
- * The check that follows every backup (ADR 147): `restic check` with an empty cache. It reads the snapshots,
- * indexes and directories from the target, and compares the size of every pack.
- * Invariant: it vouches only for the snapshots that it leaves in that cache. restic lists the snapshots first,
- * so everything that it looked at is later than they are.
+ * The check that follows every backup (ADR 147). Two restics with empty caches look at the target:
+ * - `check` compares the indexes with the packs and their sizes. It is stopped before it walks every snapshot.
+ * - `stats` walks the new snapshot, and fails unless the indexes have all of its data.
  *
- * Most of its time goes into deriving the key. So it may start together with the backup, and wait: restic reads
+ * Most of their time goes into deriving the key. So they start together with the backup, and wait: restic reads
  * its cache's file `version` between opening the repository and listing it, and that file is a pipe here.
- * A restic that does not wait misses the new snapshot, and the caller checks again.
+ * Invariant: a restic that behaves otherwise only takes longer, or fails this check, which has a thorough one follow.
  */
 import {
   constants,
@@ -20,18 +19,46 @@ import {
 } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { sleep } from '../../../base/clock.ts';
-import { ignoreMissing, systemErrorCode } from '../../../base/errors.ts';
+import { systemErrorCode } from '../../../base/errors.ts';
 import { runTool } from '../disk.ts';
-import { type CallOptions, ID, type Runner } from './command.ts';
+import { type CallOptions, type Command, ID, type Message, type Runner } from './command.ts';
 import type { Repository } from './repository.ts';
 
 const CACHE_VERSION = '1';
 const POLL_MS = 10;
+/** Two headings of `check`. Between them it would mention packs without an index. */
+const PACKS_AGREE = 'check all packs\ncheck snapshots, trees and blobs';
 
-/** The snapshots that are whole; null if the check has failed, for whatever reason. It waits for `written`. */
+/** Once `written` resolves, checks the snapshots with the tag. Returns the ids of all, or null if it has failed. */
 export async function quickCheck(
+  runner: Runner,
+  repository: Repository,
+  options: CallOptions,
+  { tag, written }: { readonly tag: Promise<string>; readonly written: Promise<unknown> },
+): Promise<string[] | null> {
+  let [previous, count] = ['', 0];
+  const isEnough = (line: string): boolean => {
+    const lines = `${previous}\n${line}`;
+    previous = line;
+    return lines === PACKS_AGREE;
+  };
+  const onMessage = ({ snapshots_count = 0 }: Message): void => void (count = snapshots_count);
+  const walk = (name: string): Promise<string[] | null> => {
+    const args = ['stats', '--mode=raw-data', '--json', `--tag=${name}`];
+    return readAfresh(runner, repository, { args, onMessage }, options, written);
+  };
+  const [packs, snapshots] = await Promise.all([
+    readAfresh(runner, repository, { args: ['check', '--with-cache'], isEnough }, options, written),
+    tag.then(walk, () => null),
+  ]);
+  return packs !== null && count > 0 ? snapshots : null;
+}
+
+/** Runs a command with an empty cache, after `written`. Returns the snapshots that it has loaded; null if it failed. */
+export async function readAfresh(
   { run, clock, withCache }: Runner,
   repository: Repository,
+  command: Omit<Command, 'access'>,
   options: CallOptions,
   written?: Promise<unknown>,
 ): Promise<string[] | null> {
@@ -48,23 +75,20 @@ export async function quickCheck(
       await mkdir(join(cache.path, noted));
       await runTool(['mkfifo', pipe], signal);
     }
-    const command = { args: ['check', '--with-cache'], access: 'read', cache: cache.path } as const;
-    const checked = run(repository, command, { signal }).finally(() => abort.abort());
     const release = async (): Promise<void> => {
       await written;
       if (pipe !== null) while (!(await answer(pipe))) await sleep(clock, POLL_MS, signal);
     };
-    await Promise.allSettled([checked, release().catch((error: unknown) => abort.abort(error))]);
-    await checked;
-    const found: string[] = [];
-    for (const id of (await readdir(cache.path)).filter((name) => ID.test(name))) {
-      const files = await readdir(join(cache.path, id, 'snapshots'), { recursive: true }).catch(
-        ignoreMissing,
-      );
-      found.push(...(files ?? []).map((path) => basename(path)).filter((name) => ID.test(name)));
-      if (id !== noted) await writeFile(join(home, 'id'), id);
-    }
-    if (found.length > 0) snapshots = found;
+    const [ended, released] = [
+      run(repository, { ...command, access: 'read', cache: cache.path }, { signal }),
+      release(),
+    ];
+    await Promise.allSettled([ended.finally(() => abort.abort()), released.catch(() => abort.abort())]);
+    await Promise.all([ended, released]);
+    const id = (await readdir(cache.path)).find((name) => ID.test(name)) ?? '';
+    const files = await readdir(join(cache.path, id, 'snapshots'), { recursive: true });
+    if (id !== noted) await writeFile(join(home, 'id'), id);
+    snapshots = files.map((path) => basename(path)).filter((name) => ID.test(name));
   }).catch(() => {});
   return snapshots;
 }

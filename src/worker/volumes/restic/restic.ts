@@ -17,7 +17,7 @@ import { SingleFlight } from '../../runtime/single-flight.ts';
 import { requireRoom } from '../disk.ts';
 import { cacheNeeds, Caches } from './cache.ts';
 import { authorityNeeds } from './authorities.ts';
-import { checkedWrite } from './checked-write.ts';
+import { checkedWrite, newTag, tagOf } from './checked-write.ts';
 import {
   type CallOptions,
   checkedId,
@@ -151,7 +151,9 @@ export class Restic {
   }
 
   /** Rejects unless every file was read, and a target has all that the snapshot needs. */
-  async backup(repository: Repository, directory: string, options: BackupOptions): Promise<Saved> {
+  async backup(repository: Repository, directory: string, given: BackupOptions): Promise<Saved> {
+    const tag = newTag();
+    const options = { ...given, tags: [...(given.tags ?? []), tag], tag: Promise.resolve(tag) };
     if ('directory' in repository || options.skipsCheck)
       return await this.#backup(repository, directory, options);
     let saved: Saved = { snapshot: '', sizeBytes: 0, addedBytes: 0 };
@@ -212,7 +214,8 @@ export class Restic {
       `repository ${nameOf(from)} has no snapshot ${snapshot}`,
     );
     if (!(await localSnapshots(from.directory)).includes(snapshot)) throw missing;
-    return await checkedWrite(this.#runner, to, options, async () => {
+    const tag = tagOf(this.#runner, from, snapshot, options);
+    return await checkedWrite(this.#runner, to, { ...options, tag }, async () => {
       // This saves opening the target again. restic prints no id if the target had the snapshot already.
       let id: string | undefined;
       const onLine = (line: string): void => {
@@ -405,6 +408,7 @@ export class Restic {
       output: command.output,
       mayLack,
       patience,
+      isEnough: command.isEnough,
       isReader: access === 'read',
       onLine,
     };

@@ -23,6 +23,8 @@ export interface Run {
   readonly patience?: Patience | undefined;
   /** It takes no lock, so it can be killed at once. */
   readonly isReader?: boolean;
+  /** Ends it after a line of output. That is a success unless it has written to its standard error. */
+  readonly isEnough?: ((line: string) => boolean) | undefined;
   /** Whether a backup may lack these files. */
   readonly mayLack?: ((paths: Iterable<string>) => Promise<boolean>) | undefined;
   /** Gets restic's output instead of `onLine`. */
@@ -65,8 +67,12 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
   let wasConfined = false;
   let isStopping = false;
   let exit: number | string | undefined;
-  const kill = (): void => {
+  let [wasEnough, isSilent] = [false, true];
+  const end = (): void => {
     if (child.exitCode === null && child.signalCode === null) process.kill(-pid, 'SIGKILL');
+  };
+  const kill = (): void => {
+    end();
     for (const stream of child.stdio) stream?.destroy();
   };
   let timer = clock.setTimer(SETUP_MS_MAX, () => {
@@ -88,12 +94,15 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
     if (isStopping) return;
     if (wasConfined) {
       failures.addOutput(line);
+      wasEnough ||= run.isEnough?.(line) === true;
+      if (wasEnough) end();
       return run.onLine?.(line);
     }
     wasConfined = line === CONFINED;
     if (wasConfined) timer.cancel();
   });
   createInterface(child.stderr).on('line', (line) => {
+    isSilent = false;
     failures.add(line, clock.monotonicMs());
     if (failures.isHopeless) stop();
   });
@@ -101,6 +110,7 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
   await once(child, 'close');
   timer.cancel();
   signal.throwIfAborted();
+  if (wasEnough && isSilent && child.signalCode !== null) return;
   exit ??= child.signalCode ?? child.exitCode ?? 1;
   if (exit === EXIT_INCOMPLETE && failures.files !== null && (await run.mayLack?.(failures.files))) exit = 0;
   if (exit !== 0 || isStopping) throw failures.toError(run.name, exit, wasConfined);

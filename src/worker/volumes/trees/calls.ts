@@ -16,6 +16,8 @@ const SECOND_NS = 1_000_000_000n;
 
 const definitions = {
   utimensat: { arguments: ['i32', 'pointer', 'pointer', 'i32'], return: 'i32' },
+  futimens: { arguments: ['i32', 'pointer'], return: 'i32' },
+  flistxattr: { arguments: ['i32', 'pointer', 'u64'], return: 'i32' },
   llistxattr: { arguments: ['pointer', 'pointer', 'u64'], return: 'i32' },
   lgetxattr: { arguments: ['pointer', 'pointer', 'pointer', 'u64'], return: 'i32' },
   lsetxattr: { arguments: ['pointer', 'pointer', 'pointer', 'u64', 'i32'], return: 'i32' },
@@ -28,6 +30,7 @@ const definitions = {
 type Functions = WrappedFunctionsFromDefinitions<typeof definitions>;
 let functions: Functions | undefined;
 const attribute = Buffer.alloc(XATTR_BYTES_MAX);
+const timespecs = Buffer.alloc(32);
 
 function call(make: (functions: Functions) => number): number {
   const libc = loadLibc();
@@ -45,9 +48,10 @@ function terminated(text: Buffer): Buffer {
   return Buffer.concat([text], text.length + 1);
 }
 
-function setTimes(at: Buffer, times: readonly bigint[]): void {
-  const bytes = Buffer.from(BigInt64Array.from(times).buffer);
-  call(({ utimensat }) => utimensat(AT_FDCWD, terminated(at), bytes, AT_SYMLINK_NOFOLLOW));
+function setTimes(at: Buffer | number, times: readonly bigint[]): void {
+  for (const [index, value] of times.entries()) timespecs.writeBigInt64LE(value, 8 * index);
+  if (typeof at === 'number') call(({ futimens }) => futimens(at, timespecs));
+  else call(({ utimensat }) => utimensat(AT_FDCWD, terminated(at), timespecs, AT_SYMLINK_NOFOLLOW));
 }
 
 export function touchAccessTime(at: Buffer): void {
@@ -55,12 +59,16 @@ export function touchAccessTime(at: Buffer): void {
 }
 
 /** Node's `utimes` drops the nanoseconds. */
-export function copyTimes({ atimeNs, mtimeNs }: BigIntStats, to: Buffer): void {
+export function copyTimes({ atimeNs, mtimeNs }: BigIntStats, to: Buffer | number): void {
   const split = (ns: bigint): bigint[] => {
     const rest = ((ns % SECOND_NS) + SECOND_NS) % SECOND_NS;
     return [(ns - rest) / SECOND_NS, rest];
   };
-  setTimes(to, [atimeNs, mtimeNs].flatMap(split));
+  setTimes(to, [...split(atimeNs), ...split(mtimeNs)]);
+}
+
+export function hasAttributes(fd: number): boolean {
+  return call(({ flistxattr }) => flistxattr(fd, 0n, 0n)) > 0;
 }
 
 /** Extended attributes, which include ACLs and capabilities. */

@@ -2,6 +2,8 @@
 import {
   chmodSync,
   constants,
+  fchmodSync,
+  fchownSync,
   ftruncateSync,
   lchownSync,
   linkSync,
@@ -12,7 +14,7 @@ import {
   symlinkSync,
   writeSync,
 } from 'node:fs';
-import { cloneContents, copyAttributes, copyTimes, makeSpecialFile } from './calls.ts';
+import { cloneContents, copyAttributes, copyTimes, hasAttributes, makeSpecialFile } from './calls.ts';
 import { type Entry, opened, pathOf, type Tree } from './walk.ts';
 
 const ZEROS = Buffer.alloc(65_536);
@@ -29,8 +31,8 @@ export function copy(tree: Tree, destination: string, clones: boolean): void {
     if (stats.isDirectory()) mkdirSync(to, 0o700);
     else if (twin !== undefined) linkSync(twin, to);
     else {
-      create(entry, to, clones);
-      copyMetadata(entry, to);
+      if (stats.isFile()) copyFile(entry, to, clones);
+      else copyOther(entry, to);
       if (stats.nlink > 1n) linked.set(stats.ino, to);
     }
   }
@@ -38,12 +40,21 @@ export function copy(tree: Tree, destination: string, clones: boolean): void {
   lstatSync(destination);
 }
 
-function create({ at, stats }: Entry, to: Buffer, clones: boolean): void {
-  if (stats.isSymbolicLink()) return symlinkSync(readlinkSync(at, 'buffer'), to);
-  if (!stats.isFile()) return makeSpecialFile(stats, to);
+function copyOther(entry: Entry, to: Buffer): void {
+  if (entry.stats.isSymbolicLink()) symlinkSync(readlinkSync(entry.at, 'buffer'), to);
+  else makeSpecialFile(entry.stats, to);
+  copyMetadata(entry, to);
+}
+
+/** Tasks are paused meanwhile, so it sets the metadata through the descriptor, which is faster. */
+function copyFile({ at, stats }: Entry, to: Buffer, clones: boolean): void {
   using source = opened(at, constants.O_RDONLY);
   using target = opened(to, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL);
   (clones ? cloneContents : copyContents)(source.fd, target.fd);
+  fchownSync(target.fd, Number(stats.uid), Number(stats.gid));
+  if (hasAttributes(source.fd)) copyAttributes(at, to);
+  fchmodSync(target.fd, Number(stats.mode & 0o7777n));
+  copyTimes(stats, target.fd);
 }
 
 function copyContents(fromFd: number, toFd: number): void {
