@@ -7,16 +7,18 @@ import { networkAccess } from './host-access.ts';
 import { volumeNeeds, bindNeeds } from './mounts.ts';
 import { foreignName, foreignVolume } from './names.ts';
 import { below, each, need, type Need } from './needs.ts';
-import { stackOf, volumePatterns } from './patterns.ts';
+import { stackOf, volumePatterns, literalPath, mayOverlap } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
 import { keptLineage } from '../../model/volumes/kept.ts';
 import { filesOfRoute, routeFileIds } from '../../model/routes/files.ts';
 import { readAuthUrl } from '../../model/routes/forward-auth.ts';
 import type { ForwardAuth } from '../../model/routes/route.ts';
 import { ONE_OFF_LABEL, originOf } from '../../model/stack/one-off.ts';
-import { namedForms } from '../../model/volumes/directories.ts';
+import { namedForms, isSameHome, NO_HOME } from '../../model/volumes/directories.ts';
 import { COPY_LABEL, copyPartsOf, copiesOf } from '../../model/stack/file-copies.ts';
 import { neededSecretIdsOf } from '../../model/file-references.ts';
+import { hasMoved } from '../state/directories.ts';
+import { managedVolumesNamed } from '../state/managed-volumes.ts';
 
 function inContainers({ task }: ServiceSpec, needsOf: (container: ContainerSpec) => Need[]): Need[] {
   return [
@@ -76,7 +78,22 @@ export function indirectAccess(state: ProposedState, spec: ServiceSpec): Need[] 
       ? []
       : [{ ...need('volume', original), why: `${volume} was created with ${origin.access}` }];
   });
-  return [...below('task.networks', networks), ...volumes];
+  const paths = inVolumes(spec, (volume, mount) => formerPathNeeds(state, volume, mount));
+  return [...below('task.networks', networks), ...volumes, ...paths];
+}
+
+/** A move puts the files of a host path into a volume, and a restore into kept data. They still need the path's grant. */
+function formerPathNeeds({ view }: ProposedState, pattern: string, { source }: Mount): Need[] {
+  const known = pattern.includes('*')
+    ? [...view.all('managedVolume')].filter(({ name }) => mayOverlap(pattern, name))
+    : managedVolumesNamed(view, pattern);
+  return known.flatMap((one) => {
+    const { name, directory } = one;
+    if (directory === undefined || isSameHome(directory.home, NO_HOME)) return [];
+    if (source === name && !hasMoved(one)) return [];
+    const why = `${name} has the files of that path`;
+    return bindNeeds(literalPath(directory.path), true).map((it) => ({ ...it, why }));
+  });
 }
 
 /** It goes by the name alone: a short one falls to a service outside the stack once the stack's own is removed. */

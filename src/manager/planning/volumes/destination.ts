@@ -62,7 +62,7 @@ function pathTieOf(view: StateView, { nodeId, names }: VolumeGroup): string | nu
   for (const name of names) {
     const known = [...liveVolumes(view, name), ...view.derived(volumeIndex).records(name)];
     if (isHostPathOn(view, name, nodeId))
-      return `${name} is a path of its node, which no task would follow; a backup can be restored with --as`;
+      return `${name} is a path of its node, which no task would follow: only the directories that "swarmd up" has named can move. A backup can be restored with --as`;
     const { home, path = '' } = known.find((one) => one.nodeId === nodeId)?.directory ?? {};
     if (isLost(source) || !isHome(home, source)) continue;
     const running = new Set([...view.tasksOfNode(nodeId)].filter(isLive).map(({ serviceId }) => serviceId));

@@ -175,3 +175,22 @@ test("reading a backup's files takes the role, the stack and the grant of its pa
   for (const denied of [read('deployer', ['shop']), read('operator', null)])
     assert.throws(denied, /needs bind=\/srv\/shop\/data/);
 });
+
+test('the volumes into which its files were moved or set aside need the grant of its path', async () => {
+  const rig = await started();
+  await rig.run({ kind: 'move', name, to: N2 });
+  const service = rig.cluster.service();
+  for (const source of [name, `${name}.kept-20270101-000000`, `${name}.kept-20270101-00000{{.Task.Slot}}`]) {
+    const task = makeTaskSpec({
+      container: { mounts: [{ type: 'volume', source, target: '/a', readOnly: true }] },
+    });
+    const needs = new ServiceNeeds(new ProposedState(rig.view), true).ofService({
+      ...service,
+      spec: { ...service.spec, task },
+    });
+    assert.ok(
+      needs.some(({ grant }) => grant?.value === '/srv/shop/data'),
+      source,
+    );
+  }
+});
