@@ -209,7 +209,8 @@ test('large files shorten the history', async (t) => {
     const object = store.get(table, id);
     return object?.spec?.data === undefined ? object : { ...object, spec: { ...object.spec, data } };
   };
-  const deleted = addRevisions({ get } as StateView, 'shop', [], [], () => '').flatMap((action) =>
+  const view = { get, count: store.count.bind(store), derived: store.derived.bind(store) } as StateView;
+  const deleted = addRevisions(view, 'shop', [], [], () => '').flatMap((action) =>
     action.kind === 'delete' && action.table === 'revision' ? action.id : [],
   );
   assert.deepEqual(deleted, ['shop/1', 'shop/2']);
