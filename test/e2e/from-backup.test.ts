@@ -155,7 +155,7 @@ test('a volume without a backup starts empty only once it is abandoned', async (
   assert.equal(await inTask(manager, 'shop_cache', 'ls /data'), '');
 });
 
-test('a service with files of its host waits for `up`, which keeps the restored data', async () => {
+test('a service whose directory and anonymous volume have no backup waits for `up`, which keeps the restored data', async () => {
   assert.deepEqual(
     (await manager.daemon.tasks('shop_files')).map(({ nodeId }) => nodeId),
     [''],

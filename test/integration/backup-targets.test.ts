@@ -14,6 +14,7 @@ import { CLUSTER_PATH, repositoryOf } from '../../src/model/volumes/target.ts';
 import { Restic } from '../../src/worker/volumes/restic/restic.ts';
 import type { Daemon } from '../e2e/lib/daemon.ts';
 import { LocalCluster, NODE_FLAGS } from './lib/cluster.ts';
+import { type NodeId } from '../../src/model/ids.ts';
 
 const cluster = new LocalCluster();
 const url = join(cluster.place.directory, 'target');
@@ -50,7 +51,7 @@ test('a target is stored only if it can be used', async () => {
   ]);
   assert.match(stderr, /must be shared storage.*Keep it outside the cluster/s);
   await assert.rejects(manager.call('backup-target.save', { name }), /takes volumes only/);
-  assert.match(String((await manager.call('backup-target.flush', {})).warnings), /only restic can restore/);
+  assert.match(String((await manager.call('backup-target.flush', {})).warnings), /but no service or secret/);
   await manager.call('backup-target.remove', { name });
   await assert.rejects(create({}), /needs its --key-file/);
   assert.match(String((await create({ key })).warnings), /was used before/);
@@ -83,6 +84,26 @@ test('a failed save is shown until one succeeds', async () => {
   assert.match(await manager.run('backup-target', 'ls'), /failing: .*has no directory/);
   renameSync(`${url}.gone`, url);
   assert.equal((await manager.call('backup-target.save', { name })).clusterFailure, undefined);
+});
+
+test('a new address is tried first', async () => {
+  const update = (to: string) => manager.cli(['backup-target', 'update', name, '--url', to]);
+  const moved = `${url}.moved`;
+  mkdirSync(moved);
+  assert.match((await update(moved)).stderr, /copy them there first/);
+  assert.match((await update(`${url}2`)).stderr, /key|password/);
+  assert.deepEqual(
+    [readdirSync(moved), (await manager.call('backup-target.inspect', { name })).url],
+    [[], url],
+  );
+  for (const [from, to] of [
+    [url, moved],
+    [moved, url],
+  ] as const) {
+    renameSync(from, to);
+    assert.equal((await update(to)).code, 0);
+    assert.equal((await manager.call('backup-target.inspect', { name })).url, to);
+  }
 });
 
 test('every change and each look at the key is audited, without the key', async () => {
@@ -166,4 +187,33 @@ test('a save repairs that damage, and a new repository ends what it cannot repai
   await manager.run(...save, '--new-repository');
   assert.equal((await manager.call('backup-target.list', {}))[0]?.conditions, undefined);
   assert.deepEqual((await fetchBackup(directory, restic, { url, key, credentials: {} }, signal)).notes, []);
+});
+
+test('a target lists its backups for whoever adds it again', async ({ signal }) => {
+  const stored = await manager.call('backup-target.inspect', { name });
+  const place = {
+    name: 'data',
+    stack: '',
+    nodeId: 'gone' as NodeId,
+    hostname: 'gone',
+    runtime: 'docker',
+  } as const;
+  const capture = { snapshot: 'a', at: 1, sizeBytes: 1, operationId: 'o' };
+  const catalogue = {
+    clusterId: 'other',
+    volumes: [{ ...place, id: 'v', labels: {}, epoch: 1, backupEpoch: 1 }],
+    backups: [
+      { ...capture, id: 'b', meta: stored.meta, volumeId: 'v', target: 'theirs', path: 'volumes/data/v-1' },
+    ],
+  };
+  const theirs = { ...stored, key, credentials: {}, recoveredAt: 1 };
+  await clusterArchive(directory, restic, { linkInto: async () => {} }).writeCatalogue(
+    theirs,
+    catalogue,
+    signal,
+  );
+  await manager.call('backup-target.remove', { name, force: true });
+  const { warnings } = await manager.call('backup-target.create', { name, url, key, clusterSchedule: '' });
+  assert.match(warnings.at(-1) ?? '', /lists 1 backup of 1 volume/);
+  assert.match(await manager.run('volume', 'backups', 'data'), /offsite/);
 });

@@ -14,7 +14,7 @@ const SUBJECTS: Subjects = {
   'Slots, updates and fencing': [47, 68, 74, 89, 90, 120, 133, 135, 137],
   'Jobs, autoscaling and frameworks': [18, 20, 69, 85, 86, 87],
   'Pods and tasks on a node': [22, 40, 48, 75, 119, 121],
-  Volumes: [33, 76, 101, 144, 146, 147, 148],
+  Volumes: [33, 76, 101, 144, 146, 147, 148, 149],
   Images: [51, 129],
   'Nodes and their failures': [14, 16, 27, 34, 35, 103, 105, 106, 107, 108, 136],
   'Large clusters': [25, 81, 82, 83, 95, 126, 128, 132],

@@ -93,7 +93,10 @@ function registerCreate(group: SwarmdCommand, run: Run): void {
   const command = withSettings(group.sub('create', 'check a bucket, server or directory, and add it'))
     .argument('<name>', 'name')
     .argument('<url>', 's3:ENDPOINT/BUCKET, sftp:USER@HOST:/PATH or an absolute directory')
-    .value('--key-file <file>', 'encrypt with this key instead of a new one; - reads standard input');
+    .value(
+      '--key-file <file>',
+      'use this key, and list the backups that it opens there; - reads standard input',
+    );
   runWithApi(command, run, async (api, cli, [name = '', url = '']) => {
     const { keyFile } = command.opts<{ keyFile?: string }>();
     const key = keyFile === undefined ? {} : { key: decodeText(await readContent(cli, keyFile)).trim() };
@@ -159,9 +162,11 @@ function registerReads(group: SwarmdCommand, run: Run): void {
 }
 
 function registerUpdate(group: SwarmdCommand, run: Run): void {
-  const command = withSettings(group.sub('update', "change a target's settings")).argument('<name>', 'name');
+  const command = withSettings(group.sub('update', "change a target's settings"))
+    .argument('<name>', 'name')
+    .value('--url <url>', 'the address to which its files have moved; it is tried first');
   runWithApi(command, run, async (api, cli, [name = '']) => {
-    const settings = settingsOf(command);
+    const settings = { ...settingsOf(command), ...compact({ url: command.opts<{ url?: string }>().url }) };
     if (Object.keys(settings).length === 0)
       throw new UsageError('give --credentials, --default or another setting to change', fullName(command));
     const { warnings = [], ...target } = await api.call('backup-target.update', { name, ...settings });

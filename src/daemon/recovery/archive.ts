@@ -1,5 +1,6 @@
 /**
  * The cluster's repository at a backup target. A snapshot has `state`, and `images/` as a node stores them.
+ * At a target for volumes only, it has just `catalogue`.
  * Invariants:
  * - The state is encrypted before it touches the disk.
  * - Other clusters may write there too, so only this cluster's snapshots are forgotten.
@@ -25,7 +26,14 @@ import {
 import type { ClusterArchive } from '../../manager/controllers/backup-targets/archive.ts';
 import { retained } from '../../model/volumes/retention.ts';
 import type { SnapshotInPieces } from '../../model/api.ts';
-import { backupTags, chooseBackup, tagOf, writerTag } from './saved-states.ts';
+import {
+  backupTags,
+  chooseBackup,
+  tagOf,
+  writerTag,
+  catalogueTag,
+  type ClusterBackup,
+} from './saved-states.ts';
 import type { BackupTarget } from '../../model/volumes/objects.ts';
 import { type BackupSource, CLUSTER_PATH, repositoryOf } from '../../model/volumes/target.ts';
 import { Sealer } from '../../raft/storage/encryption.ts';
@@ -35,8 +43,15 @@ import { ImageStore } from '../../worker/images/store.ts';
 import type { CallOptions } from '../../worker/volumes/restic/command.ts';
 import type { Restic } from '../../worker/volumes/restic/restic.ts';
 import { decodeSnapshotFile, encodeSnapshotFile, type SnapshotFile } from './snapshot-file.ts';
+import { readable } from './restore.ts';
+import { Store } from '../../manager/state/store.ts';
+import { type Catalogue, catalogueOf } from '../../manager/controllers/backup-targets/catalogue.ts';
 
 const STAGING = 'cluster-backup';
+/** The most clusters whose lists are read. Each also lists what it took over from earlier ones. */
+const WRITERS_MAX = 4;
+/** Pruning locks the repository, so this many outdated catalogues go together. */
+const CATALOGUES_MAX = 10;
 
 function sealerOf(key: string): Sealer {
   return new Sealer({ keys: [createHmac('sha256', key).update('state').digest()], isSealing: true });
@@ -73,6 +88,69 @@ function damaged({ id }: Pick<BackupTarget, 'id'>, damage: string): SwarmdError 
   );
 }
 
+function listings(
+  dataDir: string,
+  restic: Restic,
+): Pick<ClusterArchive, 'snapshots' | 'writeCatalogue' | 'readCatalogues'> {
+  const read = async (target: BackupTarget, one: ClusterBackup, signal: AbortSignal): Promise<Catalogue> => {
+    await using staged = await scratch(join(dataDir, STAGING, `from-${target.id}-${one.id}`));
+    const name = tagOf(one, 'catalogue') === '' ? 'state' : 'catalogue';
+    await restic.restore(repositoryOf(target, CLUSTER_PATH), one.id, staged.path, {
+      signal,
+      include: [name],
+    });
+    if (name === 'catalogue') return JSON.parse(await readFile(join(staged.path, name), 'utf8')) as Catalogue;
+    const store = new Store();
+    store.load(readable(await openState(staged.path, target.key, '')));
+    return catalogueOf(store, tagOf(one, 'target'));
+  };
+  return {
+    async snapshots(target, path, signal) {
+      try {
+        return (await restic.snapshots(repositoryOf(target, path), { signal })).map(({ id }) => id);
+      } catch (error) {
+        if (hasCode(error, 'NOT_FOUND')) return null;
+        throw hasCode(error, 'PERMISSION_DENIED') ? failedPrecondition(errorMessage(error)) : error;
+      }
+    },
+    async writeCatalogue(target, catalogue, signal) {
+      await using staged = await scratch(join(dataDir, STAGING, `to-${target.id}`));
+      await writeFile(join(staged.path, 'catalogue'), JSON.stringify(catalogue), { mode: 0o600 });
+      const [repository, tag] = [repositoryOf(target, CLUSTER_PATH), catalogueTag(target)];
+      const options = writerOptions(target, signal);
+      const earlier = (await restic.snapshots(repository, { signal })).filter(({ tags }) =>
+        tags.includes(tag),
+      );
+      await restic.backup(repository, staged.path, { ...options, tags: [tag] });
+      if (earlier.length >= CATALOGUES_MAX)
+        await restic.forget(
+          repository,
+          earlier.map(({ id }) => id),
+          { ...options, prunes: true },
+        );
+    },
+    async readCatalogues(target, signal) {
+      const all = await restic.snapshots(repositoryOf(target, CLUSTER_PATH), { signal });
+      const byWriter = new Map(all.map((one) => [tagOf(one, 'since') || tagOf(one, 'catalogue'), one]));
+      byWriter.delete('');
+      const latest = [...byWriter.values()].sort((a, b) => b.at - a.at).slice(0, WRITERS_MAX);
+      return await Promise.allSettled(latest.map((one) => read(target, one, signal)));
+    },
+  };
+}
+
+async function openState(directory: string, key: string, advice: string): Promise<SnapshotFile> {
+  // A repair leaves a state without the data that it had lost.
+  const sealed = await readFile(join(directory, 'state')).catch(ignoreMissing);
+  const opened = sealed && sealerOf(key).open(sealed, 0);
+  const file = opened && decodeSnapshotFile(await promisify(gunzip)(opened));
+  if (file?.ok) return file.value;
+  throw new SwarmdError(
+    'CORRUPT',
+    `the saved state cannot be used: ${file?.reason ?? 'it is damaged'}${advice}`,
+  );
+}
+
 export function clusterArchive(
   dataDir: string,
   restic: Restic,
@@ -80,6 +158,7 @@ export function clusterArchive(
 ): ClusterArchive {
   const repository = (target: BackupTarget) => repositoryOf(target, CLUSTER_PATH);
   return {
+    ...listings(dataDir, restic),
     async open(target, signal) {
       const exists = await restic.exists(repository(target), { signal }).catch((error: unknown) => {
         if (!hasCode(error, 'PERMISSION_DENIED')) throw error;
@@ -176,15 +255,7 @@ export async function fetchBackup(
         `${errorMessage(error)}; try a state before ${new Date(backup.at).toISOString()} with --at`,
       );
     });
-  // A repair leaves a state without the data that it had lost.
-  const sealed = await readFile(join(staged.path, 'state')).catch(ignoreMissing);
-  const opened = sealed && sealerOf(source.key).open(sealed, 0);
-  const file = opened && decodeSnapshotFile(await promisify(gunzip)(opened));
-  if (!file?.ok)
-    throw new SwarmdError(
-      'CORRUPT',
-      `the saved state cannot be used: ${file?.reason ?? 'it is damaged'}; try an earlier one with --at`,
-    );
+  const file = await openState(staged.path, source.key, '; try an earlier one with --at');
   // Every save shares the packs of an image, so one that is damaged must not cost the cluster.
   await restic.restore(repository, backup.id, staged.path, { signal }).catch((error: unknown) => {
     if (!hasCode(error, 'CORRUPT')) throw error;
@@ -193,7 +264,7 @@ export async function fetchBackup(
   const images = await intactImages(new ImageStore(join(staged.path, 'images')));
   await rm(join(dataDir, 'images'), { recursive: true, force: true });
   await rename(join(staged.path, 'images'), join(dataDir, 'images'));
-  return { file: file.value, snapshot: backup.id, target: tagOf(backup, 'target'), images, notes };
+  return { file, snapshot: backup.id, target: tagOf(backup, 'target'), images, notes };
 }
 
 /** Reading a damaged layer deletes it. */

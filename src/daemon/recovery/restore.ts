@@ -99,7 +99,7 @@ export async function restoreSnapshot(
   }
 }
 
-function readable({ state, checksumOk }: SnapshotFile): StoreContents {
+export function readable({ state, checksumOk }: SnapshotFile): StoreContents {
   if (!checksumOk) {
     throw new SwarmdError(
       'CORRUPT',

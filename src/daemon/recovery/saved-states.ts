@@ -15,11 +15,16 @@ export function writerTag({ meta, recoveredAt }: BackupTarget): string {
   return `since=${recoveredAt ?? meta.createdAt}`;
 }
 
+/** Marks a snapshot that has only a list of backups. Without a writer's tag, no recovery takes it for a state. */
+export function catalogueTag(target: BackupTarget): string {
+  return writerTag(target).replace('since', 'catalogue');
+}
+
 export function backupTags(target: BackupTarget, clusterId: string): string[] {
   return [writerTag(target), `cluster=${clusterId}`, `target=${target.id}`];
 }
 
-export function tagOf({ tags }: ClusterBackup, name: 'since' | 'cluster' | 'target'): string {
+export function tagOf({ tags }: ClusterBackup, name: 'since' | 'cluster' | 'target' | 'catalogue'): string {
   return tags.find((tag) => tag.startsWith(`${name}=`))?.slice(name.length + 1) ?? '';
 }
 

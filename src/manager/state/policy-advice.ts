@@ -4,13 +4,14 @@ import { formatDuration } from '../../model/quantities.ts';
 import { PAUSE_MS_MAX } from '../../model/volumes/policy.ts';
 import type { DataItem } from './data-list.ts';
 import type { StateView } from './view.ts';
-import { managedVolumesNamed, namesVolume } from './managed-volumes.ts';
+import { namesVolume } from './managed-volumes.ts';
 import { allMounts } from '../../model/volumes/directories.ts';
 import { isNamedVolume } from '../../model/volumes/mounts.ts';
 import { mountSource } from '../../model/volumes/policy-rules.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { claimOfVolume } from './volume-claims.ts';
 import { kubernetesIndex } from './kubernetes-index.ts';
+import { volumeArgument } from './volume-commands.ts';
 
 /** One change, as a compose key without its `x-`, and as an option of `--volume-policy`. */
 export interface PolicyChange {
@@ -58,8 +59,6 @@ export function policyAdvice(
   return `set "x-${key}: ${value}" on ${place}${mount}, and deploy`;
 }
 
-/** It names the node only if several have a volume of the name. */
-export function backupCommand(view: StateView, { name, nodeId }: Pick<DataItem, 'name' | 'nodeId'>): string {
-  const isShared = managedVolumesNamed(view, name).some((one) => !one.removed && one.nodeId !== nodeId);
-  return `swarmd volume backup ${name}${isShared ? ` --node ${nodeId}` : ''}`;
+export function backupCommand(view: StateView, data: Pick<DataItem, 'name' | 'nodeId'>): string {
+  return `swarmd volume backup ${volumeArgument(view, data)}`;
 }

@@ -24,6 +24,7 @@ import {
   liveVolumesOn,
   managedVolume,
   managedVolumesNamed,
+  openOperationOf,
 } from './managed-volumes.ts';
 import { dataOf, type TaskData } from './task-data.ts';
 import type { StateView } from './view.ts';
@@ -32,6 +33,7 @@ import { doubtOf, doubtText } from './volume-doubts.ts';
 import { policyOf, hasOwnProtection, captureOf, dataAt, policyStart } from './volume-policy.ts';
 import { backupCommand, longerPause, policyAdvice } from './policy-advice.ts';
 import { formatDuration } from '../../model/quantities.ts';
+import { restoreCommand, volumeArgument } from './volume-commands.ts';
 
 /** A backup or copy may be late by one period, within these limits. */
 const GRACE_MS_MIN = 60_000;
@@ -118,7 +120,7 @@ function hookRisks(view: StateView, volume: ManagedVolume): Risk[] {
     message: `a post_backup hook for volume ${name} on ${hostname} has not passed, so its application may still be locked`,
     hint: isOwed
       ? "the node retries it while the service has a task there; the node's log has the error"
-      : `the volume has left the node of that hook; "swarmd volume backup ${name}" runs both hooks again`,
+      : `the volume has left the node of that hook; "swarmd volume backup ${volumeArgument(view, volume)}" runs both hooks again`,
   };
   return [{ fromMs: -Infinity, condition }];
 }
@@ -283,11 +285,16 @@ export function contentLoss(view: StateView, volume: ManagedVolume): VolumeCondi
   const isRefilled = content.loss === 'Refilled';
   const isEarlier = hasBackupsAfterLoss(volume);
   const backup = isEarlier ? view.get('volumeBackup', volume.keptBackup ?? '') : lastGoodBackup(view, id);
-  const restore = isEarlier ? ` --backup ${backup?.id}" for the backup before that` : '" for its last backup';
   const ways = [
-    ...(copiesOf(view, volume).length > 0 ? [`"swarmd volume failover ${name}" for its last copy`] : []),
-    ...(backup ? [`"swarmd volume restore ${name}${restore}`] : []),
-    `"swarmd volume accept ${name}" to go on with what it has now`,
+    ...(usableCopies(view, volume).length > 0
+      ? [`"swarmd volume failover ${volumeArgument(view, volume)}" for its last copy`]
+      : []),
+    ...(backup
+      ? [
+          `"${restoreCommand(view, volume, backup)}" for ${isEarlier ? 'the backup before that' : 'its last backup'}`,
+        ]
+      : []),
+    `"swarmd volume accept ${volumeArgument(view, volume)}" to go on with what it has now`,
   ];
   return {
     type: 'VolumeLost',
@@ -318,11 +325,19 @@ function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
   const [copy] = usableCopies(view, volume);
   const backup = lastGoodBackup(view, id);
   const hasFailed = volume.failures.restore !== undefined;
+  const open = openOperationOf(view, id);
+  // A second operation would be refused.
+  const awaited = volume.awaitsRecovery && 'the recovery restores it as soon as a node can';
+  const comeback = open?.epoch === undefined ? awaited : `its ${open.kind} is in progress`;
   const ways = [
     'bring the machine back',
-    ...(copy ? [`run "swarmd volume failover ${name}" for a copy that is ${ageText(copy.at, nowMs)}`] : []),
+    ...(copy
+      ? [
+          `run "swarmd volume failover ${volumeArgument(view, volume)}" for a copy that is ${ageText(copy.at, nowMs)}`,
+        ]
+      : []),
     ...(backup
-      ? [`run "swarmd volume restore ${name}" for a backup that is ${ageText(backup.at, nowMs)}`]
+      ? [`run "${restoreCommand(view, volume, backup)}" for a backup that is ${ageText(backup.at, nowMs)}`]
       : []),
   ];
   return {
@@ -331,7 +346,9 @@ function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
       type: 'VolumeLost',
       reason: isRemoved ? 'NodeRemoved' : 'NodeDown',
       message: `volume ${name} is on ${hostname}, which ${isRemoved ? 'was removed' : 'is down'}${hasFailed ? ', and its restore failed' : ''}`,
-      hint: (hasFailed ? `"swarmd volume inspect ${name}" shows the error; ` : '') + ways.join(', or '),
+      hint:
+        (hasFailed ? `"swarmd volume inspect ${name}" shows the error; ` : '') +
+        (comeback ?? ways.join(', or ')),
     },
   };
 }
@@ -346,4 +363,18 @@ export function recoveryOf(
   if (volume === undefined) return {};
   if (copiesOf(view, volume).length > 0) return { recovery: 'failover' };
   return lastGoodBackup(view, volume.id) === undefined ? {} : { recovery: 'restore' };
+}
+
+/** What brings the volume's data back without its node now. A copy on a node that is down does not. */
+export function comebackOf(
+  view: StateView,
+  name: string,
+  nodeId: string,
+): { readonly from: 'copy' | 'backup'; readonly command: string } | undefined {
+  const volume = managedVolume(view, name, nodeId);
+  if (volume === undefined) return undefined;
+  if (usableCopies(view, volume).length > 0)
+    return { from: 'copy', command: `swarmd volume failover ${volumeArgument(view, volume)}` };
+  const backup = lastGoodBackup(view, volume.id);
+  return backup && { from: 'backup', command: restoreCommand(view, volume, backup) };
 }

@@ -10,7 +10,12 @@ import {
 } from '../../model/placement/local-volumes.ts';
 import { anonymousPrefix, parseAnonymous } from '../../model/stack/project.ts';
 import { isTemplate } from '../../model/task-template.ts';
-import { type ManagedVolume, type VolumeOperation, awaitsSettingAside } from '../../model/volumes/objects.ts';
+import {
+  type ManagedVolume,
+  type VolumeOperation,
+  awaitsSettingAside,
+  isRecoveryRestore,
+} from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { lastNodeOf } from './anonymous-volumes.ts';
@@ -27,6 +32,7 @@ import { hostnameOf } from './hostname.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from './task-data.ts';
 import { hostData } from '../../model/placement/host-paths.ts';
 import { claimHold } from './volume-claims.ts';
+import { volumeArgument } from './volume-commands.ts';
 
 /** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
 export function mountKeys(task: Task): string[] {
@@ -75,7 +81,7 @@ export function mayHaveCurrentCopy(view: StateView, node: ClusterNode, name: str
 export function isStale(view: StateView, operation: VolumeOperation): boolean {
   if (operation.isStale) return true;
   const [cluster] = view.all('cluster');
-  if (cluster?.recovery === undefined || operation.cause === 'recovery') return false;
+  if (cluster?.recovery === undefined || isRecoveryRestore(operation)) return false;
   return operation.meta.createdAt < (cluster.recovery.since ?? Infinity);
 }
 
@@ -97,7 +103,7 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
     const operation = openOperationOf(view, volume.id);
     // On every node, since the owner's machine may have a new id.
     if (operation !== undefined && isInDoubt(view, operation))
-      return `node ${hostnameOf(view, operation.toNode)} may have newer data of ${volume.name}, from a ${operation.kind} before the cluster's recovery; to go on without that, run "swarmd volume cancel ${volume.name}"`;
+      return `node ${hostnameOf(view, operation.toNode)} may have newer data of ${volume.name}, from a ${operation.kind} before the cluster's recovery; to go on without that, run "swarmd volume cancel ${volumeArgument(view, volume)}"`;
     if (operation !== undefined && closes(operation, volume, nodeId))
       return `the ${operation.kind} of ${volume.name} is in progress`;
     const doubt = doubtOf(view, volume);

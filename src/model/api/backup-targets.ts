@@ -34,9 +34,13 @@ export const backupTargetContracts = about('backupTarget', {
     'change',
     { locks: 'none', level: [LEVEL_0_3, 'a backup target'] },
   ),
-  'backup-target.update': onLeader<Settings, BackupTargetView & Partial<Warned>>('admin', 'change', {
-    locks: 'none',
-  }),
+  'backup-target.update': onLeader<Settings & { url?: string }, BackupTargetView & Partial<Warned>>(
+    'admin',
+    'change',
+    {
+      locks: 'none',
+    },
+  ),
   'backup-target.save': onLeader<{ name: string; newRepository?: boolean }, BackupTargetView & Warned>(
     'admin',
     'change',

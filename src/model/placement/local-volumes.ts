@@ -180,13 +180,13 @@ export type TaskWithVolumes = Task & {
 };
 
 /** How to go on without the data of required volumes. */
-export function abandonAdvice(names: readonly string[]): string {
-  return `to start without the data, run "swarmd volume abandon ${names.join(' ')}"`;
+export function abandonAdvice(names: readonly string[], flags = ''): string {
+  return `to start without the data, run "swarmd volume abandon ${names.join(' ')}${flags}"`;
 }
 
 /** The reason of a task whose required volume no longer exists on `place`. */
-export function deletedVolumeText(name: string, place: string): string {
-  return `waiting for volume ${name}, which was deleted from ${place}: restore it or, ${abandonAdvice([name])}`;
+export function deletedVolumeText(name: string, place: string, flags = ''): string {
+  return `waiting for volume ${name}, which was deleted from ${place}: restore it or, ${abandonAdvice([name], flags)}`;
 }
 
 /** Whether two tasks of one slot use the same volume when they run on the same node. */

@@ -28,7 +28,7 @@ export interface BackupTarget {
   readonly key: string;
   /** By the names that target.ts allows, such as `AWS_ACCESS_KEY_ID`. */
   readonly credentials: Labels;
-  /** When the credentials were last replaced. */
+  /** When the address or the credentials were last replaced. */
   readonly rotatedAt?: number;
   /** At most one target has it. */
   readonly default?: DefaultBackup;
@@ -168,6 +168,15 @@ export interface ManagedVolume {
   readonly isUnconfirmed?: true;
   /** The cluster came back from a backup, and this data has yet to. */
   readonly awaitsRecovery?: true;
+  /** Set while a recovery from a backup decides where the data is. */
+  readonly recovered?: {
+    /** Its node in the former cluster. */
+    readonly from: NodeId;
+    /** The node that got the services which were pinned there, and follow no data. */
+    readonly anchor?: NodeId;
+    /** When it came onto its present node. */
+    readonly at?: number;
+  };
   /** Its earlier owners, and when the last task before the last change of its data was created. */
   readonly left?: { readonly nodeIds: readonly NodeId[]; readonly lastTaskAt: number };
   /** For each kind, the last failure since a success. */
@@ -191,6 +200,8 @@ export interface VolumeBackup extends Capture {
   readonly path: string;
   /** The log index at which it was recorded, which orders backups whatever the clocks did. */
   readonly index?: number;
+  /** It was found at a target that was added again, in a repository that another cluster may still use. */
+  readonly isInherited?: true;
   /** A person asked for it. */
   readonly isManual?: true;
   /** It was made under the default target's `keep`, which expires no other backups. */
@@ -260,6 +271,11 @@ export interface VolumeOperation {
 
 export function hasEnded({ phase }: Pick<VolumeOperation, 'phase'>): boolean {
   return phase === 'done' || phase === 'failed';
+}
+
+/** Whether it brings back data of a cluster that was lost. */
+export function isRecoveryRestore({ kind, cause }: VolumeOperation): boolean {
+  return kind === 'restore' && cause === 'recovery';
 }
 
 export function holdsTasks({ phase }: VolumeOperation): boolean {

@@ -37,6 +37,9 @@ export class Archive {
         this.saved.set(snapshot, state.index);
         return { snapshot, missing: [] };
       },
+      snapshots: () => Promise.resolve(null),
+      writeCatalogue: reach,
+      readCatalogues: () => Promise.resolve([]),
       verify: reach,
       prune: reach,
     };

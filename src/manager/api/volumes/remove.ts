@@ -34,6 +34,7 @@ import { reportsVolume } from '../../state/volume-index.ts';
 import { isBeingRead } from '../../controllers/volumes/core/retention.ts';
 import { recordedHome } from '../../state/anonymous-records.ts';
 import { hostPathsNamed } from '../../state/data-list.ts';
+import { cancelAdvice } from '../../state/volume-commands.ts';
 
 /** The pattern of `data-{{.Task.Slot}}` would also fit the names of its kept data. */
 function fits(pattern: string, name: string): boolean {
@@ -92,7 +93,7 @@ function obstacleOf(view: StateView, name: string, nodeId: NodeId, isChosen: boo
   const open = operationsOn(view, name, nodeId).find((one) => !isRoutine(one));
   return open === undefined
     ? null
-    : `its ${open.kind} has not ended; wait, or run "swarmd volume cancel ${name}"`;
+    : `its ${open.kind} has not ended; wait${cancelAdvice(view, open, { name, nodeId: open.fromNode })}`;
 }
 
 /** The files of backups stay: the cluster from which this one was recovered may need them. */

@@ -6,6 +6,7 @@ import {
   type FailureKind,
   type ManagedVolume,
   type VolumeOperation,
+  isRecoveryRestore,
 } from '../../../model/volumes/objects.ts';
 import type { ManagedVolumeView, VolumeOperationView } from '../../../model/volumes/views.ts';
 import { reported } from '../../access/shown.ts';
@@ -34,7 +35,7 @@ export function operationView(
     operation.epoch !== undefined &&
     !operation.isNew &&
     !first?.removed &&
-    cause !== 'recovery' &&
+    !isRecoveryRestore(operation) &&
     phase !== 'failed';
   return {
     id,

@@ -43,7 +43,9 @@ import { defaultTarget } from '../../state/volume-policy.ts';
 import { claimsWithPolicies } from '../../state/volume-claims.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { REPAIRED_TEXT } from '../../../model/volumes/checks.ts';
-import { requireLevel } from '../../state/feature-levels.ts';
+import { requireLevel, clusterLevel } from '../../state/feature-levels.ts';
+import { type Catalogue, catalogueOf, inBatches, planListing } from './catalogue.ts';
+import { planNewAddress, tryAddress } from './new-address.ts';
 
 export interface TargetContext extends ApiContext {
   /** Only on the leader. */
@@ -91,6 +93,11 @@ function withSchedule(target: BackupTarget, schedule: string | undefined): Backu
   return { ...target, cluster: { schedule, keep: cluster?.keep ?? DEFAULT_RETENTION } };
 }
 
+function requireFreeAddress(view: StateView, { id, url }: BackupTarget): void {
+  const same = [...view.all('backupTarget')].find((one) => one.id !== id && one.url === url);
+  if (same !== undefined) throw new SwarmdError('ALREADY_EXISTS', `backup target ${same.id} is at ${url}`);
+}
+
 function requireNew(view: StateView, { id, url, key }: BackupTarget): void {
   const problems: string[] = [];
   checkFileObjectName(id, 'name', problems);
@@ -107,6 +114,36 @@ function requireNew(view: StateView, { id, url, key }: BackupTarget): void {
     );
 }
 
+/** Returns the warnings. Not cancellable, since nothing would list the rest. */
+async function listEarlierBackups(
+  context: TargetContext,
+  { id, cluster }: BackupTarget,
+  found: readonly PromiseSettledResult<Catalogue>[],
+): Promise<string[]> {
+  const { view, random, nowMs } = context;
+  const catalogues = found.flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
+  for (const batch of catalogues.flatMap(inBatches))
+    await commitLatest(
+      context,
+      () => planListing(view, id, batch, nowMs(), random),
+      new AbortController().signal,
+    );
+  const { backups, volumes } = catalogueOf(view, id);
+  const warnings = [
+    `the target was used before, and lists ${counted(backups.length, 'backup')} of ${counted(volumes.length, 'volume')}; see "swarmd volume ls"`,
+    ...found.flatMap((one) =>
+      one.status === 'rejected'
+        ? `a list of further backups there cannot be read: ${errorMessage(one.reason)}`
+        : [],
+    ),
+  ];
+  if (cluster && catalogues.some(({ clusterId }) => view.get('cluster', clusterId) === undefined))
+    warnings.push(
+      'another cluster has saved itself there too, so a recovery will ask you to choose with --at',
+    );
+  return warnings;
+}
+
 async function createTarget(
   context: TargetContext,
   params: ApiParams<'backup-target.create'>,
@@ -121,6 +158,11 @@ async function createTarget(
   const object = withDefault(view, plain, params, context.nowMs());
   requireNew(view, object);
   const wasUsed = await saverOf(context).archive.open(object, signal).catch(targetFailed);
+  const isListed = wasUsed && clusterLevel(view) >= LEVEL_0_4;
+  const found = isListed
+    ? await saverOf(context).archive.readCatalogues(object, signal).catch(targetFailed)
+    : [];
+  signal.throwIfAborted();
   const warnings = defaultWarnings(view, object);
   const build = (): Action[] => {
     requireNew(view, object);
@@ -132,7 +174,8 @@ async function createTarget(
     warnings.push(
       `${url} must be shared storage that every node mounts at this path; on a node's own disk, backups are lost with that node`,
     );
-  if (wasUsed)
+  if (isListed) warnings.push(...(await listEarlierBackups(context, object, found)));
+  else if (wasUsed)
     warnings.push(
       'the target was used before. Its earlier backups stay, but this cluster does not list them; "swarmd init --from-backup" brings them back',
     );
@@ -141,29 +184,41 @@ async function createTarget(
 
 async function updateTarget(
   context: TargetContext,
-  { name, credentials: secret, clusterSchedule, ...settings }: ApiParams<'backup-target.update'>,
+  { name, url: given, credentials: secret, clusterSchedule, ...settings }: ApiParams<'backup-target.update'>,
   signal: AbortSignal,
 ): Promise<ApiResult<'backup-target.update'>> {
   const { view } = context;
-  const credentials = secret === undefined ? undefined : credentialsIn(view, secret);
+  const [before, url] = [findTarget(view, name), given?.replace(/\/$/, '')];
+  const kept = url?.startsWith('/') ? {} : undefined;
+  const credentials = secret === undefined ? kept : credentialsIn(view, secret);
   const updated = (): BackupTarget => ({
     ...withDefault(view, withSchedule(findTarget(view, name), clusterSchedule), settings, context.nowMs()),
     ...(credentials && { credentials, rotatedAt: context.nowMs() }),
+    ...(url !== undefined && { url, rotatedAt: context.nowMs() }),
   });
-  if (credentials !== undefined) {
-    required(checkTarget(updated().url, credentials));
-    await saverOf(context).archive.open(updated(), signal).catch(targetFailed);
+  let found: ReadonlySet<string> | undefined;
+  if ((url ?? credentials) !== undefined) {
+    const [after, { archive }] = [updated(), saverOf(context)];
+    required(checkTarget(after.url, after.credentials));
+    requireFreeAddress(view, after);
+    if (url === undefined) await archive.open(after, signal).catch(targetFailed);
+    else found = await tryAddress(view, archive, [before, after], signal).catch(targetFailed);
   }
+  let losses: readonly string[] = [];
   const build = (): Action[] => {
     const object = updated();
+    if (found) requireFreeAddress(view, object);
+    const moved = found && planNewAddress(view, object, found, context.nowMs());
+    losses = moved?.warnings ?? [];
     return [
       { kind: 'update', table: 'backupTarget', object, expect: object.meta.version },
       ...takeOverDefault(view, object),
+      ...(moved?.actions ?? []),
     ];
   };
   const warnings = defaultWarnings(view, updated());
   await commitLatest(context, build, signal);
-  return { ...inspectTarget(context, { name }), warnings };
+  return { ...inspectTarget(context, { name }), warnings: [...warnings, ...losses] };
 }
 
 async function removeTarget(
@@ -269,11 +324,15 @@ async function flush(
   signal: AbortSignal,
 ): Promise<ApiResult<'backup-target.flush'>> {
   const { view } = context;
+  const [last] = [...view.all('volumeBackup')].sort((a, b) => b.meta.createdAt - a.meta.createdAt);
   const targets = [...view.all('backupTarget')].filter(({ cluster }) => cluster !== undefined);
+  // The saver logs a failure, and tries again.
+  if (last !== undefined && !targets.some(({ id }) => id === last.target))
+    await abortable(signal, async () => await context.saver?.saveCatalogue(last.target).catch(() => {}));
   if (targets.length === 0)
     return {
       warnings: [
-        "no target takes the cluster's state, so only restic can restore this backup if the cluster is lost",
+        "no target takes the cluster's state, so a new cluster could restore this backup, but no service or secret",
       ],
     };
   const saves = targets
@@ -288,7 +347,6 @@ async function flush(
           ],
         ),
     );
-  const [last] = [...view.all('volumeBackup')].sort((a, b) => b.meta.createdAt - a.meta.createdAt);
   const warnings = (await abortable(signal, () => Promise.all(saves))).flat();
   const names = targets.map(({ id }) => id);
   if (last !== undefined && !names.includes(last.target))

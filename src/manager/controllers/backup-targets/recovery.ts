@@ -1,16 +1,14 @@
 /**
  * Turns a saved state into that of a cluster whose machines are all gone, and says what is left to a person.
  * Invariants:
- * - All data of the former nodes becomes required, so no slot starts without it.
+ * - All data of the former nodes becomes required, so no slot starts without it, unless it has opted out.
  * - Nothing remains that would write to, or prune, the former cluster's repositories of volumes.
  */
 import { assert } from '../../../base/assert.ts';
 import { counted } from '../../../base/counted.ts';
 import type { Random } from '../../../base/random.ts';
 import { utcText } from '../../../model/cron.ts';
-import type { ClusterNode, Service } from '../../../model/objects.ts';
-import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
-import { immovablePath } from '../../../model/placement/host-paths.ts';
+import { type ClusterNode, type Service, type VolumeLocation } from '../../../model/objects.ts';
 import {
   abandonAdvice,
   localVolumeSources,
@@ -18,9 +16,8 @@ import {
   writtenSources,
   isAnonymousRecord,
 } from '../../../model/placement/local-volumes.ts';
-import type { TaskSpec } from '../../../model/spec.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
-import { parseAnonymous, PIN, withPins } from '../../../model/stack/project.ts';
+import { isPinnedTo } from '../../../model/stack/project.ts';
 import type { BackupSource } from '../../../model/volumes/target.ts';
 import type { BackupTarget, ManagedVolume, VolumeBackup } from '../../../model/volumes/objects.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
@@ -29,10 +26,10 @@ import { holdStart } from '../../planning/orchestrator/hold.ts';
 import { newPlanBuilder } from '../../planning/orchestrator/plan-builder.ts';
 import { changePins } from '../../planning/orchestrator/rejoined.ts';
 import { ownerOf } from '../../state/volume-locations.ts';
-import { volumeGroup, volumesOn } from '../../planning/volumes/group.ts';
+import { volumeGroup } from '../../planning/volumes/group.ts';
 import { nodeRemoval } from '../../cluster/membership/removal.ts';
 import type { Action } from '../../state/actions.ts';
-import { backupsOf, managedVolume } from '../../state/managed-volumes.ts';
+import { backupsOf, managedVolume, lastGoodBackup, liveVolumesOn } from '../../state/managed-volumes.ts';
 import { Store, type StoreContents } from '../../state/store.ts';
 import type { StateView } from '../../state/view.ts';
 import { nextEpoch } from '../volumes/core/adoption.ts';
@@ -41,6 +38,12 @@ import { skippedHookNote } from '../volumes/core/hooks.ts';
 import { commonBackup, recoveryBackup } from '../volumes/core/lookup.ts';
 import { put, remove } from '../volumes/core/records.ts';
 import { copiesOf } from '../../../model/stack/file-copies.ts';
+import { goesToManager, lostPath, repinning, type Ties, tiesOf, unmetConstraints } from './ties.ts';
+import { volumeArgument } from '../../state/volume-commands.ts';
+import { policyOf } from '../../state/volume-policy.ts';
+import { listData } from '../../state/data-list.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 
 export interface Origin {
   readonly source: BackupSource;
@@ -71,7 +74,9 @@ export function withoutFormerMachines(
   };
   const former = store.all('node').filter(({ id }) => id !== own.id);
   apply(resetVolumes(store, nowMs));
-  const ties = tiesOf(store, former);
+  const ties = tiesOf(store);
+  const omissions = omissionNotes(store);
+  apply(markOrigins(store, own, ties));
   const moments = new Set(store.all('managedVolume').flatMap((one) => momentNotes(store, one)));
   const builder = newPlanBuilder({ nowMs, random });
   for (const service of store.all('service'))
@@ -90,6 +95,7 @@ export function withoutFormerMachines(
   const notes = [
     ...origin.notes,
     ...moments,
+    ...omissions,
     ...dataNotes(store),
     ...store.all('service').flatMap((one) => serviceNotes(one, own, ties)),
   ];
@@ -105,9 +111,13 @@ function resetVolumes(view: StateView, nowMs: number): Action[] {
   const volumes = Array.from(view.all('managedVolume'), (volume) => {
     // The former cluster may have written data or copies under later epochs.
     const epoch = nextEpoch([volume], nowMs);
-    const isSaved = volume.removed !== true && backupsOf(view, volume.id).length > 0;
+    // Their backups stay, but a restore never writes to a path of a new machine by itself.
+    const isLeft = volume.removed ?? volume.isHostPath ?? isOptedOut(view, volume);
+    const { awaitsRecovery: _awaited, recovered: _earlier, ...rest } = volume;
+    const isSaved = !isLeft && backupsOf(view, volume.id).length > 0;
     return put('managedVolume', {
-      ...volume,
+      ...rest,
+      ...(isLeft && { removed: true }),
       epoch,
       backupEpoch: epoch,
       copies: [],
@@ -120,12 +130,33 @@ function resetVolumes(view: StateView, nowMs: number): Action[] {
   return [...volumes, ...Array.from(view.all('volumeOperation'), (one) => remove('volumeOperation', one))];
 }
 
+function isOptedOut(view: StateView, { name }: { readonly name: string }): boolean {
+  return policyOf(view, { name })?.noBackup === true;
+}
+
+function markOrigins(view: StateView, own: ClusterNode, ties: Ties): Action[] {
+  if (clusterLevel(view) < LEVEL_0_4) return [];
+  const fixed = [...view.all('service')].filter((one) => goesToManager(one, own, ties));
+  return [...view.all('managedVolume')]
+    .filter(({ awaitsRecovery }) => awaitsRecovery)
+    .map((volume) => {
+      const isAnchored = fixed.some(({ spec }) => isPinnedTo(spec.task, volume.nodeId));
+      const recovered = { from: volume.nodeId, ...(isAnchored && { anchor: own.id }) };
+      return put('managedVolume', { ...volume, recovered });
+    });
+}
+
+function isAwaited(view: StateView, record: VolumeLocation): boolean {
+  return liveVolumesOn(view, volumeName(record), record.nodeId).some(({ awaitsRecovery }) => awaitsRecovery);
+}
+
 function requireData(view: StateView): Action[] {
   return [...view.all('volume')]
     .filter(({ abandoned }) => abandoned !== true)
     .map((record) => {
-      // A pin holds its service back instead, so that `up` releases it.
-      if (isAnonymousRecord(record)) return remove('volume', record);
+      // Without a backup, a pin holds its service back instead, so that `up` releases it.
+      if (isAnonymousRecord(record)) return (isAwaited(view, record) ? put : remove)('volume', record);
+      if (isOptedOut(view, { name: volumeName(record) })) return remove('volume', record);
       const owner = ownerOf(view, record);
       const isPreferred = owner?.spec.task.placement.volumeAffinity === 'preferred';
       return put('volume', {
@@ -134,45 +165,6 @@ function requireData(view: StateView): Action[] {
         ...(isPreferred && { keptAtSpecVersion: owner.specVersion }),
       });
     });
-}
-
-/** By the ids of services. */
-interface Ties {
-  /** They go where their volumes are restored. */
-  readonly followers: ReadonlySet<string>;
-  /** A node with anonymous volumes of theirs. */
-  readonly anonymous: ReadonlyMap<string, { readonly nodeId: string; readonly isSaved: boolean }>;
-}
-
-function tiesOf(view: StateView, nodes: readonly ClusterNode[]): Ties {
-  const followers = new Set<string>();
-  const anonymous = new Map<string, { nodeId: string; isSaved: boolean }>();
-  for (const { name, nodeId, awaitsRecovery } of view.all('managedVolume'))
-    if (awaitsRecovery === true)
-      for (const { service } of volumeGroup(view, [name], nodeId).users) followers.add(service.id);
-  for (const { id: nodeId } of nodes) {
-    for (const name of volumesOn(view, nodeId)) {
-      const serviceId = parseAnonymous(name)?.serviceId;
-      if (serviceId !== undefined && anonymous.get(serviceId)?.isSaved !== false)
-        anonymous.set(serviceId, {
-          nodeId,
-          isSaved: managedVolume(view, name, nodeId)?.awaitsRecovery === true,
-        });
-    }
-  }
-  return { followers, anonymous };
-}
-
-/** A pin to a former node holds a project's service back, until its volumes draw it elsewhere or `up` runs. */
-function repinning({ id, spec }: Service, own: ClusterNode, ties: Ties): (task: TaskSpec) => TaskSpec {
-  const holder = isGlobal({ spec }) ? undefined : ties.anonymous.get(id)?.nodeId;
-  const stays = holder !== undefined || ties.followers.has(id) || immovablePath(spec) !== undefined;
-  return (task) => {
-    if (!stays) return withPins(task, () => own.id);
-    const { constraints } = task.placement;
-    if (holder === undefined || constraints.some((one) => one.startsWith(PIN))) return task;
-    return { ...task, placement: { ...task.placement, constraints: [...constraints, PIN + holder] } };
-  };
 }
 
 /** What ran starts as if it were new: whatever its restart policy, and after its dependencies. What finished stays so. */
@@ -201,7 +193,9 @@ function momentNotes(view: StateView, volume: ManagedVolume): string[] {
     notes.push(
       `volume ${volume.name} is not restored from its newest backup: that, or one made with it, is damaged`,
     );
-  const { names } = volumeGroup(view, [volume.name], volume.nodeId);
+  const names = volumeGroup(view, [volume.name], volume.nodeId).names.filter(
+    (name) => !isOptedOut(view, { name }),
+  );
   const group = names.map((name) => managedVolume(view, name, volume.nodeId));
   const backups = group.map((one) => plannedBackup(view, one));
   if (backups.every((one) => one?.operationId === own.operationId)) return notes;
@@ -211,20 +205,31 @@ function momentNotes(view: StateView, volume: ManagedVolume): string[] {
   const [first = volume, ...others] = group.flatMap((one) => one ?? []);
   const common = backups.includes(undefined) ? undefined : commonBackup(view, first, others);
   const advice = common
-    ? `; for all as of ${utcText(common.at)}, run "swarmd volume restore ${first.name} --backup ${common.id.slice(0, 12)}"`
+    ? `; for all as of ${utcText(common.at)}, run "swarmd volume restore ${first.name} --backup ${common.id.slice(0, 12)}" once they are restored`
     : '';
   return [...notes, `volumes that tasks use together may disagree: ${origins.join(', ')}${advice}`];
 }
 
+/** The data that is not restored although no task waits for it, or although it has a backup. */
+function omissionNotes(view: StateView): Set<string> {
+  return new Set(
+    listData(view).flatMap((data) => {
+      const { name, nodeId, kind, path } = data;
+      if (kind !== 'host')
+        return isOptedOut(view, data) ? `volume ${name} opted out of backups, and starts empty` : [];
+      const backup = lastGoodBackup(view, managedVolume(view, name, nodeId)?.id ?? '');
+      if (backup === undefined) return [];
+      return `the host path ${path} is not restored by itself; to fetch a copy, run "swarmd volume cp ${name}:/ ${name} --node ${nodeId}"`;
+    }),
+  );
+}
+
 function dataNotes(view: StateView): string[] {
   const volumes = [...view.all('volume')]
-    .filter(
-      (one) =>
-        one.abandoned !== true && managedVolume(view, volumeName(one), one.nodeId)?.awaitsRecovery !== true,
-    )
+    .filter((one) => one.abandoned !== true && !isAwaited(view, one))
     .map(
       (one) =>
-        `volume ${volumeName(one)} of node ${one.removedFrom} has no backup, so its tasks wait; ${abandonAdvice([volumeName(one)])}`,
+        `volume ${volumeName(one)} of node ${one.removedFrom} has no backup, so its tasks wait; ${abandonAdvice([volumeArgument(view, { name: volumeName(one), nodeId: one.nodeId })])}`,
     );
   const images = [...view.all('image')]
     .filter(({ holders }) => holders.length === 0)
@@ -237,15 +242,14 @@ function dataNotes(view: StateView): string[] {
 function serviceNotes({ id, spec, pendingDelete }: Service, own: ClusterNode, ties: Ties): string[] {
   if (pendingDelete) return [];
   const notes: string[] = [];
-  const path = immovablePath(spec);
+  const path = lostPath(spec);
   const { pinFollowsData } = traitsOf(spec);
   // Such a service is still pinned to its former machine, until `up` pins it again.
   const next = pinFollowsData ? ', then run "swarmd up"' : '';
-  if (path !== undefined)
-    notes.push(`uses ${path} of its former machine, which no backup has; put it in place${next}`);
+  if (path !== undefined) notes.push(`uses ${path} of its former machine; put it in place${next}`);
   if (ties.anonymous.get(id)?.isSaved === false)
     notes.push(
-      `had anonymous volumes without a backup; ${ties.followers.has(id) || isGlobal({ spec }) ? 'they start empty' : 'run "swarmd up" to start without them'}`,
+      `had anonymous volumes without a backup; ${ties.restored.has(id) || isGlobal({ spec }) ? 'they start empty' : 'run "swarmd up" to start without them'}`,
     );
   if (isGlobal({ spec }) && localVolumeSources(spec.task).length > 0)
     notes.push('is global, so its volumes without a backup start empty, as on any new node');
@@ -253,12 +257,8 @@ function serviceNotes({ id, spec, pendingDelete }: Service, own: ClusterNode, ti
     notes.push(`writes volume ${name}, which is not local: the former cluster must not use it any more`);
   const copied = copiesOf(spec.task).map(({ target }) => target);
   if (copied.length > 0) notes.push(`gets ${copied.join(', ')} as last deployed, without any later edits`);
-  // The manager has yet to describe its platform and its engine.
-  const texts = spec.task.placement.constraints.filter(
-    (one) => !/^\s*(engine|node\.platform)\./i.test(one) && !(pinFollowsData && one.startsWith(PIN)),
-  );
-  const constraints = parseConstraints(texts);
-  if (constraints.ok && !constraintsHold(constraints.value, own))
+  const texts = unmetConstraints(spec, own);
+  if (texts.length > 0)
     notes.push(`waits for a node with ${texts.join(' and ')}; join or label one, or change the constraint`);
   return notes.map((note) => `service ${spec.name} ${note}`);
 }

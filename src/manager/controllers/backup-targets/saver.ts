@@ -12,9 +12,10 @@ import type { ApiContext } from '../../calls/context.ts';
 import type { Action, Change } from '../../state/actions.ts';
 import { Rounds } from '../rounds.ts';
 import type { ClusterArchive } from './archive.ts';
-import { isVerificationDue, saveDueAt } from './schedule.ts';
+import { isVerificationDue, saveDueAt, RETRY_MS } from './schedule.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
+import { catalogueOf } from './catalogue.ts';
 
 export interface SaverDependencies {
   readonly archive: ClusterArchive;
@@ -41,6 +42,8 @@ export class ClusterSaver {
   readonly #prunedAt = new Map<string, number>();
   /** The targets whose waiting save ends with a verification. */
   readonly #toVerify = new Set<string>();
+  /** By target for volumes only: the log index of its catalogue, and the monotonic time of the last attempt. */
+  readonly #catalogues = new Map<string, { readonly index: number; readonly triedAt: number }>();
   readonly #rounds: Rounds;
 
   constructor(context: ApiContext, dependencies: SaverDependencies) {
@@ -78,22 +81,58 @@ export class ClusterSaver {
           if (this.#abort.signal.aborted) return;
           const fields = { target: name, error: errorMessage(error) };
           this.#dependencies.log.warn("failed to save or prune the cluster's backups", fields);
-        })
-        .finally(() => {
-          if (this.#busy.get(name) === ended) this.#busy.delete(name);
-          this.#arm();
         });
-      this.#busy.set(name, ended);
+      this.#occupy(name, ended);
       return saved;
     });
   }
 
+  /** Resolves once a target for volumes only has the list of its present backups. */
+  saveCatalogue(name: string): Promise<void> {
+    const [{ view }, { clock, log }, { signal }] = [this.#context, this.#dependencies, this.#abort];
+    const saved = Promise.resolve(this.#busy.get(name)).then(async () => {
+      const target = view.get('backupTarget', name);
+      if (target === undefined || this.#catalogueDueIn(name) === Infinity) return;
+      const [{ index }, triedAt] = [view, clock.monotonicMs()];
+      this.#catalogues.set(name, { index: 0, triedAt });
+      await this.archive.writeCatalogue(target, catalogueOf(view, name), signal);
+      this.#catalogues.set(name, { index, triedAt });
+    });
+    this.#occupy(
+      name,
+      saved.catch((error: unknown) => {
+        if (!signal.aborted)
+          log.warn('failed to save the list of backups', { target: name, error: errorMessage(error) });
+      }),
+    );
+    return saved;
+  }
+
+  #occupy(name: string, work: Promise<void>): void {
+    const ended = work.finally(() => {
+      if (this.#busy.get(name) === ended) this.#busy.delete(name);
+      this.#arm();
+    });
+    this.#busy.set(name, ended);
+  }
+
+  #catalogueDueIn(name: string): number {
+    const { index = 0, triedAt = -Infinity } = this.#catalogues.get(name) ?? {};
+    const backups = [...this.#context.view.all('volumeBackup')];
+    if (!backups.some(({ target, meta }) => target === name && meta.version > index)) return Infinity;
+    return triedAt + RETRY_MS - this.#dependencies.clock.monotonicMs();
+  }
+
   /** The next save of each idle target. */
-  #upcoming(): { readonly id: string; readonly inMs: number }[] {
+  #upcoming(): { readonly target: BackupTarget; readonly inMs: number }[] {
     const { view, nowMs } = this.#context;
     return [...view.all('backupTarget')]
-      .filter(({ id, cluster }) => cluster !== undefined && !this.#busy.has(id))
-      .map((target) => ({ id: target.id, inMs: saveDueAt(view, target, nowMs()) - nowMs() }));
+      .filter(({ id }) => !this.#busy.has(id))
+      .map((target) => ({
+        target,
+        inMs: target.cluster ? saveDueAt(view, target, nowMs()) - nowMs() : this.#catalogueDueIn(target.id),
+      }))
+      .filter(({ target, inMs }) => target.cluster !== undefined || inMs < Infinity);
   }
 
   #arm(): void {
@@ -102,7 +141,8 @@ export class ClusterSaver {
   }
 
   #saveDue(): void {
-    for (const { id, inMs } of this.#upcoming()) if (inMs <= 0) void this.save(id);
+    for (const { target, inMs } of this.#upcoming())
+      if (inMs <= 0) void (target.cluster ? this.save(target.id) : this.saveCatalogue(target.id));
     this.#arm();
   }
 
@@ -113,7 +153,7 @@ export class ClusterSaver {
     const target = view.get('backupTarget', name);
     if (target?.cluster === undefined)
       throw failedPrecondition(
-        `backup target ${name} takes volumes only; give it a --cluster-schedule with "swarmd backup-target update"`,
+        `backup target ${name} takes volumes only; to save the cluster there too, run "swarmd backup-target update ${name} --cluster-schedule @daily"`,
       );
     try {
       const [state, at, images] = [this.#dependencies.checkpoint(), nowMs(), [...view.all('image')]];
@@ -141,10 +181,10 @@ export class ClusterSaver {
     return clusterLevel(view) < LEVEL_0_4 ? {} : { clusterRepairedAt: nowMs() };
   }
 
-  #record({ id, meta }: BackupTarget, outcome: Partial<BackupTarget>): Promise<void> {
+  #record({ id, meta, url }: BackupTarget, outcome: Partial<BackupTarget>): Promise<void> {
     const build = (): Action[] => {
       const current = this.#context.view.get('backupTarget', id);
-      if (current?.meta.createdAt !== meta.createdAt) return [];
+      if (current?.meta.createdAt !== meta.createdAt || current.url !== url) return [];
       const { clusterFailure: _earlier, ...rest } = current;
       const object = { ...(outcome.clusterBackup ? rest : current), ...outcome };
       return [{ kind: 'update', table: 'backupTarget', object, expect: current.meta.version }];

@@ -40,6 +40,7 @@ import { backUp, copy } from './saving.ts';
 import { failOver, move, resolveDoubt, restore } from './switching.ts';
 import { isRecovering } from '../../state/volume-doubts.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';
+import { recoveryMove } from '../../planning/volumes/heirs.ts';
 
 const flows: Readonly<Record<OperationKind, (run: Run) => Promise<void>>> = {
   backup: backUp,
@@ -149,6 +150,10 @@ export class VolumeController {
       this.#beginChores(id);
       await this.#request(() => this.#dueRequest(id));
     }
+    await this.#request(() => {
+      const next = recoveryMove(view, clock.nowMs());
+      return next && { ...next, kind: 'move', cause: 'recovery' };
+    });
     this.#beginRuns();
   }
 

@@ -16,6 +16,7 @@ import { put, refOf, withNodes } from './core/records.ts';
 import { itemOf, type Run, type Taken } from './run.ts';
 import { recordDamage } from './checking.ts';
 import { hostnameOf } from '../../state/hostname.ts';
+import { volumeArgument } from '../../state/volume-commands.ts';
 
 /** What changes during a longer pass is copied by another, and not while the tasks are stopped. */
 const SHORT_PASS_MS = 30_000;
@@ -85,10 +86,10 @@ export async function restore(run: Run): Promise<void> {
       await stage(run, one, run.repository(one.capture)).catch(async (error: unknown) => {
         if (!hasCode(error, 'CORRUPT')) throw error;
         await recordDamage(run, one.capture, errorMessage(error));
-        const { name } = view.get('managedVolume', one.capture.volumeId) ?? one.volume;
+        const source = view.get('managedVolume', one.capture.volumeId) ?? one.volume;
         throw new SwarmdError(
           'CORRUPT',
-          `${errorMessage(error)}; "swarmd volume verify ${name}" checks the other backups`,
+          `${errorMessage(error)}; "swarmd volume verify ${volumeArgument(view, source)}" checks the other backups`,
         );
       });
   await run.meeting.reach('prepared');

@@ -38,9 +38,10 @@ import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.
 import { liveVolumes, liveVolumesOn, volumesByKey } from '../../state/managed-volumes.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from '../../state/task-data.ts';
-import { recoveryOf } from '../../state/volume-conditions.ts';
+import { comebackOf } from '../../state/volume-conditions.ts';
 import { doubtText } from '../../state/volume-doubts.ts';
 import { isStoppedBySwarmd } from '../../../model/status/texts.ts';
+import { nodeFlag } from '../../state/volume-commands.ts';
 
 const CHOICE = 'to choose, constrain the service to one of these nodes';
 
@@ -252,13 +253,19 @@ function adviceFor(view: StateView, records: readonly VolumeLocation[]): string 
     // These commands take the full name of an anonymous volume.
     const name = liveVolumesOn(view, volumeName(record), record.nodeId)[0]?.name ?? volumeName(record);
     const node = holderOf(view, record);
-    const { recovery } = recoveryOf(view, name, record.nodeId);
-    if (recovery === undefined) return [];
+    const comeback = comebackOf(view, name, record.nodeId);
+    if (comeback === undefined) return [];
     return node !== undefined && isNodeUp(node)
-      ? `to take the data along, run "swarmd volume move ${name} NODE"; `
-      : `to go on from a ${recovery === 'failover' ? 'copy' : 'backup'}, run "swarmd volume ${recovery} ${name}"; `;
+      ? `to take the data along, run "swarmd volume move ${name} NODE${nodeFlag(view, { name, nodeId: node.id })}"; `
+      : `to go on from a ${comeback.from}, run "${comeback.command}"; `;
   });
-  return better + abandonAdvice([...new Set(records.map(volumeName))]);
+  const places = records.map((one) => ({
+    name: volumeName(one),
+    nodeId: holderOf(view, one)?.id ?? one.nodeId,
+  }));
+  const isOneNode = new Set(places.map(({ nodeId }) => nodeId)).size === 1;
+  const flag = isOneNode ? places.map((one) => nodeFlag(view, one)).find(Boolean) : '';
+  return better + abandonAdvice([...new Set(records.map(volumeName))], flag);
 }
 
 function bindBoth(named: VolumeBinding, anonymous: VolumeBinding): VolumeBinding {
@@ -282,7 +289,11 @@ function describeLoss(view: StateView, { name, record, place }: RecordedData): s
   if (loss.kind !== 'lost') return null;
   switch (loss.cause) {
     case 'deleted':
-      return deletedVolumeText(name, `node ${loss.node.description.hostname}`);
+      return deletedVolumeText(
+        name,
+        `node ${loss.node.description.hostname}`,
+        nodeFlag(view, { name, nodeId: loss.node.id }),
+      );
     case 'rejoined-without': {
       const lead = `waiting for volume ${name}, without which node ${loss.node.description.hostname} has rejoined`;
       return `${lead}: restore it there or, ${adviceFor(view, [record])}`;

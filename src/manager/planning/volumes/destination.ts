@@ -5,11 +5,11 @@ import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
-import { withPins, isPinnedTo } from '../../../model/stack/project.ts';
+import { withPins, isPinnedTo, PIN } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
+import { liveVolumes, openOperationOf, managedVolumesNamed } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import { managedFor, mayHaveCurrentCopy, mountKey, mountKeysOn } from '../../state/volume-holds.ts';
 import { isRejoined, volumeIndex } from '../../state/volume-index.ts';
@@ -32,9 +32,20 @@ import {
   overlaps,
 } from '../../../model/volumes/directories.ts';
 import { hostPathsNamed } from '../../state/data-list.ts';
+import { type ServiceSpec } from '../../../model/spec.ts';
 
 /** The most nodes whose refusals an error quotes. */
 const QUOTED_MAX = 3;
+
+/** Such a service waits for `up`, and uses no path of the node on which its volumes were restored. */
+function isPinnedToRemoved(view: StateView, spec: ServiceSpec): boolean {
+  return (
+    traitsOf(spec).pinFollowsData &&
+    spec.task.placement.constraints.some(
+      (one) => one.startsWith(PIN) && view.get('node', one.slice(PIN.length)) === undefined,
+    )
+  );
+}
 
 /** Why the group cannot go to any other node; null if it can. Nothing ties it to a node that was removed. */
 function tieOf(view: StateView, { nodeId, users }: VolumeGroup): string | null {
@@ -44,7 +55,7 @@ function tieOf(view: StateView, { nodeId, users }: VolumeGroup): string | null {
   if (!isLost(source) && reportedLevel(source) < LEVEL_0_3) return tooOld(source);
   for (const { service } of users) {
     const { spec } = service;
-    const path = immovablePath(spec);
+    const path = isPinnedToRemoved(view, spec) ? undefined : immovablePath(spec);
     // The engine would create a project's missing directory, empty.
     if (path !== undefined && (!isLost(source) || traitsOf(spec).createsHostPaths))
       return `${spec.name} also uses ${path} of node ${hostname}, which cannot move: remove that from the service first`;
@@ -80,7 +91,7 @@ function pathTieOf(view: StateView, { nodeId, names }: VolumeGroup): string | nu
 
 function isHostPathOn(view: StateView, name: string, nodeId: NodeId): boolean {
   return (
-    liveVolumes(view, name).some((one) => one.isHostPath && one.nodeId === nodeId) ||
+    managedVolumesNamed(view, name).some((one) => one.isHostPath && one.nodeId === nodeId) ||
     hostPathsNamed(view, name).some((one) => one.nodeId === nodeId)
   );
 }
@@ -166,7 +177,10 @@ function misfit(view: StateView, { users, nodeId }: VolumeGroup, info: NodeInfo)
     for (const user of users) {
       const { spec } = user.service;
       const pinned = withPins(user.task.spec, (id) =>
-        id === nodeId && traitsOf(spec).pinFollowsData ? info.node.id : id,
+        (id === nodeId && traitsOf(spec).pinFollowsData) ||
+        (isPinnedToRemoved(view, spec) && immovablePath(spec))
+          ? info.node.id
+          : id,
       );
       const task = withoutInnerAffinities({ ...user.task, spec: pinned }, users);
       const runs = liveTasks(view, user).length > 0;

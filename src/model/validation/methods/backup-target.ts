@@ -24,7 +24,8 @@ export const recoveryParameters = {
 /** @param once the schema of an idempotency key. */
 export const backupTargetShapes = (once: z.ZodType<string | null>) => ({
   'backup-target.create': {
-    summary: 'Creates a backup target, if the leader reaches it and the key fits what is there.',
+    summary:
+      'Creates a backup target, if the leader reaches it and the key fits what is there. Earlier backups there are listed.',
     parameters: {
       ...settings,
       url: z.string().describe('`s3:ENDPOINT/BUCKET`, `sftp:USER@HOST:/PATH` or an absolute directory.'),
@@ -32,8 +33,8 @@ export const backupTargetShapes = (once: z.ZodType<string | null>) => ({
     },
   },
   'backup-target.update': {
-    summary: 'Changes the given settings. New credentials are tried first.',
-    parameters: settings,
+    summary: 'Changes the given settings. A new address and new credentials are tried first.',
+    parameters: { ...settings, url: optional('The address at which its files are now.') },
   },
   'backup-target.save': {
     summary: "Saves the cluster's state and images now, and verifies their repository.",

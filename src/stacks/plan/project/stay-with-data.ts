@@ -8,7 +8,7 @@ import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
 import { barringTaint } from '../../../model/placement/taints.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { isPinnedTo, PIN, PROJECT_LABEL, returnAdvice } from '../../../model/stack/project.ts';
+import { isPinnedTo, PIN, PROJECT_LABEL, returnAdvice, withPins } from '../../../model/stack/project.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { dataFindings, type Findings, hostsOf } from './data-checks.ts';
 import {
@@ -24,6 +24,7 @@ import { groupsOf, hostTies, nodeVolumes, pathSharers, replicasOf, hasHostPorts 
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { nameDependency } from '../../../model/volumes/mounts.ts';
 import { withDirectoriesOf } from '../../../model/volumes/directories.ts';
+import { immovablePath } from '../../../model/placement/host-paths.ts';
 
 export interface PlacedProject extends Findings {
   readonly services: readonly ServiceSpec[];
@@ -170,7 +171,29 @@ function conflictText(facts: ProjectFacts, part: readonly Member[]): string {
   const needs = part.flatMap((member) =>
     member.needs.map(({ what, nodeIds }) => `${what} (${hostsOf(facts, nodeIds)})`),
   );
-  return `no node has all that ${namesOf(part)} needs: ${[...new Set(needs)].join(', ')}. Move the data or change the placement; ${START_EMPTY}`;
+  return `no node has all that ${namesOf(part)} needs: ${[...new Set(needs)].join(', ')}. ${moveAdvice(facts, part)}change the placement; ${START_EMPTY}`;
+}
+
+/** The move that brings a volume to a node with all else, unless a path of its present node would refuse it. */
+function moveAdvice(facts: ProjectFacts, part: readonly Member[]): string {
+  const needs = part.flatMap((member) => member.needs);
+  const data = needs.filter(({ what }) => what.startsWith('volume '));
+  const able = nodesWithAll(
+    facts,
+    needs.filter((one) => !data.includes(one)),
+  );
+  const to = able.find(({ id }) => data.some(({ nodeIds }) => nodeIds.includes(id))) ?? able[0];
+  const away = to && data.find(({ nodeIds }) => !nodeIds.includes(to.id));
+  if (to === undefined || away === undefined) return 'To go on, ';
+  const isTied = facts.deployed.some(
+    ({ spec }) =>
+      part.some((one) => one.spec.name === spec.name) &&
+      ((immovablePath(spec) !== undefined && away.nodeIds.some((id) => isPinnedTo(spec.task, id))) ||
+        !placementCheck(withPins(spec.task, () => to.id).placement)(to)),
+  );
+  if (isTied) return 'To go on, ';
+  const from = away.nodeIds.length > 1 ? ` --node ${away.nodeIds[0]}` : '';
+  return `Run "swarmd volume move ${away.what.slice('volume '.length)} ${to.description.hostname}${from}", or `;
 }
 
 /** The part of the data that tasks on `current` lose when all of them run on `home`. */

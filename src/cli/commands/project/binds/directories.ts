@@ -108,7 +108,7 @@ function movedOf(
   const node = facts.nodes.find(({ id }) => id === nodeId);
   if (node === undefined)
     throw failedPrecondition(
-      `the data of ${path} is volume ${directory.name}, whose node was removed. Run "swarmd volume restore ${directory.name}" or, ${abandonAdvice([directory.name])}`,
+      `the data of ${path} is volume ${directory.name}, whose node was removed. If "swarmd volume ls" shows no restore of it, run "swarmd volume restore ${directory.name}" or, ${abandonAdvice([directory.name])}`,
     );
   if (nodeId === facts.local && isHome(directory.home, node)) {
     const held = facts.inventory.nodes.find((one) => one.nodeId === nodeId)?.boundPaths;

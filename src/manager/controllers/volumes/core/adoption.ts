@@ -38,7 +38,7 @@ import { parseAnonymous } from '../../../../model/stack/project.ts';
 import { claimOfVolume } from '../../../state/volume-claims.ts';
 
 /** 256 bits. */
-const KEY_LENGTH = 50;
+export const KEY_LENGTH = 50;
 /** Adoptions in one batch. */
 const ADOPTIONS_MAX = 200;
 /** A node that is still up this long after its machine seemed to rejoin is another daemon at the same address. */

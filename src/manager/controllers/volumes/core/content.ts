@@ -12,6 +12,7 @@ import { isProtected } from './adoption.ts';
 import { compact } from '../../../../base/compact.ts';
 import { policyOf, hasOwnProtection } from '../../../state/volume-policy.ts';
 import { excludedPaths } from './backup-marks.ts';
+import { volumeArgument } from '../../../state/volume-commands.ts';
 
 /** Programs replace fewer files than this all at once in their normal work, as Redis does. */
 const REFILLED_FILES_MIN = 8;
@@ -60,7 +61,9 @@ export function afterCapture(
 export function refillNotes(view: StateView, volume: ManagedVolume, backup: VolumeBackup): string[] {
   const kept = view.get('volumeBackup', volume.keptBackup ?? '');
   if (!hasBackupsAfterLoss(volume) || (kept && backup.at <= kept.at)) return [];
-  const advice = kept ? `; for those, run "swarmd volume restore ${volume.name} --backup ${kept.id}"` : '';
+  const advice = kept
+    ? `; for those, run "swarmd volume restore ${volumeArgument(view, volume)} --backup ${kept.id}"`
+    : '';
   return [
     `volume ${volume.name} was found with none of its earlier files, and the restored backup may lack them too${advice}`,
   ];

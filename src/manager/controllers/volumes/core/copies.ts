@@ -11,6 +11,7 @@ import { copiesOf } from '../../../state/volume-conditions.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
 import { nodeRefusal } from './records.ts';
 import { policyOf } from '../../../state/volume-policy.ts';
+import { volumeArgument } from '../../../state/volume-commands.ts';
 
 /** Volumes that tasks use together have the same holders. */
 export function copiesWanted(view: StateView, names: readonly string[]): number {
@@ -59,7 +60,7 @@ export function copiesGivenUp(view: StateView, nodeId: NodeId, isForced: boolean
     const isNeeded = !removed && (isLost(view.get('node', volume.nodeId)) || content?.loss !== undefined);
     if (isNeeded && !isForced && copies.every((one) => one === held || one.at < held.at))
       return refuse(
-        `node ${hostname} has the newest standby copy of lost volume ${name}; bring it back and run "swarmd volume failover ${name}", or give the copy up with --force`,
+        `node ${hostname} has the newest standby copy of lost volume ${name}; bring it back and run "swarmd volume failover ${volumeArgument(view, volume)}", or give the copy up with --force`,
       );
     warnings.push(`the standby copy of volume ${name} on ${hostname} is given up`);
   }

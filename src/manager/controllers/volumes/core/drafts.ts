@@ -22,7 +22,7 @@ import {
   managedVolumesOn,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { copiesOf, recoveryOf, usableCopies } from '../../../state/volume-conditions.ts';
+import { copiesOf, recoveryOf, usableCopies, comebackOf } from '../../../state/volume-conditions.ts';
 import { isContested } from '../../../state/volume-doubts.ts';
 import { offersVolume } from '../../../state/volume-index.ts';
 import {
@@ -45,6 +45,8 @@ import { isOfSystem } from '../../../../model/volumes/directories.ts';
 import { requireLevel } from '../../../state/feature-levels.ts';
 import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import { leavingWarnings } from '../../../state/copy-warnings.ts';
+import { heirsOf } from '../../../planning/volumes/heirs.ts';
+import { volumeArgument } from '../../../state/volume-commands.ts';
 
 export interface Drafting {
   readonly view: StateView;
@@ -137,7 +139,7 @@ export function destination(
     reject(nodeRefusal(view, to) ?? destinationRefusal(view, group, to));
     return to;
   }
-  const chosen = chooseDestination(view, group, among);
+  const chosen = chooseDestination(view, group, among ?? heirsOf(view, volume));
   if (!chosen.ok) throw failedPrecondition(chosen.reason);
   return chosen.value;
 }
@@ -183,17 +185,19 @@ function unreportedNotes({ view, volume, cause }: Drafting): string[] {
     if (isNamed || !anonymous.some((data) => homeOf(data)?.id === volume.nodeId)) return [];
     const lead = `the anonymous volumes of ${service.spec.name} on node ${volume.hostname} have no copy or backup`;
     if (cause === 'policy')
-      reject(`${lead}; to start without them, run "swarmd volume failover ${volume.name}"`);
+      reject(`${lead}; to start without them, run "swarmd volume failover ${volumeArgument(view, volume)}"`);
     return `${lead}, and start empty; their data stays there`;
   });
 }
 
 /** For one that stays on a lost node. */
 function leftOutAdvice({ view, volume }: Drafting, name: string): string {
+  if (managedVolume(view, name, volume.nodeId)?.awaitsRecovery) return ', and is restored next';
   const { recovery } = recoveryOf(view, name, volume.nodeId);
-  if (recovery === 'restore') return `; to bring it back too, run "swarmd volume restore ${name}"`;
+  if (recovery === 'restore')
+    return `; to bring it back too, run "${comebackOf(view, name, volume.nodeId)?.command}"`;
   return parseAnonymous(name) === null
-    ? `; to start without it, run "swarmd volume abandon ${name}"`
+    ? `; to start without it, run "swarmd volume abandon ${volumeArgument(view, { ...volume, name })}"`
     : `, and starts empty; its data stays on node ${volume.hostname}`;
 }
 
@@ -247,7 +251,7 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
   const copies = whole.filter(({ at }) => within === undefined || (at >= within.fromMs && at <= within.toMs));
   if (copies.length === 0)
     reject(
-      `no copy of volume ${name} is within max_loss; to accept the loss, run "swarmd volume failover ${name}"`,
+      `no copy of volume ${name} is within max_loss; to accept the loss, run "swarmd volume failover ${volumeArgument(view, volume)}"`,
     );
   const toNode = destination(
     drafting,
@@ -293,7 +297,9 @@ export function replacementNotes(
   const loss = `volume ${one.name}: the standby copy on node ${hostnameOf(view, copy.nodeId)} ${value}, and a restore deletes it`;
   // The copy may be all that is left of those writes.
   if (cause === 'user' && insist !== null && !isIntact(view, one))
-    reject(`${loss}; run "swarmd volume failover ${one.name}" first, or ${insist}`);
+    reject(
+      `${loss}; ${usableCopies(view, one).includes(copy) ? `run "swarmd volume failover ${volumeArgument(view, one)}"` : 'bring that node back'} first, or ${insist}`,
+    );
   return [...notes, loss];
 }
 

@@ -17,6 +17,7 @@ import { recoveryBackup } from './lookup.ts';
 import type { VolumeRequest } from './requests.ts';
 import { policyOf, captureOf, policyStart, dataAt } from '../../../state/volume-policy.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
+import { awaitsHeir } from '../../../planning/volumes/heirs.ts';
 
 /** The delay after a failure. It doubles with each further one. */
 const RETRY_MIN_MS = 10_000;
@@ -86,7 +87,7 @@ function recoveryDue(view: StateView, volume: ManagedVolume, nowMs: number): Due
   // Volumes that tasks use together take turns, so the later ones follow to the same node.
   const { names } = volumeGroup(view, [name], nodeId);
   const busy = openOperations(view).flatMap(({ fromNode, volumes }) => (fromNode === nodeId ? volumes : []));
-  if (busy.some((one) => names.includes(one.name))) return null;
+  if (busy.some((one) => names.includes(one.name)) || awaitsHeir(view, volume)) return null;
   const hasNewNode = [...view.all('node')].some(({ meta }) => meta.updatedAt > (failures.restore?.at ?? 0));
   return {
     at: retryAt(view, volume, 'restore', nowMs, hasNewNode ? RETRY_MIN_MS : 60_000),

@@ -5,6 +5,7 @@ import {
   holdsTasks,
   type ManagedVolume,
   type VolumeOperation,
+  isRecoveryRestore,
 } from '../../../../model/volumes/objects.ts';
 import { parseAnonymous } from '../../../../model/stack/project.ts';
 import { CHOICE_NOTE } from '../../../../model/status/texts.ts';
@@ -188,6 +189,9 @@ export function planFailure(
         }),
       };
     if (isChoice) return put('managedVolume', chosen(view, volume, nowMs, operation.toNode));
+    const { recovered, ...staying } = volume;
+    // A recovery does not repeat a move that a person has cancelled.
+    if (recovered && fault.isCancelled && operation.kind === 'move') return put('managedVolume', staying);
     return changeVolume(before, volume);
   });
   const noted = isChoice ? withNotes(operation, [CHOICE_NOTE]) : operation;
@@ -231,7 +235,7 @@ export function planSuccess(
     return { ...action, object: isChoice ? chosen(view, volume, nowMs) : volume };
   });
   const [first] = volumesOf(view, operation);
-  const isLeft = operation.fromNode !== operation.toNode && operation.cause !== 'recovery' && !first?.removed;
+  const isLeft = operation.fromNode !== operation.toNode && !isRecoveryRestore(operation) && !first?.removed;
   const notes = isLeft ? [...new Set(volumesOf(view, operation).map((one) => leftNote(view, one)))] : [];
   if (isChoice) notes.push(CHOICE_NOTE);
   return [put('volumeOperation', withNotes(done, notes)), ...switched, ...giveUpAnonymous(view, operation)];
@@ -289,7 +293,7 @@ function settled(
 ): ManagedVolume {
   const { createdAt = '', at = nowMs } = placed.find(({ id }) => id === after.id) ?? {};
   const before = view.get('managedVolume', after.id) ?? after;
-  const { removed: _back, awaitsRecovery: _recovered, refill, ...volume } = after;
+  const { removed: _back, awaitsRecovery: _awaited, recovered, refill, ...volume } = after;
   const { move: _move, restore: _restore, failover: _failover, copy: _copy, ...failures } = after.failures;
   const former = view.get('node', before.nodeId);
   const known = recordsAt(view, before).find(({ machine }) => machine !== undefined)?.machine;
@@ -311,6 +315,8 @@ function settled(
   return {
     ...volume,
     ...(operation.kind !== 'restore' && compact({ refill })),
+    ...(operation.fromNode === operation.toNode && compact({ recovered })),
+    ...(recovered && operation.cause === 'recovery' && { recovered: { ...recovered, at: nowMs } }),
     copies,
     content: {
       ...(operation.kind === 'move' && lossFields(before)),

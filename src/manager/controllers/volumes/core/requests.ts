@@ -34,6 +34,7 @@ import { ended, planFailure, withNotes } from './outcomes.ts';
 import { put, withNodes, REMOVAL_TIMEOUT_MS } from './records.ts';
 import { draftConfirmation, findUnconfirmed } from './confirmation.ts';
 import { policyOf, captureOf, defaultTarget } from '../../../state/volume-policy.ts';
+import { cancelAdvice } from '../../../state/volume-commands.ts';
 
 export type VolumeRequest = VolumeChoice & { readonly cause?: VolumeOperation['cause'] } & (
     | { readonly kind: 'backup'; readonly target?: string | undefined }
@@ -131,14 +132,14 @@ export function planDraft(
 
 /** The routine operations and retries that end in favour of this request. Any other one refuses it. */
 function yielding({ view, cause }: Drafting, volumes: readonly ManagedVolume[]): VolumeOperation[] {
-  const open = volumes.flatMap(({ id, name, failures }) => {
+  const open = volumes.flatMap(({ id, name, nodeId, failures }) => {
     const one = openOperationOf(view, id);
     if (one === undefined) return [];
     if (isRoutine(one) && cause !== 'policy') return one;
     const isRetry = one.cause === 'recovery' && failures.restore !== undefined && !holdsTasks(one);
     if (isRetry && cause === 'user') return one;
     throw failedPrecondition(
-      `a ${one.kind} of volume ${name} is in progress; wait for it, or run "swarmd volume cancel ${name}"`,
+      `a ${one.kind} of volume ${name} is in progress; wait for it${cancelAdvice(view, one, { name, nodeId })}`,
     );
   });
   return [...new Set(open)];

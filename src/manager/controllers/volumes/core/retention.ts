@@ -55,9 +55,11 @@ function keptBackups(view: StateView, volume: ManagedVolume): VolumeBackup[] {
   );
 }
 
-/** Whether the repository is that of the cluster from which this one was recovered, which may still use it. */
+/** Whether the repository is that of another cluster, as before a recovery, which may still use it. */
 export function isInherited(view: StateView, backup: VolumeBackup): boolean {
-  return backup.at <= (view.get('backupTarget', backup.target)?.recoveredAt ?? -Infinity);
+  return (
+    backup.isInherited ?? backup.at <= (view.get('backupTarget', backup.target)?.recoveredAt ?? -Infinity)
+  );
 }
 
 /** Deletes records, and notes their snapshots as expired. A capture stays whole while any of the volumes keeps it. */

@@ -122,7 +122,10 @@ export function operationEvents(
   const hasLoss = kind === 'failover' && step === 'completed' && after.isInPlace !== true;
   for (const { id: objectId, name, backupId } of after.volumes) {
     const isEarlier =
-      cause === 'recovery' && step === 'completed' && backupId !== backupsOf(entry.view, objectId)[0]?.id;
+      cause === 'recovery' &&
+      kind === 'restore' &&
+      step === 'completed' &&
+      backupId !== backupsOf(entry.view, objectId)[0]?.id;
     const subject: Subject = {
       kind: 'volume',
       objectId,
