@@ -53,10 +53,10 @@ function flatten({ tables, outcomes = [] }: StoreContents, release: Release): Ob
     restoredAt: typeof restoredAt,
   }));
   const certificate = (tables.certificate ?? []).map((one) => {
-    const { meta, failure } = one;
+    const { meta, failure, orderedAt: _ofRetry, ...rest } = one;
     if (failure === undefined) return one;
     return {
-      ...one,
+      ...rest,
       meta: meta.createdAt,
       failure: { ...failure, count: failure.count > 0, retryAt: failure.retryAt > meta.createdAt },
     };
