@@ -251,10 +251,10 @@ for (const isLost of [false, true])
 test('operations are events without their errors, and an automatic failover is an alert', async (t) => {
   const { begin, put, events, alerts } = await setUp(t, HOURLY);
   begin('backup');
-  put('volumeOperation', 'backup', { phase: 'failed', error: 'private' });
+  put('volumeOperation', 'backup', { phase: 'failed', error: 'private', notes: [] });
   for (const kind of ['copy', 'failover'] as const) {
     begin(kind, N2);
-    put('volumeOperation', kind, { phase: 'done' });
+    put('volumeOperation', kind, { phase: 'done', notes: [] });
   }
   assert.deepEqual(
     events.filter(({ kind, stack }) => kind === 'volume' && stack === 'shop').map(({ action }) => action),
