@@ -199,9 +199,10 @@ export function clusterArchive(
       if (damage !== '') throw damaged(target, damage);
       return { snapshot, missing, isRepaired: true };
     },
-    async verify(target, signal) {
+    async verify(target, signal, endsRepair = false) {
       const last = target.clusterBackup ? [target.clusterBackup.snapshot] : [];
       const examination = restic.examine(repository(target), writerOptions(target, signal));
+      if (endsRepair) await examination.trimSnapshots();
       const { damage } = await examination.findings(last, 'all');
       if (damage === '') return;
       await examination.dropBrokenPacks('all');

@@ -22,8 +22,11 @@ export interface ClusterArchive {
     readonly missing: readonly string[];
     readonly isRepaired?: boolean;
   }>;
-  /** Reads all data. It rejects if it cannot, and with CORRUPT for damage, which the next save repairs. */
-  verify(target: BackupTarget, signal: AbortSignal): Promise<void>;
+  /**
+   * Reads all data. It rejects if it cannot, and with CORRUPT for damage, which the next save repairs.
+   * `endsRepair` follows that save: earlier states first give up the data that it has not brought back.
+   */
+  verify(target: BackupTarget, signal: AbortSignal, endsRepair?: boolean): Promise<void>;
   /** Applies the target's retention to the backups that this cluster wrote. */
   prune(target: BackupTarget, signal: AbortSignal): Promise<void>;
 }

@@ -200,7 +200,7 @@ export class ClusterSaver {
       if (!hasCode(cause, 'CORRUPT')) throw cause;
       await this.#save(name);
       const saved = view.get('backupTarget', name) ?? target;
-      await this.archive.verify(saved, signal);
+      await this.archive.verify(saved, signal, true);
       if (saved.clusterRepairedAt === target.clusterRepairedAt) await this.#record(target, this.#repaired());
     };
     const error = await this.archive
