@@ -16,8 +16,10 @@ import { allEntries } from '../../../src/model/settings/entries.ts';
 
 const full = load(readFileSync(new URL('../../support/fixtures/every-key.yml', import.meta.url), 'utf8'));
 /** Keys that earlier releases lack. Their tests read every-key.yml too. */
-const newer = load(`services: {web: {image: "app:1", x-hooks: {post_start: {commands: [
-  {command: [touch, up], user: root, working_dir: /tmp, environment: [A=1]}]}}}}`);
+const newer =
+  load(`services: {web: {image: "app:1", volumes: ["a:/a", "b:/b"], x-hooks: {post_start: {commands: [
+  {command: [touch, up], user: root, working_dir: /tmp, environment: [A=1]}]}}}}
+volumes: {a: {x-backup: false}, b: {x-backup: {exclude: [tmp]}}}`);
 const plain = load('services: {web: {image: "app:1"}}');
 const web = plain.services[0] as ServiceSpec;
 
@@ -66,9 +68,10 @@ test('that file sets every field of a service spec, so a new field needs an expo
   for (const { path, key, value, irregular } of allEntries)
     if (key && value && !irregular && !['list', 'map', 'options', 'target'].includes(value.kind))
       set.add(nameOf(path.at(-2) ?? '', path.at(-1) ?? ''));
-  // `up` derives a project's directories from its mounts.
-  for (const name of declared)
-    if (/^(?:directories|home)\.|^placement\.directories$/.test(name)) set.add(name);
+  // `up` derives a project's directories, and the copies of its files, from its mounts.
+  const derived =
+    /^(directories|home|parts)\.|^placement\.(directories|copies)$|^copies\.(home|parts|source|target)$/;
+  for (const name of declared) if (derived.test(name)) set.add(name);
   assert.ok(declared.size > 200, `${declared.size} fields`);
   // A deployment keeps the echo and the volumes' generation, and a seccomp profile is a warning.
   assert.deepEqual([...declared.difference(set)].sort(), [
