@@ -17,9 +17,9 @@ import { allEntries } from '../../../src/model/settings/entries.ts';
 const full = load(readFileSync(new URL('../../support/fixtures/every-key.yml', import.meta.url), 'utf8'));
 /** Keys that earlier releases lack. Their tests read every-key.yml too. */
 const newer =
-  load(`services: {web: {image: "app:1", volumes: ["a:/a", "b:/b"], x-hooks: {post_start: {commands: [
+  load(`services: {web: {image: "app:1", volumes: ["cache:/a", "media:/b"], x-hooks: {post_start: {commands: [
   {command: [touch, up], user: root, working_dir: /tmp, environment: [A=1]}]}}}}
-volumes: {a: {x-backup: false}, b: {x-backup: {exclude: [tmp]}}}`);
+volumes: {cache: {x-backup: false}, media: {x-backup: {exclude: [tmp]}}}`);
 const plain = load('services: {web: {image: "app:1"}}');
 const web = plain.services[0] as ServiceSpec;
 
