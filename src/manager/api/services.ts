@@ -46,6 +46,7 @@ import {
 import { type ReadContext, viewOf, nodesWithWarnings } from '../calls/views/services.ts';
 import type { Handlers } from './handler.ts';
 import { higherKeepWarnings } from '../planning/update/policy-warnings.ts';
+import { defaultTarget } from '../state/volume-policy.ts';
 
 export async function createService(
   context: ApiContext,
@@ -139,10 +140,10 @@ async function rollbackService(
 ): Promise<ServiceView & Warned> {
   const current = findService(context.view, params.ref);
   requireVersion(current, params.version);
-  const next = startRollback(current, context.nowMs());
+  const next = startRollback(current, context.nowMs(), defaultTarget(context.view));
   if (!next.ok) throw failedPrecondition(next.reason);
   requireFreePorts(context.view, next.value.spec, current.id);
-  const kept = higherKeepWarnings([current.previousSpec ?? current.spec], [next.value.spec]);
+  const kept = higherKeepWarnings(context.view, [current.previousSpec ?? current.spec], [next.value.spec]);
   const result = await replace(context, current, next.value, signal);
   return kept.length === 0 ? result : { ...result, warnings: [...(result.warnings ?? []), ...kept] };
 }

@@ -32,6 +32,11 @@ export interface DefaultBackup {
   readonly since: number;
 }
 
+export interface DefaultTarget {
+  readonly id: string;
+  readonly default: DefaultBackup;
+}
+
 export interface CopiesPolicy {
   readonly count: number;
   readonly everyMs: number;

@@ -9,6 +9,7 @@ import {
   type VolumePolicy,
   MANUAL_BACKUP_DAYS,
   MANUAL_BACKUPS_MAX,
+  type DefaultTarget,
 } from './policy.ts';
 
 const DAY_MS = 86_400_000;
@@ -72,26 +73,48 @@ export function loweredText(before: BackupPolicy, after: BackupPolicy): string |
     : `keeps fewer backups (${rules.join(', ')}); its next backup deletes the others`;
 }
 
+/** The policy with the target and `keep` that apply to it. */
+function withDefaultKeep(policy: BackupPolicy, fallback: DefaultTarget | undefined): BackupPolicy {
+  if (policy.to !== undefined || fallback === undefined) return policy;
+  return { keep: fallback.default.keep, ...policy, to: fallback.id };
+}
+
 /** The first policy of `specs` for the same volume and target. Retention applies only at a policy's own target. */
 export function policyAtTarget(
   specs: readonly ServiceSpec[],
   { source, backup }: VolumePolicy,
+  fallback?: DefaultTarget,
 ): BackupPolicy | undefined {
+  const to = backup?.to ?? fallback?.id;
   return specs
     .flatMap(({ volumePolicies = [] }) => volumePolicies)
-    .find((one) => one.source === source && one.backup && one.backup.to === backup?.to)?.backup;
+    .find((one) => one.source === source && one.backup && (one.backup.to ?? fallback?.id) === to)?.backup;
+}
+
+function keepingAtLeast(policy: BackupPolicy, last: BackupPolicy, fallback?: DefaultTarget): BackupPolicy {
+  const [before, after] = [withDefaultKeep(last, fallback), withDefaultKeep(policy, fallback)];
+  if (before.to !== after.to || loweredRules(before, after).length === 0) return policy;
+  const { keep: _lower, ...rest } = policy;
+  const { keep: former = DEFAULT_RETENTION } = before;
+  const raised = loweredRules(after, before).map(({ rule, from }) => [rule, from] as const);
+  const both = { ...former, ...Object.fromEntries(raised) };
+  if (raised.length > 0 && keptTotal(both) <= KEPT_BACKUPS_MAX) return { ...rest, keep: both };
+  return last.keep === undefined && last.to === policy.to ? rest : { ...rest, keep: former };
 }
 
 /** The target of a rollback, with no rule lower than it last was: nobody has asked to delete backups. */
-export function keepRetention(target: ServiceSpec, newestFirst: readonly ServiceSpec[]): ServiceSpec {
+export function keepRetention(
+  target: ServiceSpec,
+  newestFirst: readonly ServiceSpec[],
+  fallback?: DefaultTarget,
+): ServiceSpec {
+  const current = newestFirst.find(({ name }) => name === target.name)?.volumePolicies ?? [];
   const volumePolicies = target.volumePolicies?.map((policy): VolumePolicy => {
-    const last = policyAtTarget(newestFirst, policy);
-    if (!last || !policy.backup || loweredRules(last, policy.backup).length === 0) return policy;
-    const { keep: _lower, ...backup } = policy.backup;
-    const raised = loweredRules(policy.backup, last).map(({ rule, from }) => [rule, from] as const);
-    const both = { ...(last.keep ?? DEFAULT_RETENTION), ...Object.fromEntries(raised) };
-    const keep = raised.length > 0 && keptTotal(both) <= KEPT_BACKUPS_MAX ? both : last.keep;
-    return { ...policy, backup: { ...backup, ...(keep && { keep }) } };
+    if (policy.backup === undefined) return policy;
+    const last = policyAtTarget(newestFirst, policy, fallback);
+    const backup = keepingAtLeast(policy.backup, last ?? policy.backup, fallback);
+    const followsDefault = fallback && !current.some((one) => one.source === policy.source && one.backup);
+    return { ...policy, backup: followsDefault ? keepingAtLeast(backup, {}, fallback) : backup };
   });
   return volumePolicies === undefined ? target : { ...target, volumePolicies };
 }

@@ -24,6 +24,7 @@ import { rejectCanaries } from '../../planning/update/start.ts';
 import { analyzeCanaries, type Observation, type Verdict } from './verdict.ts';
 import { rollBackOrPause } from '../../planning/update/failure-action.ts';
 import { automaticRefusal } from '../../admission/spec-checks.ts';
+import { defaultTarget } from '../../state/volume-policy.ts';
 
 export interface AnalyzerDependencies {
   readonly view: StateView;
@@ -151,7 +152,7 @@ function withVerdict(view: StateView, service: Service, { kind, reason }: Verdic
   const { canaryStatus: status, updateStatus } = service;
   if (status?.state !== 'ready' || updateStatus === undefined) return service;
   if (kind === 'rollback') {
-    const rejected = rejectCanaries(service, reason, nowMs);
+    const rejected = rejectCanaries(service, reason, nowMs, defaultTarget(view));
     if (rejected === null) return service;
     // Canaries of a paused update are not ready, which ends their analysis.
     const unready: Service = {

@@ -76,6 +76,7 @@ import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy
 import { adoptionWarnings, servicesWithKeys, withKeysAdopted } from './adopted-keys.ts';
 import { keepMovedData } from '../../planning/volumes/directories.ts';
 import { movedDirectories } from '../../state/directories.ts';
+import { defaultTarget } from '../../state/volume-policy.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;
@@ -179,7 +180,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ...followWarnings(view, request),
       ...serviceStopWarnings(view, [...written.values()], plan.removed),
       ...left,
-      ...higherKeepWarnings(stated, plan.definition.services),
+      ...higherKeepWarnings(view, stated, plan.definition.services),
       ...hostnameWarnings(view, [...written.values()]),
       ...(request.restored ? [] : secretWarnings(view, request, [...written.values()], plan.secrets)),
       ...(parts === null || isOfBackup ? [] : undoneWriteWarnings(view, stack, parts)),
@@ -281,7 +282,7 @@ export function restored(view: StateView, revision: StoredRevision): StackDefini
       const placed = backup ? withLivePins(view, spec, service) : spec;
       const task = keepMovedData(placed.task, (service?.spec ?? spec).task, moved);
       const own = withOwnGeneration({ ...spec, task }, revision.meta.createdAt, service);
-      return keepRetention(keepInProject(own, service?.spec ?? spec), newestFirst);
+      return keepRetention(keepInProject(own, service?.spec ?? spec), newestFirst, defaultTarget(view));
     },
   );
   return { ...definition, services };

@@ -11,6 +11,7 @@ import type { StateView } from '../../state/view.ts';
 import { withRestorableRoutes } from './restored-routes.ts';
 import { leftAnonymousWarnings } from './anonymous-warnings.ts';
 import { policyWarnings } from './policy-warnings.ts';
+import { defaultTarget } from '../../state/volume-policy.ts';
 
 /** `rolledBack` if its spec passes the checks. Otherwise the update pauses with `status`, and says why. */
 export function rollBackOrPause(
@@ -46,7 +47,7 @@ export function failureAction(
   const fields = { service: service.spec.name, task, failures: progress.failures, slots };
   const rollback = isRollback(status);
   if (rollsBack(policy) && !rollback) {
-    const rolledBack = automaticRollback(service, task, builder.context.nowMs);
+    const rolledBack = automaticRollback(service, task, builder.context.nowMs, defaultTarget(view));
     if (rolledBack !== null) {
       const next = rollBackOrPause(view, service, rolledBack, {
         ...status,

@@ -1,7 +1,7 @@
 /** What a command says when its change takes a protection from a volume, or asks for one in vain. */
 import type { Service } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
-import { DEFAULT_RETENTION, type VolumePolicy } from '../../../model/volumes/policy.ts';
+import { DEFAULT_RETENTION, type VolumePolicy, type BackupPolicy } from '../../../model/volumes/policy.ts';
 import { namesOf, mountsOfVolume } from '../../../model/volumes/policy-rules.ts';
 import {
   loweredRules,
@@ -128,14 +128,16 @@ export function policyWarnings(
 
 /** Where a rollback to `stated` has left `keep` higher. */
 export function higherKeepWarnings(
+  view: StateView,
   stated: readonly ServiceSpec[],
   restored: readonly ServiceSpec[],
 ): string[] {
+  const inForce = (one: BackupPolicy): BackupPolicy => effectiveBackup(view, one) ?? one;
   const warnings = restored
     .flatMap(({ volumePolicies = [] }) => volumePolicies)
     .flatMap((policy) => {
       const lower = policyAtTarget(stated, policy);
-      const rules = lower && policy.backup ? loweredRules(policy.backup, lower) : [];
+      const rules = lower && policy.backup ? loweredRules(inForce(policy.backup), inForce(lower)) : [];
       const text = rules.map(({ rule, from, to }) => `${rule} ${from}, not ${to}`).join('; ');
       return text === ''
         ? []

@@ -15,6 +15,7 @@ import { isJob, isScaling } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { keepInProject } from '../../../model/stack/project.ts';
 import { withoutStop } from '../../../model/stack/stopped.ts';
+import type { DefaultTarget } from '../../../model/volumes/policy.ts';
 import { keepRetention } from '../../../model/volumes/retention.ts';
 import { holdChange } from '../orchestrator/hold.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
@@ -155,18 +156,18 @@ export function startUpdate(
   }
 }
 
-function restoredSpec(previous: ServiceSpec, current: ServiceSpec): ServiceSpec {
-  return keepRetention(keepScaledReplicas(keepInProject(previous, current), current), [current]);
+function restoredSpec(previous: ServiceSpec, current: ServiceSpec, fallback?: DefaultTarget): ServiceSpec {
+  return keepRetention(keepScaledReplicas(keepInProject(previous, current), current), [current], fallback);
 }
 
 /** The service as rolled back to its previous spec. The two specs swap, so a second rollback undoes the first. */
-export function startRollback(service: Service, nowMs: number): Result<Service> {
+export function startRollback(service: Service, nowMs: number, fallback?: DefaultTarget): Result<Service> {
   if (service.previousSpec === undefined) {
     // A script may follow a failed `up` with a rollback, which the managers have done already.
     if (updatesSafely(service.spec) && isRollback(service.updateStatus)) return ok(service);
     return refuse(`service ${service.spec.name} does not have a previous spec to roll back to`);
   }
-  const spec = restoredSpec(service.previousSpec, service.spec);
+  const spec = restoredSpec(service.previousSpec, service.spec, fallback);
   const swapped = abandoned(service, holdChange(service, withSpec(service, spec, nowMs), 'rollback'));
   return ok(withRejectedDigest(service, { ...swapped, updateStatus: manualRollback(service, nowMs) }));
 }
@@ -180,13 +181,23 @@ function manualRollback(service: Service, nowMs: number): NonNullable<Service['u
 }
 
 /** The service as rolled back by a failed update, which cannot be undone. Null if there is no previous spec. */
-export function automaticRollback(service: Service, taskId: string, nowMs: number): Service | null {
-  return rolledBack(service, updateFailureText('update rolled back', taskId), nowMs);
+export function automaticRollback(
+  service: Service,
+  taskId: string,
+  nowMs: number,
+  fallback?: DefaultTarget,
+): Service | null {
+  return rolledBack(service, updateFailureText('update rolled back', taskId), nowMs, fallback);
 }
 
 /** Like {@link automaticRollback}, for canaries that failed their analysis for `reason`. */
-export function rejectCanaries(service: Service, reason: string, nowMs: number): Service | null {
-  return rolledBack(service, rejectionText(reason), nowMs, reason);
+export function rejectCanaries(
+  service: Service,
+  reason: string,
+  nowMs: number,
+  fallback?: DefaultTarget,
+): Service | null {
+  return rolledBack(service, rejectionText(reason), nowMs, fallback, reason);
 }
 
 /** The service at its previous spec, with nothing left to roll back to. Null if it has none. */
@@ -194,13 +205,14 @@ export function rolledBack(
   service: Service,
   message: string,
   nowMs: number,
+  fallback?: DefaultTarget,
   analysis?: string,
 ): Service | null {
   if (service.previousSpec === undefined || isRestart(service)) return null;
   const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;
   return withRejectedDigest(service, {
     ...abandoned(service, rest, analysis),
-    spec: restoredSpec(service.previousSpec, service.spec),
+    spec: restoredSpec(service.previousSpec, service.spec, fallback),
     specVersion: service.specVersion + 1,
     updateStatus: {
       state: 'rollback_started',

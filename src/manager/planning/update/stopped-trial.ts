@@ -8,6 +8,7 @@ import type { StateView } from '../../state/view.ts';
 import { fallbackTask } from '../replacement/trial.ts';
 import { withRestorableRoutes } from './restored-routes.ts';
 import { rolledBack, startUpdate } from './start.ts';
+import { defaultTarget } from '../../state/volume-policy.ts';
 
 /** The service as stopped at its good version. Null unless `spec` only stops it, or scales it to 0. */
 export function stoppedAtGoodVersion(
@@ -20,7 +21,7 @@ export function stoppedAtGoodVersion(
   const stops = isStoppedService(spec) || (mode.kind === 'replicated' && mode.replicas === 0);
   if (!stops || fallbackTask(view, current) === undefined) return null;
   if (!deepEqual({ ...withoutStop(spec), mode }, { ...withoutStop(current.spec), mode })) return null;
-  const undone = rolledBack(current, '', nowMs);
+  const undone = rolledBack(current, '', nowMs, defaultTarget(view));
   const good = undone && withRestorableRoutes(view, current, undone);
   if (good === null || automaticRefusal(view, current, good) !== null) return null;
   const idle = isStoppedService(spec) ? stopped(good.spec) : { ...good.spec, mode };

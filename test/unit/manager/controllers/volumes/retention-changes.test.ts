@@ -6,6 +6,7 @@ import { put } from '../../../../../src/manager/controllers/volumes/core/records
 import { clusterWithTarget, withVolume } from '../../../../support/fixtures/backed-up-stack.ts';
 import { backupCreation } from '../backup-targets/fixtures.ts';
 import { policyOf } from '../../../../../src/manager/state/volume-policy.ts';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 
 type Cluster = ReturnType<typeof clusterWithTarget>;
 
@@ -89,3 +90,33 @@ test('a new policy says that it will delete backups from before it', async () =>
     'volume shop_data has 3 backups at offsite, and "keep" covers 1; its next backup deletes the others',
   ]);
 });
+
+for (const [first, second, last] of [
+  ['{ keep: { last: 20 } }', 'true', 50],
+  ['{ keep: { last: 20 } }', '', 50],
+  ['{ to: offsite, keep: { last: 20 } }', 'true', 50],
+  ['true', '{ keep: { last: 60 } }', 60],
+  ['true', '{ keep: { last: 20 } }', 50],
+  ['true', '{ to: offsite, keep: { last: 60 } }', 60],
+] as const)
+  test(`with a default that keeps 50, a rollback from "${second}" to "${first}" keeps ${last}`, async () => {
+    for (const way of ['stack', 'service', 'crash']) {
+      const cluster = clusterWithTarget(LEVEL_0_4);
+      const [target] = cluster.store.all('backupTarget');
+      const settings = { schedule: '@daily', keep: { last: 50 }, since: 0 };
+      cluster.log.apply([put('backupTarget', { ...target, default: settings })]);
+      for (const [policy, image] of [
+        [first, 'db'],
+        [second, way],
+      ]) {
+        const db = `db: { image: ${image}, volumes: [data:/d], deploy: { update_config: { failure_action: rollback } } }`;
+        await cluster.apply(withVolume(policy && `x-backup: ${policy}`, db));
+        await cluster.run(image === 'crash' ? 30 : 2);
+      }
+      const { version } = cluster.service('shop_db').meta;
+      if (way === 'stack') await cluster.rollBack(1);
+      if (way === 'service') await cluster.call('service.rollback', { ref: 'shop_db', version });
+      assert.match(cluster.service('shop_db').spec.task.container.image, /^db/);
+      assert.deepEqual(keepOf(cluster), { last }, way);
+    }
+  });
