@@ -110,7 +110,11 @@ export function statusText(one: NodeVolume): string {
     ...(isDeleted(one) && managed?.leftovers?.backups[0] ? ['only backups'] : []),
     ...(managed?.leftovers?.copies[0] ? ['leftover copies'] : []),
     ...([volume, ...(volume.managed ?? [])].some(({ formerNodes }) => formerNodes?.includes(one.nodeId))
-      ? ['not current']
+      ? [
+          managed?.isRemoved && managed.formerNodes.some((id) => id === one.nodeId)
+            ? 'claim deleted'
+            : 'not current',
+        ]
       : []),
     ...(volume.keptFrom === undefined ? [] : ['kept data']),
     ...(open === undefined ? [] : [`${open.kind} ${open.phase === 'queued' ? 'queued' : 'running'}`]),

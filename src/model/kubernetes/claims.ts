@@ -7,11 +7,11 @@ import { type ClaimPlace, documentOf, type KubernetesObject } from './objects.ts
 
 export const CLAIM = 'PersistentVolumeClaim';
 
-/** The annotations of a claim's policy, with the keys of a compose file's volume that they stand for. */
-export const POLICY_ANNOTATIONS: ReadonlyMap<string, string> = new Map([
-  ['swarmd.backup', 'x-backup'],
-  ['swarmd.copies', 'x-copies'],
-  ['swarmd.capture', 'x-capture'],
+/** The annotations of a claim's policy. */
+export const POLICY_ANNOTATIONS: ReadonlySet<string> = new Set([
+  'swarmd.backup',
+  'swarmd.copies',
+  'swarmd.capture',
 ]);
 
 export function volumeAt({ stack, key }: ClaimPlace): string {

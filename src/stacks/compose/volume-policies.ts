@@ -45,32 +45,34 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import { PROJECT_LABEL } from '../../model/stack/project.ts';
 import { isNamedVolume } from '../../model/volumes/mounts.ts';
 
+/** @param prefix that of the keys. */
 export function readVolumePolicy(
   source: string,
   node: MappingNode,
   path: string,
   warnings: Warnings,
+  prefix = 'x-',
 ): StackVolume['policy'] {
   const capture = optional(
     node,
     path,
-    'x-capture',
+    `${prefix}capture`,
     fields(warnings, { mode: choice(captureModes), maxPause: durationMs }),
   );
-  const backup = optional(node, path, 'x-backup', backupReader(warnings));
+  const backup = optional(node, path, `${prefix}backup`, backupReader(warnings));
   const value = compact({
     source,
     backup: backup || undefined,
     noBackup: backup === false || undefined,
-    copies: optional(node, path, 'x-copies', copiesReader(warnings)),
+    copies: optional(node, path, `${prefix}copies`, copiesReader(warnings)),
     capture: capture && {
       mode: capture.mode ?? DEFAULT_CAPTURE.mode,
       maxPauseMs: capture.maxPause ?? DEFAULT_CAPTURE.maxPauseMs,
     },
-    singleWriter: optional(node, path, 'x-single-writer', bool) || undefined,
+    singleWriter: optional(node, path, `${prefix}single-writer`, bool) || undefined,
   });
   for (const [part, problem] of policyProblems(value))
-    throw composeError((get(node, `x-${part}`) ?? node).mark, `${path}.x-${part}: ${problem}`);
+    throw composeError((get(node, prefix + part) ?? node).mark, `${path}.${prefix}${part}: ${problem}`);
   return Object.keys(value).length === 1 ? undefined : { value, mark: node.mark };
 }
 

@@ -7,6 +7,7 @@ import {
   type ManagedVolume,
   type VolumeOperation,
   isRecoveryRestore,
+  awaitsSettingAside,
 } from '../../../model/volumes/objects.ts';
 import type { ManagedVolumeView, VolumeOperationView } from '../../../model/volumes/views.ts';
 import { reported } from '../../access/shown.ts';
@@ -84,13 +85,21 @@ export function managedViews(
   const state = new ProposedState(view);
   const visible = [...view.all('managedVolume')]
     .filter((one) => (only ?? one.name) === one.name && reachingStack(state, caller, one) !== undefined)
-    .filter((one) => one.removed !== true || one.copies.length + backupsOf(view, one.id).length > 0);
+    .filter(
+      (one) =>
+        one.removed !== true ||
+        one.copies.length + backupsOf(view, one.id).length > 0 ||
+        (awaitsSettingAside(one) && view.get('node', one.nodeId) !== undefined),
+    );
   const operationsOf = ({ id }: ManagedVolume): VolumeOperation[] =>
     only === null
       ? [openOperationOf(view, id) ?? []].flat()
       : [...view.all('volumeOperation')].filter(({ volumes }) => volumes.some((one) => one.id === id));
   return Array.from(Map.groupBy(visible, ({ name, nodeId }) => `${name} ${nodeId}`).values(), (all) => {
-    const volume = all.find(({ removed }) => removed !== true) ?? (all[0] as ManagedVolume);
+    const volume =
+      all.find(({ removed }) => removed !== true) ??
+      all.find(awaitsSettingAside) ??
+      (all[0] as ManagedVolume);
     const { id, name, stack, nodeId, hostname, formerNodes } = volume;
     const policy = policyOf(view, volume);
     const copies = volume.copies

@@ -15,13 +15,13 @@ const ANNOTATION_LENGTH_MAX = 4_096;
 export function readClaimPolicy(claim: Field, level = LEVEL_0_4): ClaimPolicy | undefined {
   const entries = new Map<string, MappingEntry>();
   for (const [name, field] of annotationsOf({ field: claim })) {
-    const key = POLICY_ANNOTATIONS.get(name);
-    if (key === undefined) passOverAnnotation(name, field);
-    else if (level >= LEVEL_0_4) entries.set(key, entryOf(field));
+    if (!POLICY_ANNOTATIONS.has(name)) passOverAnnotation(name, field);
+    else if (level >= LEVEL_0_4) entries.set(name, entryOf(field));
     else throw field.error(`a claim's policy needs feature level ${LEVEL_0_4}; upgrade all managers`);
   }
   const { mark, path, report } = claim;
-  const policy = readVolumePolicy('', { kind: 'mapping', tag: '', mark, entries }, path, report.warnings);
+  const node = { kind: 'mapping', tag: '', mark, entries } as const;
+  const policy = readVolumePolicy('', node, `${path}.metadata.annotations`, report.warnings, 'swarmd.');
   if (policy === undefined) return undefined;
   const { source: _none, ...parts } = policy.value;
   return parts;

@@ -18,6 +18,9 @@ import { aNode } from '../../../../support/fixtures/builders.ts';
 import { object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
 import { deployerOf } from '../../../../support/fixtures/kubernetes-cluster.ts';
 import { ReadCluster } from '../../../../support/fixtures/kubernetes-reader.ts';
+import { nodeVolumes, statusText } from '../../../../../src/presentation/volumes.ts';
+import { listVolumes } from '../../../../../src/manager/api/volumes/list.ts';
+import { LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
 
 const CLAIM = 'PersistentVolumeClaim';
 const SHOP = { namespace: 'shop' };
@@ -76,6 +79,12 @@ class Site extends ReadCluster {
         return chore.setsAside ? volume.name : [];
       }),
     );
+  }
+
+  upgrade(): Promise<void> {
+    this.changeNodes((node) => ({ ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } }));
+    this.log.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+    return this.settle();
   }
 
   addNode(): void {
@@ -287,6 +296,8 @@ describe('a deleted claim', () => {
     site.setState('down');
     for (const one of [database(), claim('data-db-0')]) await site.settle(site.delete(one));
     assert.deepEqual([await site.claims(), site.tidy()], [[], []]);
+    const { volumes } = listVolumes(site.store, LOCAL_ADMIN, { name: null }, site.log.nowMs);
+    assert.deepEqual(nodeVolumes(volumes, String).map(statusText), ['claim deleted']);
     await site.settle(site.put(database()));
     assert.equal(site.task('shop_db').nodeId, 'n2');
     site.setState('ready');
@@ -379,6 +390,9 @@ describe("a claim's policy", () => {
         ...['data-db-0', 'new'].map((name) => claim(name, { annotations: backup(text) })),
       ])
         await assert.rejects(site.put(one), { code: 'INVALID_ARGUMENT', message: /backup/ });
+    for (const text of ['schedule: never', 'keep: { last: many }', 'maybe'])
+      for (const one of [database({}, backup(text)), claim('new', { annotations: backup(text) })])
+        await assert.rejects(site.put(one), /\S\.metadata\.annotations\.swarmd\.backup/);
     const { warnings } = await site.put(claim('data-db-0', { annotations: { 'swarmd.io/backup': 'to: a' } }));
     assert.match(warnings.join(), /ignored: swarmd reads swarmd.backup/);
     await assert.rejects(new Site(LEVEL_0_3).put(database({}, backup('false'))), /upgrade all managers/);
@@ -393,9 +407,7 @@ test('the claims of 0.3.0 appear with their data, also the hidden ones, and no p
   for (const stack of ['test', 'prod']) await site.settle(site.deployFiles(stack, files));
   await site.settle(site.delete(hidden));
   const services = site.store.all('service');
-  site.changeNodes((node) => ({ ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } }));
-  site.log.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
-  await site.settle();
+  await site.upgrade();
   assert.deepEqual(await site.names(CLAIM, { namespace: 'old', labelSelector: 'app=db' }), ['data-db-0']);
   assert.deepEqual(
     [database(), claim('data-db-0'), claim('files')].map((one) => site.stored(one)?.stack),
@@ -410,3 +422,33 @@ test('the claims of 0.3.0 appear with their data, also the hidden ones, and no p
     services.map(({ spec }) => spec),
   );
 });
+
+test('the upgrade sets nothing aside for a retention policy that 0.3.0 ignored', async () => {
+  const site = new Site(LEVEL_0_3);
+  const persistentVolumeClaimRetentionPolicy = { whenScaled: 'Delete', whenDeleted: 'Delete' };
+  const set = (replicas: number, namespace = 'shop'): object =>
+    database({ replicas, persistentVolumeClaimRetentionPolicy }, {}, { namespace });
+  await site.put(set(1, 'old'));
+  for (const replicas of [3, 1]) await site.settle(site.deployFiles('blog', [set(replicas)]));
+  await site.settle(site.delete(set(1, 'old')));
+  await site.upgrade();
+  await site.settle(site.deployFiles('blog', [set(1)], { prune: true }));
+  assert.deepEqual(await site.names(CLAIM, SHOP), ['data-db-0', 'data-db-1', 'data-db-2']);
+  assert.deepEqual([await site.names(CLAIM, { namespace: 'old' }), site.tidy()], [['data-db-0'], []]);
+});
+
+for (const order of ['upgrade deploy rm', 'deploy upgrade rm', 'deploy rm upgrade'])
+  test(`after "${order}", the same files find their data`, async () => {
+    const site = new Site(LEVEL_0_3);
+    const files = [object('Namespace', 'shop'), database(), claim('files'), user('files')];
+    const steps = {
+      upgrade: () => site.upgrade(),
+      deploy: () => site.deployFiles('blog', files),
+      rm: () => site.call('stack.remove', { stack: 'blog' }),
+    };
+    for (const step of order.split(' ')) await site.settle(steps[step]());
+    site.addNode();
+    await site.settle(steps.deploy());
+    assert.deepEqual([site.tidy(), site.mounted()], [[], ['blog_app blog_files', 'blog_db blog_data-db-0']]);
+    assert.deepEqual([site.task('blog_app').nodeId, site.task('blog_db').nodeId], ['n1', 'n1']);
+  });
