@@ -173,7 +173,10 @@ function namedData(view: StateView, task: Task, volume: LocalVolume, nowMs: numb
       return { kind: 'named', name: volumeName(record), place, isRequired, record };
     });
   const isUnused =
-    all.length === 1 && managed.length === 1 && view.derived(volumeIndex).records(name).length === 0;
+    all.length === 1 &&
+    managed.length === 1 &&
+    !managed[0]?.isIncidental &&
+    view.derived(volumeIndex).records(name).length === 0;
   const node = isUnused ? view.get('node', managed[0]?.nodeId ?? '') : undefined;
   const place = withHold(view, node === undefined ? NOWHERE : { kind: 'at', node }, managed, isAbandoned);
   return [{ kind: 'named', name, place, isRequired: isUnused, ...(isUnused && { isUnused }) }];

@@ -1,11 +1,12 @@
 /** The one rule for data that nothing protects. `doctor`, `volume ls` and the dashboard show its result. */
 import type { Unprotected } from '../../model/volumes/views.ts';
-import { type DataItem, holdsBackups } from './data-list.ts';
+import { type DataItem, holdsBackups, listData } from './data-list.ts';
 import { lastGoodBackup, liveVolumesOn } from './managed-volumes.ts';
 import { OPT_IN, OPT_OUT, policyAdvice, backupCommand } from './policy-advice.ts';
 import type { StateView } from './view.ts';
 import { defaultTarget, policyOf } from './volume-policy.ts';
 import { isOfSystem } from '../../model/volumes/directories.ts';
+import { driverData, recordedData } from './unlisted-data.ts';
 
 /** Null if a policy covers the data. That its backups are late or fail is a condition of the volume. */
 export function whyUnprotected(view: StateView, data: DataItem): Unprotected | null {
@@ -30,6 +31,38 @@ export function whyUnprotected(view: StateView, data: DataItem): Unprotected | n
   const first = defaultTarget(view) === undefined ? `${defaultAdvice(view)}, then ` : '';
   const remedy = `a path of the host is backed up only on request: ${first}${policyAdvice(view, data, OPT_IN)}; write ${OPT_OUT.value} instead if it needs no backup`;
   return { nodeId, reason: 'OnRequest', remedy };
+}
+
+/** The same for the data that `listData` leaves out, of the services that `isShown` accepts. */
+export function unlistedGaps(
+  view: StateView,
+  isShown: (serviceId: string) => boolean = () => true,
+): (readonly [DataItem, Unprotected])[] {
+  const keyOf = ({ name, nodeId }: DataItem): string => `${name} ${nodeId}`;
+  const seen = new Set(listData(view).map(keyOf));
+  return [...driverData(view), ...recordedData(view)].flatMap((data) => {
+    if (seen.has(keyOf(data)) || !data.serviceIds.every(isShown)) return [];
+    seen.add(keyOf(data));
+    const gap = data.serviceIds.length > 0 ? driverGap(view, data) : unmountedGap(view, data);
+    return gap === null ? [] : [[data, gap] as const];
+  });
+}
+
+function driverGap(view: StateView, data: DataItem): Unprotected {
+  const { nodeId } = data;
+  if (policyOf(view, data)?.noBackup) return { nodeId, reason: 'OptedOut', remedy: '' };
+  const remedy = `swarmd cannot protect a volume on NFS or of another driver; back it up where it is stored, then ${policyAdvice(view, data, OPT_OUT)}`;
+  return { nodeId, reason: 'Unsupported', remedy };
+}
+
+function unmountedGap(view: StateView, { name, nodeId, stack }: DataItem): Unprotected | null {
+  const isSaved = liveVolumesOn(view, name, nodeId).some(
+    ({ id, copies, finalBackup }) => lastGoodBackup(view, id) ?? copies[0] ?? finalBackup,
+  );
+  if (isSaved) return null;
+  const first = defaultTarget(view) === undefined ? `${defaultAdvice(view)}, then ` : '';
+  const remedy = `data that no service mounts is backed up only on request: ${first}run "swarmd volume backup VOLUME"; if nobody needs it, run "swarmd volume rm VOLUME"`;
+  return { nodeId, reason: 'Unmounted', remedy, stack };
 }
 
 function defaultAdvice(view: StateView): string {

@@ -20,6 +20,7 @@ import {
 } from './volume-index.ts';
 import { isDesired } from '../../model/task-state.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
+import { parseAnonymous } from '../../model/stack/project.ts';
 
 type Place = Pick<ManagedVolume, 'name' | 'nodeId'>;
 
@@ -101,13 +102,24 @@ export function isSetAside(view: StateView, place: Place): boolean {
   return !names.includes(place.name) && names.some((one) => keptFrom(one) === place.name);
 }
 
-/** Whether a volume that is not managed shows signs of a forgotten move, which was then its first operation. */
+/**
+ * Whether a recovery doubts the volume without any sign of a move. A backup may have been restored on an
+ * absent node, but the default policy must not hold up a task that could as well start without its data.
+ */
+export function needsConfirmation(view: StateView, { isIncidental, name, nodeId }: ManagedVolume): boolean {
+  if (!isIncidental) return true;
+  const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
+  if (service !== undefined) return service.spec.task.placement.volumeAffinity !== 'preferred';
+  return view.derived(volumeIndex).requiredOn(name, nodeId).length > 0;
+}
+
+/** Whether an unmanaged or incidental volume shows signs of a forgotten move. */
 export function seemsMoved(view: StateView, record: VolumeLocation): boolean {
   if (!isRecovering(view) || record.abandoned === true || isPerNodeRecord(record)) return false;
   const [name, { nodeId }] = [volumeName(record), record];
   const holder = holderAt(view, { name, nodeId });
-  if (holder === undefined || liveVolumes(view, name).some((one) => [nodeId, holder.id].includes(one.nodeId)))
-    return false;
+  const tracked = liveVolumes(view, name).filter((one) => one.isUnconfirmed ?? !one.isIncidental);
+  if (holder === undefined || tracked.some((one) => [nodeId, holder.id].includes(one.nodeId))) return false;
   if (isSetAside(view, { name, nodeId })) return true;
   const isGone = holder.status.state === 'down' || !offersVolume(holder, name);
   return isGone && record.unused !== true && rivalsOf(view, name).length > 0;

@@ -2,24 +2,25 @@
 import type { BackupTarget, ManagedVolume } from '../../model/volumes/objects.ts';
 import {
   type BackupPolicy,
-  type DefaultBackup,
+  type DefaultTarget,
   type EffectiveBackup,
   type EffectivePolicy,
   protectsData,
   type CapturePolicy,
   DEFAULT_CAPTURE,
 } from '../../model/volumes/policy.ts';
-import { statedPolicy } from './managed-volumes.ts';
+import { statedPolicy, liveVolumesOn } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import { type DataItem, dataNamed } from './data-list.ts';
 import { compact } from '../../base/compact.ts';
 
 /** Without a node: the volume of that name on any. */
 type Named = Pick<ManagedVolume, 'name'> & Partial<Pick<ManagedVolume, 'nodeId'>>;
-type DefaultTarget = BackupTarget & { readonly default: DefaultBackup };
 
-export function defaultTarget(view: StateView): DefaultTarget | undefined {
-  return [...view.all('backupTarget')].find((one): one is DefaultTarget => one.default !== undefined);
+export function defaultTarget(view: StateView): (BackupTarget & DefaultTarget) | undefined {
+  return [...view.all('backupTarget')].find(
+    (one): one is BackupTarget & DefaultTarget => one.default !== undefined,
+  );
 }
 
 /** Undefined if it names no target, and none is the default. */
@@ -45,13 +46,24 @@ function impliedBackup(view: StateView, volume: Named): BackupPolicy | undefined
   return compact({ schedule: stopping?.schedule, timeZone: stopping?.timeZone });
 }
 
+/** That of data which nothing mounts, until its final backup is made. */
+function formerBackup(view: StateView, volume: Named): BackupPolicy | undefined {
+  const { policy, unmounted } = liveVolumesOn(view, volume.name, volume.nodeId ?? '')[0]?.finalBackup ?? {};
+  return unmounted && dataAt(view, volume) === undefined ? policy : undefined;
+}
+
+/** The backups that the volume's services ask for, or last asked for. */
+export function ownBackup(view: StateView, volume: Named): BackupPolicy | undefined {
+  return statedPolicy(view, volume)?.backup ?? formerBackup(view, volume);
+}
+
 /** Undefined if no service states anything for the volume, and the default target does not take it. */
 export function policyOf(view: StateView, volume: Named): EffectivePolicy | undefined {
   const stated = statedPolicy(view, volume);
   const { backup: own, noBackup, ...rest } = stated ?? { source: volume.name };
   // Of two services that disagree, the one that wants backups wins.
   if (noBackup && own === undefined) return { ...rest, noBackup };
-  const wanted = own ?? impliedBackup(view, volume);
+  const wanted = own ?? impliedBackup(view, volume) ?? formerBackup(view, volume);
   const backup = wanted && effectiveBackup(view, wanted);
   return backup === undefined ? stated && rest : { ...rest, backup };
 }
@@ -63,7 +75,7 @@ export function hasOwnProtection(view: StateView, volume: Named): boolean {
 }
 
 export function usesDefaultKeep(view: StateView, volume: Named): boolean {
-  return policyOf(view, volume)?.backup?.isDefault === true && !statedPolicy(view, volume)?.backup?.keep;
+  return policyOf(view, volume)?.backup?.isDefault === true && !ownBackup(view, volume)?.keep;
 }
 
 /** The safest mode and the shortest pause that any of the volumes asks for. One without a policy is not read live. */

@@ -3,7 +3,7 @@ import type { NodeId } from '../ids.ts';
 import type { Labels, Meta } from '../meta.ts';
 import type { StackWork } from '../stack/backups.ts';
 import type { BackupCheck } from './checks.ts';
-import type { CapturePolicy, DefaultBackup, Retention } from './policy.ts';
+import type { BackupPolicy, CapturePolicy, DefaultBackup, Retention } from './policy.ts';
 import type { Directory } from './home.ts';
 
 export interface Failure {
@@ -162,6 +162,14 @@ export interface ManagedVolume {
   readonly isHookGivenUp?: true;
   /** An anonymous volume that was restored before its service exists. That service gets the id in its name. */
   readonly awaitsService?: string;
+  /** Only the default target's scheduled backups have made it managed, so this record binds no task. */
+  readonly isIncidental?: true;
+  /** The backup that it gets once nothing mounts it, with the policy that its services last stated. */
+  readonly finalBackup?: {
+    readonly policy: BackupPolicy;
+    /** The time and the log index at which its last task had stopped. */
+    readonly unmounted?: { readonly at: number; readonly index: number };
+  };
   /** When its node was asked to delete it. */
   readonly removingSince?: number;
   /** The cluster was recovered, and does not know yet whether the data is still on this node. */

@@ -58,8 +58,8 @@ export interface VolumeSize {
 export interface Unprotected {
   readonly nodeId: string;
   /** `OnRequest`: the default policy takes no path of the host. `OptedOut` is a choice, and has no remedy. */
-  readonly reason: 'NoDefault' | 'NoSchedule' | 'OnRequest' | 'Unsupported' | 'OptedOut';
+  readonly reason: 'NoDefault' | 'NoSchedule' | 'OnRequest' | 'Unsupported' | 'Unmounted' | 'OptedOut';
   readonly remedy: string;
-  /** Of a claim that no service mounts. */
+  /** Of data that no service mounts. */
   readonly stack?: string;
 }

@@ -29,7 +29,7 @@ import { listData } from '../../state/data-list.ts';
 import { compact } from '../../../base/compact.ts';
 import { hostData } from '../../../model/placement/host-paths.ts';
 import { maskTaskSpec } from '../../../model/access/masks.ts';
-import { whyUnprotected } from '../../state/unprotected-data.ts';
+import { whyUnprotected, unlistedGaps } from '../../state/unprotected-data.ts';
 
 interface Found {
   isLocal: boolean;
@@ -174,6 +174,10 @@ export function listVolumes(
     found.services.add(service.id);
     const former = nodesLeft(view, service, name, found);
     if (former.length > 0) found.formerNodes = former;
+  }
+  for (const [{ name, nodeId, stack }, gap] of unlistedGaps(view, (id) => isOwn(view.get('service', id)))) {
+    const found = all.get(name);
+    if (found?.nodes.has(nodeId) && isInScope(caller, stack)) (found.unprotected ??= []).push(gap);
   }
   addKeptData(view, caller, entry, all);
   const volumes = [...all].slice(0, LISTED_VOLUMES_MAX).map(([name, { services, nodes, ...storage }]) => ({

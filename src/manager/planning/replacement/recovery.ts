@@ -21,6 +21,7 @@ import { managedFor } from '../../state/volume-holds.ts';
 import { rivalryNames } from '../../../model/workload/forgotten-tasks.ts';
 import { newMemo } from '../../state/memo.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
+import { needsConfirmation } from '../../state/volume-doubts.ts';
 
 /** A node's description plans no service again. */
 const RECHECK_MS = 1_000;
@@ -53,12 +54,14 @@ export function planRecovery(view: StateView, context: PlanContext): Plan {
     const starting = [...view.all('task')].filter(
       (task) =>
         ((isReleased(task) && isExclusive(view, task)) ||
-          (task.nodeId !== '' && isDesired(task) && managedFor(view, task).length > 0)) &&
+          (task.nodeId !== '' &&
+            isDesired(task) &&
+            managedFor(view, task).some((one) => needsConfirmation(view, one)))) &&
         compareTaskStates(task.status.state, 'running') < 0,
     );
     displaceTasks(builder, view, new Map(starting.map((task) => [task, { cause: 'recovery' }])));
     for (const volume of view.all('managedVolume')) {
-      if (volume.removed || volume.awaitsRecovery) continue;
+      if (volume.removed || volume.awaitsRecovery || !needsConfirmation(view, volume)) continue;
       const object = { ...volume, isUnconfirmed: true } as const;
       builder.actions.push({ kind: 'update', table: 'managedVolume', object, expect: volume.meta.version });
     }

@@ -3,7 +3,16 @@
  * manages, until a person gives its newest data up or the node with that data is no member.
  */
 import type { Store } from '../../../../src/manager/state/store.ts';
+import { parseAnonymous } from '../../../../src/model/stack/project.ts';
+import type { ManagedVolume } from '../../../../src/model/volumes/objects.ts';
 import type { Ledger, PromiseCheck } from '../ledger.ts';
+
+/** The default policy promises nothing about where other data is. */
+function isRequired(store: Store, { name, nodeId }: ManagedVolume): boolean {
+  const service = store.get('service', parseAnonymous(name)?.serviceId ?? '');
+  if (service) return service.spec.task.placement.volumeAffinity !== 'preferred';
+  return store.all('volume').some((one) => one.name === name && one.nodeId === nodeId && one.required);
+}
 
 export function knownVolumes(ledger: Ledger): PromiseCheck {
   const known = ledger.knownVolumes;
@@ -18,7 +27,10 @@ export function knownVolumes(ledger: Ledger): PromiseCheck {
   let isFirst = true;
   return {
     rewound(store) {
-      const names = new Set(store.all('managedVolume').flatMap(({ name, removed }) => (removed ? [] : name)));
+      const live = store.all('managedVolume').filter(({ removed }) => !removed);
+      const names = new Set(
+        live.filter((one) => !one.isIncidental || isRequired(store, one)).map(({ name }) => name),
+      );
       for (const name of known.difference(names)) known.delete(name);
       if (isFirst) for (const name of names) known.add(name);
       isFirst = false;

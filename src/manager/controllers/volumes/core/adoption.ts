@@ -30,12 +30,13 @@ import { mountKeysOn } from '../../../state/volume-holds.ts';
 import { currentHolder, hasLeftFor, reportsVolume, volumeIndex } from '../../../state/volume-index.ts';
 import { put } from './records.ts';
 import { isRecovering, seemsMoved, isContested } from '../../../state/volume-doubts.ts';
-import { policyOf, defaultTarget } from '../../../state/volume-policy.ts';
+import { policyOf, defaultTarget, hasOwnProtection } from '../../../state/volume-policy.ts';
 import { homeAt, stackOfBind } from '../../../../model/volumes/directories.ts';
 import { hostPathsNamed, type DataItem, listData } from '../../../state/data-list.ts';
 import { compact } from '../../../../base/compact.ts';
 import { parseAnonymous } from '../../../../model/stack/project.ts';
 import { claimOfVolume } from '../../../state/volume-claims.ts';
+import { withFinalBackup } from './final-backup.ts';
 
 /** 256 bits. */
 export const KEY_LENGTH = 50;
@@ -169,6 +170,12 @@ export function newVolume(
   };
 }
 
+/** A volume is incidental as long as only the default policy has worked on it. */
+export function withCause(volume: ManagedVolume, isByDefault: boolean): ManagedVolume {
+  const { isIncidental = volume.meta.version === 0, ...rest } = volume;
+  return isIncidental && isByDefault ? { ...rest, isIncidental } : rest;
+}
+
 /** An engine's volume may have been deleted since its record was written. */
 function exists(view: StateView, data: DataItem, node: ClusterNode): boolean {
   if (data.kind === 'host' || data.kind === 'directory' || reportsVolume(node, data.name)) return true;
@@ -182,8 +189,12 @@ export function planAdoptions(view: StateView, nowMs: number, random: Random): A
   for (const record of isRecovering(view) ? namedRecords(view) : []) {
     const node = view.get('node', record.nodeId);
     if (node === undefined || actions.size >= ADOPTIONS_MAX || !seemsMoved(view, record)) continue;
-    const volume = newVolume(view, volumeName(record), node, nowMs, random);
-    actions.set(`${volume.name} ${node.id}`, put('managedVolume', { ...volume, isUnconfirmed: true }));
+    const name = volumeName(record);
+    const volume =
+      presentVolume(view, { name, nodeId: node.id }) ??
+      presentVolume(view, { name, nodeId: currentHolder(view, node, name).id }) ??
+      newVolume(view, name, node, nowMs, random);
+    actions.set(`${name} ${volume.nodeId}`, put('managedVolume', { ...volume, isUnconfirmed: true }));
     actions.set(node.id, put('node', node));
   }
   if (actions.size > 0) return [...actions.values()];
@@ -195,7 +206,8 @@ export function planAdoptions(view: StateView, nowMs: number, random: Random): A
     if (presentVolume(view, data) !== undefined || !isProtected(view, data)) continue;
     if (managedVolumesNamed(view, name).some((one) => accountsFor(view, one, node, nowMs))) continue;
     if (!exists(view, data, node) || isContested(view, data)) continue;
-    actions.set(`${name} ${node.id}`, put('managedVolume', newVolume(view, name, node, nowMs, random)));
+    const volume = withCause(newVolume(view, name, node, nowMs, random), !hasOwnProtection(view, data));
+    actions.set(`${name} ${node.id}`, put('managedVolume', withFinalBackup(view, volume, nowMs)));
     actions.set(node.id, put('node', node));
   }
   return [...actions.values()];

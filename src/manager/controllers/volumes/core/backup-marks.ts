@@ -2,13 +2,12 @@
 import { LEVEL_0_4, reportedLevel } from '../../../../base/feature-level.ts';
 import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../model/volumes/objects.ts';
 import { clusterLevel } from '../../../state/feature-levels.ts';
-import { statedPolicy } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { usesDefaultKeep } from '../../../state/volume-policy.ts';
+import { usesDefaultKeep, ownBackup } from '../../../state/volume-policy.ts';
 
 /** They apply at any target, and so also while none is the default. */
 export function excludedPaths(view: StateView, volume: ManagedVolume): readonly string[] {
-  return statedPolicy(view, volume)?.backup?.exclude ?? [];
+  return ownBackup(view, volume)?.exclude ?? [];
 }
 
 function canExclude(view: StateView, { nodeId }: ManagedVolume): boolean {

@@ -18,6 +18,7 @@ import type { VolumeRequest } from './requests.ts';
 import { policyOf, captureOf, policyStart, dataAt } from '../../../state/volume-policy.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import { awaitsHeir } from '../../../planning/volumes/heirs.ts';
+import { finalBackupAt } from './final-backup.ts';
 
 /** The delay after a failure. It doubles with each further one. */
 const RETRY_MIN_MS = 10_000;
@@ -60,7 +61,11 @@ export function nextDue(view: StateView, volume: ManagedVolume, time: PlanTime):
 function policyDue(view: StateView, volume: ManagedVolume, time: PlanTime): Due | null {
   const { backup, copies } = policyOf(view, volume) ?? {};
   if (volume.removed === true || (backup ?? copies) === undefined) return null;
-  if (recordsAt(view, volume).length === 0 && dataAt(view, volume) === undefined) return null;
+  if (
+    recordsAt(view, volume).length === 0 &&
+    (dataAt(view, volume) ?? volume.finalBackup?.unmounted) === undefined
+  )
+    return null;
   if (isLost(view.get('node', volume.nodeId)))
     return copies?.failover ? failoverDue(view, volume, copies.failover, time) : null;
   const backupAt = backup ? backupDueAt(view, volume, backup, time.nowMs) : Infinity;
@@ -106,6 +111,8 @@ function backupDueAt(view: StateView, volume: ManagedVolume, policy: EffectiveBa
   const cron = policy.schedule === undefined ? undefined : parseCron(policy.schedule);
   if (cron?.ok !== true) return Infinity;
   if (hasVanished(view, volume, nowMs)) return Infinity;
+  const finalAt = finalBackupAt(view, volume, nowMs);
+  if (finalAt !== undefined) return Math.max(finalAt, retryAt(view, volume, 'backup', nowMs));
   const after = (at: number): number =>
     at > nowMs + SKEW_MS ? -Infinity : nextTime(cron.value, policy.timeZone ?? 'UTC', at);
   const capture = (): CapturePolicy => groupCapture(view, volume);

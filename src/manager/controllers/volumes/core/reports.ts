@@ -22,7 +22,7 @@ import {
 import { namedRecords } from '../../../state/volume-locations.ts';
 import { policyOf } from '../../../state/volume-policy.ts';
 import { listData } from '../../../state/data-list.ts';
-import { whyUnprotected } from '../../../state/unprotected-data.ts';
+import { whyUnprotected, unlistedGaps } from '../../../state/unprotected-data.ts';
 
 /** The most volumes that one check names. */
 const NAMED_MAX = 20;
@@ -55,11 +55,12 @@ export function volumeMetrics(view: StateView, nowMs: number): MetricValues {
 
 /** One warning for each remedy. */
 function unprotectedChecks(view: StateView): Check[] {
-  const byRemedy = Map.groupBy(listData(view), (data) => whyUnprotected(view, data)?.remedy ?? '');
+  const listed = listData(view).map((data) => [data, whyUnprotected(view, data)] as const);
+  const byRemedy = Map.groupBy([...listed, ...unlistedGaps(view)], ([, gap]) => gap?.remedy ?? '');
   byRemedy.delete('');
   return Array.from(byRemedy, ([remedy, items]): Check => {
     const names = [
-      ...new Set(items.map(({ name, path }) => (path === undefined ? name : `${name} (${path})`))),
+      ...new Set(items.map(([{ name, path }]) => (path === undefined ? name : `${name} (${path})`))),
     ];
     const more =
       names.length > NAMED_MAX ? `, and ${names.length - NAMED_MAX} more in "swarmd volume ls"` : '';

@@ -16,7 +16,7 @@ import { requireLevel } from '../../../state/feature-levels.ts';
 import { backupsOf, isRoutine, openOperationOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { captureRefusal, contentLoss } from '../../../state/volume-conditions.ts';
-import { nextEpoch, hasVanished } from './adoption.ts';
+import { nextEpoch, hasVanished, withCause } from './adoption.ts';
 import { accepted } from './content.ts';
 import {
   type Draft,
@@ -35,6 +35,7 @@ import { put, withNodes, REMOVAL_TIMEOUT_MS } from './records.ts';
 import { draftConfirmation, findUnconfirmed } from './confirmation.ts';
 import { policyOf, captureOf, defaultTarget } from '../../../state/volume-policy.ts';
 import { cancelAdvice } from '../../../state/volume-commands.ts';
+import { isByDefault } from './queue.ts';
 
 export type VolumeRequest = VolumeChoice & { readonly cause?: VolumeOperation['cause'] } & (
     | { readonly kind: 'backup'; readonly target?: string | undefined }
@@ -119,12 +120,16 @@ export function planDraft(
     ...yielding(drafting, volumes).map((one) =>
       put('volumeOperation', ended(one, `it gave way to a ${kind}, and will be repeated`, nowMs)),
     ),
-    ...volumes.map((one) =>
-      put(
-        'managedVolume',
-        toNode === undefined ? one : { ...one, scratchNodes: withNodes(one.scratchNodes, fromNode, toNode) },
+    ...volumes
+      .map((one) => withCause(one, isByDefault(view, operation)))
+      .map((one) =>
+        put(
+          'managedVolume',
+          toNode === undefined
+            ? one
+            : { ...one, scratchNodes: withNodes(one.scratchNodes, fromNode, toNode) },
+        ),
       ),
-    ),
     ...(adopter === undefined ? [] : [put('node', adopter)]),
   ];
   return { operation, actions };

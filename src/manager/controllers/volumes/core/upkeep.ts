@@ -37,6 +37,8 @@ import { accepted } from './content.ts';
 import { type Directory, isBindName, isHome } from '../../../../model/volumes/directories.ts';
 import { hasMoved } from '../../../state/directories.ts';
 import { hostPathsNamed } from '../../../state/data-list.ts';
+import { withFinalBackup } from './final-backup.ts';
+import { deepEqual } from '../../../../base/deep-equal.ts';
 
 /** Removed nodes whose machines are still expected back. */
 const REMOVED_NODES_MAX = 8;
@@ -75,6 +77,8 @@ export function planUpkeep(view: StateView, volume: ManagedVolume, nowMs: number
       failures: {},
       scratchNodes: withNodes(volume.scratchNodes, volume.nodeId),
     });
+  const next = withFinalBackup(view, volume, nowMs);
+  if (!deepEqual(next.finalBackup, volume.finalBackup)) return [put('managedVolume', next)];
   if (hasIdleRepository(view, volume))
     return [
       put('managedVolume', {

@@ -18,6 +18,10 @@ import {
   type Policy,
   VolumeRig,
 } from '../../../../support/fixtures/volume-controller.ts';
+import { nodeVolumes, statusText } from '../../../../../src/presentation/volumes.ts';
+import { listVolumes } from '../../../../../src/manager/api/volumes/list.ts';
+import { LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
+import { report, specWith } from '../../../../support/fixtures/volumes.ts';
 
 const DAY_MS = 86_400_000;
 const BACKUP = { kind: 'backup', name: 'data' } as const;
@@ -48,6 +52,11 @@ function findings({ view, cluster }: VolumeRig): string[] {
   return dataChecks(view, cluster.nowMs)
     .filter(({ status }) => status !== 'ok')
     .map(({ message, remedy }) => `${message}; ${remedy}`);
+}
+
+function statuses({ view, cluster }: VolumeRig): Record<string, string> {
+  const { volumes } = listVolumes(view, LOCAL_ADMIN, { name: null }, cluster.nowMs);
+  return Object.fromEntries(nodeVolumes(volumes, String).map((one) => [one.volume.name, statusText(one)]));
 }
 
 test('the default backs a group up soon and then daily, and changes no service or task', async () => {
@@ -186,4 +195,99 @@ test('a pause that is too short is reported at once, is not repeated all day, an
   state(rig, { source: 'data', capture: { mode: 'pause', maxPauseMs: 60_000 } });
   await rig.pass(5_000);
   assert.deepEqual([rig.backups('cache').length, findings(rig)], [1, []]);
+});
+
+test("eight default backups run at once in the cluster, and a person's does not wait for them", async () => {
+  const rig = await start();
+  await setDefault(rig);
+  for (let n = 4; n <= 10; n++) rig.join(`n${n}`);
+  const { promise, resolve } = Promise.withResolvers<void>();
+  rig.nodes.before = () => promise;
+  rig.cluster.create(specWith({ name: 'all', source: 'logs', mode: { kind: 'global' } }), 'all');
+  await rig.pass(30_000);
+  const phases = Object.groupBy(openOperations(rig.view), ({ phase }) => phase);
+  assert.deepEqual([phases.working?.length, phases.queued?.length], [8, 2]);
+  const manual = rig.request(BACKUP);
+  await rig.pass(1_000);
+  assert.equal(rig.operation(manual).phase, 'working');
+  resolve();
+  await rig.pass(10_000);
+  assert.equal(rig.view.count('volumeBackup'), 2 + 10 + 2);
+});
+
+test('a written volume of another driver is unprotected until it opts out', async () => {
+  const rig = await start();
+  const nfs = { driverOptions: { type: 'nfs' } };
+  const mounts = [
+    { ...mountOf('nfs'), volume: nfs },
+    { ...mountOf('plugin-{{.Task.Slot}}'), volume: { driver: 'ebs' } },
+    { ...mountOf('read'), volume: nfs, readOnly: true },
+    { ...mountOf('memory'), volume: { driverOptions: { type: 'tmpfs' } } },
+    mountOf('external'),
+  ];
+  await setDefault(rig);
+  rig.cluster.create({ name: 'app', task: makeTaskSpec({ container: { mounts } }) }, 'app');
+  rig.cluster.settle();
+  report(rig.cluster, rig.cluster.up('app')[0].nodeId, { engineId: '', local: [], other: ['external'] });
+  const named = () => findings(rig).map((one) => /for (.*?); .* another driver/.exec(one)?.[1]);
+  assert.deepEqual([named(), statuses(rig).nfs], [['nfs', 'plugin-1', 'external'], 'unprotected']);
+  rig.cluster.update((spec) => ({ ...spec, volumePolicies: [{ source: 'nfs', noBackup: true }] }), 'app');
+  assert.deepEqual([named(), statuses(rig).nfs], [['plugin-1', 'external'], 'opted out']);
+});
+
+test('what a removed service has left is unprotected until it has a backup', async () => {
+  const rig = await start();
+  rig.cluster.remove();
+  await setDefault(rig);
+  assert.match(findings(rig).join(), /for (data, cache|cache, data); .*"swarmd volume backup VOLUME"/);
+  assert.deepEqual(statuses(rig), { cache: 'unprotected', data: 'unprotected' });
+  await rig.run(BACKUP);
+  assert.deepEqual([findings(rig), statuses(rig)], [[], { cache: '', data: '' }]);
+});
+
+test('each removal of a service is followed by one backup with its last writes, also after an outage', async () => {
+  const rig = await start();
+  await setDefault(rig);
+  for (const count of [2, 3]) {
+    rig.write(`last ${count}`);
+    rig.cluster.remove();
+    rig.nodes.before = () => assert.fail('the target is away');
+    await rig.pass(30_000);
+    rig.nodes.before = () => {};
+    rig.changeLeader();
+    await rig.pass(3 * DAY_MS);
+    const [{ path, snapshot, operationId }] = rig.backups();
+    assert.equal(rig.nodes.remotes.get(`/backups/${path}`)?.get(snapshot), `last ${count}`);
+    assert.equal(rig.backups('cache')[0].operationId, operationId);
+    assert.deepEqual([rig.backups().length, findings(rig)], [2 * count - 2, []]);
+    rig.deploy('svc', ['data', 'cache']);
+    await rig.pass(30_000);
+  }
+});
+
+test('that backup follows the policies that the service had', async () => {
+  const rig = await start();
+  await setDefault(rig, { keep: { last: 1 } });
+  state(
+    rig,
+    { source: 'data', backup: { exclude: ['tmp'], keep: { last: 5 } } },
+    { source: 'cache', noBackup: true },
+  );
+  await rig.pass(5_000);
+  rig.cluster.remove();
+  await rig.pass(60_000);
+  assert.deepEqual(
+    rig.backups().map(({ excluded }) => excluded),
+    [['tmp'], undefined],
+  );
+  assert.equal(rig.backups('cache')[0].operationId, rig.backups()[1].operationId);
+});
+
+test('a volume that was deleted by hand is owed no backup', async () => {
+  const rig = await start();
+  await setDefault(rig);
+  rig.cluster.remove();
+  rig.nodes.disk(N1).volumes.delete('cache');
+  await rig.pass(2 * DAY_MS);
+  assert.deepEqual([rig.backups().length, rig.backups('cache').length, findings(rig)], [2, 1, []]);
 });

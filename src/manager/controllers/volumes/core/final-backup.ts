@@ -1,0 +1,52 @@
+/**
+ * With a default target, data gets one more backup when nothing mounts it any longer, as after `down`. Its
+ * policy goes with its services, so the volume's record remembers that until then.
+ */
+import { parseAnonymous } from '../../../../model/stack/project.ts';
+import { holdsPlace } from '../../../../model/task-state.ts';
+import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
+import { isLost } from '../../../planning/orchestrator/node-fit.ts';
+import { isDue } from '../../../state/deadline.ts';
+import { lastGoodBackup, statedPolicy } from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { mountKey, mountKeysOn } from '../../../state/volume-holds.ts';
+import { reportsVolume } from '../../../state/volume-index.ts';
+import { dataAt, defaultTarget, policyOf } from '../../../state/volume-policy.ts';
+
+/** Time for `down -v` to delete the volume, or for `up` to mount it again. */
+const FINAL_BACKUP_MS = 20_000;
+
+/** Undefined unless the volume awaits that backup. */
+export function finalBackupAt(view: StateView, volume: ManagedVolume, nowMs: number): number | undefined {
+  // The record may be behind, if a backup has just ended.
+  const at = volume.finalBackup?.unmounted && withFinalBackup(view, volume, nowMs).finalBackup?.unmounted?.at;
+  if (at === undefined) return undefined;
+  return isDue(at, FINAL_BACKUP_MS, nowMs) ? -Infinity : at + FINAL_BACKUP_MS;
+}
+
+/** Brings `finalBackup` up to date. No operation may have the volume. */
+export function withFinalBackup(view: StateView, volume: ManagedVolume, nowMs: number): ManagedVolume {
+  const { finalBackup, ...without } = volume;
+  const { id, name, nodeId, removed, content } = volume;
+  const node = view.get('node', nodeId);
+  if (removed || content?.loss || node === undefined || defaultTarget(view) === undefined) return without;
+  const { schedule, to = '' } = policyOf(view, volume)?.backup ?? {};
+  if (dataAt(view, volume) !== undefined) {
+    const policy = statedPolicy(view, volume)?.backup ?? {};
+    return schedule === undefined ? without : { ...without, finalBackup: { policy } };
+  }
+  if (finalBackup === undefined || isLost(node)) return volume;
+  // Its service has gone on with other anonymous volumes, as after `up -V`.
+  if (view.get('service', parseAnonymous(name)?.serviceId ?? '')?.pendingDelete === false) return without;
+  const { policy, unmounted } = finalBackup;
+  if (unmounted === undefined) {
+    const isMounted = [...view.tasksOfNode(nodeId)].some(
+      (task) => holdsPlace(task) && mountKeysOn(view, task, nodeId).includes(mountKey(name)),
+    );
+    if (isMounted) return volume;
+    return { ...without, finalBackup: { policy, unmounted: { at: nowMs, index: view.index } } };
+  }
+  const isDone = (lastGoodBackup(view, id, to)?.index ?? 0) > unmounted.index;
+  const isGone = isDue(unmounted.at, FINAL_BACKUP_MS, nowMs) && !reportsVolume(node, name);
+  return isDone || isGone || view.get('backupTarget', to) === undefined ? without : volume;
+}
