@@ -16,12 +16,14 @@ import type { AdmissionCheck } from './proposal.ts';
 import { cycleWith, takenPort } from './service-conflicts.ts';
 import { refuseUnstartable } from './startable.ts';
 import { checkVolumePolicies } from './volume-policies.ts';
+import { checkDirectories } from './directories.ts';
 
 /** Those that do not depend on the caller. */
 export const specChecks: readonly AdmissionCheck[] = [
   refuseUnstartable,
   checkNetworkPolicies,
   checkVolumePolicies,
+  checkDirectories,
   quotaRefusal,
 ];
 

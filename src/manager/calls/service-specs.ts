@@ -21,6 +21,7 @@ import { serviceSettings } from '../../model/settings/service.ts';
 import { taskSettings } from '../../model/settings/task.ts';
 import { mountsOfVolume, withImpliedSettings } from '../../model/volumes/policy-rules.ts';
 import { mapCopyParts } from '../../model/stack/file-copies.ts';
+import { placementSettings } from '../../model/settings/placement.ts';
 
 /** Parses the spec that a client sent for a new service, or for one that has the spec `current`. */
 export function requestedSpec(sent: ServiceSpec, current?: ServiceSpec): ServiceSpec {
@@ -51,7 +52,10 @@ export function withPushedImages(view: StateView, spec: ServiceSpec, current?: S
 /** An older client sends no routes and no policy, which must neither close a site nor open a service. Empty ones remove them. */
 function withKeptSettings(requested: ServiceSpec, current: ServiceSpec): ServiceSpec {
   if (!isObject(requested)) return requested;
-  const task = withAbsent(requested.task, keptSettings('older', taskSettings, current.task));
+  let task = withAbsent(requested.task, keptSettings('older', taskSettings, current.task));
+  const placed = keptSettings('older', placementSettings, current.task.placement);
+  if (isObject(task) && Object.keys(placed).length > 0)
+    task = { ...task, placement: withAbsent(task.placement ?? {}, placed) };
   return withAbsent({ ...requested, task }, keptSettings('older', serviceSettings, current));
 }
 

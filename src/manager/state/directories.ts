@@ -19,7 +19,7 @@ import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
 import { withCopiesMounted } from '../../model/stack/file-copies.ts';
 
-type MovedVolume = ManagedVolume & { readonly directory: Directory };
+export type MovedVolume = ManagedVolume & { readonly directory: Directory };
 
 /** Whether swarmd has taken the data from its machine, or is about to. From then on, no checkout replaces it. */
 export function hasMoved(volume: ManagedVolume): volume is MovedVolume {
@@ -29,7 +29,7 @@ export function hasMoved(volume: ManagedVolume): volume is MovedVolume {
 }
 
 const movedIndex = reverseIndex('managedVolume', (one) =>
-  hasMoved(one) ? [one.name, `stack ${one.stack}`] : [],
+  hasMoved(one) ? ['', one.name, `stack ${one.stack}`] : [],
 );
 
 function moved(view: StateView, key: string): MovedVolume[] {
@@ -43,6 +43,10 @@ function moved(view: StateView, key: string): MovedVolume[] {
     .flatMap((id) => view.get('managedVolume', id) ?? [])
     .filter(hasMoved)
     .filter((one) => !isAbandoned(one));
+}
+
+export function allMovedDirectories(view: StateView): MovedVolume[] {
+  return moved(view, '');
 }
 
 /** @param names the stack's named volumes. One that was first moved after `down` has no stack. */

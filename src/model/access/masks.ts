@@ -16,6 +16,7 @@ import type {
 } from '../spec.ts';
 import type { DependencyStatus } from '../status/dependency-status.ts';
 import { indexValues, MASK, withoutValues } from './value-search.ts';
+import { allMounts, type Directory, directoryAmong } from '../volumes/directories.ts';
 
 export { MASK };
 
@@ -144,11 +145,32 @@ function maskCopies(container: ContainerSpec): ContainerSpec {
   });
 }
 
+/** The records of directories and copies repeat the paths of mounts. */
+function maskPlacement(spec: TaskSpec, masked: TaskSpec): TaskSpec {
+  if ((spec.placement.directories ?? spec.placement.copies) === undefined) return masked;
+  const [mounts, shown] = [allMounts(spec), allMounts(masked)];
+  // A record that has outlived its mount is hidden too.
+  const isShown = ({ path }: Directory): boolean => shown.some((one) => directoryAmong([{ path }], one));
+  const placement = changing(spec.placement, 'directories', (all) =>
+    all.map((one) => (isShown(one) ? one : { ...one, path: MASK })),
+  );
+  const sourceOf = (path: string): string =>
+    shown[mounts.findIndex(({ source }) => source === path)]?.source ?? MASK;
+  return {
+    ...masked,
+    placement: changing(placement, 'copies', (all) =>
+      all.map((one) => ({ ...one, source: sourceOf(one.source) })),
+    ),
+  };
+}
+
 /** The tasks of a service share their spec, and the serializers of lists cache by identity. */
 const maskedTasks = new WeakMap<TaskSpec, TaskSpec>();
 
 export function maskTaskSpec(spec: TaskSpec): TaskSpec {
-  return maskedTasks.getOrInsertComputed(spec, () => hideInTask(mapContainers(spec, maskCopies), mask));
+  return maskedTasks.getOrInsertComputed(spec, () =>
+    maskPlacement(spec, hideInTask(mapContainers(spec, maskCopies), mask)),
+  );
 }
 
 /** A client may have stored anything in an echo. */

@@ -77,8 +77,16 @@ export const placementSettings = {
     since: { level: 2, name: 'volume affinity' },
     access: 'safe',
   },
-  directories: { since: { level: LEVEL_0_4, name: 'a directory as a volume' }, access: 'grant' },
-  copies: { since: { level: LEVEL_0_4, name: 'a copy of a bind', workers: true }, access: 'safe' },
+  directories: {
+    since: { level: LEVEL_0_4, name: 'a directory as a volume' },
+    keptIfAbsent: true,
+    access: 'grant',
+  },
+  copies: {
+    since: { level: LEVEL_0_4, name: 'a copy of a bind', workers: true },
+    keptIfAbsent: true,
+    access: 'safe',
+  },
   preferredConstraints: {
     value: textList,
     flag: flag(

@@ -211,6 +211,8 @@ export interface KnownDirectory {
 }
 
 export interface StackInventory {
+  /** Set if one deployment could exceed the cluster's limit for secrets and configs. */
+  readonly isShortOfRoom?: true;
   readonly directories?: readonly KnownDirectory[];
   /** The volumes of the query that the caller may know about. */
   readonly searched: readonly string[];

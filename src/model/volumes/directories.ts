@@ -23,6 +23,9 @@ export const FILE_ENTRY = 'file';
 /** Leaves room for the suffix of kept data in a file's name. */
 export const DATA_NAME_MAX = 230;
 
+/** The file that a node leaves beside a path whose data has moved away. */
+export const movedNoteOf = (path: string): string => `${path}.MOVED.txt`;
+
 const SYSTEM_PATHS = [
   /^\/(?:home|media|mnt|opt|root|srv|tmp|usr|var)?$/,
   /^\/home\/[^/]+$|^\/usr\/local$|^\/var\/(?:cache|lib|log|spool|tmp)$/,

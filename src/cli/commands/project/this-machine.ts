@@ -1,6 +1,6 @@
 /** Fits a Compose project, which is written for one machine, to what the nodes hold. */
 import { escapeValue } from '../../../base/control-characters.ts';
-import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, SwarmdError, hasCode } from '../../../base/errors.ts';
 import { imagesOfServices, withExactImages, withExactMounts } from '../../../model/images/resolve.ts';
 import { LEVEL_0_3, LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
 import { type ConstraintNode, parseConstraint } from '../../../model/placement/constraint.ts';
@@ -23,13 +23,18 @@ import { replaceBinds } from './binds/replace.ts';
 import { bindUses } from './binds/uses.ts';
 import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
 import { registryCheck, shareImages, withOrigins } from './local-images.ts';
-import type { ProjectPlan } from './selection.ts';
+import { partOf, type ProjectPlan } from './selection.ts';
 import { outdatedServices, withoutImages } from '../../../stacks/plan/project/local-images.ts';
 import { withNewDefaults } from '../../../stacks/plan/project/defaults.ts';
 import { withDirectories, withMovedDirectories, withoutDirectories } from './binds/directories.ts';
 import { pathKind } from './binds/path-kind.ts';
 import { withCopies } from './binds/copies.ts';
 import { homeAt } from '../../../model/volumes/directories.ts';
+import { toDefinition } from '../../../stacks/compose/definition.ts';
+import { outdatedPathWarnings } from './binds/moved-notes.ts';
+
+const NO_ROOM =
+  "warning: other nodes get no copy of the project's read-only files, because the cluster has no room for more secrets; remove unused secrets and configs";
 
 export interface PlacedPlan extends StackPlan {
   /** The services whose containers have an image that has lost its name. Their specs may not show that. */
@@ -85,11 +90,17 @@ export async function keepWithData(
   const own = nodes.find(
     (node) => node.id === paths.local && Math.min(level, reportedLevel(node)) >= LEVEL_0_4,
   );
-  const { plan, lines: uncopied } = withCopies(replaced, {
+  const copied = withCopies(replaced, {
     home: own && homeAt(own),
     deployed: specs,
     inactive,
   });
+  const isFull =
+    found.isShortOfRoom === true && copied.plan !== replaced && !(await hasRoomForFiles(api, copied.plan));
+  const plan = isFull ? replaced : copied.plan;
+  // These may explain a refusal below.
+  for (const line of isFull ? [NO_ROOM] : copied.lines) printError(cli, line);
+  if (!isRemote(endpoint)) printWarnings(cli, outdatedPathWarnings(plan.services));
   const { relativeBinds } = plan;
   const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));
   if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
@@ -109,7 +120,7 @@ export async function keepWithData(
     await rejectRunningCompose(cli, endpoint, stack);
   if (!dryRun && errors.length > 0) throw failedPrecondition(errors.map(escapeValue).join('\n'));
   printWarnings(cli, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
-  for (const line of [...moved.lines, ...lines, ...uncopied, ...newVolumeLines(roots, services, found)])
+  for (const line of [...moved.lines, ...lines, ...newVolumeLines(roots, services, found)])
     printError(cli, line);
   for (const [service, binds] of Map.groupBy(relativeBinds, (bind) => bind.service)) {
     const sources = [...new Set(binds.map(({ source }) => source))].join(', ');
@@ -127,6 +138,19 @@ export async function keepWithData(
   });
   const described = level < LEVEL_0_4 ? exact : withDirectories({ ...plan, services: exact }, paths);
   return { ...fitted.plan, services: described, outdated: outdatedServices(known) };
+}
+
+/** Only the managers know which of the secrets and configs they have already. */
+async function hasRoomForFiles(api: ApiConnection, plan: StackPlan): Promise<boolean> {
+  const external = { networks: [], secrets: [], configs: [] };
+  const definition = toDefinition({ ...partOf(plan, []), networks: [], external });
+  try {
+    await api.call('stack.plan', { stack: plan.name, definition, revision: null, prune: false });
+    return true;
+  } catch (error) {
+    if (hasCode(error, 'FAILED_PRECONDITION')) return false;
+    throw error;
+  }
 }
 
 function inventoryFor(

@@ -24,10 +24,9 @@ import { namedRecords } from '../../state/volume-locations.ts';
 import { lastNodeOf } from '../../state/anonymous-volumes.ts';
 import { recordedHome } from '../../state/anonymous-records.ts';
 import { mountKey } from '../../state/volume-holds.ts';
-import { asVolumes } from '../../../model/volumes/directories.ts';
+import { asVolumes, allMounts, directoryAmong } from '../../../model/volumes/directories.ts';
 import { listData } from '../../state/data-list.ts';
 import { compact } from '../../../base/compact.ts';
-import { hostData } from '../../../model/placement/host-paths.ts';
 import { maskTaskSpec } from '../../../model/access/masks.ts';
 import { whyUnprotected, unlistedGaps } from '../../state/unprotected-data.ts';
 
@@ -110,8 +109,10 @@ function nodesLeft(view: StateView, service: Service, name: string, { nodes }: F
 }
 
 /** A path may have the value of a variable, which viewers do not see. */
-function showsPath({ role }: Authority, { spec }: Service, name: string): boolean {
-  return role !== 'viewer' || hostData(spec, maskTaskSpec(spec.task)).some((one) => one.name === name);
+function showsPath({ role }: Authority, { spec }: Service, path: string): boolean {
+  return (
+    role !== 'viewer' || allMounts(maskTaskSpec(spec.task)).some((one) => directoryAmong([{ path }], one))
+  );
 }
 
 export function listVolumes(
@@ -143,13 +144,14 @@ export function listVolumes(
   for (const data of listData(view)) {
     const { name, nodeId, kind, path, serviceIds } = data;
     const users = serviceIds.map((id) => view.get('service', id)).filter(isOwn);
+    const isShown = path !== undefined && users.some((one) => showsPath(caller, one, path));
     const isIdleClaim = serviceIds.length === 0 && isInScope(caller, data.stack);
-    const found =
-      isIdleClaim || users.some((one) => kind !== 'host' || showsPath(caller, one, name))
-        ? entry(name)
-        : undefined;
+    const found = isIdleClaim || (kind === 'host' ? isShown : users.length > 0) ? entry(name) : undefined;
     if (found === undefined) continue;
-    Object.assign(found, compact({ path, isHostPath: kind === 'host' || undefined }));
+    Object.assign(
+      found,
+      compact({ path: isShown ? path : undefined, isHostPath: kind === 'host' || undefined }),
+    );
     for (const { id } of users) found.services.add(id);
     const gap = whyUnprotected(view, { ...data, serviceIds: users.map(({ id }) => id) });
     if (gap !== null) (found.unprotected ??= []).push(isIdleClaim ? { ...gap, stack: data.stack } : gap);

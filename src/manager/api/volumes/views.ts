@@ -153,7 +153,12 @@ export function redactedOperation(scope: CallerScope, operation: VolumeOperation
   const texts = {
     ...(progress && { progress }),
     error: reported(scope, error),
-    notes: notes.map((note) => (kind === 'backup' || kind === 'copy' ? reported(scope, note) : note)),
+    // Any operation may name a host path.
+    notes: notes.map((note) =>
+      kind === 'backup' || kind === 'copy' || note.includes(' /') || note.startsWith('/')
+        ? reported(scope, note)
+        : note,
+    ),
   };
   return { ...operation, ...scope.redact(texts, isKnown) };
 }

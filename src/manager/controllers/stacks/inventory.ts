@@ -28,6 +28,9 @@ import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { movedDirectories } from '../../state/directories.ts';
 import { isBindName, stackOfBind } from '../../../model/volumes/directories.ts';
 import type { StateView } from '../../state/view.ts';
+import { payloadsLength } from '../../state/payload-length.ts';
+import { PAYLOADS_BYTES_MAX } from '../../../model/defaults.ts';
+import { STACK_REQUEST_BYTES_MAX } from '../../../model/stack/limits.ts';
 
 const ANSWER_TIMEOUT_MS = 10_000;
 const QUERIES_IN_FLIGHT_MAX = 128;
@@ -88,7 +91,9 @@ export async function stackInventory(
       .volumeUses()(name)
       .some(({ service }) => !service.pendingDelete && stackOf(service.spec) !== stack),
   );
-  return withKnownDirectories(view, stack, { searched, nodes, records, shared });
+  const isShortOfRoom = ((payloadsLength(view) + STACK_REQUEST_BYTES_MAX) / 4) * 3 > PAYLOADS_BYTES_MAX;
+  const inventory = { searched, nodes, records, shared, ...(isShortOfRoom && { isShortOfRoom }) };
+  return withKnownDirectories(view, stack, inventory);
 }
 
 /** A node reports its directories like volumes, but no client may take them for volumes of the engine. */

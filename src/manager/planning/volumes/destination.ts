@@ -30,6 +30,8 @@ import {
   isHome,
   isOfSystem,
   overlaps,
+  type Directory,
+  isBindName,
 } from '../../../model/volumes/directories.ts';
 import { hostPathsNamed } from '../../state/data-list.ts';
 import { type ServiceSpec } from '../../../model/spec.ts';
@@ -76,15 +78,31 @@ function pathTieOf(view: StateView, { nodeId, names }: VolumeGroup): string | nu
       return `${name} is a path of its node, which no task would follow: only the directories that "swarmd up" has named can move. A backup can be restored with --as`;
     const { home, path = '' } = known.find((one) => one.nodeId === nodeId)?.directory ?? {};
     if (isLost(source) || !isHome(home, source)) continue;
+    const follows = (one?: Directory): boolean =>
+      one !== undefined && (one.name === name || !isHome(one.home, source));
     const running = new Set([...view.tasksOfNode(nodeId)].filter(isLive).map(({ serviceId }) => serviceId));
     for (const { id, spec, pendingDelete } of view.all('service')) {
       if (pendingDelete || !(running.has(id) || isPinnedTo(spec.task, nodeId))) continue;
       const other = allMounts(spec.task)
-        .flatMap((one) => (directoryAt(spec.task, one)?.name === name ? [] : (boundPath(one) ?? [])))
+        .flatMap((one) => (follows(directoryAt(spec.task, one)) ? [] : (boundPath(one) ?? [])))
         .find((one) => !isOfSystem(one) && overlaps(one, path));
       if (other !== undefined)
         return `${spec.name} also uses ${other}, and would keep seeing the outdated ${path}: remove that from the service first`;
     }
+  }
+  return null;
+}
+
+/** At home the data goes into its path, where a mount of its name, as by an older `up`, would not find it. */
+function plainMountOf(view: StateView, { names, users }: VolumeGroup, to: ClusterNode): string | null {
+  const returning = names.filter(
+    (name) =>
+      isBindName(name) && liveVolumes(view, name).some(({ directory }) => isHome(directory?.home, to)),
+  );
+  for (const { spec } of users.map(({ service }) => service)) {
+    const mount = allMounts(spec.task).find(({ source = '' }) => returning.includes(source));
+    if (mount !== undefined)
+      return `${spec.name} mounts ${mount.source} as a volume, which would be empty on node ${to.description.hostname}: first deploy it with a bind, by "swarmd up" of the cluster's version`;
   }
   return null;
 }
@@ -216,7 +234,10 @@ export function destinationRefusal(
   const subject = `node ${node.description.hostname}`;
   if (nodeId === group.nodeId) return `it is on ${subject} already`;
   const tie =
-    pathTieOf(view, group) ?? tieOf(view, group) ?? (isInPlace ? null : nameTieOf(view, group, node));
+    pathTieOf(view, group) ??
+    plainMountOf(view, group, node) ??
+    tieOf(view, group) ??
+    (isInPlace ? null : nameTieOf(view, group, node));
   if (tie !== null) return tie;
   if (node.status.state !== 'ready') return `${subject} is ${node.status.state}`;
   if (!info.takesTasks && !isInPlace) return `${subject} has the availability ${node.spec.availability}`;

@@ -9,7 +9,7 @@ import {
   ignoreMissing,
   SwarmdError,
 } from '../../../base/errors.ts';
-import { isBindName, isHostName } from '../../../model/volumes/directories.ts';
+import { isBindName, isHostName, movedNoteOf } from '../../../model/volumes/directories.ts';
 import type { VolumeRef } from '../../../model/volumes/steps.ts';
 import { everWrittenPaths } from '../../runtime/docker/bound-paths.ts';
 import { inodeOf, isEmpty, NEVER } from '../disk.ts';
@@ -19,7 +19,6 @@ import { type Resolved, resolveLinks, withRealPaths } from './links.ts';
 import { pin } from './pin.ts';
 import { pathRefusal, type PathUse } from './refusal.ts';
 import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
-import { movedNoteOf } from './known.ts';
 
 type Ref = Omit<VolumeRef, 'id' | 'epoch'>;
 

@@ -8,8 +8,7 @@ import { isLive } from '../../../model/task-state.ts';
 import type { LocalTask } from '../../core/local-task.ts';
 import { decodeWorkerFile, encodeWorkerFile } from '../../store.ts';
 import { realPathOf } from './links.ts';
-
-export const movedNoteOf = (path: string): string => `${path}.MOVED.txt`;
+import { movedNoteOf } from '../../../model/volumes/directories.ts';
 
 export class KnownDirectories {
   readonly #file: string;

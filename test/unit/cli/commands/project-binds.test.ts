@@ -29,7 +29,7 @@ import { bundleOf } from '../../../../src/model/stack/bundle.ts';
 import { readBundle } from '../../../../src/worker/runtime/docker/storage/bundles.ts';
 import { withoutSecrets } from '../../../../src/manager/api/streams/log-secrets.ts';
 import { cleanStatus } from '../../../../src/manager/access/hidden-values.ts';
-import { MASK } from '../../../../src/model/access/masks.ts';
+import { MASK, maskTaskSpec } from '../../../../src/model/access/masks.ts';
 import { aCaller } from '../../../support/access/scene.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 import { makeTask } from '../../../support/fixtures/worker.ts';
@@ -44,6 +44,8 @@ import {
 } from '../../../../src/model/stack/file-copies.ts';
 import { hostData, immovablePath } from '../../../../src/model/placement/host-paths.ts';
 import { runSameTasks } from '../../../../src/model/task-currency.ts';
+import { PAYLOADS_BYTES_MAX } from '../../../../src/model/defaults.ts';
+import { NEW_META } from '../../../../src/model/meta.ts';
 
 async function project(t: TestContext, initial: Record<string, string> = {}, featureLevel = LEVEL_0_3) {
   const cli = await ManagedCli.start(t);
@@ -706,4 +708,51 @@ test('the first copies replace no task, repeat no job and spread no global servi
     Object.keys(binds).map((name) => pinsOf(spec(name)).length),
     [0, 1, 1],
   );
+});
+
+test('a full cluster keeps the copies that it has, and fails no up for new ones', async (t) => {
+  const { store, write, spec, copied, upLocally } = await localProject(t, { a: 'one' });
+  const binds = { web: ['./a:/a:ro'] };
+  await upLocally(binds);
+  const first = spec('web');
+  const all = store.all.bind(store);
+  const large = {
+    id: 'large',
+    meta: NEW_META,
+    spec: { name: 'large', labels: {} },
+    bytes: 2 * PAYLOADS_BYTES_MAX,
+  };
+  t.mock.method(store, 'all', (table) => (table === 'config' ? [large].values() : all(table)));
+  assert.doesNotMatch(await upLocally(binds), /no room/);
+  assert.deepEqual(await copied('web'), ['one']);
+  write({ a: 'two' });
+  assert.match(await upLocally(binds), /no room for more secrets/);
+  assert.deepEqual([copiesOf(spec('web').task), pinsOf(spec('web')).length], [[], 1]);
+  assert.ok(runSameTasks(first, spec('web')));
+});
+
+test('a project with a long name gets copies', async (t) => {
+  const name = 'n'.repeat(60);
+  const { store, write, upLocally } = await localProject(t, { '.env': `COMPOSE_PROJECT_NAME=${name}` });
+  for (const a of ['one', 'two']) {
+    write({ a });
+    await upLocally({ web: ['./a:/a:ro'] });
+  }
+  const { task } = store.byName('service', `${name}_web`)?.spec ?? assert.fail();
+  assert.match(copyPartsOf(task)[0]?.name ?? '', /\.v2$/);
+});
+
+test('a copy shows a viewer no more of its path than the mount does', async (t) => {
+  const { spec, upLocally } = await localProject(t, { hunter2: 'x' });
+  await upLocally({ web: { volumes: ['./hunter2:/a:ro'], environment: ['KEY=hunter2'] } });
+  const masked = maskTaskSpec(spec('web').task);
+  assert.equal(copiesOf(masked).length, 1);
+  assert.doesNotMatch(JSON.stringify(masked), /hunter2/);
+});
+
+test('up names outdated files that only their note gives away', async (t) => {
+  const files = { 'data/db/a': 'x', 'data.MOVED.txt': '', conf: 'x', 'conf.MOVED.txt': '' };
+  const { upLocally } = await localProject(t, files);
+  const output = await upLocally({ db: ['./data/db:/db', './conf:/conf:ro'] });
+  assert.deepEqual(output.match(/\w+\.MOVED/g), ['data.MOVED']);
 });

@@ -27,7 +27,7 @@ import {
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import { bindReader, isPlaceholder } from './reader.ts';
 import { isLent, requireDispensable } from './refusals.ts';
-import { bundleSecrets, type SentSecret, STACK_NAME_MAX } from './secrets.ts';
+import { bundleSecrets, type SentSecret } from './secrets.ts';
 import { changingFile, isOnlyRead } from './settled.ts';
 import { type BindUse, bindUses, coveredNames, isCovered, isOutside, overlaps, shownPath } from './uses.ts';
 import { mountSource } from '../../../../model/volumes/policy-rules.ts';
@@ -46,8 +46,8 @@ interface Budget {
   bytes: number;
 }
 
-/** The fastest: every `up` pays for it. */
-const GZIP_LEVEL = 1;
+/** The fastest level, since every `up` pays for it. Viewers see the names, and perhaps not the path. */
+const PACKING = { level: 1, hint: 'copy' };
 
 /** The copied binds leave the plan's lists of binds. `lines` say why others got no copy. */
 export function withCopies(
@@ -57,8 +57,7 @@ export function withCopies(
   const uses = bindUses(plan);
   const candidates = uses.filter(isCandidate);
   const { home, deployed } = facts;
-  if (home === undefined || candidates.length === 0 || plan.name.length > STACK_NAME_MAX)
-    return { plan, lines: [] };
+  if (home === undefined || candidates.length === 0) return { plan, lines: [] };
   const written = writtenPaths(plan, facts);
   const budget: Budget = { files: COPIED_FILES_MAX, bytes: COPIED_BYTES_MAX };
   const bundles = new Map<string, Result<SentSecret[]>>();
@@ -149,7 +148,7 @@ function pack(stack: string, use: BindUse, key: string, budget: Budget): Result<
     if (changing !== undefined) return refuse(`a program may keep changing (${changing})`);
     budget.files -= entries.length;
     budget.bytes -= entries.reduce((sum, { data }) => sum + data.length, 0);
-    return ok(bundleSecrets(stack, use, key, [...entries, ...mountPoints], GZIP_LEVEL));
+    return ok(bundleSecrets(stack, use, key, [...entries, ...mountPoints], PACKING));
   } catch (error) {
     if (error instanceof SwarmdError) return refuse(String(error.details['problem']));
     throw error;

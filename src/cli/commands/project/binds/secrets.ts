@@ -20,9 +20,6 @@ const GROUP_BYTES = 2 ** 20;
 /** The byte of a gzip header that names the operating system. */
 const GZIP_SYSTEM_OFFSET = 9;
 
-/** A longer name leaves a secret's name no room for its version. */
-export const STACK_NAME_MAX = 45;
-
 /** Short enough for a version's suffix, and recognizable in a diff. */
 function secretName(stack: string, path: string, key: string): string {
   const hint = basename(path).replace(/[^\w.-]/g, '-');
@@ -65,7 +62,7 @@ export function bundleSecrets(
   use: BindUse,
   volume: string,
   entries: readonly BundleEntry[],
-  level: number = constants.Z_DEFAULT_COMPRESSION,
+  { level = constants.Z_DEFAULT_COMPRESSION, hint = use.path }: { level?: number; hint?: string } = {},
 ): SentSecret[] {
   const lines = entries.map((one) => ({ name: one.name, bytes: Buffer.from(`${JSON.stringify(one)}\n`) }));
   const size = lines.reduce((sum, { bytes }) => sum + bytes.length, 0);
@@ -76,7 +73,7 @@ export function bundleSecrets(
     const packed = gzipSync(Buffer.concat(members.map(({ bytes }) => bytes)), { level });
     packed[GZIP_SYSTEM_OFFSET] = 0xff;
     for (let start = 0; start < packed.length; start += PART_BYTES) {
-      const name = secretName(stack, use.path, `/${volume}/${group}/${start}`);
+      const name = secretName(stack, hint, `/${volume}/${group}/${start}`);
       parts.push({ name, content: packed.subarray(start, start + PART_BYTES) });
     }
   }

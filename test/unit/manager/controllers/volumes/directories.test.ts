@@ -15,6 +15,14 @@ import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { N1, N2, N3, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
 import { systemRandom } from '../../../../../src/base/random.ts';
 import { readableBackup } from '../../../../../src/manager/api/volumes/files.ts';
+import { admit } from '../../../../../src/manager/admission/admission.ts';
+import { OWN_CALLER } from '../../../../../src/model/access/caller.ts';
+import { listVolumes } from '../../../../../src/manager/api/volumes/list.ts';
+import { maskTaskSpec } from '../../../../../src/model/access/masks.ts';
+import { requestedSpec, serviceOf } from '../../../../../src/manager/calls/service-specs.ts';
+import { NO_HOME } from '../../../../../src/model/volumes/directories.ts';
+import { redactedOperation } from '../../../../../src/manager/api/volumes/views.ts';
+import { CallerScope } from '../../../../../src/manager/access/caller-scope.ts';
 
 const name = 'shop_bind.data';
 const labels = { [STACK_LABEL]: 'shop', [PROJECT_LABEL]: 'true' };
@@ -191,6 +199,96 @@ test('the volumes into which its files were moved or set aside need the grant of
     assert.ok(
       needs.some(({ grant }) => grant?.value === '/srv/shop/data'),
       source,
+    );
+  }
+});
+
+const byName = makeTaskSpec({
+  container: { mounts: [{ type: 'volume', source: name, target: '/data', readOnly: false }] },
+});
+
+function deploy({ view, cluster }: VolumeRig, task: ReturnType<typeof taskOf>, stack = 'shop'): void {
+  const service = cluster.service();
+  const spec = { ...service.spec, name: `${stack}_db`, labels: { [STACK_LABEL]: stack }, task };
+  const next = stack === 'shop' ? { ...service, spec } : serviceOf('new', spec, 0);
+  admit({ view, caller: OWN_CALLER }, [put('service', next)]);
+}
+
+test('neither a renamed project nor a client without directories starts on the wrong files', async () => {
+  const rig = await started();
+  const renamed = taskOf({ ...at(N1), name: 'store_bind.data' });
+  const elsewhere = taskOf(undefined, '/opt/ci/data');
+  deploy(rig, renamed, 'store');
+  deploy(rig, elsewhere);
+  await rig.run({ kind: 'move', name, to: N2 });
+  for (const task of [renamed, taskOf(undefined, '/srv/shop/data/db')])
+    assert.throws(() => deploy(rig, task, 'store'), /would have outdated files/);
+  assert.throws(() => deploy(rig, elsewhere), /moved into volume shop_bind.data/);
+  for (const task of [taskOf(), taskOf(at(N1)), taskOf(undefined, '/srv/shop/fresh')]) deploy(rig, task);
+  deploy(rig, taskOf({ ...at(N3), name: 'store_bind.data' }), 'store');
+  await rig.run({ kind: 'move', name, to: N1 });
+  deploy(rig, renamed, 'store');
+  const { spec } = rig.cluster.service();
+  rig.cluster.apply([put('service', { ...rig.cluster.service(), pendingDelete: true })]);
+  await rig.pass(20_000);
+  const again = serviceOf('new', { ...spec, labels: { [STACK_LABEL]: 'shop' }, task: elsewhere }, 0);
+  assert.throws(() => admit({ view: rig.view, caller: OWN_CALLER }, [put('service', again)]), /would lack/);
+});
+
+test('no task mounts its name at home, where that volume is empty', async () => {
+  const rig = await started();
+  assert.throws(() => deploy(rig, byName, 'other'), /would be empty/);
+  await rig.run({ kind: 'move', name, to: N2 });
+  deploy(rig, byName);
+  await change(rig, byName);
+  assert.match(rig.refusal({ kind: 'move', name, to: N1 }), /would be empty on node/);
+  await change(rig, taskOf(at(N1)));
+  assert.equal((await rig.run({ kind: 'move', name, to: N1 })).error, '');
+  assert.throws(() => deploy(rig, byName), /would be empty/);
+});
+
+test('a restored twin from the same checkout does not hold it back', async () => {
+  const rig = await started();
+  const { placement, ...task } = taskOf();
+  const directories = [{ ...at(N1), name: 'twin_bind.data', home: NO_HOME }];
+  rig.cluster.create(
+    { name: 'twin_db', task: { ...task, placement: { ...placement, directories } } },
+    'twin',
+  );
+  await rig.pass(3_000);
+  assert.equal(rig.refusal({ kind: 'move', name, to: N2 }), '');
+});
+
+test('a program that states its own placement drops neither directories nor copies', async () => {
+  const { spec } = (await started()).cluster.service();
+  const copies = [{ source: '/srv/a', target: '/a', home: at(N1).home, parts: [{ id: 'a', name: 'a' }] }];
+  const current = { ...spec, task: { ...spec.task, placement: { ...spec.task.placement, copies } } };
+  for (const placement of [{ constraints: [] }, undefined]) {
+    const kept = requestedSpec({ ...spec, task: { ...spec.task, placement } }, current).task.placement;
+    assert.deepEqual([kept.directories, kept.copies], [[at(N1)], copies]);
+  }
+});
+
+test('a viewer gets a path only where its mount shows it', async () => {
+  const plain = taskOf(at(N1, '/srv/hunter2/data'));
+  const driverOptions = { type: 'none', o: 'bind', device: '/srv/hunter2/data' };
+  const bound = { mounts: [{ ...byName.container.mounts[0], volume: { driverOptions } }] };
+  const viewer = { name: 'vic', role: 'viewer', stacks: null };
+  for (const [container, isShown] of [
+    [{}, true],
+    [{ env: ['KEY=hunter2'] }, false],
+    [bound, false],
+  ]) {
+    const task = { ...plain, container: { ...plain.container, ...container } };
+    const { view } = await started(task);
+    const list = (caller: object) => listVolumes(view, caller, { name: null }, 0);
+    const operation = { kind: 'restore', error: '', volumes: [], notes: ['/srv/hunter2/data stays'] };
+    const restore = redactedOperation(new CallerScope(viewer, view), operation);
+    assert.deepEqual(
+      [maskTaskSpec(task), list(viewer), list(OWN_CALLER), restore].map((one) =>
+        JSON.stringify(one).includes('hunter2'),
+      ),
+      [isShown, isShown, true, false],
     );
   }
 });

@@ -1,0 +1,26 @@
+/** Finds outdated files that the cluster cannot recognize, as after a rename of the project's directory. */
+import { existsSync } from 'node:fs';
+import { dirname } from 'node:path/posix';
+import type { ServiceSpec } from '../../../../model/spec.ts';
+import { allMounts, boundPath, directoryAt, movedNoteOf } from '../../../../model/volumes/directories.ts';
+import { pathKind } from './path-kind.ts';
+
+const withParents = (path: string): string[] =>
+  path === dirname(path) ? [] : [path, ...withParents(dirname(path))];
+
+/** @param services they name only the directories that have moved. */
+export function outdatedPathWarnings(services: readonly ServiceSpec[]): string[] {
+  const paths = services.flatMap(({ task }) =>
+    allMounts(task)
+      .filter((mount) => directoryAt(task, mount) === undefined)
+      .flatMap((mount) =>
+        withParents(boundPath(mount) ?? '/').filter(
+          (path) => existsSync(movedNoteOf(path)) && !(mount.readOnly && pathKind(path) === 'file'),
+        ),
+      ),
+  );
+  return [...new Set(paths)].map(
+    (path) =>
+      `${path} lacks all that was written since its data moved to another node; see ${movedNoteOf(path)}`,
+  );
+}
