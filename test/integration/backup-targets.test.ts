@@ -54,7 +54,7 @@ test('a target is stored only if it can be used', async () => {
   assert.match(String((await manager.call('backup-target.flush', {})).warnings), /but no service or secret/);
   await manager.call('backup-target.remove', { name });
   await assert.rejects(create({}), /needs its --key-file/);
-  assert.match(String((await create({ key })).warnings), /was used before/);
+  assert.match(String((await create({ key })).warnings), /was used before, but has no list of backups/);
 });
 
 test('one target at a time is the default, and each weakening is a warning', async () => {

@@ -26,16 +26,20 @@ export function volumeArgument(view: StateView, place: Place): string {
 }
 
 /** A restore takes the newest backup, and gives up a standby copy only for a backup that is named. */
-export function restoreCommand(view: StateView, volume: ManagedVolume, backup: VolumeBackup): string {
-  const isImplied =
+export function isImplied(view: StateView, volume: ManagedVolume, backup: VolumeBackup): boolean {
+  return (
     backup.id === backupsOf(view, volume.id)[0]?.id &&
     !hasBackupsAfterLoss(volume) &&
-    volume.copies.every(({ at }) => at <= backup.at);
+    volume.copies.every(({ at }) => at <= backup.at)
+  );
+}
+
+export function restoreCommand(view: StateView, volume: ManagedVolume, backup: VolumeBackup): string {
   // A host path goes to no other node.
   const isAway = volume.isHostPath && view.get('node', volume.nodeId)?.status.state !== 'ready';
   return [
     `swarmd volume restore ${volumeArgument(view, volume)}`,
-    ...(isImplied ? [] : [`--backup ${backup.id}`]),
+    ...(isImplied(view, volume, backup) ? [] : [`--backup ${backup.id}`]),
     ...(isAway ? [`--as ${volume.name.replace('_host.', '_restored.')}`] : []),
   ].join(' ');
 }

@@ -208,6 +208,8 @@ export interface RemovedNode {
     readonly required?: true;
     /** The operation that can bring it to another node, from a standby copy or a backup. */
     readonly recovery?: 'failover' | 'restore';
+    /** The backup that a restore must name, because it would refuse or take another. */
+    readonly backup?: string;
   }[];
   /** About exclusive tasks that the machine may still run, and about its standby copies. */
   readonly warnings?: readonly string[];

@@ -182,6 +182,8 @@ export interface ManagedVolume {
     readonly from: NodeId;
     /** The node that got the services which were pinned there, and follow no data. */
     readonly anchor?: NodeId;
+    /** If it is named after that machine: its name with HOSTNAME or NODE_ID in place of the machine's. */
+    readonly pattern?: string;
     /** When it came onto its present node. */
     readonly at?: number;
   };

@@ -5,12 +5,14 @@ import { anonymousPrefix } from '../../model/stack/project.ts';
 
 /** Throws an error that makes the task wait, without using up its restarts, while such a volume is missing. */
 export async function requireExistingVolumes(
-  { existingVolumes = [] }: Partial<TaskWithVolumes>,
+  { existingVolumes = [], nodeId }: Partial<TaskWithVolumes>,
   exists: (name: string) => Promise<boolean>,
 ): Promise<void> {
+  // A node cannot know whether others have lost a volume of that name too.
+  const flag = nodeId ? ` --node ${nodeId}` : '';
   for (const name of existingVolumes) {
     if (!(await exists(name)))
-      throw new SwarmdError('UNAVAILABLE', deletedVolumeText(name, 'this node'), {
+      throw new SwarmdError('UNAVAILABLE', deletedVolumeText(name, 'this node', flag), {
         details: { waits: true },
       });
   }
@@ -22,5 +24,5 @@ export async function requireAnonymousVolumes(
   exist: () => Promise<boolean>,
 ): Promise<void> {
   if (task.hasAnonymousData === true)
-    await requireExistingVolumes({ existingVolumes: [anonymousPrefix(task)] }, exist);
+    await requireExistingVolumes({ ...task, existingVolumes: [anonymousPrefix(task)] }, exist);
 }

@@ -372,18 +372,18 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
           changed.set(node.id, 'worker');
           printLine(cli, ref);
           printWarnings(cli, removed?.warnings);
-          for (const { name, services, required, recovery } of removed?.volumes ?? []) {
+          for (const { name, services, required, recovery, backup } of removed?.volumes ?? []) {
             const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
             printError(
               cli,
               required === true
-                ? `warning: the data of volume ${name}${users} stays on ${node.description.hostname}, and tasks keep waiting for it: join that machine again or, ${abandonAdvice([name])}`
+                ? `warning: the data of volume ${name}${users} stays on ${node.description.hostname}, and tasks keep waiting for it: join that machine again or, ${abandonAdvice([name], ` --node ${node.id}`)}`
                 : `warning: abandoned volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
             );
             if (recovery !== undefined)
               printError(
                 cli,
-                `To continue from its ${recovery === 'failover' ? 'standby copy' : 'backup'}: swarmd volume ${recovery} ${name} --node ${node.id}`,
+                `To continue from its ${recovery === 'failover' ? 'standby copy' : 'backup'}: swarmd volume ${recovery} ${name} --node ${node.id}${backup === undefined ? '' : ` --backup ${backup}`}`,
               );
           }
         }),

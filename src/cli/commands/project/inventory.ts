@@ -62,7 +62,7 @@ export async function forgetDeleted(
     if (mayAbandon && !isDryRun) await api.call('volume.abandon', { name, node: nodeId });
     const result = mayAbandon
       ? 'the project starts without that copy'
-      : `its services wait until an operator runs "swarmd volume abandon ${name}"`;
+      : `its services wait until an operator runs "swarmd volume abandon ${name} --node ${nodeId}"`;
     printError(cli, `warning: volume ${name} was deleted from node ${hostname}; ${result}`);
   }
 }

@@ -9,13 +9,15 @@ import {
 import type { ClusterNode, Task, VolumeLocation } from '../../../model/objects.ts';
 import { anonymousOn } from '../../state/anonymous-volumes.ts';
 import { warningNote } from '../../../model/status/texts.ts';
-import { recoveryOf } from '../../state/volume-conditions.ts';
+import { recoveryOf, usableCopies } from '../../state/volume-conditions.ts';
 import { currentHolder, reportsVolume } from '../../state/volume-index.ts';
 import { volumeWarnings } from '../../planning/volumes/records.ts';
 import type { StateView } from '../../state/view.ts';
 import { mountKey } from '../../state/volume-holds.ts';
 import { ownerOf } from '../../state/volume-locations.ts';
 import { awayWarnings } from '../../state/copy-warnings.ts';
+import { lastGoodBackup, managedVolume } from '../../state/managed-volumes.ts';
+import { isImplied } from '../../state/volume-commands.ts';
 
 /**
  * Adds a warning for the data and the files that the task was placed away from. This is done on read, because workers
@@ -26,6 +28,18 @@ export function withVolumeWarnings(view: StateView, task: Task): Task {
   if (warnings.length === 0) return task;
   const notes = warnings.map((warning) => ` (${warningNote(warning)})`);
   return { ...task, status: { ...task.status, message: task.status.message + notes.join('') } };
+}
+
+/** A backup comes before a copy on a node that is down. */
+function recoveryNow(
+  view: StateView,
+  name: string,
+  { id }: ClusterNode,
+): Pick<RemovedNode['volumes'][number], 'recovery' | 'backup'> {
+  const volume = managedVolume(view, name, id);
+  const backup = volume && lastGoodBackup(view, volume.id);
+  if (!volume || !backup || usableCopies(view, volume).length > 0) return recoveryOf(view, name, id);
+  return { recovery: 'restore', ...(!isImplied(view, volume, backup) && { backup: backup.id }) };
 }
 
 /**
@@ -65,7 +79,7 @@ export function dataLeftOn(
     name,
     services: [...(users.get(name) ?? [])].toSorted(),
     ...(required.has(mountKey(name)) && { required: true as const }),
-    ...recoveryOf(view, name, node.id),
+    ...recoveryNow(view, name, node),
   }));
   return volumes.length === 0 ? null : { volumes };
 }

@@ -130,7 +130,9 @@ async function listEarlierBackups(
     );
   const { backups, volumes } = catalogueOf(view, id);
   const warnings = [
-    `the target was used before, and lists ${counted(backups.length, 'backup')} of ${counted(volumes.length, 'volume')}; see "swarmd volume ls"`,
+    found.length === 0
+      ? 'the target was used before, but has no list of backups. Any that swarmd 0.3 made there stay unlisted: upgrade the cluster that has this target and add it here again, or recover that cluster with "swarmd init --from-backup"'
+      : `the target was used before, and lists ${counted(backups.length, 'backup')} of ${counted(volumes.length, 'volume')}; see "swarmd volume ls"`,
     ...found.flatMap((one) =>
       one.status === 'rejected'
         ? `a list of further backups there cannot be read: ${errorMessage(one.reason)}`

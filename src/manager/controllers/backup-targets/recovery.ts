@@ -26,7 +26,7 @@ import { holdStart } from '../../planning/orchestrator/hold.ts';
 import { newPlanBuilder } from '../../planning/orchestrator/plan-builder.ts';
 import { changePins } from '../../planning/orchestrator/rejoined.ts';
 import { ownerOf } from '../../state/volume-locations.ts';
-import { volumeGroup } from '../../planning/volumes/group.ts';
+import { namePatterns, volumeGroup } from '../../planning/volumes/group.ts';
 import { nodeRemoval } from '../../cluster/membership/removal.ts';
 import type { Action } from '../../state/actions.ts';
 import { backupsOf, managedVolume, lastGoodBackup, liveVolumesOn } from '../../state/managed-volumes.ts';
@@ -96,6 +96,7 @@ export function withoutFormerMachines(
     ...origin.notes,
     ...moments,
     ...omissions,
+    ...store.all('managedVolume').flatMap((one) => namingNotes(store, one)),
     ...dataNotes(store),
     ...store.all('service').flatMap((one) => serviceNotes(one, own, ties)),
   ];
@@ -136,12 +137,18 @@ function isOptedOut(view: StateView, { name }: { readonly name: string }): boole
 
 function markOrigins(view: StateView, own: ClusterNode, ties: Ties): Action[] {
   if (clusterLevel(view) < LEVEL_0_4) return [];
+  const patterns = new Map(Array.from(view.all('node'), (node) => [node.id, namePatterns(view, node)]));
   const fixed = [...view.all('service')].filter((one) => goesToManager(one, own, ties));
   return [...view.all('managedVolume')]
     .filter(({ awaitsRecovery }) => awaitsRecovery)
     .map((volume) => {
       const isAnchored = fixed.some(({ spec }) => isPinnedTo(spec.task, volume.nodeId));
-      const recovered = { from: volume.nodeId, ...(isAnchored && { anchor: own.id }) };
+      const pattern = patterns.get(volume.nodeId)?.get(volume.name) ?? volume.name;
+      const recovered = {
+        from: volume.nodeId,
+        ...(isAnchored && { anchor: own.id }),
+        ...(pattern !== volume.name && { pattern }),
+      };
       return put('managedVolume', { ...volume, recovered });
     });
 }
@@ -222,6 +229,14 @@ function omissionNotes(view: StateView): Set<string> {
       return `the host path ${path} is not restored by itself; to fetch a copy, run "swarmd volume cp ${name}:/ ${name} --node ${nodeId}"`;
     }),
   );
+}
+
+function namingNotes(view: StateView, volume: ManagedVolume): string[] {
+  const [pattern, backup] = [volume.recovered?.pattern, plannedBackup(view, volume)];
+  if (pattern === undefined || backup === undefined) return [];
+  return [
+    `volume ${volume.name} is named after the former node ${volume.hostname}, so tasks on new nodes may start without it; once one runs, fill in its node and run "swarmd volume restore ${pattern} --backup ${backup.id}"`,
+  ];
 }
 
 function dataNotes(view: StateView): string[] {

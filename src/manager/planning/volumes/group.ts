@@ -101,23 +101,41 @@ function isScaledToZero({ spec: { mode } }: Service): boolean {
   return mode.kind === 'replicated' && mode.replicas === 0;
 }
 
+function templatedDrafts(view: StateView): Task[] {
+  return [...view.all('service')].flatMap((service) => {
+    const mounts = containersOf(service.spec.task).flatMap((one) => one.mounts);
+    if (!mounts.some(({ source = '' }) => isTemplate(source))) return [];
+    const slots = new Set(Array.from(view.tasksOfService(service.id), ({ slot }) => slot));
+    return Array.from(slots.add(isGlobal(service) ? 0 : 1), (slot) => draftOf(view, service, slot));
+  });
+}
+
 const boundNames = newMemo<ReadonlyMap<string, string>>();
 
 /** The volumes that services name after the node, each with a service's name. No task needs to be there now. */
 export function namedAfter(view: StateView, node: ClusterNode): ReadonlyMap<string, string> {
   return boundNames(view, node.id, () => {
-    const drafts = [...view.all('service')].flatMap((service) => {
-      const mounts = containersOf(service.spec.task).flatMap((one) => one.mounts);
-      if (!mounts.some(({ source = '' }) => isTemplate(source))) return [];
-      const slots = new Set(Array.from(view.tasksOfService(service.id), ({ slot }) => slot));
-      return Array.from(slots.add(isGlobal(service) ? 0 : 1), (slot) => draftOf(view, service, slot));
-    });
     return new Map(
-      drafts.flatMap((task) =>
+      templatedDrafts(view).flatMap((task) =>
         nodeBoundVolumes(task, node).map((name) => [name, task.serviceAnnotations.name] as const),
       ),
     );
   });
+}
+
+/** The same volumes, each with its name on any node, as in `logs-HOSTNAME` or `logs-NODE_ID`. */
+export function namePatterns(view: StateView, node: ClusterNode): ReadonlyMap<string, string | undefined> {
+  const any = {
+    ...node,
+    id: 'NODE_ID' as NodeId,
+    description: { ...node.description, hostname: 'HOSTNAME' },
+  };
+  return new Map(
+    templatedDrafts(view).flatMap((task) => {
+      const patterns = nodeBoundVolumes(task, any);
+      return nodeBoundVolumes(task, node).map((name, index) => [name, patterns[index]] as const);
+    }),
+  );
 }
 
 /** For each slot of a removed service, the volumes that it has left on the node. */

@@ -18,7 +18,7 @@ import { newMemo } from '../../state/memo.ts';
 import type { StateView } from '../../state/view.ts';
 import { isRecovering } from '../../state/volume-doubts.ts';
 import { destinationRefusal } from './destination.ts';
-import { type VolumeGroup, volumeGroup } from './group.ts';
+import { namedAfter, type VolumeGroup, volumeGroup } from './group.ts';
 
 /** Once data has been on a node for this long, it moves only to part replicas. */
 const SETTLED_MS = 86_400_000;
@@ -139,8 +139,10 @@ export function heirsOf(view: StateView, volume: ManagedVolume): NodeId[] | unde
   const failed = [...view.all('volumeOperation')].filter(
     ({ phase, volumes }) => phase === 'failed' && volumes.some(({ id }) => id === volume.id),
   );
+  const namesakes = [...view.all('node')].filter((node) => namedAfter(view, node).has(volume.name));
   return ranked(candidates(view, machine), (id) => [
     failed.filter(({ toNode }) => toNode === id).length >= FAILURES_MAX,
+    !namesakes.some((node) => node.id === id),
   ]);
 }
 

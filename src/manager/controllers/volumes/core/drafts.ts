@@ -17,6 +17,7 @@ import { chooseDestination, destinationRefusal } from '../../../planning/volumes
 import { formerMounts, volumeGroup } from '../../../planning/volumes/group.ts';
 import {
   backupsOf,
+  lastGoodBackup,
   managedVolume,
   managedVolumesNamed,
   managedVolumesOn,
@@ -46,7 +47,7 @@ import { requireLevel } from '../../../state/feature-levels.ts';
 import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import { leavingWarnings } from '../../../state/copy-warnings.ts';
 import { heirsOf } from '../../../planning/volumes/heirs.ts';
-import { volumeArgument } from '../../../state/volume-commands.ts';
+import { nodeFlag, volumeArgument } from '../../../state/volume-commands.ts';
 
 export interface Drafting {
   readonly view: StateView;
@@ -270,6 +271,11 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
     notes.push(
       `the copy on node ${hostnameOf(view, newest.nodeId)} is newer, from ${timeText(newest.at, nowMs)}, and this gives it up`,
     );
+  const backup = lastGoodBackup(view, volume.id);
+  if (backup !== undefined && copies.some(({ nodeId, at }) => nodeId === toNode && at < backup.at))
+    notes.push(
+      `a backup is newer, from ${timeText(backup.at, nowMs)}; to go on from that, run "swarmd volume restore ${name}${nodeFlag(view, volume) && ` --node ${toNode}`} --backup ${backup.id}" afterwards`,
+    );
   notes.push(...unreportedNotes(drafting));
   for (const other of leftOut(drafting, volumes))
     notes.push(`volume ${other}, which the same tasks use, has no copy${leftOutAdvice(drafting, other)}`);
@@ -309,7 +315,9 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   const notes = [
     `restoring backup ${backup.id.slice(0, 12)} at ${backup.target}, from ${timeText(backup.at, nowMs)}`,
   ];
-  if (backup.volumeId !== volume.id) notes.push('it is a backup of an earlier volume of this name');
+  const origin = view.get('managedVolume', backup.volumeId)?.name ?? volume.name;
+  if (backup.volumeId !== volume.id)
+    notes.push(`it is a backup of ${origin === volume.name ? 'an earlier volume of this name' : origin}`);
   if (backup.verified?.error)
     notes.push('its repository was found damaged; if that affects it, nothing is replaced');
   if (backup.preBackup === 'skipped') notes.push(skippedHookNote(view, backup.volumeId, volume.name));
@@ -335,7 +343,8 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
       .find(({ operationId }) => operationId === backup.operationId);
     // A recovery gives each volume the backup that its report names.
     const hasOther = cause === 'recovery' && (recoveryBackup(view, one) ?? match) !== match;
-    if (match !== undefined && one !== volume && !hasOther) backupIds.set(one.id, match.id);
+    if (match !== undefined && one !== volume && one.name !== origin && !hasOther)
+      backupIds.set(one.id, match.id);
     return backupIds.has(one.id);
   });
   for (const one of volumes) {

@@ -11,6 +11,8 @@ import {
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { accountsFor, newVolume, nodesWith, presentVolume, recordsAt } from './adoption.ts';
+import { savedRevisions } from '../../../state/stack-operations.ts';
+import { namePatterns } from '../../../planning/volumes/group.ts';
 
 export interface VolumeChoice {
   readonly name: string;
@@ -58,7 +60,7 @@ export function findVolume(
 export interface BackupChoice {
   /** The newest backup that is not later. */
   readonly at?: number | undefined;
-  /** A prefix of a backup's id or of its snapshot's. */
+  /** A prefix of a backup's id, of its snapshot's, or of that of the stack's backup to which it belongs. */
   readonly backupId?: string | undefined;
   readonly target?: string | undefined;
 }
@@ -72,16 +74,32 @@ export function predecessorsOf(view: StateView, volume: ManagedVolume): ManagedV
     .sort((a, b) => b.epoch - a.epoch);
 }
 
+/** A volume that is named after its node may have had another name before the cluster's recovery. */
+function forebearsOf(view: StateView, { name, nodeId, stack }: ManagedVolume): ManagedVolume[] {
+  const node = view.get('node', nodeId);
+  const pattern = node && namePatterns(view, node).get(name);
+  if (pattern === undefined) return [];
+  return [...view.all('managedVolume')].filter(
+    (one) => one.recovered?.pattern === pattern && one.name !== name && one.stack === stack,
+  );
+}
+
 /** The volume's own backups come before those of its predecessors. */
 export function findBackup(view: StateView, volume: ManagedVolume, choice: BackupChoice): VolumeBackup {
   const { at = Infinity, backupId = '', target } = choice;
-  const all = [volume, ...predecessorsOf(view, volume)].flatMap(({ id }) => backupsOf(view, id));
+  const forebears = backupId === '' ? [] : forebearsOf(view, volume);
+  const all = [volume, ...predecessorsOf(view, volume), ...forebears].flatMap(({ id }) =>
+    backupsOf(view, id),
+  );
+  const ofStack = savedRevisions(view, volume.stack).flatMap((one) =>
+    one.backup?.id.startsWith(backupId) ? one.backup.backupIds : [],
+  );
   const [backup, other] = all.filter(
     (one) =>
       // Times are shown in seconds.
       Math.floor(one.at / 1_000) * 1_000 <= at &&
       one.target === (target ?? one.target) &&
-      (one.id.startsWith(backupId) || one.snapshot.startsWith(backupId)),
+      (one.id.startsWith(backupId) || one.snapshot.startsWith(backupId) || ofStack.includes(one.id)),
   );
   const advice = `see "swarmd volume backups ${volume.name}"`;
   if (backup === undefined)

@@ -156,3 +156,17 @@ test('a pinned service with a constraint runs on the node that is labelled for i
   await site.wait();
   assert.equal(site.running('proxy'), 'b');
 });
+
+test('a volume that is named after its host goes to the new node of that name', async () => {
+  const site = new Site(['n1', 'n2']);
+  await site.add('g', ['g-{{.Node.Hostname}}'], { mode: { kind: 'global' } });
+  // This draws the rest of that machine's data to the first manager.
+  await site.add('web', [], pinnedTo('n2'));
+  site.nodes.disk('n2').volumes.set('g-host-n2', 'old');
+  await site.protect();
+  site.recover();
+  site.join('b');
+  site.changeNode('b', ({ description }) => ({ description: { ...description, hostname: 'host-n2' } }));
+  await site.wait();
+  assert.equal(site.disk('b'), 'g-host-n2=old');
+});

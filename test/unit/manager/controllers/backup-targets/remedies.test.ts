@@ -9,6 +9,8 @@ import { stayWithData } from '../../../../../src/stacks/plan/project/stay-with-d
 import { DAY_MS, removeNode } from '../../../../support/fixtures/volumes.ts';
 import { shown } from '../../../../support/fixtures/waits.ts';
 import { pinnedTo, replicas, Site } from './site.ts';
+import { commandsIn } from '../../../../support/fixtures/remedies.ts';
+import { requireExistingVolumes } from '../../../../../src/worker/runtime/existing-volumes.ts';
 
 const COPIES = {
   volumePolicies: [
@@ -34,6 +36,30 @@ const troubles: Record<string, Trouble> = {
   'a node is down': { verbs: 'abandon restore', cause: (site) => lose(site, 'n1') },
   'two nodes are down': { verbs: 'abandon restore', cause: (site) => lose(site, 'n1', 'n2') },
   'a node was removed': { verbs: 'abandon restore', cause: (site) => removeNode(site.cluster, 'n1') },
+  '`node rm` leaves data behind while another node is down': {
+    verbs: 'abandon restore',
+    cause(site) {
+      lose(site, 'n1', 'n2');
+      return site.type('swarmd node rm n1');
+    },
+  },
+  "`node rm` finds the copy's node down": {
+    verbs: 'abandon restore',
+    hasCopies: true,
+    cause(site) {
+      const volume = [...site.view.all('managedVolume')].find(({ nodeId }) => nodeId === 'n1');
+      lose(site, 'n1', volume?.copies[0]?.nodeId ?? '');
+      return site.type('swarmd node rm n1');
+    },
+  },
+  'nodes miss their volumes': {
+    verbs: 'abandon restore',
+    cause(site) {
+      const tasks = site.cluster.up('db').map((task) => ({ ...task, existingVolumes: ['data'] }));
+      lose(site, 'n1', 'n2');
+      return Promise.all(tasks.map((task) => requireExistingVolumes(task, async () => false).catch(String)));
+    },
+  },
   'a node is drained': {
     verbs: 'abandon move',
     cause: (site) => site.cluster.setNode('n1', 'ready', 'drain'),
@@ -85,11 +111,6 @@ const troubles: Record<string, Trouble> = {
     },
   },
 };
-
-/** Those that change data. */
-function commandsIn(messages: unknown): string[] {
-  return [...new Set(JSON.stringify(messages).match(/swarmd volume (?!ls|inspect|backups)[^\\"]+/g))];
-}
 
 async function afflicted(trouble: Trouble, count: number): Promise<[Site, string[]]> {
   const site = new Site(['n1', 'n2', 'n3', 'n4']);
@@ -149,3 +170,55 @@ test('`up` names the move that unites a recovered volume with the source tree', 
   await site.wait();
   assert.deepEqual(errorsOfUp('b'), []);
 });
+
+for (const count of [1, 2])
+  test(`a failover names a backup that is newer than its copy, with ${count} of the same name`, async () => {
+    const site = new Site(['n1', 'n2', 'n3', 'n4']);
+    await site.add('db', ['data'], { ...replicas(count), ...COPIES });
+    await site.wait();
+    site.nodes.mayPull = () => false;
+    site.nodes.disk('n1').volumes.set('data', 'later');
+    await site.run({ kind: 'backup', ...DATA });
+    lose(site, 'n1');
+    const printed = await site.type('swarmd volume failover data --node n1');
+    site.nodes.mayPull = () => true;
+    await site.wait();
+    assert.match(site.running('db'), /^n.:n1/);
+    await site.type(commandsIn(printed)[0] ?? assert.fail(printed));
+    await site.wait();
+    assert.match(site.running('db'), /^n.:later/);
+  });
+
+for (const [field, prefix] of [
+  ['Hostname', 'g-host-'],
+  ['ID', 'g-'],
+])
+  test(`a recovery names the restore for a volume with its node's ${field} in its name`, async () => {
+    const site = new Site(['n1', 'n2']);
+    const mount = (...nodes: string[]): void => {
+      for (const id of nodes)
+        site.nodes
+          .disk(id)
+          .volumes.set(prefix + id, id)
+          .set(`x${prefix}${id}`, id);
+    };
+    await site.add('g', [`g-{{.Node.${field}}}`, `xg-{{.Node.${field}}}`], { mode: { kind: 'global' } });
+    mount('n1', 'n2');
+    await site.protect();
+    const notes = site.recover();
+    site.join('b');
+    mount('a', 'b');
+    await site.wait();
+    for (const [former, heir] of [
+      ['n1', 'a'],
+      ['n2', 'b'],
+    ]) {
+      const [printed] = commandsIn(notes.filter((one) => one.startsWith(`volume ${prefix}${former} `)));
+      const command = printed.replace('HOSTNAME', `host-${heir}`).replace('NODE_ID', heir);
+      await assert.rejects(site.type(command.replace(' g-', ' xg-')), /no such backup/);
+      await site.type(command);
+      await site.wait();
+      assert.equal(site.nodes.disk(heir).volumes.get(prefix + heir), former);
+    }
+    assert.equal(site.cluster.up('g').length, 2);
+  });

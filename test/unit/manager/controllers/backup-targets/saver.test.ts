@@ -152,3 +152,21 @@ test("a target with only the cluster's backups goes only by force, also once it 
   await remove(true);
   assert.equal(context.view.count('backupTarget'), 0);
 });
+
+test('a new leader lists the backups at a target for volumes only, without waiting for another', async () => {
+  const { context, propose } = await leader();
+  await context.saver.stop();
+  await backupTargetHandlers['backup-target.update'].run(
+    context,
+    { name: 'offsite', clusterSchedule: '' },
+    signal,
+  );
+  await propose([backupCreation('a')]);
+  const [clock, listed] = [new ManualClock(), [] as string[]];
+  const writeCatalogue = async (_target, { backups }) => void listed.push(...backups.map(({ id }) => id));
+  const saver = new ClusterSaver(context, { clock, log: recordingLogger([]), archive: { writeCatalogue } });
+  clock.advance(1_000);
+  await setImmediate();
+  assert.deepEqual(listed, ['a']);
+  await saver.stop();
+});

@@ -9,7 +9,7 @@ import { localVolumes } from '../../../../../src/model/placement/local-volumes.t
 import type { Placement, ServiceSpec } from '../../../../../src/model/spec.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import type { BackupTarget } from '../../../../../src/model/volumes/objects.ts';
-import { TestCli } from '../../../../support/cli.ts';
+import { typeAt } from '../../../../support/fixtures/remedies.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
 import { mount } from '../../../../support/fixtures/volume-site.ts';
@@ -86,16 +86,7 @@ export class Site extends VolumeRig {
       .join(' ');
   }
 
-  /** Runs a command line, which must succeed. */
-  async type(command: string): Promise<void> {
-    const cli = new TestCli();
-    cli.api.call = async (method, params) => {
-      if (method === 'volume.operation') await this.pass(5_000);
-      return (
-        method === 'backup-target.flush' ? { warnings: [] } : this.call(method as never, params as never)
-      ) as never;
-    };
-    const { exitCode, stderr } = await cli.run(...command.split(' ').slice(1));
-    assert.equal(exitCode, 0, `${command}: ${stderr}`);
+  type(command: string): Promise<string> {
+    return typeAt(this, command);
   }
 }

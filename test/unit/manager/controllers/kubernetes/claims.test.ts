@@ -21,6 +21,8 @@ import { ReadCluster } from '../../../../support/fixtures/kubernetes-reader.ts';
 import { nodeVolumes, statusText } from '../../../../../src/presentation/volumes.ts';
 import { listVolumes } from '../../../../../src/manager/api/volumes/list.ts';
 import { LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
+import { dataNamed } from '../../../../../src/manager/state/data-list.ts';
+import { longerPause, OPT_OUT, policyAdvice } from '../../../../../src/manager/state/policy-advice.ts';
 
 const CLAIM = 'PersistentVolumeClaim';
 const SHOP = { namespace: 'shop' };
@@ -372,6 +374,22 @@ describe("a claim's policy", () => {
     await site.settle(site.call('stack.remove', { stack: 'shop' }));
     assert.deepEqual(kept(), [5, undefined]);
   });
+
+  for (const [change, effect] of [
+    [OPT_OUT, /"noBackup":true/],
+    [longerPause(1_000), /"maxPauseMs":60000/],
+  ] as const)
+    test(`takes the annotation that the advice for ${change.option} names`, async () => {
+      const site = new Site();
+      await site.settle(site.put(database()));
+      const [data] = dataNamed(site.store, 'shop_data-db-0');
+      const [, name, namespace, key, value] =
+        /kubectl annotate --overwrite pvc (\S+) -n (\S+) (\S+?)='?(.*?)'?"$/.exec(
+          policyAdvice(site.store, data, change),
+        ) ?? assert.fail();
+      await site.settle(site.put(claim(name, { namespace, annotations: { [key]: value } })));
+      assert.match(JSON.stringify(policyOf(site.store, data)), effect);
+    });
 
   test('fences the pods if it fails over', async () => {
     const site = new Site();

@@ -12,6 +12,7 @@ import { holdsPlace } from '../../../../../src/model/task-state.ts';
 import type { VolumeOperation } from '../../../../../src/model/volumes/objects.ts';
 import { target } from '../../../../support/fixtures/stack-cluster.ts';
 import { N1, N2, N3, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
+import { commandsIn, typeAt } from '../../../../support/fixtures/remedies.ts';
 
 const on = (node: string): string =>
   `deploy: { placement: { constraints: [node.hostname==host-${node}], x-volume-affinity: required } }`;
@@ -203,7 +204,8 @@ for (const remedy of ['restore', 'cancel'])
     await site.pass(600_000, 60_000);
     assert.equal(site.running(), '');
     await assert.rejects(site.release(3), /only partly restored/);
-    await (remedy === 'restore' ? site.restore() : site.call('stack.cancel', { stack: 'shop' }));
+    const commands = commandsIn(await site.release(3).catch(String));
+    await typeAt(site, commands.find((one) => one.includes(remedy)) ?? assert.fail());
     await site.pass(5_000);
     assert.equal(site.running(), remedy === 'restore' ? OLD : 'db:2=old files:2=new web:2=');
   });
@@ -359,6 +361,30 @@ test('a revision that cannot be deployed is refused at once, and its data stays 
   await site.pass(5_000);
   site.deploy('shop_web', []);
   await assert.rejects(site.restore(), /does not belong to this stack.*--into shop$/s);
-  await site.restore({ into: 'shop' });
+  await typeAt(site, commandsIn(await site.restore().catch(String))[0]);
   assert.equal(site.data(), 'old old');
+});
+
+test('the command that a busy stack names frees it', async () => {
+  const site = await afterBadRelease();
+  site.nodes.before = () => new Promise(() => {});
+  await site.call('stack.restore', { stack: 'shop' });
+  await site.pass(2_000);
+  await typeAt(site, commandsIn(await site.release(3).catch(String))[0]);
+  await site.pass(2_000);
+  await site.release(3);
+});
+
+test('the command that a stack without a target names backs it up', async () => {
+  const site = await Site.open();
+  const object = { ...site.view.all('backupTarget')[0], id: 'other', url: '/other' };
+  site.cluster.apply([{ kind: 'create', table: 'backupTarget', object }]);
+  await typeAt(site, commandsIn(await site.backUp().catch(String))[0]);
+  assert.equal((await site.listed()).length, 1);
+});
+
+test("one volume is restored by the id of its stack's backup", async () => {
+  const site = await afterBadRelease();
+  await typeAt(site, `swarmd volume restore shop_db --backup ${(await site.listed())[0].slice(0, 12)}`);
+  assert.equal(site.data(), 'old new');
 });

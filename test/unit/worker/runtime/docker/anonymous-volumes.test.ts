@@ -65,9 +65,10 @@ test("the volume of the slot's last container that ran is adopted, and outlasts 
 
 test('volumes that had data are not created again, but an update may add or drop a target', async () => {
   const engine = anEngine();
-  const guarded = (...targets) => lastingMounts(engine, { ...task, hasAnonymousData: true }, {}, targets);
+  const guarded = (...targets) =>
+    lastingMounts(engine, { ...task, nodeId: 'n1', hasAnonymousData: true }, {}, targets);
   await lastingMounts(engine, { ...task, slot: 11 }, {}, ['/data']);
-  await assert.rejects(guarded('/data'), /swarmd volume abandon swarmd-anonymous-svc-1"/);
+  await assert.rejects(guarded('/data'), /swarmd volume abandon swarmd-anonymous-svc-1 --node n1"/);
   assert.deepEqual(await guarded(), []);
   await lastingMounts(engine, task, {}, ['/data']);
   assert.equal((await guarded('/data', '/new')).length, 2);
