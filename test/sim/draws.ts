@@ -331,6 +331,9 @@ export function mixDraws(seed: number): Partial<Draws> {
         'loseCluster',
       ],
     }),
+    ...(seed % 40 === 34 && {
+      theme: ['moveTarget', 'addTargetAgain', 'volume', 'backUp', 'restore', 'rollback', 'drain'],
+    }),
     ...(seed % 40 === 27 && { theme: [...controlTheme, 'dependency', 'upOne'] }),
     ...(seed % 40 === 37 && { theme: anonymousTheme, workloadEveryMs: 1_000 }),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),

@@ -2,7 +2,7 @@
 import type { Caller } from '../../../src/model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../../src/model/api.ts';
 import type { Machines } from '../faults/membership.ts';
-import type { Archive } from '../world/archive.ts';
+import { ADDRESSES, type Archive } from '../world/archive.ts';
 import type { Ledger } from './ledger.ts';
 import type { Patch } from './recipe.ts';
 import { DEFAULT_POLICY, STACK, TARGET } from './service-settings.ts';
@@ -25,6 +25,8 @@ export const dataActionNames = [
   'loseRepository',
   'stackRestore',
   'setDefault',
+  'moveTarget',
+  'addTargetAgain',
 ] as const;
 export type DataActions = Record<(typeof dataActionNames)[number], () => Promise<unknown>>;
 
@@ -126,6 +128,41 @@ export function dataActions({ archive, ledger, machines, call, anyCaller, deploy
   let isClusterLost = false;
   return {
     chooseOwner,
+    moveTarget: async () => {
+      await tryBackup(anyVolume());
+      await sleep(2_000);
+      const [url, caller] = [dice.oneOf(...ADDRESSES, '/empty'), dice.chance(150) ? OPERATOR : undefined];
+      await call('backup-target.update', { name: TARGET.id, url }, caller);
+      if (caller !== undefined) violation("archive: an operator may change a target's address");
+      if (url === '/empty') violation('archive: an address without the backups is accepted');
+      ledger.count('check.targetMoved');
+    },
+    // Once in a run, so that no later removal takes the listed backups away again.
+    addTargetAgain: async () => {
+      const { id: name, key } = TARGET;
+      const isThere = (): boolean => ledger.store?.get('backupTarget', name) !== undefined;
+      await backUpSome();
+      await call('backup-target.flush', {});
+      if (archive.listed.length === 0 || ledger.removals.has(`target ${name}`)) return;
+      ledger.removals.add(`target ${name}`);
+      for (let round = 0; round < 5 && isThere(); round++) {
+        await call('backup-target.remove', { name, force: true }).catch(() => {});
+        await sleep(3_000);
+      }
+      archive.mayCreate = true;
+      for (let round = 0; round < 30 && !isThere(); round++) {
+        const url = dice.oneOf(...ADDRESSES);
+        const kept = archive.listed.filter(({ id, path, snapshot }) => {
+          const isKept = archive.snapshotsAt(url, path)?.includes(snapshot) === true;
+          if (!isKept) ledger.expiredBackups.add(id);
+          return isKept;
+        });
+        if (!(await call('backup-target.create', { name, url, key }).catch(() => sleep(3_000)))) continue;
+        ledger.count('check.targetAddedAgain');
+        for (const { id } of kept)
+          if (!ledger.store?.get('volumeBackup', id)) violation(`archive: backup ${id} is not listed again`);
+      }
+    },
     setDefault: async () => {
       const caller = dice.chance(150) ? OPERATOR : undefined;
       const policy = dice.chance(850) ? { default: true, ...DEFAULT_POLICY } : { default: false };

@@ -21,6 +21,8 @@ const themeActions: readonly ActionName[] = [
   'upOne',
   'stackRestore',
   'setDefault',
+  'moveTarget',
+  'addTargetAgain',
 ];
 
 const actionNames = [

@@ -29,7 +29,7 @@ import { keptRemovals, withheld } from './promises/withheld.ts';
 import { VolumeSteps } from '../world/volume-steps.ts';
 import { backupContent, keptData } from './promises/data.ts';
 import { unfinishedOperations } from './promises/operations.ts';
-import { Archive } from '../world/archive.ts';
+import { Archive, resolveAddress } from '../world/archive.ts';
 import { knownVolumes } from './promises/known-volumes.ts';
 import { leftovers } from './promises/leftovers.ts';
 import { goodCopies } from './promises/good-copies.ts';
@@ -65,7 +65,8 @@ export class Mix {
   constructor(world: MixWorld, machines: () => Machines) {
     this.ledger = new Ledger(world);
     this.#steps = new VolumeSteps(world);
-    this.#archive = new Archive(world);
+    this.#steps.resolve = resolveAddress;
+    this.#archive = new Archive(world, { remotes: this.#steps.remotes, state: () => this.ledger.store });
     this.#beginChecks();
     this.operator = new Operator(this.ledger, machines, this.#archive);
     this.#machines = machines;

@@ -77,6 +77,8 @@ export const OCCASIONS = [
   'leftovers.copies',
   'leftovers.live',
   'newRepository',
+  'targetMoved',
+  'targetAddedAgain',
 ];
 
 /** The occasions that mix.test.ts must reach, each with a mutant whose stake makes it likely. */

@@ -36,7 +36,7 @@ export const TARGET: BackupTarget = {
   id: 'offsite',
   meta: NEW_META,
   url: '/backups',
-  key: 'key',
+  key: 'the key of the target',
   credentials: {},
   cluster: { schedule: '0 0 * * *', keep: { last: 1 } },
 };

@@ -1,8 +1,24 @@
-/** The repository of the cluster's own backups. It keeps only the log index of each saved state. */
+/** The repository of the cluster's own backups. It keeps the log index of each state, and the last list of backups. */
 import { failedPrecondition } from '../../../src/base/errors.ts';
 import type { ClusterArchive } from '../../../src/manager/controllers/backup-targets/archive.ts';
 import type { World } from './manager-host.ts';
 import type { Process } from './virtual-time.ts';
+import { type Catalogue, catalogueOf } from '../../../src/manager/controllers/backup-targets/catalogue.ts';
+import type { StateView } from '../../../src/manager/state/view.ts';
+import { CLUSTER_PATH } from '../../../src/model/volumes/target.ts';
+
+/** Both lead to the same files. Any other address has none. */
+export const ADDRESSES = ['/backups', '/mounted-again'] as const;
+
+export function resolveAddress(url: string): string {
+  return url === ADDRESSES[1] ? ADDRESSES[0] : url;
+}
+
+interface Surroundings {
+  /** The repositories of volumes, by `URL/PATH`. */
+  readonly remotes: ReadonlyMap<string, ReadonlyMap<string, unknown>>;
+  readonly state: () => StateView | null;
+}
 
 export class Archive {
   /** By snapshot id, also those of a former repository. */
@@ -11,9 +27,22 @@ export class Archive {
   /** Whether an admin has asked for a new repository. */
   mayCreate = false;
   readonly #world: Pick<World, 'time' | 'dice' | 'violation'>;
+  readonly #surroundings: Surroundings;
+  #catalogue: Catalogue | null = null;
 
-  constructor(world: Pick<World, 'time' | 'dice' | 'violation'>) {
+  constructor(world: Pick<World, 'time' | 'dice' | 'violation'>, surroundings: Surroundings) {
     this.#world = world;
+    this.#surroundings = surroundings;
+  }
+
+  get listed(): Catalogue['backups'] {
+    return this.#catalogue?.backups ?? [];
+  }
+
+  snapshotsAt(url: string, path: string): string[] | null {
+    const place = resolveAddress(url);
+    if (path === CLUSTER_PATH) return place === ADDRESSES[0] && !this.isGone ? [...this.saved.keys()] : null;
+    return this.#surroundings.remotes.get(`${place}/${path}`)?.keys().toArray() ?? null;
   }
 
   /** For one life of a manager. */
@@ -31,15 +60,22 @@ export class Archive {
         this.isGone = false;
         return Promise.resolve(existed);
       },
-      save: async (_target, { state }) => {
+      save: async (target, { state }) => {
         const snapshot = `state-${time.events}`;
+        const view = this.#surroundings.state();
+        const catalogue = view && catalogueOf(view, target.id);
         await reach();
+        this.#catalogue = catalogue;
         this.saved.set(snapshot, state.index);
         return { snapshot, missing: [] };
       },
-      snapshots: () => Promise.resolve(null),
+      snapshots: async ({ url }, path) => {
+        await reach();
+        return this.snapshotsAt(url, path);
+      },
       writeCatalogue: reach,
-      readCatalogues: () => Promise.resolve([]),
+      readCatalogues: () =>
+        Promise.resolve(this.#catalogue ? [{ status: 'fulfilled', value: this.#catalogue }] : []),
       verify: reach,
       prune: reach,
     };

@@ -49,6 +49,8 @@ export class FakeVolumeNodes<T = string> {
   readonly disks = new Map<string, FakeDisk<T>>();
   /** By `URL/PATH`. */
   readonly remotes = new Map<string, Repository<T>>();
+  /** The URL under which `remotes` has the files of an address. */
+  resolve: (url: string) => string = (url) => url;
   /** Whether a task runs on the volume. */
   isInUse: (nodeId: string, name: string) => boolean = () => false;
   /** Whether the owner can be reached, and admits the reader. */
@@ -80,8 +82,9 @@ export class FakeVolumeNodes<T = string> {
   }
 
   #remote({ url, path, mayCreate = false }: RemoteRepository & { mayCreate?: boolean }): Repository<T> {
-    if (mayCreate) this.remotes.getOrInsert(`${url}/${path}`, new Map());
-    return found(this.remotes.get(`${url}/${path}`), `repository ${path}`);
+    const key = `${this.resolve(url)}/${path}`;
+    if (mayCreate) this.remotes.getOrInsert(key, new Map());
+    return found(this.remotes.get(key), `repository ${path}`);
   }
 
   #handlers(nodeId: string, disk: FakeDisk<T>): StepHandlers {

@@ -1,4 +1,7 @@
-/** A volume's last backup goes only by `volume rm --leftovers backups` after its removal, and leftovers are never a live volume's. */
+/**
+ * A volume's last backup goes only with its target, or by `volume rm --leftovers backups` after its removal.
+ * Leftovers are never a live volume's.
+ */
 import { backupsOf } from '../../../../src/manager/state/managed-volumes.ts';
 import type { Ledger, PromiseCheck } from '../ledger.ts';
 
@@ -8,6 +11,8 @@ export function leftovers(ledger: Ledger): PromiseCheck {
     committed(store, changes) {
       for (const { table, before, after } of changes) {
         if (table === 'volumeBackup' && before && !after && backupsOf(store, before.volumeId).length === 0) {
+          if (!store.get('backupTarget', before.target) && ledger.removals.has(`target ${before.target}`))
+            continue;
           const { name, nodeId, removed } = store.get('managedVolume', before.volumeId) ?? {};
           if (removed && ledger.removals.has(`backups ${name} ${nodeId}`))
             ledger.count('check.leftovers.backups');
