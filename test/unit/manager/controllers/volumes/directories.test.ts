@@ -292,3 +292,21 @@ test('a viewer gets a path only where its mount shows it', async () => {
     );
   }
 });
+
+test("a stack's restore follows it after a move, and gives another stack no host path", async () => {
+  const rig = await started();
+  const restore = async (params: object, caller?: object): Promise<string> =>
+    (await rig.run((await rig.call('stack.restore', { stack: 'shop', ...params }, caller)).id)).error;
+  assert.equal((await rig.run((await rig.call('stack.backup', { stack: 'shop' })).id)).error, '');
+  await rig.run({ kind: 'move', name, to: N2 });
+  rig.write('two');
+  const dana = { name: 'dana', role: 'deployer', stacks: ['shop', 'twin'], via: 'socket', from: 'test' };
+  for (const params of [{}, { into: 'shop' }, { into: 'twin' }])
+    await assert.rejects(restore(params, dana), /bind=\/srv\/shop\/data/);
+  assert.equal(await restore({ into: 'twin' }), '');
+  assert.deepEqual([rig.volume('twin_bind.data').directory.home, rig.seen()], [NO_HOME, 'n2 two']);
+  assert.throws(() => deploy(rig, taskOf(undefined, '/srv/twin/data'), 'twin'), /would lack its data/);
+  assert.equal(await restore({}), '');
+  await rig.pass(20_000);
+  assert.deepEqual([mounted(rig), rig.seen()], [`n2 ${name}`, 'n2 one']);
+});
