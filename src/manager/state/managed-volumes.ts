@@ -89,6 +89,17 @@ export function lastGoodBackup(view: StateView, volumeId: string, target?: strin
   );
 }
 
+/** The good backup to which a restore took the volume back, until a later one is made. */
+export function restoredBackup(
+  view: StateView,
+  { id, restoredFrom }: ManagedVolume,
+): VolumeBackup | undefined {
+  if (restoredFrom === undefined || (lastGoodBackup(view, id)?.index ?? 0) > restoredFrom.index)
+    return undefined;
+  const backup = view.get('volumeBackup', restoredFrom.backupId);
+  return backup?.verified?.error ? undefined : backup;
+}
+
 /** The newest good backup for which `pre_backup` ran. */
 export function lastPreparedBackup(view: StateView, volumeId: string): VolumeBackup | undefined {
   return backupsOf(view, volumeId).find(

@@ -19,6 +19,7 @@ import {
 } from '../../model/volumes/objects.ts';
 import { type EffectiveBackup, type CopiesPolicy } from '../../model/volumes/policy.ts';
 import {
+  restoredBackup,
   backupsOf,
   lastGoodBackup,
   liveVolumesOn,
@@ -375,6 +376,6 @@ export function comebackOf(
   if (volume === undefined) return undefined;
   if (usableCopies(view, volume).length > 0)
     return { from: 'copy', command: `swarmd volume failover ${volumeArgument(view, volume)}` };
-  const backup = lastGoodBackup(view, volume.id);
+  const backup = restoredBackup(view, volume) ?? lastGoodBackup(view, volume.id);
   return backup && { from: 'backup', command: restoreCommand(view, volume, backup) };
 }

@@ -154,6 +154,8 @@ export interface ManagedVolume {
   readonly check?: BackupCheck;
   /** The id of the last backup before all its files were replaced. Retention keeps it. */
   readonly keptBackup?: string;
+  /** Its last restore chose this backup over its others, of which the newest had `index`. */
+  readonly restoredFrom?: { readonly backupId: string; readonly index: number };
   /** When all its files were last replaced, and when that last raised an alert. `keptAs` has its copy from before the alert. */
   readonly refill?: { readonly at: number; readonly alertedAt: number; readonly keptAs?: string };
   /** A person has accepted that all its files get replaced. */

@@ -29,7 +29,13 @@ import { ownerOf } from '../../state/volume-locations.ts';
 import { namePatterns, volumeGroup } from '../../planning/volumes/group.ts';
 import { nodeRemoval } from '../../cluster/membership/removal.ts';
 import type { Action } from '../../state/actions.ts';
-import { backupsOf, managedVolume, lastGoodBackup, liveVolumesOn } from '../../state/managed-volumes.ts';
+import {
+  restoredBackup,
+  backupsOf,
+  managedVolume,
+  lastGoodBackup,
+  liveVolumesOn,
+} from '../../state/managed-volumes.ts';
 import { Store, type StoreContents } from '../../state/store.ts';
 import type { StateView } from '../../state/view.ts';
 import { nextEpoch } from '../volumes/core/adoption.ts';
@@ -115,7 +121,7 @@ function resetVolumes(view: StateView, nowMs: number): Action[] {
     // Their backups stay, but a restore never writes to a path of a new machine by itself.
     const isLeft = volume.removed ?? volume.isHostPath ?? isOptedOut(view, volume);
     const { awaitsRecovery: _awaited, recovered: _earlier, ...rest } = volume;
-    const isSaved = !isLeft && backupsOf(view, volume.id).length > 0;
+    const isSaved = !isLeft && (restoredBackup(view, volume) ?? backupsOf(view, volume.id)[0]) !== undefined;
     return put('managedVolume', {
       ...rest,
       ...(isLeft && { removed: true }),
@@ -196,7 +202,9 @@ function momentNotes(view: StateView, volume: ManagedVolume): string[] {
   if (own === undefined) return [];
   const notes = refillNotes(view, volume, own);
   if (own.preBackup === 'skipped') notes.push(skippedHookNote(view, volume.id, volume.name));
-  if (own !== backupsOf(view, volume.id)[0])
+  if (own === restoredBackup(view, volume))
+    notes.push(`volume ${volume.name} gets its backup from ${utcText(own.at)}, which its last restore chose`);
+  else if (own !== backupsOf(view, volume.id)[0])
     notes.push(
       `volume ${volume.name} is not restored from its newest backup: that, or one made with it, is damaged`,
     );

@@ -3,6 +3,7 @@ import { failedPrecondition, SwarmdError } from '../../../../base/errors.ts';
 import type { Random } from '../../../../base/random.ts';
 import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
 import {
+  restoredBackup,
   backupsOf,
   backupsOfCapture,
   lastGoodBackup,
@@ -128,6 +129,8 @@ export function commonBackup(
 
 /** Damage takes the volumes of a capture back together. One whose backups ended earlier takes no other back. */
 export function recoveryBackup(view: StateView, volume: ManagedVolume): VolumeBackup | undefined {
+  const restored = restoredBackup(view, volume);
+  if (restored !== undefined) return restored;
   const newest = lastGoodBackup(view, volume.id);
   const partners = backupsOfCapture(view, newest?.operationId ?? '')
     .flatMap(({ volumeId }) => view.get('managedVolume', volumeId) ?? [])

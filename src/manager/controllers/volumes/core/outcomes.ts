@@ -39,6 +39,7 @@ import { currentHolder } from '../../../state/volume-index.ts';
 import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import { clusterLevel } from '../../../state/feature-levels.ts';
 import { isHome } from '../../../../model/volumes/directories.ts';
+import { planSavingChoice, restoredFrom } from './restored.ts';
 
 const NOTES_MAX = 32;
 
@@ -238,7 +239,12 @@ export function planSuccess(
   const isLeft = operation.fromNode !== operation.toNode && !isRecoveryRestore(operation) && !first?.removed;
   const notes = isLeft ? [...new Set(volumesOf(view, operation).map((one) => leftNote(view, one)))] : [];
   if (isChoice) notes.push(CHOICE_NOTE);
-  return [put('volumeOperation', withNotes(done, notes)), ...switched, ...giveUpAnonymous(view, operation)];
+  return [
+    put('volumeOperation', withNotes(done, notes)),
+    ...switched,
+    ...giveUpAnonymous(view, operation),
+    ...planSavingChoice(view, operation),
+  ];
 }
 
 /** Those that stay on a lost node, and cannot be restored, would keep their services pinned there. */
@@ -293,7 +299,14 @@ function settled(
 ): ManagedVolume {
   const { createdAt = '', at = nowMs } = placed.find(({ id }) => id === after.id) ?? {};
   const before = view.get('managedVolume', after.id) ?? after;
-  const { removed: _back, awaitsRecovery: _awaited, recovered, refill, ...volume } = after;
+  const {
+    removed: _back,
+    awaitsRecovery: _awaited,
+    restoredFrom: _earlier,
+    recovered,
+    refill,
+    ...volume
+  } = after;
   const { move: _move, restore: _restore, failover: _failover, copy: _copy, ...failures } = after.failures;
   const former = view.get('node', before.nodeId);
   const known = recordsAt(view, before).find(({ machine }) => machine !== undefined)?.machine;
@@ -315,6 +328,7 @@ function settled(
   return {
     ...volume,
     ...(operation.kind !== 'restore' && compact({ refill })),
+    ...compact({ restoredFrom: restoredFrom(view, operation, before) }),
     ...(operation.fromNode === operation.toNode && compact({ recovered })),
     ...(recovered && operation.cause === 'recovery' && { recovered: { ...recovered, at: nowMs } }),
     copies,

@@ -50,6 +50,10 @@ function keptBackups(view: StateView, volume: ManagedVolume): VolumeBackup[] {
     good.find(({ preBackup }) => preBackup === 'passed'),
     ...saved,
   ]);
+  // A recovery prefers the restored one, until the saved state knows a later one.
+  const { restoredFrom } = volume;
+  if (restoredFrom && [good[0], ...saved].some((one) => one && (one.index ?? 0) <= restoredFrom.index))
+    kept.add(view.get('volumeBackup', restoredFrom.backupId));
   return all.filter(
     (one) => !isRuled(one) || kept.has(one) || inUse.has(one.id) || one.id === volume.keptBackup,
   );
