@@ -357,6 +357,8 @@ export interface ContainerStatus {
   readonly hostname?: string;
   /** It mounts anonymous volumes that the next task of its slot takes over. */
   readonly hasLastingVolumes?: true;
+  /** The paths at which a `VOLUME` of its image hides a part of another mount, and ends with the task. */
+  readonly hiddenPaths?: readonly string[];
   /** `task.control` has paused it. The short pause of a backup is not reported. */
   readonly paused?: true;
 }

@@ -7,11 +7,19 @@ import type { StateView } from './view.ts';
 import { defaultTarget, policyOf } from './volume-policy.ts';
 import { isOfSystem } from '../../model/volumes/directories.ts';
 import { driverData, recordedData } from './unlisted-data.ts';
+import { hiddenParts } from './hidden-data.ts';
+import { hiddenRemedy, hiddenText } from '../../model/volumes/hidden-paths.ts';
 
 /** Null if a policy covers the data. That its backups are late or fail is a condition of the volume. */
 export function whyUnprotected(view: StateView, data: DataItem): Unprotected | null {
   const { name, nodeId } = data;
   const { backup, copies, noBackup } = policyOf(view, data) ?? {};
+  const hidden = noBackup ? [] : hiddenParts(view, data);
+  if (hidden.length > 0) {
+    // Each is named, because the first new mount deletes the files of all.
+    const remedies = hidden.map(({ path, taskId }) => `${hiddenText(path)}: ${hiddenRemedy(path, taskId)}`);
+    return { nodeId, reason: 'Hidden', remedy: remedies.join('; ') };
+  }
   if ((backup?.schedule ?? copies) !== undefined || view.get('node', nodeId) === undefined) return null;
   if (noBackup) return { nodeId, reason: 'OptedOut', remedy: '' };
   if (backup !== undefined) {

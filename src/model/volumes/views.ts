@@ -58,7 +58,14 @@ export interface VolumeSize {
 export interface Unprotected {
   readonly nodeId: string;
   /** `OnRequest`: the default policy takes no path of the host. `OptedOut` is a choice, and has no remedy. */
-  readonly reason: 'NoDefault' | 'NoSchedule' | 'OnRequest' | 'Unsupported' | 'Unmounted' | 'OptedOut';
+  readonly reason:
+    | 'NoDefault'
+    | 'NoSchedule'
+    | 'OnRequest'
+    | 'Unsupported'
+    | 'Unmounted'
+    | 'Hidden'
+    | 'OptedOut';
   readonly remedy: string;
   /** Of data that no service mounts. */
   readonly stack?: string;

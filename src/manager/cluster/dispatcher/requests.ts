@@ -31,6 +31,7 @@ import { type OverlayReport, PATH_KINDS } from '../../../model/network/overlay-r
 import { storedStatus } from '../../../model/status/texts.ts';
 import { SLOWNESS_KINDS } from '../../../model/status/slowness.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { HIDDEN_PATHS_MAX } from '../../../model/volumes/hidden-paths.ts';
 
 /** Characters kept of a status message or error; the task's logs have the rest. */
 const STATUS_TEXT_MAX = 1_024;
@@ -173,6 +174,7 @@ const containerStatus = openObject<ContainerStatus>({
   exitCode: ifValid(z.int()),
   hostname: ifValid(text),
   hasLastingVolumes: ifValid(z.literal(true)),
+  hiddenPaths: ifValid(z.array(text).max(HIDDEN_PATHS_MAX)),
   paused: ifValid(z.literal(true)),
 });
 
@@ -257,7 +259,7 @@ export function statusAtLevel(reported: TaskStatus, level: number): TaskStatus {
   const { startedAt: _at, exposedPorts: _ports, ...known } = reported;
   if (known.container === undefined) return known;
   // The host name stays: the managers need it as soon as the level rises, and may get no further report.
-  const { paused: _, ...container } = known.container;
+  const { paused: _, hiddenPaths: _hidden, ...container } = known.container;
   return { ...known, container };
 }
 

@@ -13,6 +13,7 @@ import { sharedMounts } from './shared.ts';
 import { HEALTH_RETRIES } from '../../core/health.ts';
 import { lastLines } from '../../core/probes.ts';
 import { shapeOfContainer } from './ownership.ts';
+import { hiddenPathsOf } from './hidden-paths.ts';
 
 /** Whether the container has processes. */
 export function isUp({ State }: Dockerode.ContainerInspectInfo): boolean {
@@ -25,7 +26,14 @@ export function taskState(
   wasPaused = false,
 ): RuntimeTaskState {
   const { State } = info;
-  const container = { containerId: info.Id, pid: State.Pid, ...hostnameOf(info), ...lastingOf(info) };
+  const hiddenPaths = hiddenPathsOf(info);
+  const container = {
+    containerId: info.Id,
+    pid: State.Pid,
+    ...hostnameOf(info),
+    ...lastingOf(info),
+    ...(hiddenPaths.length > 0 && { hiddenPaths }),
+  };
   const mounts = sharedMounts(info);
   const pod = podOf(info);
   const restarts = pod.pod?.shape.restart !== undefined;

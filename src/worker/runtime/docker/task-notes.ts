@@ -1,6 +1,9 @@
 /** Warnings that are shown with a task's status. */
 import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
+import { warningNote } from '../../../model/status/texts.ts';
+import { hiddenText } from '../../../model/volumes/hidden-paths.ts';
+import { hiddenPathsOf } from './hidden-paths.ts';
 
 /** Warnings that must outlast this process. An image can carry the label too, hence the limit. */
 export const NOTE_LABEL = 'swarmd.note';
@@ -15,7 +18,8 @@ export class TaskNotes {
 
   text(taskId: TaskId, info: Dockerode.ContainerInspectInfo): string {
     const stored = info.Config.Labels?.[NOTE_LABEL]?.slice(0, NOTE_LENGTH_MAX) ?? [];
-    return [...(this.#notes.get(taskId) ?? []), stored].flat().join('; ');
+    const hidden = hiddenPathsOf(info).map((path) => warningNote(hiddenText(path)));
+    return [...(this.#notes.get(taskId) ?? []), stored, hidden].flat().join('; ');
   }
 
   forget(taskId: TaskId): void {

@@ -64,7 +64,8 @@ function unprotectedChecks(view: StateView): Check[] {
     ];
     const more =
       names.length > NAMED_MAX ? `, and ${names.length - NAMED_MAX} more in "swarmd volume ls"` : '';
-    const message = `no backup is scheduled for ${names.slice(0, NAMED_MAX).join(', ')}${more}`;
+    const part = items[0]?.[1]?.reason === 'Hidden' ? 'a part of ' : '';
+    const message = `no backup is scheduled for ${part}${names.slice(0, NAMED_MAX).join(', ')}${more}`;
     return { id: 'cluster.data', status: 'warning', message, remedy };
   });
 }

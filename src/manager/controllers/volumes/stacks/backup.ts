@@ -29,6 +29,8 @@ import { findVolume } from '../core/lookup.ts';
 import { backupDraft, planDraft, type PlannedRequest } from '../core/requests.ts';
 import { dataOfStack, isBorrowed, type StackData } from './data.ts';
 import { type PlannedWhole, planWhole, requireIdle } from './whole.ts';
+import { hiddenParts } from '../../../state/hidden-data.ts';
+import { listData } from '../../../state/data-list.ts';
 
 export function planStackBackup(context: DeploymentContext, stack: string, target?: string): PlannedWhole {
   const { view, random } = context;
@@ -38,6 +40,12 @@ export function planStackBackup(context: DeploymentContext, stack: string, targe
   requireReports(view, services, all);
   const omissions = [
     ...all.flatMap((one) => omission(view, stack, one) ?? []),
+    ...listData(view, stack).flatMap((one) =>
+      hiddenParts(view, one).map(
+        ({ path }) =>
+          `this leaves out ${path}, a VOLUME of the image that hides a part of ${one.name}; see "swarmd doctor"`,
+      ),
+    ),
     ...services
       .flatMap(({ spec }) => writtenSources(spec.task))
       .flatMap(({ name, isLocal }) =>

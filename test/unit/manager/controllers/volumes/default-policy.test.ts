@@ -22,6 +22,7 @@ import { nodeVolumes, statusText } from '../../../../../src/presentation/volumes
 import { listVolumes } from '../../../../../src/manager/api/volumes/list.ts';
 import { LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
 import { report, specWith } from '../../../../support/fixtures/volumes.ts';
+import { taskState } from '../../../../../src/worker/runtime/docker/state.ts';
 
 const DAY_MS = 86_400_000;
 const BACKUP = { kind: 'backup', name: 'data' } as const;
@@ -290,4 +291,35 @@ test('a volume that was deleted by hand is owed no backup', async () => {
   rig.nodes.disk(N1).volumes.delete('cache');
   await rig.pass(2 * DAY_MS);
   assert.deepEqual([rig.backups().length, rig.backups('cache').length, findings(rig)], [2, 1, []]);
+});
+
+test("a volume is unprotected while an image's VOLUME hides a part of it", async () => {
+  const rig = await start();
+  await setDefault(rig);
+  const target = rig.cluster.service().spec.task.container.mounts[0]?.target;
+  const observe = (path: string, given: string[]): string => {
+    const task = rig.cluster.up()[0] ?? assert.fail();
+    const { container } = taskState(task.id, {
+      Id: 'c',
+      State: { Running: true, Pid: 1 },
+      Config: { Labels: {}, Volumes: { [path]: {} } },
+      HostConfig: { Mounts: [target, ...given].map((Target) => ({ Target })) },
+      NetworkSettings: {},
+      Mounts: [
+        { Type: 'volume', Name: 'data', Source: '', Destination: target, RW: true },
+        { Type: 'volume', Name: 'a'.repeat(64), Source: '', Destination: path, RW: true },
+      ],
+    } as never);
+    rig.cluster.apply([
+      { kind: 'report-task', id: task.id, nodeId: N1, status: { ...task.status, container } },
+    ]);
+    return findings(rig).join();
+  };
+  assert.match(
+    observe(`${target}/pg`, []),
+    /for a part of data; the image's VOLUME .*"swarmd cp \S+\/pg \."/,
+  );
+  assert.deepEqual(statuses(rig), { cache: '', data: 'unprotected' });
+  assert.equal(observe(`${target}/pg`, [`${target}/pg`]), '');
+  assert.equal(observe(`${target}-other`, []), '');
 });
