@@ -16,6 +16,7 @@ import { clusterLevel } from '../stack/managers.ts';
 import { backupChoice, withBackupFlags } from './backup-choice.ts';
 import { withNodeFlag } from './lookup.ts';
 import { volumeNameOf } from './path-name.ts';
+import { shellWord } from '../../../base/shell-word.ts';
 
 type Flags = { node?: string; recursive?: boolean; quiet?: boolean };
 
@@ -38,7 +39,13 @@ async function* readBackup(
     throw failedPrecondition(
       'reading the files of a backup needs newer managers; upgrade them, or use "swarmd volume restore --as"',
     );
-  const ref = await volumeNameOf(cli, api, volume, true);
+  const ref = await volumeNameOf(
+    cli,
+    api,
+    volume,
+    true,
+    (parent, inside) => `; write ${shellWord(`${parent}:${join(inside ?? 'PATH', purpose.path)}`)}`,
+  );
   for await (const frame of api.openChannel({ ref, purpose }, { signal: cli.interrupt }))
     if (frame.kind === 'data') yield frame.bytes;
 }
@@ -80,7 +87,7 @@ export function registerBackupFiles(parent: SwarmdCommand, run: Run): void {
   runWithApi(copy, run, async (api, cli, [source = '', target = '']) => {
     if (!source.includes(':'))
       throw new UsageError(
-        'the source must be VOLUME:PATH, such as shop_data:uploads/logo.png',
+        'the source must be VOLUME:PATH, such as shop_data:uploads/logo.png, ./data:/ for a whole directory, or ./state.json:file for a bound file',
         fullName(copy),
       );
     const [{ localTarget }, { saveDirectory, saveFile, printBytes }] = await Promise.all([

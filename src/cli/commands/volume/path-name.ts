@@ -27,12 +27,16 @@ async function projectNames(cli: CliEnv, path: string): Promise<{ own: string[];
   }
 }
 
-/** @param isExact whether a path below a volume's own is refused. */
+/**
+ * @param isExact whether a path below a volume's own is refused.
+ * @param advice ends that refusal. It gets the volume, and the path inside it if that is known.
+ */
 export async function volumeNameOf(
   cli: CliEnv,
   api: ApiConnection,
   text: string,
   isExact = false,
+  advice: (parent: string, inside: string | null) => string = () => '',
 ): Promise<string> {
   if (!/^\.|\//.test(text)) return text;
   const path = resolve(cli.cwd, text);
@@ -53,7 +57,11 @@ export async function volumeNameOf(
     volumes.find((one) => !one.isHostPath && one.path && pathInside(one.path, path))?.name;
   if (parent === undefined)
     throw new SwarmdError('NOT_FOUND', `no service writes ${path}; "swarmd volume ls" lists all data`);
-  if (isExact) throw new SwarmdError('NOT_FOUND', `${text} is only a part of volume ${parent}`);
+  if (isExact) {
+    const top = volumes.find(({ name }) => name === parent)?.path;
+    const inside = top === undefined ? null : pathInside(top, path);
+    throw new SwarmdError('NOT_FOUND', `${text} is only a part of volume ${parent}${advice(parent, inside)}`);
+  }
   printError(cli, `note: ${text} is a part of volume ${parent}, which is taken whole`);
   return parent;
 }

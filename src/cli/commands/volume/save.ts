@@ -1,6 +1,6 @@
 /** Writes what was fetched from a backup. A task made those files, so no link is followed, and none is setuid. */
 import { randomUUID } from 'node:crypto';
-import { constants, lchown, lstat, mkdir, open, rename, rm, writeFile } from 'node:fs/promises';
+import { chmod, constants, lchown, lstat, mkdir, open, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { extract } from 'tar-fs';
@@ -58,6 +58,8 @@ export async function saveDirectory(
     throw invalidArgument(`${path} is a file or a link; name another path`);
   if (existing === undefined) {
     await mkdir(path, mode | 0o700);
+    // The umask has narrowed it.
+    await chmod(path, mode | 0o700);
     if (keepsOwners()) await lchown(path, uid, gid);
   }
   // Links may point anywhere: tar-fs writes through none.

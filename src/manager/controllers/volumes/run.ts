@@ -158,7 +158,10 @@ export class Run extends Job {
         }),
       );
     }
-    if (pausedMs > 0) this.note(`the writers were paused for ${pausedMs} ms`);
+    if (pausedMs > 0)
+      this.note(
+        `the writers of ${volumes.map(({ name }) => name).join(', ')} were paused for ${pausedMs} ms`,
+      );
     const taken: Taken[] = [];
     for (const [index, volume] of volumes.entries()) {
       const one = captured[index];

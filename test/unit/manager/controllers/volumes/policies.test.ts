@@ -267,7 +267,10 @@ test('a drain moves the volumes of its node', async () => {
 test('backups that no policy rules say so, and their records are bounded', async () => {
   const rig = await VolumeRig.start();
   const request = { kind: 'backup', name, target: 'offsite' } as const;
-  assert.match((await rig.run(request)).notes.join(), /data at offsite never expire.*paused for 40 ms/);
+  assert.match(
+    (await rig.run(request)).notes.join(),
+    /data at offsite never expire.*of data.* were paused for 40 ms/,
+  );
   const first = rig.backups()[0] ?? assert.fail();
   rig.cluster.apply(
     Array.from({ length: KEPT_BACKUPS_MAX - 1 }, (_, n) =>
