@@ -23,7 +23,7 @@ import {
 } from '../../src/model/placement/resource-claims.ts';
 import { isUnready } from '../../src/model/network/selected-endpoints.ts';
 import type { EndpointRecord } from '../../src/model/session/messages.ts';
-import { isActive, isTerminalState, isUp, taskStateRank } from '../../src/model/task-state.ts';
+import { isActive, isTerminalState, isUnreachable, isUp, taskStateRank } from '../../src/model/task-state.ts';
 import type { Change } from '../../src/manager/state/actions.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import { isCanary } from '../../src/model/canary/status.ts';
@@ -40,6 +40,8 @@ interface TaskPast {
   wasUp: boolean;
   /** It was desired to run while assigned to its node. */
   wasDesired: boolean;
+  /** The entries between which it was given up with its node. */
+  absences?: { readonly from: number; to: number }[];
 }
 
 export class ClusterChecks {
@@ -240,6 +242,15 @@ export class ClusterChecks {
     past.wasUp ||= isUp(task);
     if (isPublishedEarly(task)) this.#publishedEarly.add(task.id);
     past.wasDesired ||= isDesired;
+    const absence = past.absences?.find(({ to }) => to === Infinity);
+    if (absence !== undefined && isActive(task)) absence.to = this.#index;
+    if (absence === undefined && !isActive(task) && isUnreachable(task))
+      (past.absences ??= []).push({ from: this.#index, to: Infinity });
+  }
+
+  #wasAbsentAtCreation(task: Task, created: Task): boolean {
+    const index = this.#tasks.get(created.id)?.index ?? 0;
+    return this.#tasks.get(task.id)?.absences?.some(({ from, to }) => from <= index && index < to) === true;
   }
 
   /** No node is over-committed. */
@@ -316,6 +327,13 @@ export class ClusterChecks {
         // Canaries replace no task, and all start at once.
         canary: fitsWithout((task) => isCanary(service, task)),
         failureTolerated: fitsWithout((task) => isCanary(service, task) || isToleratedFailure(task)),
+        // An update does not wait for a lost node, which may return with its task.
+        returnedDuringUpdate: fitsWithout(
+          (task) =>
+            isCanary(service, task) ||
+            isToleratedFailure(task) ||
+            starting.some((other) => this.#wasAbsentAtCreation(task, other)),
+        ),
       },
     );
   }
