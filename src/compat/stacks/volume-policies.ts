@@ -5,10 +5,11 @@
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
 import { validateServiceSpec } from '../../model/validation/service.ts';
-import { mountsOfVolume, withImpliedSettings } from '../../model/volumes/policy-rules.ts';
+import { isProjectPathName } from '../../model/volumes/directories.ts';
+import { isMountSource, mountsOfVolume, withImpliedSettings } from '../../model/volumes/policy-rules.ts';
 
 /** The sources of policies that a mount states. No client sends an origin for them. */
-const OF_MOUNT = /:\/|_(?:bind|files)\./;
+const isOfMount = (source: string): boolean => isMountSource(source) || isProjectPathName(source);
 
 /** The definition with the deployed policies that its client could not read, and what now contradicts them. */
 export function keepUnreadPolicies(
@@ -27,7 +28,7 @@ export function keepUnreadPolicies(
       holders.find((one) => one.spec.name === spec.name)?.spec.volumePolicies ?? []
     ).filter(
       ({ source }) =>
-        !OF_MOUNT.test(source) &&
+        !isOfMount(source) &&
         origins[`volume/${source}`] === undefined &&
         mountsOfVolume(spec, source).length > 0,
     );

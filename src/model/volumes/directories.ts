@@ -60,6 +60,14 @@ export function escapedPath(path: string): string {
   return path.replace(/[^A-Za-z0-9/-]/g, (one) => `_${one.charCodeAt(0).toString(16)}_`).replaceAll('/', '.');
 }
 
+/** The first mark counts, because the escaped path may have another, as `my_host/db` does. */
+const PATH_NAME = /^(.+?)_(bind|files|host)\./;
+
+/** Whether the name stands for a project's path, which a service writes or a remote `up` has sent. */
+export function isProjectPathName(name: string): boolean {
+  return PATH_NAME.test(name) && !isHostName(name);
+}
+
 /** Whether the name stands for a path, unlike that of a declared volume with `o: bind`. */
 export function isBindName(name: string): boolean {
   return stackOfBind(name) !== undefined;
@@ -67,11 +75,12 @@ export function isBindName(name: string): boolean {
 
 /** Whether the name stands for a host path that is no directory of a project. */
 export function isHostName(name: string): boolean {
-  return name.includes('_host.');
+  return PATH_NAME.exec(name)?.[2] === 'host';
 }
 
 export function stackOfBind(name: string): string | undefined {
-  return /^(.+?)_bind\./.exec(name)?.[1];
+  const [, stack, mark] = PATH_NAME.exec(name) ?? [];
+  return mark === 'bind' ? stack : undefined;
 }
 
 /** The rest of `path` after `directory`; null if it is outside. */

@@ -10,7 +10,9 @@ import { put } from '../../../../../src/manager/controllers/volumes/core/records
 import { startUpdate } from '../../../../../src/manager/planning/update/start.ts';
 import { dataNamed, listData } from '../../../../../src/manager/state/data-list.ts';
 import { STACK_LABEL } from '../../../../../src/model/meta.ts';
+import { hostVolume } from '../../../../../src/model/placement/host-paths.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { directoryVolume } from '../../../../../src/stacks/plan/project/directory-volumes.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { N1, N2, N3, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
 import { systemRandom } from '../../../../../src/base/random.ts';
@@ -20,7 +22,7 @@ import { OWN_CALLER } from '../../../../../src/model/access/caller.ts';
 import { listVolumes } from '../../../../../src/manager/api/volumes/list.ts';
 import { maskTaskSpec } from '../../../../../src/model/access/masks.ts';
 import { requestedSpec, serviceOf } from '../../../../../src/manager/calls/service-specs.ts';
-import { NO_HOME } from '../../../../../src/model/volumes/directories.ts';
+import { isBindName, isHostName, NO_HOME } from '../../../../../src/model/volumes/directories.ts';
 import { redactedOperation } from '../../../../../src/manager/api/volumes/views.ts';
 import { CallerScope } from '../../../../../src/manager/access/caller-scope.ts';
 
@@ -309,4 +311,10 @@ test("a stack's restore follows it after a move, and gives another stack no host
   assert.equal(await restore({}), '');
   await rig.pass(20_000);
   assert.deepEqual([mounted(rig), rig.seen()], [`n2 ${name}`, 'n2 one']);
+});
+
+test('a name is of one kind, whatever its path is called', () => {
+  const names = [directoryVolume('shop', 'my_host/db'), hostVolume('shop', '/srv/dns_bind/zones')];
+  assert.deepEqual(names.map(isBindName), [true, false]);
+  assert.deepEqual(names.map(isHostName), [false, true]);
 });
