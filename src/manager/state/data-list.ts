@@ -128,7 +128,7 @@ function dataOfClaim(view: StateView, claim: KubernetesObject): DataItem[] {
 }
 
 /** Whether a target is in the path, or the path in a target. Each backup would then contain the earlier ones. */
-export function holdsBackups(view: StateView, { path }: Use): boolean {
+export function holdsBackups(view: StateView, { path }: Pick<DataItem, 'path'>): boolean {
   return path !== undefined && [...view.all('backupTarget')].some(({ url }) => overlaps(url, path));
 }
 

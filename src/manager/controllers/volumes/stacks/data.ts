@@ -4,7 +4,7 @@ import { volumeName } from '../../../../model/placement/local-volumes.ts';
 import { overlaps } from '../../../../model/volumes/directories.ts';
 import { foreignName } from '../../../admission/names.ts';
 import { ProposedState } from '../../../admission/proposed-state.ts';
-import { type DataItem, listData } from '../../../state/data-list.ts';
+import { type DataItem, holdsBackups, listData } from '../../../state/data-list.ts';
 import type { StateView } from '../../../state/view.ts';
 import { reportsVolume } from '../../../state/volume-index.ts';
 import { holderOf, locatesData, namedRecords, ownerOf } from '../../../state/volume-locations.ts';
@@ -29,8 +29,9 @@ export function dataOfStack(view: StateView, stack: string): StackData[] {
       record.directory === undefined
     )
       continue;
+    const place = { name, nodeId: node.id, ...compact({ path: record.directory?.path }) };
     if (!items.some((one) => one.name === name && one.nodeId === node.id))
-      items.push({ name, nodeId: node.id, isDefault: true, ...compact({ path: record.directory?.path }) });
+      items.push({ ...place, isDefault: !holdsBackups(view, place) });
   }
   return items.sort((a, b) => (`${a.name} ${a.nodeId}` < `${b.name} ${b.nodeId}` ? -1 : 1));
 }

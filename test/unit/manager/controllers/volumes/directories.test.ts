@@ -7,6 +7,7 @@ import { ServiceNeeds } from '../../../../../src/manager/admission/service-needs
 import { admitDirectory } from '../../../../../src/manager/admission/volume-access.ts';
 import { assignedTask } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
+import { dataOfStack } from '../../../../../src/manager/controllers/volumes/stacks/data.ts';
 import { startUpdate } from '../../../../../src/manager/planning/update/start.ts';
 import { dataNamed, listData } from '../../../../../src/manager/state/data-list.ts';
 import { STACK_LABEL } from '../../../../../src/model/meta.ts';
@@ -317,4 +318,16 @@ test('a name is of one kind, whatever its path is called', () => {
   const names = [directoryVolume('shop', 'my_host/db'), hostVolume('shop', '/srv/dns_bind/zones')];
   assert.deepEqual(names.map(isBindName), [true, false]);
   assert.deepEqual(names.map(isHostName), [false, true]);
+});
+
+test('a directory with a backup target is not taken by default, also after its service has gone', async () => {
+  const rig = await started();
+  const taken = (): boolean[] => dataOfStack(rig.view, 'shop').map(({ isDefault }) => isDefault);
+  const [target] = rig.view.all('backupTarget');
+  rig.cluster.apply([put('backupTarget', { ...target, url: '/srv/shop/data/backups' })]);
+  await rig.pass(3_000);
+  assert.deepEqual(taken(), [false]);
+  rig.cluster.apply([put('service', { ...rig.cluster.service(), pendingDelete: true })]);
+  await rig.pass(3_000);
+  assert.deepEqual(taken(), [false]);
 });
