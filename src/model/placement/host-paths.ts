@@ -35,11 +35,15 @@ export function hostPaths(spec: ServiceSpec): HostPath[] {
   return [...mounted, ...devices.map(({ source }) => ({ path: source, isWritten: false }))];
 }
 
-/** One of them that another machine cannot be expected to have. */
-export function immovablePath(spec: ServiceSpec): string | undefined {
-  return hostPaths({ ...spec, task: asVolumes(spec.task) }).find(
+/** Those that another machine cannot be expected to have. */
+export function immovablePaths(spec: ServiceSpec): HostPath[] {
+  return hostPaths({ ...spec, task: asVolumes(spec.task) }).filter(
     ({ path }) => path.startsWith('/dev/') || !isSystemPath(path),
-  )?.path;
+  );
+}
+
+export function immovablePath(spec: ServiceSpec): string | undefined {
+  return immovablePaths(spec)[0]?.path;
 }
 
 /** `shop_host.srv.data` for `/srv/data`. The owner is a stack, or else a service. */

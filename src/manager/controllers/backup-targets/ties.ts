@@ -1,11 +1,9 @@
 /** What tied the services of a saved state to their machines, and where their pins lead after a recovery. */
 import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
-import { hostPaths, immovablePath } from '../../../model/placement/host-paths.ts';
+import { immovablePath, immovablePaths } from '../../../model/placement/host-paths.ts';
 import type { ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import { PIN, withPins } from '../../../model/stack/project.ts';
-import { asVolumes } from '../../../model/volumes/directories.ts';
-import { isSystemPath } from '../../../model/volumes/mounts.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { volumeGroup } from '../../planning/volumes/group.ts';
@@ -24,10 +22,8 @@ const COMMON_DEVICE = /^\/dev\/(?:net\/tun|fuse|kmsg|kvm|null|u?random|shm|disk\
 
 /** A path with files or a device that only the former machine had. */
 export function lostPath(spec: ServiceSpec): string | undefined {
-  return hostPaths({ ...spec, task: asVolumes(spec.task) }).find(({ path, isWritten }) =>
-    path.startsWith('/dev/')
-      ? !COMMON_DEVICE.test(path)
-      : !isSystemPath(path) && (isWritten || !OF_EVERY_MACHINE.test(path)),
+  return immovablePaths(spec).find(({ path, isWritten }) =>
+    path.startsWith('/dev/') ? !COMMON_DEVICE.test(path) : isWritten || !OF_EVERY_MACHINE.test(path),
   )?.path;
 }
 

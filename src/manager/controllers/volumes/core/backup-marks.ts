@@ -33,11 +33,3 @@ export function exclusionNotes(view: StateView, volume: ManagedVolume): string[]
   if (excludedPaths(view, volume).length === 0 || canExclude(view, volume)) return [];
   return [`this backup has all of ${volume.name}; upgrade node ${volume.hostname} to exclude paths`];
 }
-
-/** For a restore. */
-export function omissionNotes(name: string, backup: VolumeBackup | undefined): string[] {
-  if (backup?.excluded === undefined) return [];
-  return [
-    `the backup of ${name} excludes ${backup.excluded.join(', ')}, so the restored data lacks these paths`,
-  ];
-}

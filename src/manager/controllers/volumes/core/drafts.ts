@@ -41,7 +41,6 @@ import { type BackupChoice, findBackup, predecessorsOf, recoveryBackup } from '.
 import { nodeRefusal } from './records.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
 import { dataOf, homeOf } from '../../../state/task-data.ts';
-import { omissionNotes } from './backup-marks.ts';
 import { isOfSystem } from '../../../../model/volumes/directories.ts';
 import { requireLevel } from '../../../state/feature-levels.ts';
 import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
@@ -282,6 +281,21 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
   return { volumes, toNode, notes: [...notes, ...togetherNotes(drafting, volumes)] };
 }
 
+/** What is wrong with a backup, or missing from it. */
+function backupNotes(view: StateView, name: string, backup: VolumeBackup): string[] {
+  const notes: string[] = [];
+  if (backup.verified?.error)
+    notes.push(
+      `volume ${name}: its repository was found damaged; if that affects this backup, nothing is replaced`,
+    );
+  if (backup.preBackup === 'skipped') notes.push(skippedHookNote(view, backup.volumeId, name));
+  if (backup.excluded !== undefined)
+    notes.push(
+      `the backup of ${name} excludes ${backup.excluded.join(', ')}, so the restored data lacks these paths`,
+    );
+  return notes;
+}
+
 /**
  * What a person must know before the backup replaces the volume.
  * @param insist how to accept the loss of a newer copy; null if the request does.
@@ -292,9 +306,7 @@ export function replacementNotes(
   backup: VolumeBackup,
   insist: string | null,
 ): string[] {
-  const notes: string[] = [];
-  if (backup.preBackup === 'skipped') notes.push(skippedHookNote(view, backup.volumeId, one.name));
-  notes.push(...omissionNotes(one.name, backup));
+  const notes = backupNotes(view, one.name, backup);
   const [copy] = copiesOf(view, one);
   const refills = refillNotes(view, one, backup);
   notes.push(...refills);
@@ -318,10 +330,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   const origin = view.get('managedVolume', backup.volumeId)?.name ?? volume.name;
   if (backup.volumeId !== volume.id)
     notes.push(`it is a backup of ${origin === volume.name ? 'an earlier volume of this name' : origin}`);
-  if (backup.verified?.error)
-    notes.push('its repository was found damaged; if that affects it, nothing is replaced');
-  if (backup.preBackup === 'skipped') notes.push(skippedHookNote(view, backup.volumeId, volume.name));
-  notes.push(...omissionNotes(volume.name, backup));
+  notes.push(...backupNotes(view, volume.name, backup));
   if (choice.as !== undefined) return { ...draftNew(drafting, backup, choice.as, choice.to), notes };
   if (volume.directory !== undefined && isOfSystem(volume.directory.path))
     reject(`${volume.directory.path} belongs to the system, and is never replaced; restore it with --as`);

@@ -3,9 +3,10 @@ import { compact } from '../../../../base/compact.ts';
 import { failedPrecondition, invalidArgument, errorMessage, hasCode } from '../../../../base/errors.ts';
 import type { Caller } from '../../../../model/access/caller.ts';
 import { newId } from '../../../../model/ids.ts';
-import { immovablePath } from '../../../../model/placement/host-paths.ts';
+import { immovablePaths } from '../../../../model/placement/host-paths.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import type { StackRestoreChoice } from '../../../../model/stack/backups.ts';
+import { copiesOf } from '../../../../model/stack/file-copies.ts';
 import type { StoredRevision } from '../../../../model/stack/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { servicesOf } from '../../../records/stacks/revisions.ts';
@@ -65,7 +66,7 @@ export function planStackRestore(
         : 'the services restart as they are; a migration that has completed does not run again',
     ...omissions,
     ...(deployment?.plan.warnings ?? []),
-    ...(revision ? hostFileNotes(renaming.after) : []),
+    ...(revision ? hostFileNotes(renaming.after, transfers) : []),
     ...transfers
       .filter(({ volume, to }) => point.id === '' || to.name !== volume.name)
       .map(
@@ -94,12 +95,14 @@ function requireDeployable(
 }
 
 /** Code and settings that a service reads from its host are in neither the data nor the revision. */
-function hostFileNotes(services: readonly ServiceSpec[]): string[] {
+function hostFileNotes(services: readonly ServiceSpec[], transfers: readonly Transfer[]): string[] {
   const paths = new Set(
-    services.flatMap((spec) =>
-      [immovablePath(spec) ?? [], spec.task.placement.copies?.map(({ source }) => source) ?? []].flat(),
-    ),
+    services.flatMap((spec) => [
+      ...immovablePaths(spec).map(({ path }) => path),
+      ...copiesOf(spec.task).map(({ source }) => source),
+    ]),
   );
+  for (const { to } of transfers) paths.delete(to.directory?.path ?? '');
   return paths.size === 0 ? [] : [`these files of the host stay as they are: ${[...paths].join(', ')}`];
 }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { failedPrecondition } from '../../../../../src/base/errors.ts';
 import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
-import { remove } from '../../../../../src/manager/controllers/volumes/core/records.ts';
+import { put, remove } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 import type { Caller } from '../../../../../src/model/access/caller.ts';
 import type { ApiParams } from '../../../../../src/model/api.ts';
 import { localVolumes } from '../../../../../src/model/placement/local-volumes.ts';
@@ -387,4 +387,14 @@ test("one volume is restored by the id of its stack's backup", async () => {
   const site = await afterBadRelease();
   await typeAt(site, `swarmd volume restore shop_db --backup ${(await site.listed())[0].slice(0, 12)}`);
   assert.equal(site.data(), 'old new');
+});
+
+test('a restore names a damaged backup, and all that a service has of its host', async () => {
+  const site = await Site.open({ dbKeys: 'devices: [/dev/sda, /dev/sdb]' });
+  await site.backUp();
+  const verified = { at: 1, error: 'a pack is missing' };
+  site.cluster.apply(site.view.all('volumeBackup').map((one) => put('volumeBackup', { ...one, verified })));
+  const { notes } = await site.call('stack.restore', { stack: 'shop', dryRun: true });
+  assert.match(String(notes), /shop_db: its repository was found damaged/);
+  assert.match(String(notes), /stay as they are: \/dev\/sda, \/dev\/sdb/);
 });
