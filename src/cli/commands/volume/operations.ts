@@ -32,15 +32,15 @@ export async function followOperation(
   cli: CliEnv,
   api: ApiConnection,
   started: VolumeOperationView,
-  { dryRun, detach }: Flags,
+  { dryRun, detach, node }: Flags,
 ): Promise<number> {
   printLine(cli, escapeValue(`${dryRun ? 'Would start' : 'Started'} the ${operationTitle(started)}`));
   if (dryRun || detach) {
     for (const note of started.notes) printLine(cli, escapeValue(note));
-    if (!dryRun) printError(cli, continuationText(started));
+    if (!dryRun) printError(cli, continuationText(started, node));
     return 0;
   }
-  const done = await waitForOperation(cli, api, started);
+  const done = await waitForOperation(cli, api, started, node);
   if (done?.kind === 'backup') await confirmRecoverable(api, cli);
   return done === null ? INTERRUPTED : 0;
 }

@@ -42,14 +42,15 @@ function screenOf(cli: CliEnv): { show(operation: VolumeOperationView): void; cl
   return { show, clear };
 }
 
-export function continuationText(operation: VolumeOperationView): string {
+/** @param node the command's `--node`, which a cancellation needs too. */
+export function continuationText(operation: VolumeOperationView, node?: string): string {
   const {
     stack,
     volumes: [name],
   } = operation;
   const [check, end] =
     stack === undefined
-      ? [`volume inspect ${name}`, `volume cancel ${name}`]
+      ? [`volume inspect ${name}`, `volume cancel ${name}${node ? ` --node ${node}` : ''}`]
       : [`stack backups ${stack}`, `stack cancel ${stack}`];
   return `The ${operationTitle(operation)} continues in the background. To check: swarmd ${check}. To end it: swarmd ${end}`;
 }
@@ -109,6 +110,7 @@ export async function waitForOperation(
   cli: CliEnv,
   api: ApiConnection,
   started: VolumeOperationView,
+  node?: string,
 ): Promise<VolumeOperationView | null> {
   const { clock } = cli;
   const [screen, title, startedAt] = [screenOf(cli), operationTitle(started), clock.monotonicMs()];
@@ -121,12 +123,15 @@ export async function waitForOperation(
     } catch (error) {
       screen.clear();
       if (cli.interrupt.aborted) {
-        printError(cli, continuationText(operation));
+        printError(cli, continuationText(operation, node));
         return null;
       }
       if (!hasCode(error, 'NO_LEADER', 'UNAVAILABLE', 'TIMEOUT', 'OUTCOME_UNKNOWN', 'CANCELLED')) throw error;
       if (clock.monotonicMs() - answeredAt > SILENCE_MAX_MS)
-        throw new SwarmdError('OUTCOME_UNKNOWN', `${errorMessage(error)}. ${continuationText(operation)}`);
+        throw new SwarmdError(
+          'OUTCOME_UNKNOWN',
+          `${errorMessage(error)}. ${continuationText(operation, node)}`,
+        );
     }
   }
   if (operation.phase === 'failed') throw failedPrecondition(`the ${title} failed: ${operation.error}`);

@@ -214,8 +214,8 @@ test('a wait outlasts an election, prints each note once, and reports the end', 
 
   play(() => cli.interrupt.abort());
   assert.match(
-    await run(130, 'volume move shop_data far'),
-    /from vm to far continues .* volume cancel shop_data/,
+    await run(130, 'volume move shop_data far --node vm'),
+    /from vm to far continues .* volume cancel shop_data --node vm/,
   );
 });
 
