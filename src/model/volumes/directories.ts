@@ -55,6 +55,11 @@ export function isHome(home: Home | undefined, node?: Pick<ClusterNode, 'id' | '
   return home !== undefined && node !== undefined && isSameHome(home, homeAt(node));
 }
 
+/** Undefined where the data is a plain volume. */
+export function pathOn(directory: Directory | undefined, node: ClusterNode | undefined): string | undefined {
+  return isHome(directory?.home, node) ? directory?.path : undefined;
+}
+
 /** A path as a part of a volume's name: `data.db` for `data/db`. */
 export function escapedPath(path: string): string {
   return path.replace(/[^A-Za-z0-9/-]/g, (one) => `_${one.charCodeAt(0).toString(16)}_`).replaceAll('/', '.');

@@ -25,6 +25,14 @@ export function mountSource({ name }: ServiceSpec, { target }: Pick<Mount, 'targ
   return `${name}:${target}`;
 }
 
+/** Whether the mount asks for backups or copies, and so declares that its path has data. */
+export function isDeclaredData(spec: ServiceSpec, mount: Mount): boolean {
+  const { volumePolicies = [] } = spec;
+  return volumePolicies.some(
+    ({ source, backup, copies }) => (backup ?? copies) && source === mountSource(spec, mount),
+  );
+}
+
 export function isMountSource(source: string): boolean {
   return source.includes(':/');
 }

@@ -26,12 +26,13 @@ import { namedAfter, recordsOn, type VolumeGroup, type VolumeUser } from './grou
 import {
   allMounts,
   boundPath,
+  type Directory,
   directoryAt,
+  isBindName,
   isHome,
   isOfSystem,
   overlaps,
-  type Directory,
-  isBindName,
+  pathOn,
 } from '../../../model/volumes/directories.ts';
 import { hostPathsNamed } from '../../state/data-list.ts';
 import { type ServiceSpec } from '../../../model/spec.ts';
@@ -76,8 +77,8 @@ function pathTieOf(view: StateView, { nodeId, names }: VolumeGroup): string | nu
     const known = [...liveVolumes(view, name), ...view.derived(volumeIndex).records(name)];
     if (isHostPathOn(view, name, nodeId))
       return `${name} is a path of its node, which no task would follow: only the directories that "swarmd up" has named can move. A backup can be restored with --as`;
-    const { home, path = '' } = known.find((one) => one.nodeId === nodeId)?.directory ?? {};
-    if (isLost(source) || !isHome(home, source)) continue;
+    const path = pathOn(known.find((one) => one.nodeId === nodeId)?.directory, source);
+    if (isLost(source) || path === undefined) continue;
     const follows = (one?: Directory): boolean =>
       one !== undefined && (one.name === name || !isHome(one.home, source));
     const running = new Set([...view.tasksOfNode(nodeId)].filter(isLive).map(({ serviceId }) => serviceId));

@@ -4,7 +4,6 @@
  * Each is named after the service's id, the slot and the target. A volume that the engine named for an earlier container
  * of the slot cannot be renamed, so an empty volume of the lasting name points to it with a label.
  */
-import { createHash } from 'node:crypto';
 import { resolve } from 'node:path/posix';
 import type Dockerode from 'dockerode';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
@@ -13,9 +12,9 @@ import {
   generationSuffix,
   isAnonymousOf,
   parseAnonymous,
-  TARGET_DIGEST_LENGTH,
 } from '../../../model/stack/project.ts';
 import { taskName } from '../../../model/task-template.ts';
+import { mountDigest } from '../../../model/volumes/mount-digest.ts';
 import { targetOf } from './mounts.ts';
 import { ANONYMOUS, type EngineVolume } from './volumes.ts';
 import { requireAnonymousVolumes } from '../existing-volumes.ts';
@@ -61,7 +60,7 @@ export async function lastingMounts(
   );
   const mounts = [...Mounts, ...ofImage];
   const nameOf = (mount: Dockerode.MountSettings): string =>
-    `${anonymousPrefix(task)}-${digestOf(mount)}${generationSuffix(task.spec)}`;
+    `${anonymousPrefix(task)}-${mountDigest(mount.Target)}${generationSuffix(task.spec)}`;
   const names = mounts.filter(isAnonymous).map(nameOf);
   if (names.length > 0) await requireAnonymousVolumes(task, () => hasData(engine, task, names));
   const lasting = mounts.map(async (mount): Promise<Dockerode.MountSettings[]> => {
@@ -72,7 +71,7 @@ export async function lastingMounts(
     const pointer = {
       Type: mount.Type,
       Source: name,
-      Target: `/.swarmd-adopted/${digestOf(mount)}`,
+      Target: `/.swarmd-adopted/${mountDigest(mount.Target)}`,
       ReadOnly: true,
     };
     return [{ ...mount, Source }, ...(Source === name ? [] : [pointer])];
@@ -82,10 +81,6 @@ export async function lastingMounts(
 
 function isAnonymous({ Type, Source, VolumeOptions }: Dockerode.MountSettings): boolean {
   return Type === 'volume' && Source === '' && VolumeOptions?.DriverConfig === undefined;
-}
-
-function digestOf(mount: Dockerode.MountSettings): string {
-  return createHash('sha256').update(targetOf(mount)).digest('hex').slice(0, TARGET_DIGEST_LENGTH);
 }
 
 /** An update may add a target, so not every one of `names` has to exist. */

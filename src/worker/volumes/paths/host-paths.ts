@@ -18,7 +18,7 @@ import type { ReadableVolume, StoredVolume, StoreOf } from '../stores/types.ts';
 import { type Resolved, resolveLinks, withRealPaths } from './links.ts';
 import { pin } from './pin.ts';
 import { pathRefusal, type PathUse } from './refusal.ts';
-import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
+import { DEFAULT_FILES, SOURCE_TREE_MARKS } from '../../../model/stack/file-names.ts';
 
 type Ref = Omit<VolumeRef, 'id' | 'epoch'>;
 
@@ -130,7 +130,7 @@ To bring it back:    swarmd volume move ${volume.name} THIS_NODE\n`;
     const stats = opened?.stats;
     const directory = stats?.isDirectory() ? opened?.path : undefined;
     // `up` has taken a project's directory for data, and its program may have begun a repository since.
-    const markNames = isHostName(name) ? [...DEFAULT_FILES, '.git'] : DEFAULT_FILES;
+    const markNames = isHostName(name) ? SOURCE_TREE_MARKS : DEFAULT_FILES;
     const marks = directory === undefined ? [] : markNames.map((one) => inodeOf(join(directory, one)));
     const facts = {
       real,

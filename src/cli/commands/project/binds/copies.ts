@@ -30,7 +30,7 @@ import { isLent, requireDispensable } from './refusals.ts';
 import { bundleSecrets, type SentSecret } from './secrets.ts';
 import { changingFile, isOnlyRead } from './settled.ts';
 import { type BindUse, bindUses, coveredNames, isCovered, isOutside, overlaps, shownPath } from './uses.ts';
-import { mountSource } from '../../../../model/volumes/policy-rules.ts';
+import { isDeclaredData } from '../../../../model/volumes/policy-rules.ts';
 import type { FileCopy } from '../../../../model/volumes/home.ts';
 
 export interface CopyFacts {
@@ -81,7 +81,7 @@ export function withCopies(
   return { plan: copied.size === 0 ? plan : recorded(plan, uses, copied, home), lines: [...lines] };
 }
 
-/** The project's own directory has its source tree and its `.env`. A policy declares that a bind is data. */
+/** The project's own directory has its source tree and its `.env`. */
 function isCandidate(use: BindUse): boolean {
   const { service, mount, path, bind } = use;
   return (
@@ -91,9 +91,7 @@ function isCandidate(use: BindUse): boolean {
     !isOutside(use) &&
     !isOfSystem(bind.source) &&
     (mount.bindPropagation ?? 'private').endsWith('private') &&
-    service.volumePolicies?.some(
-      ({ source, backup, copies }) => (backup ?? copies) && source === mountSource(service, mount),
-    ) !== true
+    !isDeclaredData(service, mount)
   );
 }
 

@@ -30,7 +30,7 @@ import {
   rebased,
 } from '../../../../model/volumes/directories.ts';
 import { isNamedVolume } from '../../../../model/volumes/mounts.ts';
-import { isMountSource, mountSource, mountsOfVolume } from '../../../../model/volumes/policy-rules.ts';
+import { isDeclaredData, isMountSource, mountsOfVolume } from '../../../../model/volumes/policy-rules.ts';
 import type { StackBind } from '../../../../stacks/compose/load-context.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import { directoryVolume, pathOfName } from '../../../../stacks/plan/project/directory-volumes.ts';
@@ -186,10 +186,7 @@ function isData({ service, mount, path, bind, key }: PathUse, facts: DirectoryFa
   if (facts.inventory.directories?.some(({ directory }) => directory.path === path)) return true;
   const isLocal = pinsOf(service)[0] === facts.local;
   if (isLocal && facts.kindOf(path) === 'other') return false;
-  const hasPolicy = service.volumePolicies?.some(
-    ({ source, backup, copies }) => (backup ?? copies) && source === mountSource(service, mount),
-  );
-  return mount.type === 'volume' || (isLocal && (!key.startsWith('/') || hasPolicy === true));
+  return mount.type === 'volume' || (isLocal && (!key.startsWith('/') || isDeclaredData(service, mount)));
 }
 
 /** Undefined unless all that mount the path are containers on one node. */

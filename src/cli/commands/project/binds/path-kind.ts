@@ -2,7 +2,7 @@
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { isOfSystem } from '../../../../model/volumes/directories.ts';
-import { DEFAULT_FILES } from '../../../../model/stack/file-names.ts';
+import { SOURCE_TREE_MARKS } from '../../../../model/stack/file-names.ts';
 import type { DirectoryFacts } from './directories.ts';
 
 /** A missing path becomes a directory. So does one that only a container's user may look at. */
@@ -11,7 +11,7 @@ export function pathKind(path: string): ReturnType<DirectoryFacts['kindOf']> {
     const stats = statSync(path);
     if (isOfSystem(realpathSync(path))) return 'other';
     if (!stats.isDirectory()) return stats.isFile() ? 'file' : 'other';
-    return ['.git', ...DEFAULT_FILES].some((name) => existsSync(join(path, name))) ? 'other' : 'directory';
+    return SOURCE_TREE_MARKS.some((name) => existsSync(join(path, name))) ? 'other' : 'directory';
   } catch {
     return 'directory';
   }

@@ -2,7 +2,7 @@
 import { compact } from '../../../../base/compact.ts';
 import { failedPrecondition } from '../../../../base/errors.ts';
 import { LEVEL_0_4, reportedLevel } from '../../../../base/feature-level.ts';
-import { isHome, isOfSystem } from '../../../../model/volumes/directories.ts';
+import { isHome, isOfSystem, pathOn } from '../../../../model/volumes/directories.ts';
 import type { VolumeRef } from '../../../../model/volumes/steps.ts';
 import type { StateView } from '../../../state/view.ts';
 import { directoryOn } from './adoption.ts';
@@ -32,10 +32,8 @@ export function withPaths<Params extends object>(view: StateView, nodeId: string
   const { volume, item, items, names = [] }: Naming = params;
   const node = view.get('node', nodeId);
   const paths = names.flatMap((name) => {
-    const { directory } = node === undefined ? {} : directoryOn(view, name, node);
-    return directory && isHome(directory.home, node) && !isOfSystem(directory.path)
-      ? [[name, directory.path] as const]
-      : [];
+    const path = node && pathOn(directoryOn(view, name, node).directory, node);
+    return path === undefined || isOfSystem(path) ? [] : [[name, path] as const];
   });
   return {
     ...params,

@@ -34,7 +34,7 @@ import { confirmed, doubtOf } from '../../../state/volume-doubts.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
 import { policyOf } from '../../../state/volume-policy.ts';
 import { accepted } from './content.ts';
-import { type Directory, isBindName, isHome } from '../../../../model/volumes/directories.ts';
+import { type Directory, isBindName, isHome, pathOn } from '../../../../model/volumes/directories.ts';
 import { hasMoved } from '../../../state/directories.ts';
 import { hostPathsNamed } from '../../../state/data-list.ts';
 import { withFinalBackup } from './final-backup.ts';
@@ -134,11 +134,10 @@ function hasIdleRepository(view: StateView, volume: ManagedVolume): boolean {
 /** Whether its name has come to mean other files, as after an `up` in another checkout. */
 function hasOtherPath(view: StateView, volume: ManagedVolume, used: Directory | undefined): boolean {
   const node = view.get('node', volume.nodeId);
-  const pathOf = (one?: Directory): string | undefined => (isHome(one?.home, node) ? one?.path : undefined);
-  const own = pathOf(volume.directory);
+  const own = pathOn(volume.directory, node);
   if (own === undefined && hasMoved(volume)) return false;
   if (used === undefined && !isBindName(volume.name)) return false;
-  if (own !== pathOf(used)) return true;
+  if (own !== pathOn(used, node)) return true;
   const records = own === undefined ? [] : view.derived(volumeIndex).records(volume.name);
   return (
     records.length > 0 &&

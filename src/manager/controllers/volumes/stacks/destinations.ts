@@ -7,7 +7,7 @@ import { failedPrecondition } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import { STACK_LABEL } from '../../../../model/meta.ts';
 import { parseAnonymous } from '../../../../model/stack/project.ts';
-import { isHome, isOfSystem, NO_HOME } from '../../../../model/volumes/directories.ts';
+import { isHome, isOfSystem, NO_HOME, pathOn } from '../../../../model/volumes/directories.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { managedVolume, managedVolumesNamed } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -139,7 +139,7 @@ function absentVolume(
 /** Why the volume must keep its data, as the middle of a sentence about the source. */
 function obstacle(view: StateView, { volume, to }: Transfer, { from, into }: Renaming): string | null {
   const pathOf = ({ directory, nodeId }: ManagedVolume): { path?: string } =>
-    directory && isHome(directory.home, view.get('node', nodeId)) ? { path: directory.path } : {};
+    compact({ path: pathOn(directory, view.get('node', nodeId)) });
   const place = { ...to, ...pathOf(to) };
   if (place.path !== undefined && isOfSystem(place.path)) return 'belongs to the system';
   if (from === into) return isBorrowed(view, into, place) ? 'is used by another stack too' : null;
