@@ -11,7 +11,6 @@ import { mountSource } from '../../model/volumes/policy-rules.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { claimOfVolume } from './volume-claims.ts';
 import { kubernetesIndex } from './kubernetes-index.ts';
-import { volumeArgument } from './volume-commands.ts';
 
 /** One change, as a compose key without its `x-`, and as an option of `--volume-policy`. */
 export interface PolicyChange {
@@ -57,8 +56,4 @@ export function policyAdvice(
   const place = kind === 'volume' ? 'the top-level volume' : `its mount in ${spec.name}, in the long syntax`;
   const mount = kind === 'anonymous' ? ' (add the mount if only the image declares it)' : '';
   return `set "x-${key}: ${value}" on ${place}${mount}, and deploy`;
-}
-
-export function backupCommand(view: StateView, data: Pick<DataItem, 'name' | 'nodeId'>): string {
-  return `swarmd volume backup ${volumeArgument(view, data)}`;
 }

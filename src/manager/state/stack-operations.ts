@@ -46,3 +46,8 @@ export function busyError({ kind, stack, whole }: VolumeOperation): SwarmdError 
       : `a ${kind} of stack ${stack} is in progress; wait for it, or run "swarmd stack cancel ${stack}"`,
   );
 }
+
+export function requireNoRestore(view: StateView, stack: string): void {
+  const restore = unsettledOperations(view, stack).find(({ kind }) => kind === 'restore');
+  if (restore !== undefined) throw busyError(restore);
+}

@@ -2,8 +2,9 @@
 import type { Unprotected } from '../../model/volumes/views.ts';
 import { type DataItem, holdsBackups, listData } from './data-list.ts';
 import { lastGoodBackup, liveVolumesOn } from './managed-volumes.ts';
-import { OPT_IN, OPT_OUT, policyAdvice, backupCommand } from './policy-advice.ts';
+import { OPT_IN, OPT_OUT, policyAdvice } from './policy-advice.ts';
 import type { StateView } from './view.ts';
+import { volumeArgument } from './volume-commands.ts';
 import { defaultTarget, policyOf } from './volume-policy.ts';
 import { isOfSystem } from '../../model/volumes/directories.ts';
 import { driverData, recordedData } from './unlisted-data.ts';
@@ -27,7 +28,7 @@ export function whyUnprotected(view: StateView, data: DataItem): Unprotected | n
     return {
       nodeId,
       reason: 'NoSchedule',
-      remedy: `give its policy a schedule, or run "${backupCommand(view, data)}"`,
+      remedy: `give its policy a schedule, or run "swarmd volume backup ${volumeArgument(view, data)}"`,
     };
   }
   if (defaultTarget(view) === undefined && data.isDefault)

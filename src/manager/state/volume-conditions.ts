@@ -32,7 +32,7 @@ import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
 import { doubtOf, doubtText } from './volume-doubts.ts';
 import { policyOf, hasOwnProtection, captureOf, dataAt, policyStart } from './volume-policy.ts';
-import { backupCommand, longerPause, policyAdvice } from './policy-advice.ts';
+import { longerPause, policyAdvice } from './policy-advice.ts';
 import { formatDuration } from '../../model/quantities.ts';
 import { restoreCommand, volumeArgument } from './volume-commands.ts';
 
@@ -213,7 +213,7 @@ function backupRisks(view: StateView, volume: ManagedVolume, policy: EffectiveBa
   const good = backupsOf(view, id).filter(({ target, verified }) => target === to && !verified?.error);
   const lastMs = good.find(({ preBackup }) => preBackup !== 'skipped')?.at;
   const late = overdue(`volume ${name} on ${hostname}`, to, lastMs, nowMs);
-  const hint = `run "${backupCommand(view, volume)}" to try now and see any error`;
+  const hint = `run "swarmd volume backup ${volumeArgument(view, volume)}" to try now and see any error`;
   const startMs = policyStart(view, volume, policy);
   const sinceMs = isDefault ? Math.max(lastMs ?? 0, startMs) : (lastMs ?? startMs);
   const hasNeverWorked =

@@ -57,7 +57,7 @@ export interface StackRestoreChoice {
   readonly into?: string;
 }
 
-export function restoreCommand(stack: string, backupId: string): string {
+export function stackRestoreCommand(stack: string, backupId: string): string {
   return `swarmd stack restore ${stack} --backup ${backupId.slice(0, 12)}`;
 }
 

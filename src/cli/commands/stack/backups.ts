@@ -5,22 +5,22 @@ import { escapeValue } from '../../../base/control-characters.ts';
 import { SwarmdError, toSwarmdError } from '../../../base/errors.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import { formatBytes } from '../../../model/quantities.ts';
-import { restoreCommand } from '../../../model/stack/backups.ts';
+import { stackRestoreCommand } from '../../../model/stack/backups.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import type { VolumeOperationView } from '../../../model/volumes/views.ts';
 import { humanDuration } from '../../../presentation/format.ts';
 import { activityText, operationTitle } from '../../../presentation/volumes.ts';
-import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { runForEach } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { parseTime } from '../../flags/time.ts';
 import { columnsOf, printError, printLine, printList } from '../../output/format.ts';
+import { backupChoice } from '../volume/backup-choice.ts';
 import { followOperation } from '../volume/operations.ts';
 import { deployOptionsOf, TIMEOUT } from './deploy-options.ts';
 import { waitForStack } from './wait.ts';
 
-type Flags = Partial<Record<'to' | 'at' | 'backup' | 'into', string> & Record<'detach' | 'dryRun', boolean>>;
+type Flags = Partial<Record<'to' | 'into', string> & Record<'detach' | 'dryRun', boolean>>;
 
 const COLUMNS = columnsOf('ID', 'Taken', 'Revision', 'Volumes', 'Size', 'Target', 'Note');
 /** Seconds that a node may take to report the volumes of a new container. */
@@ -84,7 +84,7 @@ function backUp(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<num
     });
     const exitCode = await followOperation(cli, api, started, flags);
     if (exitCode === 0 && !flags.dryRun && !flags.detach)
-      printLine(cli, `To restore it: ${restoreCommand(stack, started.id)}`);
+      printLine(cli, `To restore it: ${stackRestoreCommand(stack, started.id)}`);
     return exitCode;
   });
 }
@@ -100,7 +100,7 @@ export async function backUpFirst(
     const started = await startBackup(cli, api, { stack, dryRun });
     if ((await followOperation(cli, api, started, { dryRun })) !== 0)
       throw new SwarmdError('CANCELLED', 'interrupted');
-    const undo = `To undo this deployment, with its changes to the data: ${restoreCommand(stack, started.id)}`;
+    const undo = `To undo this deployment, with its changes to the data: ${stackRestoreCommand(stack, started.id)}`;
     return dryRun ? null : { [Symbol.dispose]: () => printLine(cli, undo) };
   } catch (error) {
     const { code, message, details } = toSwarmdError(error);
@@ -139,10 +139,8 @@ function list(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<numbe
 
 function restore(cli: CliEnv, command: SwarmdCommand, source: string): Promise<number> {
   const flags = command.opts<Flags>();
-  const { at, backup, into, dryRun, detach } = flags;
-  if (at !== undefined && backup !== undefined)
-    throw new UsageError('give either --at or --backup', fullName(command));
-  const until = at === undefined ? undefined : parseTime(command, '--at', at, cli.clock.nowMs());
+  const { into, dryRun, detach } = flags;
+  const { until, backup } = backupChoice(command, cli);
   const [options, stack] = [deployOptionsOf(cli, command), into ?? source];
   return withApi(command, cli, async (api) => {
     const started = await api.call('stack.restore', {

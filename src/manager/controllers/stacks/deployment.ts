@@ -31,7 +31,7 @@ import { cancelRemovals } from '../../planning/dependencies/networks.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { busyError, reservedServiceId, unsettledOperations } from '../../state/stack-operations.ts';
+import { requireNoRestore, reservedServiceId } from '../../state/stack-operations.ts';
 import { skipDependants } from '../../planning/dependencies/restarts.ts';
 import type { DraftStore } from '../../planning/forecast/forecast.ts';
 import type { Action } from '../../state/actions.ts';
@@ -122,8 +122,7 @@ export interface Deployment {
 export function prepareDeployment(context: DeploymentContext, request: DeploymentRequest): Deployment {
   const { view, random } = context;
   const { stack } = request;
-  const restore = unsettledOperations(view, stack).find(({ kind }) => kind === 'restore');
-  if (restore !== undefined && request.restored === undefined) throw busyError(restore);
+  if (request.restored === undefined) requireNoRestore(view, stack);
   const target = (): StoredRevision => request.restored ?? findRevision(view, stack, request.revision);
   const isOfBackup = request.restored?.backup !== undefined;
   const existing = {

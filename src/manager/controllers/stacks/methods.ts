@@ -12,7 +12,7 @@ import { admitDelegated, admitPlanning, delegationOf } from '../../admission/con
 import { rejectionError } from '../../calls/commit.ts';
 import type { StackContext } from '../../calls/context.ts';
 import { forecastChange } from '../../planning/forecast/forecast.ts';
-import { busyError, unsettledOperations } from '../../state/stack-operations.ts';
+import { requireNoRestore } from '../../state/stack-operations.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import type { Deployment, DeploymentContext, DeploymentRequest } from './deployment.ts';
@@ -164,8 +164,7 @@ export async function removeStack(
   signal: AbortSignal,
 ): Promise<StackChanges> {
   findStack(context.view, stack);
-  const restore = unsettledOperations(context.view, stack).find(({ kind }) => kind === 'restore');
-  if (restore !== undefined) throw busyError(restore);
+  requireNoRestore(context.view, stack);
   const prepare = (): Prepared<StackChanges> => {
     const { actions, changes } = planRemoval(context.view, stack, context.nowMs());
     return { actions, result: () => changes };

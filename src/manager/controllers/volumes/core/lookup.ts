@@ -85,6 +85,11 @@ function forebearsOf(view: StateView, { name, nodeId, stack }: ManagedVolume): M
   );
 }
 
+/** Times are shown in seconds, so `--at` takes every backup before this. */
+export function endOfSecond(atMs: number): number {
+  return (Math.floor(atMs / 1_000) + 1) * 1_000;
+}
+
 /** The volume's own backups come before those of its predecessors. */
 export function findBackup(view: StateView, volume: ManagedVolume, choice: BackupChoice): VolumeBackup {
   const { at = Infinity, backupId = '', target } = choice;
@@ -97,8 +102,7 @@ export function findBackup(view: StateView, volume: ManagedVolume, choice: Backu
   );
   const [backup, other] = all.filter(
     (one) =>
-      // Times are shown in seconds.
-      Math.floor(one.at / 1_000) * 1_000 <= at &&
+      one.at < endOfSecond(at) &&
       one.target === (target ?? one.target) &&
       (one.id.startsWith(backupId) || one.snapshot.startsWith(backupId) || ofStack.includes(one.id)),
   );

@@ -1,7 +1,11 @@
 /** The states to which a stack can return: its own backups, or the backups of its single volumes. */
 import { failedPrecondition, SwarmdError } from '../../../../base/errors.ts';
 import { utcText } from '../../../../model/cron.ts';
-import type { StackBackupView, StackRestoreChoice } from '../../../../model/stack/backups.ts';
+import {
+  type StackBackupView,
+  type StackRestoreChoice,
+  stackRestoreCommand,
+} from '../../../../model/stack/backups.ts';
 import type { StoredRevision } from '../../../../model/stack/objects.ts';
 import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
 import { revisionsOf } from '../../../records/stacks/revisions.ts';
@@ -10,6 +14,7 @@ import { listData } from '../../../state/data-list.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import { savedRevisions } from '../../../state/stack-operations.ts';
 import type { StateView } from '../../../state/view.ts';
+import { endOfSecond } from '../core/lookup.ts';
 import { isBorrowed } from './data.ts';
 
 /** By default, the stack's backup is preferred to those of single volumes that are up to this much newer. */
@@ -95,8 +100,7 @@ function ofOneRevision(view: StateView, stack: string, beforeMs: number): Point 
 }
 
 export function choosePoint(view: StateView, { stack, backup, until, into }: StackRestoreChoice): Point {
-  // Times are shown in seconds.
-  const beforeMs = (Math.floor((until ?? Infinity) / 1_000) + 1) * 1_000;
+  const beforeMs = endOfSecond(until ?? Infinity);
   const advice = `see "swarmd stack backups ${stack}"`;
   const [saved, other] = savedPoints(view, stack).filter(
     ({ id, at }) => id.startsWith(backup ?? '') && at < beforeMs,
@@ -127,8 +131,9 @@ function isNewer(single: Point | undefined, saved: Point | undefined, byMs: numb
 /** The command that restores this point, also after later backups. */
 export function commandOf({ id, sources }: Point, { stack, into }: StackRestoreChoice): string {
   const newest = Math.max(...sources.map(({ backup }) => backup.at));
-  const choice = id === '' ? `--at ${utcText(newest)}` : `--backup ${id.slice(0, 12)}`;
-  return `swarmd stack restore ${stack} ${choice}${into === undefined ? '' : ` --into ${into}`}`;
+  const command =
+    id === '' ? `swarmd stack restore ${stack} --at ${utcText(newest)}` : stackRestoreCommand(stack, id);
+  return into === undefined ? command : `${command} --into ${into}`;
 }
 
 export function listPoints(view: StateView, stack: string): StackBackupView[] {
