@@ -28,6 +28,10 @@ export function containersOf(spec: TaskSpec): readonly ContainerSpec[] {
   return [spec.container, ...podContainers(spec).map(({ container }) => container)];
 }
 
+export function allMounts(spec: TaskSpec): Mount[] {
+  return containersOf(spec).flatMap(({ mounts }) => mounts);
+}
+
 /** Applies `change` to every container of the spec. The main container's name is ''. */
 export function mapContainers(
   spec: TaskSpec,

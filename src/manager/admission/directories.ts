@@ -6,9 +6,9 @@ import { basename } from 'node:path/posix';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { failedPrecondition, type SwarmdError } from '../../base/errors.ts';
 import { placementCheck } from '../../model/placement/requirements.ts';
+import { allMounts } from '../../model/pod.ts';
 import type { Mount, ServiceSpec } from '../../model/spec.ts';
 import {
-  allMounts,
   boundPath,
   directoryAmong,
   directoryAt,

@@ -6,6 +6,7 @@ import { DATA_PATH_PORT } from '../../model/defaults.ts';
 import { CONSENSUS_PORT, WIREGUARD_PORT } from '../../model/doctor.ts';
 import { daemonPorts } from '../../model/network/own-listeners.ts';
 import type { Service, TableName, Tables } from '../../model/objects.ts';
+import { allMounts } from '../../model/pod.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
@@ -13,7 +14,7 @@ import type { Need } from './needs.ts';
 import { mayOverlap, namePattern } from './patterns.ts';
 import { providersOf, stackIndex } from './stack-index.ts';
 import { type Origin, originsOf } from './volume-origins.ts';
-import { allMounts, namedForms } from '../../model/volumes/directories.ts';
+import { namedForms } from '../../model/volumes/directories.ts';
 
 /** ssh, DNS, the engine's API, swarmd's API and cluster port, VXLAN of Docker and of swarmd, Raft, metrics, WireGuard. */
 const NODE_PORTS = [22, 53, 2375, 2376, 2377, 4789, DATA_PATH_PORT, CONSENSUS_PORT, 9323, WIREGUARD_PORT];

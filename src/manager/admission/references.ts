@@ -15,7 +15,7 @@ import { readAuthUrl } from '../../model/routes/forward-auth.ts';
 import type { ForwardAuth } from '../../model/routes/route.ts';
 import { ONE_OFF_LABEL, originOf } from '../../model/stack/one-off.ts';
 import { namedForms, isSameHome, NO_HOME } from '../../model/volumes/directories.ts';
-import { COPY_LABEL, copyPartsOf, copiesOf } from '../../model/stack/file-copies.ts';
+import { COPY_LABEL, copyPartsOf, fileCopiesOf } from '../../model/stack/file-copies.ts';
 import { neededSecretIdsOf } from '../../model/file-references.ts';
 import { hasMoved } from '../state/directories.ts';
 import { managedVolumesNamed } from '../state/managed-volumes.ts';
@@ -110,7 +110,7 @@ function authServiceNeeds(stack: string, auth: ForwardAuth | undefined): Need[] 
 export function copyNeeds(state: ProposedState, spec: ServiceSpec): Need[] {
   const paths = [...neededSecretIdsOf(spec.task), ...routeFileIds(spec)]
     .flatMap((id) => state.get('secret', id)?.spec.labels[COPY_LABEL] ?? [])
-    .filter((path) => !copiesOf(spec.task).some(({ source }) => source === path));
+    .filter((path) => !fileCopiesOf(spec.task).some(({ source }) => source === path));
   return below(
     'task.container.secrets',
     paths.flatMap((path) => bindNeeds(path, true)),

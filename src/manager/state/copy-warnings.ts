@@ -1,6 +1,6 @@
 /** Says where a service gets a copy of files that may have changed since `up` (ADR 100). */
 import type { ClusterNode, Task } from '../../model/objects.ts';
-import { copiesOf, copiesOn } from '../../model/stack/file-copies.ts';
+import { fileCopiesOf, copiesOn } from '../../model/stack/file-copies.ts';
 import { isLive } from '../../model/task-state.ts';
 import { isHome } from '../../model/volumes/directories.ts';
 import type { StateView } from './view.ts';
@@ -28,7 +28,7 @@ export function leavingWarnings(tasks: readonly Task[], node: ClusterNode | unde
   const texts = tasks.flatMap(({ spec, serviceAnnotations: { name } }) =>
     copyText(
       `on another node, ${name} gets`,
-      copiesOf(spec).filter(({ home }) => isHome(home, node)),
+      fileCopiesOf(spec).filter(({ home }) => isHome(home, node)),
     ),
   );
   return [...new Set(texts)];

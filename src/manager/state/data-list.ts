@@ -11,16 +11,10 @@ import {
   nodeBoundVolumes,
   volumeName,
 } from '../../model/placement/local-volumes.ts';
+import { allMounts } from '../../model/pod.ts';
 import { isPinnedTo, parseAnonymous } from '../../model/stack/project.ts';
 import { hasRun, isLive } from '../../model/task-state.ts';
-import {
-  allMounts,
-  boundPath,
-  directoryAt,
-  isHostName,
-  asVolumes,
-  overlaps,
-} from '../../model/volumes/directories.ts';
+import { boundPath, directoryAt, isHostName, asVolumes, overlaps } from '../../model/volumes/directories.ts';
 import { classifyMount, isNamedVolume } from '../../model/volumes/mounts.ts';
 import { nameInSlot } from '../../model/volumes/policy-rules.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
@@ -28,7 +22,7 @@ import { anonymousOn, isUnusedGeneration, lastNodeOf } from './anonymous-volumes
 import { newMemo } from './memo.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
-import { holderOf, locatesData, ownerOf } from './volume-locations.ts';
+import { holderIdOf, locatesData, ownerOf } from './volume-locations.ts';
 import { reverseIndex } from './reverse-index.ts';
 import { placementCheck } from '../../model/placement/requirements.ts';
 import { claimOfVolume, localClaims } from './volume-claims.ts';
@@ -87,7 +81,7 @@ function* usesOf(view: StateView, service: Service): Generator<Use> {
       (one) => one === name || nameInSlot(one, service, record.user?.slot ?? 1) === name,
     );
     if (isMounted && record.unused !== true && locatesData(view, record))
-      yield namedUse(service, name, holderOf(view, record)?.id ?? record.nodeId);
+      yield namedUse(service, name, holderIdOf(view, record));
   }
   const tasks = [...view.tasksOfService(id)].filter(hasRun);
   const live = tasks.filter(isLive);
@@ -123,7 +117,7 @@ function dataOfClaim(view: StateView, claim: KubernetesObject): DataItem[] {
     .derived(volumeIndex)
     .records(name)
     .filter((record) => record.unused !== true && locatesData(view, record))
-    .map((record) => holderOf(view, record)?.id ?? record.nodeId)
+    .map((record) => holderIdOf(view, record))
     .map((nodeId) => ({ name, nodeId, kind: 'volume', stack: claim.stack, serviceIds: [], isDefault: true }));
 }
 

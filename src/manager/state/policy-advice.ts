@@ -1,11 +1,11 @@
 /** How a person changes the policy of a piece of data. That depends on its kind, and on what deployed it. */
 import { STACK_LABEL } from '../../model/meta.ts';
+import { allMounts } from '../../model/pod.ts';
 import { formatDuration } from '../../model/quantities.ts';
 import { PAUSE_MS_MAX } from '../../model/volumes/policy.ts';
 import type { DataItem } from './data-list.ts';
 import type { StateView } from './view.ts';
 import { namesVolume } from './managed-volumes.ts';
-import { allMounts } from '../../model/volumes/directories.ts';
 import { isNamedVolume } from '../../model/volumes/mounts.ts';
 import { mountSource } from '../../model/volumes/policy-rules.ts';
 import { shellWord } from '../../base/shell-word.ts';

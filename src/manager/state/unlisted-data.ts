@@ -1,9 +1,10 @@
 /** The data that `listData` leaves out, because no schedule can take it. */
 import { type ClusterNode, type Service, STACK_LABEL } from '../../model/objects.ts';
 import { volumeName } from '../../model/placement/local-volumes.ts';
+import { allMounts } from '../../model/pod.ts';
 import { hasRun, isLive } from '../../model/task-state.ts';
 import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../../model/task-template.ts';
-import { allMounts, isBindName } from '../../model/volumes/directories.ts';
+import { isBindName } from '../../model/volumes/directories.ts';
 import { classifyMount } from '../../model/volumes/mounts.ts';
 import type { DataItem } from './data-list.ts';
 import { liveVolumesOn } from './managed-volumes.ts';

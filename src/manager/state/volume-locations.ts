@@ -94,6 +94,11 @@ export function holderOf(view: StateView, record: VolumeLocation): ClusterNode |
   return node === undefined ? rejoinedHolder(view, record) : currentHolder(view, node, volumeName(record));
 }
 
+/** The id of {@link holderOf}, or else that of the recorded node, which may have been removed. */
+export function holderIdOf(view: StateView, record: VolumeLocation): ClusterNode['id'] {
+  return holderOf(view, record)?.id ?? record.nodeId;
+}
+
 /** When the volume's data came onto the recorded node. */
 export function placedAt(record: VolumeLocation): number {
   return record.user?.createdAt ?? record.meta.createdAt;

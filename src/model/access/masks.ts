@@ -1,7 +1,7 @@
 /** Hides the values in specs that often hold passwords, and keeps their names. Viewers get specs in this form. */
 import type { Labels } from '../meta.ts';
 import type { Service } from '../objects.ts';
-import { mapContainers } from '../pod.ts';
+import { allMounts, mapContainers } from '../pod.ts';
 import type { RouteConfig } from '../routes/route.ts';
 import type {
   ContainerSpec,
@@ -16,7 +16,7 @@ import type {
 } from '../spec.ts';
 import type { DependencyStatus } from '../status/dependency-status.ts';
 import { indexValues, MASK, withoutValues } from './value-search.ts';
-import { allMounts, type Directory, directoryAmong } from '../volumes/directories.ts';
+import { type Directory, directoryAmong } from '../volumes/directories.ts';
 
 export { MASK };
 

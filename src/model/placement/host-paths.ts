@@ -1,15 +1,8 @@
 /** The files and devices of its machine that a service uses. */
-import { containersOf } from '../pod.ts';
+import { allMounts, containersOf } from '../pod.ts';
 import type { ServiceSpec, Annotations, TaskSpec } from '../spec.ts';
 import { classifyMount, isSystemPath } from '../volumes/mounts.ts';
-import {
-  allMounts,
-  asVolumes,
-  boundPath,
-  DATA_NAME_MAX,
-  escapedPath,
-  isOfSystem,
-} from '../volumes/directories.ts';
+import { asVolumes, boundPath, DATA_NAME_MAX, escapedPath, isOfSystem } from '../volumes/directories.ts';
 import { STACK_LABEL } from '../meta.ts';
 import { copyAt } from '../stack/file-copies.ts';
 import { traitsOf } from '../workload/traits.ts';
@@ -22,8 +15,7 @@ export interface HostPath {
 
 /** The paths of bind mounts, of devices, and of volumes that stand for either. A bind with a copy needs none. */
 export function hostPaths(spec: ServiceSpec): HostPath[] {
-  const mounted = containersOf(spec.task)
-    .flatMap(({ mounts }) => mounts)
+  const mounted = allMounts(spec.task)
     .filter((mount) => copyAt(spec.task, mount) === undefined)
     .flatMap((mount) => {
       const { kind, locality, isWritten } = classifyMount(mount);

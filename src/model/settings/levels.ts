@@ -174,8 +174,6 @@ export const serviceUses: readonly Use<ServiceSpec>[] = [
       volumePolicies.some(({ backup }) => backup !== undefined && backup.to === undefined),
     'excluding paths from a backup': ({ volumePolicies = [] }) =>
       volumePolicies.some(({ backup }) => backup?.exclude !== undefined),
-  }),
-  ...usesAt<ServiceSpec>(LEVEL_0_4, {
     'a policy on a mount': ({ volumePolicies = [] }) =>
       volumePolicies.some(({ source }) => isMountSource(source)),
   }),

@@ -3,9 +3,9 @@
  * path. On any other node it gets the copy that the last `up` stored.
  */
 import type { ClusterNode, Task } from '../objects.ts';
-import { mapContainers } from '../pod.ts';
+import { allMounts, mapContainers } from '../pod.ts';
 import type { Mount, TaskSpec } from '../spec.ts';
-import { allMounts, type Home, isHome, isSameHome } from '../volumes/directories.ts';
+import { type Home, isHome, isSameHome } from '../volumes/directories.ts';
 import { bundleMount, partFile } from './bundle.ts';
 import type { CopyPart, FileCopy } from '../volumes/home.ts';
 
@@ -23,18 +23,18 @@ export function copyAt({ placement }: TaskSpec, { type, source, target }: Mount)
 }
 
 /** The copies that the spec mounts. `service update --mount-rm` leaves the record of a copy behind. */
-export function copiesOf(spec: TaskSpec): FileCopy[] {
+export function fileCopiesOf(spec: TaskSpec): FileCopy[] {
   return spec.placement.copies === undefined ? [] : allMounts(spec).flatMap((one) => copyAt(spec, one) ?? []);
 }
 
 /** The machine that has the originals. One `up` stores all copies of a spec. */
 export function homeOfFiles(spec: TaskSpec): Home | undefined {
-  return copiesOf(spec)[0]?.home;
+  return fileCopiesOf(spec)[0]?.home;
 }
 
 /** The copies that a task on this node gets in place of its binds. */
 export function copiesOn(spec: TaskSpec, node: Machine | undefined): FileCopy[] {
-  return copiesOf(spec).filter(({ home }) => !isHome(home, node));
+  return fileCopiesOf(spec).filter(({ home }) => !isHome(home, node));
 }
 
 export function copyPartsOf({ placement }: TaskSpec): CopyPart[] {

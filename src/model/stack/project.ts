@@ -37,6 +37,10 @@ export const HOME_LABEL = 'swarmd.preferred-node';
 /** How the constraint starts that keeps a service on one node. */
 export const PIN = 'node.id==';
 
+export function pinsOf({ task }: ServiceSpec): string[] {
+  return task.placement.constraints.flatMap((one) => (one.startsWith(PIN) ? one.slice(PIN.length) : []));
+}
+
 export function isPinnedTo({ placement }: ServiceSpec['task'], nodeId: string): boolean {
   return placement.constraints.includes(PIN + nodeId);
 }

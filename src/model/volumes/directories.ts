@@ -5,7 +5,7 @@
 import { cleanPath } from '../access/grant.ts';
 import type { Labels } from '../meta.ts';
 import type { ClusterNode } from '../objects.ts';
-import { containersOf, mapContainers } from '../pod.ts';
+import { allMounts, mapContainers } from '../pod.ts';
 import type { Mount, TaskSpec } from '../spec.ts';
 import { bindsDirectory } from '../workload/volumes.ts';
 import { isLocalStorage, isNamedVolume, isSystemPath } from './mounts.ts';
@@ -122,10 +122,6 @@ export function directoryAmong<T extends Pick<Directory, 'path'>>(
 
 export function directoryAt({ placement }: TaskSpec, mount: Mount): Directory | undefined {
   return placement.directories && directoryAmong(placement.directories, mount);
-}
-
-export function allMounts(spec: TaskSpec): Mount[] {
-  return containersOf(spec).flatMap(({ mounts }) => mounts);
 }
 
 /** The spec with those of the directories that it mounts; the same object if it has exactly them. */

@@ -4,13 +4,14 @@
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { writtenSources } from '../placement/local-volumes.ts';
+import { allMounts } from '../pod.ts';
 import type { Mount, ServiceSpec } from '../spec.ts';
 import { expandTemplate, isTemplate } from '../task-template.ts';
 import { isFenced } from '../workload/exclusivity.ts';
 import { protectsData, type VolumePolicy } from './policy.ts';
 import { taskOrdinal } from '../workload/identity.ts';
 import { isNamedVolume } from './mounts.ts';
-import { allMounts, asVolumes, directoryAt, isBindName, withDirectoriesOf } from './directories.ts';
+import { asVolumes, directoryAt, isBindName, withDirectoriesOf } from './directories.ts';
 
 interface User {
   readonly id: string;

@@ -1,5 +1,5 @@
 /** Task volumes, the owners of volumes, and which archives are unpacked (ADR 76). */
-import { containersOf, mapContainers } from '../pod.ts';
+import { allMounts, mapContainers } from '../pod.ts';
 import type { Artifact, Mount, TaskSpec } from '../spec.ts';
 import { classifyMount } from '../volumes/mounts.ts';
 
@@ -28,7 +28,7 @@ export function volumeKey(mount: Mount): string | null {
 /** Repeats on every mount of a volume the settings that any of them states. */
 export function withVolumeSettings(spec: TaskSpec): TaskSpec {
   const settings = new Map<string | null, VolumeOptions>();
-  for (const mount of containersOf(spec).flatMap(({ mounts }) => mounts)) {
+  for (const mount of allMounts(spec)) {
     const key = volumeKey(mount);
     for (const name of key === null ? [] : VOLUME_SETTINGS) {
       const value = mount.volume?.[name];

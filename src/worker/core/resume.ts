@@ -12,7 +12,7 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import { type MapChange, withChanges } from '../../base/map-changes.ts';
 import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
-import { containersOf } from '../../model/pod.ts';
+import { allMounts } from '../../model/pod.ts';
 import type { EndpointRecord } from '../../model/session/messages.ts';
 import { isOneOff } from '../../model/stack/one-off.ts';
 import { taskName } from '../../model/task-template.ts';
@@ -67,9 +67,7 @@ function overlapRisk({
   if (firstOrdinal !== undefined) return 'it has a stable identity, which another task may have by now';
   if (spec.networks.some(hasStaticAddress))
     return 'it has a fixed address, which another task may have by now';
-  const volume = containersOf(spec)
-    .flatMap(({ mounts }) => mounts)
-    .find(isNamedVolume);
+  const volume = allMounts(spec).find(isNamedVolume);
   if (volume !== undefined) return `its volume ${volume.source} may be in use on another node by now`;
   const mayBeOneShot =
     serviceAnnotations.labels[DEFAULT_RESTART_LABEL] === 'true' && spec.restart.condition === 'on-failure';
@@ -95,7 +93,7 @@ function missingInput({ spec }: Task, beginsAnew: boolean): string | null {
 
 /** Whether removing its container would delete a volume: one of the spec or of the image that has no name. */
 function hasAnonymousVolume({ observed, status }: LocalTask, { spec }: Task): boolean {
-  const mounts = containersOf(spec).flatMap((container) => container.mounts);
+  const mounts = allMounts(spec);
   const scratch = mounts.filter(isTaskVolume).map(({ target }) => target);
   const seen = observed === 'unknown' ? [] : (observed?.mounts ?? []);
   return (

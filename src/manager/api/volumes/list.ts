@@ -7,7 +7,7 @@ import { type Authority, isInScope } from '../../../model/access/caller.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
-import { containersOf } from '../../../model/pod.ts';
+import { allMounts, containersOf } from '../../../model/pod.ts';
 import type { Mount } from '../../../model/spec.ts';
 import { parseAnonymous } from '../../../model/stack/project.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
@@ -24,7 +24,7 @@ import { namedRecords } from '../../state/volume-locations.ts';
 import { lastNodeOf } from '../../state/anonymous-volumes.ts';
 import { recordedHome } from '../../state/anonymous-records.ts';
 import { mountKey } from '../../state/volume-holds.ts';
-import { asVolumes, allMounts, directoryAmong } from '../../../model/volumes/directories.ts';
+import { asVolumes, directoryAmong } from '../../../model/volumes/directories.ts';
 import { listData } from '../../state/data-list.ts';
 import { compact } from '../../../base/compact.ts';
 import { maskTaskSpec } from '../../../model/access/masks.ts';
@@ -48,11 +48,7 @@ interface Found {
 type Entry = (name: string) => Found | undefined;
 
 function namedMounts(service: Service): Mount[] {
-  return taskSpecsInUse(service)
-    .map(asVolumes)
-    .flatMap(containersOf)
-    .flatMap(({ mounts }) => mounts)
-    .filter(isNamedVolume);
+  return taskSpecsInUse(service).map(asVolumes).flatMap(allMounts).filter(isNamedVolume);
 }
 
 function addMounts(view: StateView, service: Service, entry: Entry): void {

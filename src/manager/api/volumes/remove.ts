@@ -25,7 +25,7 @@ import {
 } from '../../controllers/volumes/core/records.ts';
 import { planFailure } from '../../controllers/volumes/core/outcomes.ts';
 import { isUnusedGeneration } from '../../state/anonymous-volumes.ts';
-import { holderOf } from '../../state/volume-locations.ts';
+import { holderIdOf } from '../../state/volume-locations.ts';
 import type { Action } from '../../state/actions.ts';
 import { backupsOf, isRoutine, managedVolumesNamed, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
@@ -138,7 +138,7 @@ export async function removeVolume(
   await commitLatest(context, endRoutines, signal);
   // The slot's record also stands for its current anonymous volumes.
   const records = (isUnusedGeneration(view, name) ? [] : [...view.all('volume')]).filter(
-    (one) => volumeName(one) === mountKey(name) && (holderOf(view, one)?.id ?? one.nodeId) === nodeId,
+    (one) => volumeName(one) === mountKey(name) && holderIdOf(view, one) === nodeId,
   );
   const managed = managedVolumesNamed(view, name).filter(
     (one) => one.nodeId === nodeId && one.removed !== true,

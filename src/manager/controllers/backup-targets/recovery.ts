@@ -43,7 +43,7 @@ import { refillNotes } from '../volumes/core/content.ts';
 import { skippedHookNote } from '../volumes/core/hooks.ts';
 import { commonBackup, recoveryBackup } from '../volumes/core/lookup.ts';
 import { put, remove } from '../volumes/core/records.ts';
-import { copiesOf } from '../../../model/stack/file-copies.ts';
+import { fileCopiesOf } from '../../../model/stack/file-copies.ts';
 import { goesToManager, lostPath, repinning, type Ties, tiesOf, unmetConstraints } from './ties.ts';
 import { volumeArgument } from '../../state/volume-commands.ts';
 import { policyOf } from '../../state/volume-policy.ts';
@@ -278,7 +278,7 @@ function serviceNotes({ id, spec, pendingDelete }: Service, own: ClusterNode, ti
     notes.push('is global, so its volumes without a backup start empty, as on any new node');
   for (const { name } of writtenSources(spec.task).filter(({ isLocal }) => !isLocal))
     notes.push(`writes volume ${name}, which is not local: the former cluster must not use it any more`);
-  const copied = copiesOf(spec.task).map(({ target }) => target);
+  const copied = fileCopiesOf(spec.task).map(({ target }) => target);
   if (copied.length > 0) notes.push(`gets ${copied.join(', ')} as last deployed, without any later edits`);
   const texts = unmetConstraints(spec, own);
   if (texts.length > 0)

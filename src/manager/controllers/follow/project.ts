@@ -2,10 +2,9 @@
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { Caller } from '../../../model/access/caller.ts';
 import { imageNamed } from '../../../model/images/resolve.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
+import { isOfProject, pinsOf } from '../../../model/stack/project.ts';
 import { inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
 import { fitEarlierVersions } from '../../../stacks/plan/project/earlier-versions.ts';
-import { pinsOf } from '../../../stacks/plan/project/members.ts';
 import { fitReachability } from '../../../stacks/plan/project/reachability.ts';
 import { stayWithData } from '../../../stacks/plan/project/stay-with-data.ts';
 import type { FollowContext } from '../../calls/context.ts';

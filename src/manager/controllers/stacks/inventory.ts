@@ -23,7 +23,7 @@ import { need } from '../../admission/needs.ts';
 import { stackOf } from '../../admission/patterns.ts';
 import { ProposedState } from '../../admission/proposed-state.ts';
 import type { FollowContext } from '../../calls/context.ts';
-import { holderOf, locatesData, ownerOf } from '../../state/volume-locations.ts';
+import { holderIdOf, locatesData, ownerOf } from '../../state/volume-locations.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { movedDirectories } from '../../state/directories.ts';
 import { isBindName, stackOfBind } from '../../../model/volumes/directories.ts';
@@ -79,7 +79,7 @@ export async function stackInventory(
       const { service = '', slot = 0 } = record.user ?? {};
       return {
         name: volumeName(record),
-        nodeId: holderOf(view, record)?.id ?? record.nodeId,
+        nodeId: holderIdOf(view, record),
         service: service.startsWith(`${stack}_`) ? service : '',
         slot,
         isOrphaned: ownerOf(view, record) === undefined,
@@ -107,7 +107,7 @@ function withKnownDirectories(view: StateView, stack: string, inventory: StackIn
     const { directory } = record;
     if (directory === undefined) return [];
     const isOwn = stackOfBind(directory.name) === stack || inventory.searched.includes(directory.name);
-    return isOwn ? { directory, nodeId: holderOf(view, record)?.id ?? record.nodeId, hasMoved: false } : [];
+    return isOwn ? { directory, nodeId: holderIdOf(view, record), hasMoved: false } : [];
   });
   const all = [...recorded, ...moved];
   if (all.length === 0) return inventory;

@@ -18,7 +18,7 @@ import { clusterDigestsOf } from '../../../model/images/reference.ts';
 import type { Task } from '../../../model/objects.ts';
 import { platformMatches } from '../../../model/placement/platform.ts';
 import { hasEngineRuntime, newerTaskSetting } from '../../../model/placement/worker-requirements.ts';
-import { containersOf, earlySidecars, podContainers } from '../../../model/pod.ts';
+import { allMounts, earlySidecars, podContainers } from '../../../model/pod.ts';
 import { isBound } from '../../../model/network/port-addresses.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../../model/placement/resource-claims.ts';
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
@@ -234,7 +234,7 @@ function offersPlugin(info: NodeInfo, type: string, name: string): boolean {
 const pluginFilter: Filter = {
   name: 'plugins',
   prepare(task) {
-    const mounts = containersOf(task.spec).flatMap((container) => container.mounts);
+    const mounts = allMounts(task.spec);
     const volumeDrivers = mounts.flatMap((mount) => {
       const driver = mount.type === 'volume' ? (mount.volume?.driver ?? '') : '';
       return driver === '' || driver === 'local' ? [] : [driver];

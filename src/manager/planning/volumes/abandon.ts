@@ -8,7 +8,7 @@ import { isAnonymousRecord, removedId, volumeName } from '../../../model/placeme
 import { compareTaskStates, isLive } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
-import { holderOf, locatesData, recordedVolumes } from '../../state/volume-locations.ts';
+import { holderIdOf, locatesData, recordedVolumes } from '../../state/volume-locations.ts';
 import { offersVolume } from '../../state/volume-index.ts';
 import { emptyStart, recordEmptyStart, retireRecord } from './records.ts';
 import { mountKeys } from '../../state/volume-holds.ts';
@@ -26,7 +26,7 @@ interface Copy {
 
 function copiesOf(view: StateView, name: string): Copy[] {
   const all = [...view.all('volume')].filter((one) => volumeName(one) === name && locatesData(view, one));
-  return [...Map.groupBy(all, (one) => holderOf(view, one)?.id ?? one.nodeId)].map(([nodeId, records]) => {
+  return [...Map.groupBy(all, (one) => holderIdOf(view, one))].map(([nodeId, records]) => {
     const node = view.get('node', nodeId);
     const reachable = node !== undefined && isNodeUp(node) ? node : undefined;
     const tasks = reachable === undefined ? [] : [...view.tasksOfNode(nodeId)];

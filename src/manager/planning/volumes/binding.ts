@@ -32,7 +32,13 @@ import { keeperFor } from '../../state/kept-containers.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { type NodeInfo, tasksOf } from '../scheduler/node-info.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
-import { hasAbandonedRecord, hasRetiredRecord, holderOf, placedAt } from '../../state/volume-locations.ts';
+import {
+  hasAbandonedRecord,
+  hasRetiredRecord,
+  holderIdOf,
+  holderOf,
+  placedAt,
+} from '../../state/volume-locations.ts';
 import { currentHolder, volumeIndex } from '../../state/volume-index.ts';
 import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.ts';
 import { liveVolumes, liveVolumesOn, volumesByKey } from '../../state/managed-volumes.ts';
@@ -261,7 +267,7 @@ function adviceFor(view: StateView, records: readonly VolumeLocation[]): string 
   });
   const places = records.map((one) => ({
     name: volumeName(one),
-    nodeId: holderOf(view, one)?.id ?? one.nodeId,
+    nodeId: holderIdOf(view, one),
   }));
   const isOneNode = new Set(places.map(({ nodeId }) => nodeId)).size === 1;
   const flag = isOneNode ? places.map((one) => nodeFlag(view, one)).find(Boolean) : '';

@@ -5,7 +5,8 @@ import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
-import { withPins, isPinnedTo, PIN } from '../../../model/stack/project.ts';
+import { allMounts } from '../../../model/pod.ts';
+import { isPinnedTo, pinsOf, withPins } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
@@ -24,7 +25,6 @@ import { missingGlobalProvider, withoutInnerAffinities } from '../sharing/group-
 import { Groups } from '../replacement/groups.ts';
 import { namedAfter, recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
 import {
-  allMounts,
   boundPath,
   type Directory,
   directoryAt,
@@ -42,12 +42,7 @@ const QUOTED_MAX = 3;
 
 /** Such a service waits for `up`, and uses no path of the node on which its volumes were restored. */
 function isPinnedToRemoved(view: StateView, spec: ServiceSpec): boolean {
-  return (
-    traitsOf(spec).pinFollowsData &&
-    spec.task.placement.constraints.some(
-      (one) => one.startsWith(PIN) && view.get('node', one.slice(PIN.length)) === undefined,
-    )
-  );
+  return traitsOf(spec).pinFollowsData && pinsOf(spec).some((id) => view.get('node', id) === undefined);
 }
 
 /** Why the group cannot go to any other node; null if it can. Nothing ties it to a node that was removed. */

@@ -4,10 +4,10 @@
  */
 import { basename } from 'node:path/posix';
 import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
+import { allMounts } from '../../../model/pod.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { isPinnedTo } from '../../../model/stack/project.ts';
 import {
-  allMounts,
   boundPath,
   type Directory,
   isHome,

@@ -2,7 +2,7 @@
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task, VolumeLocation } from '../../../model/objects.ts';
 import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
-import { containersOf } from '../../../model/pod.ts';
+import { allMounts } from '../../../model/pod.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import { isPinnedTo, parseAnonymous } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
@@ -103,7 +103,7 @@ function isScaledToZero({ spec: { mode } }: Service): boolean {
 
 function templatedDrafts(view: StateView): Task[] {
   return [...view.all('service')].flatMap((service) => {
-    const mounts = containersOf(service.spec.task).flatMap((one) => one.mounts);
+    const mounts = allMounts(service.spec.task);
     if (!mounts.some(({ source = '' }) => isTemplate(source))) return [];
     const slots = new Set(Array.from(view.tasksOfService(service.id), ({ slot }) => slot));
     return Array.from(slots.add(isGlobal(service) ? 0 : 1), (slot) => draftOf(view, service, slot));

@@ -7,7 +7,7 @@ import { nonEmptyText, object, text, list } from '../schema.ts';
 import type { CopyPart, FileCopy } from '../../volumes/home.ts';
 import type { SecretId } from '../../ids.ts';
 
-export const homeSchema = object<Home>({ nodeId: nonEmptyText, hostname: text, engineId: text });
+const homeSchema = object<Home>({ nodeId: nonEmptyText, hostname: text, engineId: text });
 
 export const directorySchema = object<Directory>({
   name: z.string().max(DATA_NAME_MAX).regex(SAFE_VOLUME_NAME, 'is not a valid name'),

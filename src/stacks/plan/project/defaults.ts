@@ -9,14 +9,14 @@ import { providerNames } from '../../../model/placement/sharing.ts';
 import { containersOf } from '../../../model/pod.ts';
 import { hasRoutes } from '../../../model/routes/task-ports.ts';
 import type { Mount, ServiceSpec } from '../../../model/spec.ts';
-import { PIN, HOME_LABEL } from '../../../model/stack/project.ts';
+import { HOME_LABEL, PIN, pinsOf } from '../../../model/stack/project.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';
 import { classifyMount } from '../../../model/volumes/mounts.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { SAFE_UPDATE_LABEL, updatesSafely, PAUSE_LABEL } from '../../../model/workload/safe-update.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { copiesIn } from './local-images.ts';
-import { type Member, memberOf, pinsOf, type ProjectFacts } from './members.ts';
+import { type Member, memberOf, type ProjectFacts } from './members.ts';
 import { takes } from './stay-with-data.ts';
 import { asksForNodes, replicasOf, usesHostNetwork } from './ties.ts';
 

@@ -7,7 +7,7 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import {
   type NodeInventory,
   parseAnonymous,
-  PIN,
+  pinsOf,
   type StackInventory,
 } from '../../../model/stack/project.ts';
 import { isActive } from '../../../model/task-state.ts';
@@ -65,10 +65,6 @@ export function nodesWith({ nodes }: StackInventory, has: (node: NodeInventory) 
 
 export function holdersOf(inventory: StackInventory, volume: string): string[] {
   return nodesWith(inventory, ({ volumes }) => volumes.some(({ name }) => name === volume));
-}
-
-export function pinsOf({ task }: ServiceSpec): string[] {
-  return task.placement.constraints.flatMap((one) => (one.startsWith(PIN) ? one.slice(PIN.length) : []));
 }
 
 function currentNodes(

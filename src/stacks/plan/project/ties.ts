@@ -1,16 +1,12 @@
 /** What ties a service to a machine, and services to each other. */
 import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
-import { containersOf } from '../../../model/pod.ts';
-import type { Mount, ServiceSpec } from '../../../model/spec.ts';
+import { allMounts, containersOf } from '../../../model/pod.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { type HostPath, hostPaths } from '../../../model/placement/host-paths.ts';
 import { isLocalStorage, isNamedVolume } from '../../../model/volumes/mounts.ts';
-
-function mountsOf({ task }: ServiceSpec): Mount[] {
-  return containersOf(task).flatMap(({ mounts }) => mounts);
-}
 
 export interface EngineVolumeUse {
   /** May be a template. */
@@ -23,7 +19,7 @@ export interface EngineVolumeUse {
 export function engineVolumes(services: readonly ServiceSpec[]): EngineVolumeUse[] {
   return services
     .filter(({ task }) => task.runtime === 'docker')
-    .flatMap(mountsOf)
+    .flatMap(({ task }) => allMounts(task))
     .filter(isNamedVolume)
     .map(({ source = '', volume, readOnly }) => ({
       name: source,
@@ -34,7 +30,7 @@ export function engineVolumes(services: readonly ServiceSpec[]): EngineVolumeUse
 
 /** The volumes of which each node would have its own. */
 export function nodeVolumes(spec: ServiceSpec): string[] {
-  return mountsOf(spec)
+  return allMounts(spec.task)
     .filter(isNamedVolume)
     .filter(({ volume = {} }) => isLocalStorage(volume) || volume.driverOptions?.['type'] === 'tmpfs')
     .flatMap(({ source = '' }) => (isTemplate(source) ? [] : source));

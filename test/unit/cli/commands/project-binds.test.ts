@@ -17,8 +17,7 @@ import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { failedPrecondition } from '../../../../src/base/errors.ts';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
-import { reportedInventory, type StackInventory } from '../../../../src/model/stack/project.ts';
-import { pinsOf } from '../../../../src/stacks/plan/project/members.ts';
+import { pinsOf, reportedInventory, type StackInventory } from '../../../../src/model/stack/project.ts';
 import { volumeFates } from '../../../../src/stacks/plan/project/deletion.ts';
 import {
   bundleVolume,
@@ -37,7 +36,7 @@ import type { Task } from '../../../../src/model/objects.ts';
 import { addRevisions } from '../../../../src/manager/records/stacks/revisions.ts';
 import type { StateView } from '../../../../src/manager/state/view.ts';
 import {
-  copiesOf,
+  fileCopiesOf,
   copyPartsOf,
   COPIED_BYTES_MAX,
   withCopiesMounted,
@@ -675,13 +674,13 @@ test('a bind that cannot travel fails no local up, keeps its node and is listed'
   assert.match(output, /no copy of \.\/big, which exceeds/);
   for (const one of [...tied, 'whole'].map(spec))
     assert.deepEqual(
-      [copiesOf(one.task), pinsOf(one).length, hostData(one, one.task).length],
+      [fileCopiesOf(one.task), pinsOf(one).length, hostData(one, one.task).length],
       [[], 1, 1],
       one.name,
     );
   assert.equal(spec('writer').task.placement.directories?.length, 2);
   assert.equal(pinsOf(spec('proxy')).length, 1);
-  assert.equal(copiesOf(spec('small').task).length, 1);
+  assert.equal(fileCopiesOf(spec('small').task).length, 1);
 });
 
 test('the first copies replace no task, repeat no job and spread no global service', async (t) => {
@@ -694,7 +693,7 @@ test('the first copies replace no task, repeat no job and spread no global servi
   };
   await upLocally(binds);
   const [web, job] = [spec('web'), store.byName('service', 'shop_job')];
-  assert.deepEqual(copiesOf(web.task), []);
+  assert.deepEqual(fileCopiesOf(web.task), []);
   const node = store.get('node', cli.node.nodeId) ?? assert.fail();
   const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } };
   cli.node.log.apply([
@@ -727,7 +726,7 @@ test('a full cluster keeps the copies that it has, and fails no up for new ones'
   assert.deepEqual(await copied('web'), ['one']);
   write({ a: 'two' });
   assert.match(await upLocally(binds), /no room for more secrets/);
-  assert.deepEqual([copiesOf(spec('web').task), pinsOf(spec('web')).length], [[], 1]);
+  assert.deepEqual([fileCopiesOf(spec('web').task), pinsOf(spec('web')).length], [[], 1]);
   assert.ok(runSameTasks(first, spec('web')));
 });
 
@@ -746,7 +745,7 @@ test('a copy shows a viewer no more of its path than the mount does', async (t) 
   const { spec, upLocally } = await localProject(t, { hunter2: 'x' });
   await upLocally({ web: { volumes: ['./hunter2:/a:ro'], environment: ['KEY=hunter2'] } });
   const masked = maskTaskSpec(spec('web').task);
-  assert.equal(copiesOf(masked).length, 1);
+  assert.equal(fileCopiesOf(masked).length, 1);
   assert.doesNotMatch(JSON.stringify(masked), /hunter2/);
 });
 

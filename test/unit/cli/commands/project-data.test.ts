@@ -13,9 +13,13 @@ import { automaticRollback } from '../../../../src/manager/planning/update/start
 import { mayOverlap } from '../../../../src/manager/planning/replacement/replace.ts';
 import { OFFER_METHOD, SYNC_METHOD } from '../../../../src/model/images/messages.ts';
 import { STACK_LABEL } from '../../../../src/model/objects.ts';
-import { INVENTORY_METHOD, isOfProject, reportedInventory } from '../../../../src/model/stack/project.ts';
+import {
+  INVENTORY_METHOD,
+  isOfProject,
+  pinsOf,
+  reportedInventory,
+} from '../../../../src/model/stack/project.ts';
 import { isDesired } from '../../../../src/model/task-state.ts';
-import { pinsOf } from '../../../../src/stacks/plan/project/members.ts';
 import {
   engineInventory,
   type EngineRequest,

@@ -13,23 +13,24 @@ import type { SecretSpec, ServiceSpec } from '../../../../model/spec.ts';
 import {
   COPIED_BYTES_MAX,
   COPIED_FILES_MAX,
-  copiesOf,
+  fileCopiesOf,
   COPY_LABEL,
 } from '../../../../model/stack/file-copies.ts';
 import { SENT_LABEL } from '../../../../model/stack/sent-files.ts';
 import {
+  directoryAt,
   type Home,
   isOfSystem,
   isSameHome,
   mapMounts,
-  directoryAt,
+  overlaps,
 } from '../../../../model/volumes/directories.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import { bindReader, isPlaceholder } from './reader.ts';
 import { isLent, requireDispensable } from './refusals.ts';
 import { bundleSecrets, type SentSecret } from './secrets.ts';
 import { changingFile, isOnlyRead } from './settled.ts';
-import { type BindUse, bindUses, coveredNames, isCovered, isOutside, overlaps, shownPath } from './uses.ts';
+import { type BindUse, bindUses, coveredNames, isCovered, isOutside, shownPath } from './uses.ts';
 import { isDeclaredData } from '../../../../model/volumes/policy-rules.ts';
 import type { FileCopy } from '../../../../model/volumes/home.ts';
 
@@ -113,7 +114,7 @@ function requireOwnFiles(use: BindUse, deployed: readonly ServiceSpec[], home: H
   const isForeign = (copy: FileCopy): boolean =>
     copy.target === use.mount.target && !isSameHome(copy.home, home);
   const holders = deployed.filter(
-    ({ name, task }) => name === use.service.name && copiesOf(task).some(isForeign),
+    ({ name, task }) => name === use.service.name && fileCopiesOf(task).some(isForeign),
   );
   if (holders.length > 0 && !existsSync(use.bind.source)) requireDispensable(use, holders);
 }

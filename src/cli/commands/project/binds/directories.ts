@@ -8,11 +8,10 @@ import { failedPrecondition } from '../../../../base/errors.ts';
 import { LEVEL_0_4, reportedLevel } from '../../../../base/feature-level.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import { abandonAdvice } from '../../../../model/placement/local-volumes.ts';
-import { mapContainers } from '../../../../model/pod.ts';
+import { allMounts, mapContainers } from '../../../../model/pod.ts';
 import type { Mount, ServiceSpec } from '../../../../model/spec.ts';
-import type { KnownDirectory, StackInventory } from '../../../../model/stack/project.ts';
+import { type KnownDirectory, pinsOf, type StackInventory } from '../../../../model/stack/project.ts';
 import {
-  allMounts,
   boundPath,
   DATA_NAME_MAX,
   type Directory,
@@ -34,7 +33,6 @@ import { isDeclaredData, isMountSource, mountsOfVolume } from '../../../../model
 import type { StackBind } from '../../../../stacks/compose/load-context.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import { directoryVolume, pathOfName } from '../../../../stacks/plan/project/directory-volumes.ts';
-import { pinsOf } from '../../../../stacks/plan/project/members.ts';
 import { copyAt } from '../../../../model/stack/file-copies.ts';
 
 export interface DirectoryFacts {

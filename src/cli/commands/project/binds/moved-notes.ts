@@ -1,8 +1,9 @@
 /** Finds outdated files that the cluster cannot recognize, as after a rename of the project's directory. */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path/posix';
+import { allMounts } from '../../../../model/pod.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
-import { allMounts, boundPath, directoryAt, movedNoteOf } from '../../../../model/volumes/directories.ts';
+import { boundPath, directoryAt, movedNoteOf } from '../../../../model/volumes/directories.ts';
 import { pathKind } from './path-kind.ts';
 
 const withParents = (path: string): string[] =>

@@ -1,7 +1,6 @@
 /** Tells which directories start without a node's files. The nodes cannot know of every directory with earlier data. */
 import type { ServiceSpec } from '../../../../model/spec.ts';
-import type { StackInventory } from '../../../../model/stack/project.ts';
-import { pinsOf } from '../../../../stacks/plan/project/members.ts';
+import { pinsOf, type StackInventory } from '../../../../model/stack/project.ts';
 import { engineVolumes } from '../../../../stacks/plan/project/ties.ts';
 import type { Root } from './roots.ts';
 

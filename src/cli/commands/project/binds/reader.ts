@@ -3,7 +3,8 @@ import { lstatSync, opendirSync, readFileSync, realpathSync, type Stats, statSyn
 import { basename, dirname, join, relative } from 'node:path';
 import { errorMessage, SwarmdError } from '../../../../base/errors.ts';
 import { type BundleEntry, SENT_BYTES_MAX, SENT_FILES_MAX } from '../../../../model/stack/bundle.ts';
-import { type BindContent, bindError, type BindReader, type BindUse, pathInside } from './uses.ts';
+import { pathInside } from '../../../../model/volumes/directories.ts';
+import { type BindContent, bindError, type BindReader, type BindUse } from './uses.ts';
 
 /** Files that do not make a directory full. */
 const PLACEHOLDERS: ReadonlySet<string> = new Set(['.gitkeep', '.keep', '.gitignore', '.DS_Store']);

@@ -5,8 +5,9 @@ import { volumeProviders } from '../../../../model/placement/sharing.ts';
 import type { ContainerSpec, ServiceSpec } from '../../../../model/spec.ts';
 import type { StackInventory } from '../../../../model/stack/project.ts';
 import { hostPaths } from '../../../../model/placement/host-paths.ts';
-import { bindError, type BindUse, isOutside, overlaps } from './uses.ts';
-import { copiesOf } from '../../../../model/stack/file-copies.ts';
+import { overlaps } from '../../../../model/volumes/directories.ts';
+import { bindError, type BindUse, isOutside } from './uses.ts';
+import { fileCopiesOf } from '../../../../model/stack/file-copies.ts';
 
 /** The path on a node that the deployed stack binds in the place of `use`, if a service may have written there. */
 export function writtenOnNode(
@@ -47,7 +48,8 @@ export function requireDispensable(use: BindUse, deployed: readonly ServiceSpec[
   const task = deployed.find(({ name }) => name === use.service.name)?.task;
   if (
     task &&
-    (containersOf(task).some(hasFiles) || copiesOf(task).some(({ target }) => target === use.mount.target))
+    (containersOf(task).some(hasFiles) ||
+      fileCopiesOf(task).some(({ target }) => target === use.mount.target))
   )
     throw bindError(
       use,

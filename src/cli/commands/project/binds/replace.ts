@@ -15,6 +15,7 @@ import {
   SENT_PACKED_BYTES_MAX,
   bundleMount,
 } from '../../../../model/stack/bundle.ts';
+import { pathInside } from '../../../../model/volumes/directories.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import { engineVolumes } from '../../../../stacks/plan/project/ties.ts';
 import { isLent, requireInProject, requireNoEarlierData, writtenOnNode } from './refusals.ts';
@@ -27,7 +28,6 @@ import {
   type BindUse,
   bindUses,
   isBlank,
-  pathInside,
   shownPath,
   isCovered,
 } from './uses.ts';

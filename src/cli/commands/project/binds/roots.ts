@@ -1,6 +1,7 @@
 /** Chooses the paths of a project that live in volumes. Invariant: one that has a volume keeps it while it is written. */
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import type { StackInventory } from '../../../../model/stack/project.ts';
+import { overlaps, pathInside } from '../../../../model/volumes/directories.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import {
   bundleVolume,
@@ -9,7 +10,7 @@ import {
 } from '../../../../stacks/plan/project/directory-volumes.ts';
 import { engineVolumes } from '../../../../stacks/plan/project/ties.ts';
 import { requireDispensable } from './refusals.ts';
-import { type BindReader, type BindUse, isBlank, isOutside, overlaps, pathInside } from './uses.ts';
+import { type BindReader, type BindUse, isBlank, isOutside } from './uses.ts';
 
 export interface BindFacts {
   readonly deployed: readonly ServiceSpec[];

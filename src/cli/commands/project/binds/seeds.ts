@@ -1,7 +1,8 @@
 /** Recognizes data, which is sent once: a later copy from a laptop must not change a database on a node. */
 import { dirname } from 'node:path/posix';
 import { type BundleEntry, parentsOf } from '../../../../model/stack/bundle.ts';
-import { type BindUse, pathInside } from './uses.ts';
+import { pathInside } from '../../../../model/volumes/directories.ts';
+import type { BindUse } from './uses.ts';
 
 /** The usual names of what services write. */
 const DATA_SOURCE = /(?:^|[/_.-])(?:(?:pg|db)?data|storage|uploads|logs?|backups?|sqlite3?)$|\.db$/i;

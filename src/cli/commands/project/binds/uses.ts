@@ -7,7 +7,7 @@ import type { ContainerSpec, Mount, ServiceSpec } from '../../../../model/spec.t
 import type { BundleEntry } from '../../../../model/stack/bundle.ts';
 import type { StackBind } from '../../../../stacks/compose/load-context.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
-import { overlaps, pathInside } from '../../../../model/volumes/directories.ts';
+import { pathInside } from '../../../../model/volumes/directories.ts';
 
 export interface BindUse {
   readonly bind: StackBind;
@@ -47,8 +47,6 @@ export function bindUses({ services, relativeBinds }: StackPlan): BindUse[] {
     ),
   );
 }
-
-export { overlaps, pathInside };
 
 /** The names in the bind at which the container has other mounts. */
 export function coveredNames({ container, target }: BindUse): string[] {

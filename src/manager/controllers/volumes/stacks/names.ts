@@ -1,11 +1,12 @@
 /** The name under which a stack's services will look for a restored volume. */
 import { ok, refuse, type Result } from '../../../../base/result.ts';
+import { allMounts } from '../../../../model/pod.ts';
 import type { Mount, ServiceSpec } from '../../../../model/spec.ts';
 import { generationSuffix, parseAnonymous, TARGET_DIGEST_LENGTH } from '../../../../model/stack/project.ts';
 import { nameInSlot, namesOf } from '../../../../model/volumes/policy-rules.ts';
 import type { ServiceId } from '../../../../model/ids.ts';
 import { repositoryOf } from '../../../../model/image-reference.ts';
-import { allMounts, asVolumes } from '../../../../model/volumes/directories.ts';
+import { asVolumes } from '../../../../model/volumes/directories.ts';
 import { classifyMount, followsSlot } from '../../../../model/volumes/mounts.ts';
 
 export interface Renaming {

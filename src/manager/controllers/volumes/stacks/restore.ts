@@ -6,7 +6,7 @@ import { newId } from '../../../../model/ids.ts';
 import { immovablePaths } from '../../../../model/placement/host-paths.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import type { StackRestoreChoice } from '../../../../model/stack/backups.ts';
-import { copiesOf } from '../../../../model/stack/file-copies.ts';
+import { fileCopiesOf } from '../../../../model/stack/file-copies.ts';
 import type { StoredRevision } from '../../../../model/stack/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { servicesOf } from '../../../records/stacks/revisions.ts';
@@ -99,7 +99,7 @@ function hostFileNotes(services: readonly ServiceSpec[], transfers: readonly Tra
   const paths = new Set(
     services.flatMap((spec) => [
       ...immovablePaths(spec).map(({ path }) => path),
-      ...copiesOf(spec.task).map(({ source }) => source),
+      ...fileCopiesOf(spec.task).map(({ source }) => source),
     ]),
   );
   for (const { to } of transfers) paths.delete(to.directory?.path ?? '');

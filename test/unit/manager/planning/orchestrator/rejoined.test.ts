@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultRestartPolicy } from '../../../../../src/model/defaults.ts';
-import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
-import { pinsOf } from '../../../../../src/stacks/plan/project/members.ts';
+import { pinsOf, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { FakeCluster, type TaskFate } from '../../../../support/fakes/cluster.ts';
 import { makeNode, makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import {

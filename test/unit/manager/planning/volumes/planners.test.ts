@@ -14,9 +14,8 @@ import { dirtySetOf } from '../../../../../src/manager/state/dirty-set.ts';
 import { defaultRestartPolicy } from '../../../../../src/model/defaults.ts';
 import type { NodeId } from '../../../../../src/model/ids.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
-import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { pinsOf, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { taskConditions } from '../../../../../src/model/status/conditions.ts';
-import { pinsOf } from '../../../../../src/stacks/plan/project/members.ts';
 import { makeNetwork } from '../../../../support/fixtures/planner.ts';
 import { N1, N2, N3, Site, using } from '../../../../support/fixtures/volume-site.ts';
 import {
