@@ -28,7 +28,7 @@ export function tagOf({ tags }: ClusterBackup, name: 'since' | 'cluster' | 'targ
   return tags.find((tag) => tag.startsWith(`${name}=`))?.slice(name.length + 1) ?? '';
 }
 
-/** The newest backup, with a note for each other writer. Without `untilMs`, it must not be a drill's or a stranger's. */
+/** The newest backup, with notes on other writers. Without `untilMs`, it must not be a drill's or a stranger's. */
 export function chooseBackup(
   all: readonly ClusterBackup[],
   untilMs?: number,
@@ -52,10 +52,18 @@ export function chooseBackup(
     (since(one) < since(backup) && one.at > since(backup));
   if (untilMs === undefined && others.some(isRival))
     return refuse(`several clusters have saved to this target; choose ${newest.map(choice).join(', or ')}`);
-  const notes = others.map(
-    (one) =>
-      `another cluster has saved to this target; if you meant that one, start over with ${choice(one)}`,
-  );
+  const earlier = others.filter((one) => !isRival(one) && since(one) < since(backup));
+  const notes = others
+    .filter((one) => !earlier.includes(one))
+    .map(
+      (one) =>
+        `another cluster has saved to this target; if you meant that one, start over with ${choice(one)}`,
+    );
+  // The target cannot tell a successor from a drill that began after the living cluster's last save.
+  if (earlier.length > 0)
+    notes.push(
+      `this cluster was recovered, or added the target again, at ${iso(since(backup))}. Only if that was a drill, start over with an older state, which lacks all later changes: ${earlier.map(({ at }) => `--at ${iso(at)}`).join(', or ')}`,
+    );
   const skipped = sorted.at(-1);
   if (dated.length < sorted.length && skipped !== undefined)
     notes.push(

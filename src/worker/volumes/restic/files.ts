@@ -3,8 +3,11 @@ import { join } from 'node:path';
 import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { LineReader } from '../../../base/line-reader.ts';
 import type { BackupEntry, BackupPurpose } from '../../../model/volumes/files.ts';
+import { EXIT_FATAL, hasExited, wordsOf } from './failures.ts';
 
 const ROOT = '/data';
+/** restic may append a stack trace to its complaint. */
+const WORDS_MAX = 100;
 
 /** The output of a command of restic. */
 type Read = (args: readonly string[]) => AsyncIterable<Uint8Array>;
@@ -38,7 +41,7 @@ async function* entriesOf(output: AsyncIterable<Uint8Array>, top: string): Async
   }
 }
 
-export async function* readFiles(
+async function* filesOf(
   read: Read,
   snapshot: string,
   name: string,
@@ -66,4 +69,23 @@ export async function* readFiles(
     );
   if (kind === 'backup-out')
     yield* read(type === 'dir' ? ['dump', `${snapshot}:${top}`, '/'] : ['dump', snapshot, top]);
+}
+
+/** A reader runs beside the volume's operations, so it leaves the diagnosis and any repair to `verify`. */
+export async function* readFiles(
+  read: Read,
+  snapshot: string,
+  name: string,
+  purpose: BackupPurpose,
+): AsyncGenerator<Uint8Array> {
+  try {
+    yield* filesOf(read, snapshot, name, purpose);
+  } catch (error) {
+    if (!hasExited(error, EXIT_FATAL) || error.code !== 'RUNTIME') throw error;
+    const node = purpose.node === undefined ? '' : ` --node ${purpose.node}`;
+    throw new SwarmdError(
+      'RUNTIME',
+      `that backup of volume ${name} cannot be read, and may be damaged (${wordsOf(error).slice(0, WORDS_MAX)}); "swarmd volume verify ${name}${node}" marks the damaged backups`,
+    );
+  }
 }

@@ -121,6 +121,15 @@ test("a successor's state is chosen, but neither a drill's nor a stranger's", ()
   assert.equal(chosen([saved(40, 1), saved(30, 20)]), 40);
   assert.equal(chosen([saved(10, 1), saved(30, 20, 'other')]), null);
   assert.equal(chosen([saved(10, 1)], 9), null);
+  const notes = (...all: ReturnType<typeof saved>[]): string => {
+    const result = chooseBackup(all);
+    return result.ok ? result.value.notes.join('\n') : assert.fail();
+  };
+  assert.match(
+    notes(saved(10, 1), saved(30, 20), saved(50, 40)),
+    /^this cluster .*Only if .*010Z, or .*030Z$/,
+  );
+  assert.match(notes(saved(40, 1), saved(30, 20)), /^another cluster/);
   const future = 1e12;
   assert.equal(chosen([saved(10, 1), saved(future, 1)], undefined, 20), 10);
   assert.equal(chosen([saved(10, 1), saved(future, 1)], future, 20), future);
