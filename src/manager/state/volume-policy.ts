@@ -8,6 +8,7 @@ import {
   protectsData,
   type CapturePolicy,
   DEFAULT_CAPTURE,
+  defaultAmong,
 } from '../../model/volumes/policy.ts';
 import { statedPolicy, liveVolumesOn } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
@@ -18,9 +19,7 @@ import { compact } from '../../base/compact.ts';
 type Named = Pick<ManagedVolume, 'name'> & Partial<Pick<ManagedVolume, 'nodeId'>>;
 
 export function defaultTarget(view: StateView): (BackupTarget & DefaultTarget) | undefined {
-  return [...view.all('backupTarget')].find(
-    (one): one is BackupTarget & DefaultTarget => one.default !== undefined,
-  );
+  return defaultAmong(view.all('backupTarget'));
 }
 
 /** Undefined if it names no target, and none is the default. */

@@ -7,9 +7,11 @@ import { type ClaimPlace, documentOf, type KubernetesObject } from './objects.ts
 
 export const CLAIM = 'PersistentVolumeClaim';
 
+export const BACKUP_ANNOTATION = 'swarmd.backup';
+
 /** The annotations of a claim's policy. */
 export const POLICY_ANNOTATIONS: ReadonlySet<string> = new Set([
-  'swarmd.backup',
+  BACKUP_ANNOTATION,
   'swarmd.copies',
   'swarmd.capture',
 ]);

@@ -98,6 +98,8 @@ export interface KubernetesObject extends ObjectName {
   readonly boundTo?: string;
   /** Of a claim that the managers created, or that outlives its files or its stack. No revision has it. */
   readonly isUndeclared?: true;
+  /** A rollback gave this StatefulSet the policies of its claim templates, so they lower no `keep`. */
+  readonly isRolledBack?: true;
   /**
    * Of a claim: the age by which it ranks among namesakes, so that clients see it beside its own
    * workload.

@@ -37,6 +37,12 @@ export interface DefaultTarget {
   readonly default: DefaultBackup;
 }
 
+export function defaultAmong<T extends Partial<DefaultTarget>>(
+  targets: Iterable<T>,
+): (T & DefaultTarget) | undefined {
+  return [...targets].find((one): one is T & DefaultTarget => one.default !== undefined);
+}
+
 export interface CopiesPolicy {
   readonly count: number;
   readonly everyMs: number;

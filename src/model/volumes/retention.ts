@@ -91,7 +91,12 @@ export function policyAtTarget(
     .find((one) => one.source === source && one.backup && (one.backup.to ?? fallback?.id) === to)?.backup;
 }
 
-function keepingAtLeast(policy: BackupPolicy, last: BackupPolicy, fallback?: DefaultTarget): BackupPolicy {
+/** `policy` itself, unless it keeps less than `last` at the same target. */
+export function keepingAtLeast(
+  policy: BackupPolicy,
+  last: BackupPolicy,
+  fallback?: DefaultTarget,
+): BackupPolicy {
   const [before, after] = [withDefaultKeep(last, fallback), withDefaultKeep(policy, fallback)];
   if (before.to !== after.to || loweredRules(before, after).length === 0) return policy;
   const { keep: _lower, ...rest } = policy;

@@ -52,6 +52,7 @@ import { ClaimBinder } from './claims/binding.ts';
 import { requireTargets, withPolicy } from './claims/policies.ts';
 import { dependentClaims, objectRelease, remainderOf, withDeletions } from './claims/removal.ts';
 import { storesClaims } from '../../state/volume-claims.ts';
+import { withRollbackMark } from './claims/rollback.ts';
 
 export interface ObjectDeployment extends Deployment {
   /** Of the written objects, with their images as they name them. */
@@ -85,7 +86,7 @@ export function prepareObjects(
   const orphans = orphansOf(view, stack).filter(({ id }) => !written.has(id));
   const removals = [...new Set([...changes.removals, ...orphans])];
   const drafted = objectsAfter(context, stack, { ...changes, removals }, request.by).map((one) =>
-    written.has(one.id) ? withPolicy(one) : one,
+    written.has(one.id) ? withRollbackMark(view, withPolicy(one), Boolean(request.manifests)) : one,
   );
   const remainders = removals.flatMap((one) => remainderOf(view, one) ?? []);
   const binder = storesClaims(view) ? new ClaimBinder(view, stack, [...drafted, ...remainders]) : undefined;

@@ -21,7 +21,7 @@ import type { ObjectPart } from '../../../model/stack/objects.ts';
 import type { Action } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
-import { CLAIM } from '../../../model/kubernetes/claims.ts';
+import { BACKUP_ANNOTATION, CLAIM } from '../../../model/kubernetes/claims.ts';
 import { storesClaims } from '../../state/volume-claims.ts';
 
 const WITH_TEMPLATES = new Set(['Deployment', 'StatefulSet', 'DaemonSet']);
@@ -43,6 +43,7 @@ export function objectParts(view: StateView, stack: string, isTaken = isDerivedF
         documentVersion: _d,
         templates: _t,
         deletedAt: _x,
+        isRolledBack: _r,
         ...object
       }) => ({
         name: id,
@@ -225,8 +226,12 @@ export function restoreObjects(
   return [
     ...laterObjects(view, stack, parts).map(objectRemoval),
     ...restoredParts(view, parts).flatMap(({ name: id, object }) => {
-      const next = { ...object, id, ...succession(view.get('kubernetesObject', id), object.json, newUid) };
-      return objectWrite(view, next, written, nowMs);
+      const before = view.get('kubernetesObject', id);
+      const next = { ...object, id, ...succession(before, object.json, newUid) };
+      const hasPolicy = next.kind === 'StatefulSet' && next.json.includes(BACKUP_ANNOTATION);
+      const isRolledBack =
+        hasPolicy && storesClaims(view) && (before?.isRolledBack ?? before?.json !== next.json);
+      return objectWrite(view, { ...next, ...(isRolledBack && { isRolledBack }) }, written, nowMs);
     }),
   ];
 }

@@ -3,9 +3,11 @@ import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { ServiceView } from '../../../../model/api.ts';
 import { keepScaledReplicas } from '../../../../model/autoscale.ts';
+import { defaultAmong } from '../../../../model/volumes/policy.ts';
 import { keepRetention } from '../../../../model/volumes/retention.ts';
 import { serviceFields } from '../../../../stacks/plan/fields.ts';
 import { usePlan } from '../../api/actions.ts';
+import { useQuery } from '../../api/query.ts';
 import { href, useParameter } from '../../app/location.ts';
 import { ActionDialog, useMayChange } from '../../ui/dialog.tsx';
 import { Field } from '../../ui/form.tsx';
@@ -124,7 +126,9 @@ function RollbackChanges({
 }: {
   readonly service: ServiceView;
 }): JSX.Element {
-  const fields = serviceFields(spec, keepRetention(keepScaledReplicas(previousSpec, spec), [spec]));
+  const targets = useQuery('backup-target.list', previousSpec.volumePolicies ? {} : null).data ?? [];
+  const restored = keepRetention(keepScaledReplicas(previousSpec, spec), [spec], defaultAmong(targets));
+  const fields = serviceFields(spec, restored);
   return (
     <ChangeList
       changes={fields.length === 0 ? [] : [{ kind: 'service', name: spec.name, action: 'update', fields }]}

@@ -109,7 +109,7 @@ function formerOrigin(view: StateView, record: VolumeLocation): Origin | undefin
 }
 
 /** Those of the stack's revisions, oldest first. */
-function earlierObjects(view: StateView, stack: string): KubernetesObject[] {
+export function earlierObjects(view: StateView, stack: string): KubernetesObject[] {
   return revisionsOf(view, stack)
     .flatMap((revision) => objectPartsOf(view, revision))
     .map(({ name, object }) => ({ ...object, id: name, meta: NEW_META, uid: '', generation: 1 }));

@@ -13,7 +13,7 @@ import { targetProblem } from '../../../admission/volume-policies.ts';
 import type { StateView } from '../../../state/view.ts';
 
 /** The policy of a claim or a template. Errors and warnings go to `report`. */
-function policyIn(claim: unknown, report = new Report()): ClaimPolicy | undefined {
+export function policyIn(claim: unknown, report = new Report()): ClaimPolicy | undefined {
   const document = { metadata: { annotations: valueAt(claim, 'metadata', 'annotations') } };
   const field = new Field(nodeOf({ document, file: STORED, lines: 1 }), CLAIM, report);
   return report.attempt(() => readClaimPolicy(field));

@@ -7,7 +7,6 @@ import { deepEqual } from '../../../../base/deep-equal.ts';
 import type { Random } from '../../../../base/random.ts';
 import {
   CLAIM,
-  claimTemplates,
   deletesClaims,
   isLocalClaim,
   POLICY_ANNOTATIONS,
@@ -30,9 +29,10 @@ import {
 import { put } from '../../volumes/core/records.ts';
 import { planSettingAside } from '../../volumes/core/setting-aside.ts';
 import { formerKeysAfter, lastFiles } from '../drafts.ts';
-import { missingClaims, policyAnnotations, setsByStem } from './creation.ts';
+import { missingClaims, setsByStem } from './creation.ts';
 import { withPolicy } from './policies.ts';
 import { claimWrite, governs, isInUse } from './removal.ts';
+import { inheritedBy } from './rollback.ts';
 
 /** The claims that one commit creates or changes. */
 const BATCH_MAX = 200;
@@ -98,7 +98,7 @@ function hasReplica(view: StateView, set: KubernetesObject, { name }: Kubernetes
 
 /** A claim follows its template's policy, except in the annotations that someone has changed on the claim. */
 function asReplicaOf(view: StateView, set: KubernetesObject, claim: KubernetesObject): KubernetesObject {
-  const inherited = policyAnnotations(claimTemplates(set).get(splitOrdinal(claim.name).stem)?.document);
+  const inherited = inheritedBy(view, set, claim);
   const scales =
     deletesClaims(set, 'whenScaled') &&
     (claim.replica?.scalesWith === set.uid || hasReplica(view, set, claim));

@@ -391,6 +391,33 @@ describe("a claim's policy", () => {
       assert.match(JSON.stringify(policyOf(site.store, data)), effect);
     });
 
+  const keeping = (last: number): string => `{ to: a, keep: { last: ${last} } }`;
+  for (const [texts, afterRollback, stated] of [
+    [[keeping(3), keeping(30)], 30, 3],
+    [[keeping(30), keeping(3)], 30, 30],
+    [[keeping(3), keeping(30), 'false'], 30, 3],
+    [[keeping(3), ''], 20, 3],
+    [['keep: { last: 3 }', 'true'], 20, 3],
+    [['true', keeping(30)], 30, 20],
+  ] as const)
+    test(`keeps ${afterRollback} after a rollback to the first of ${JSON.stringify(texts)}`, async () => {
+      const site = new Site();
+      const target = { id: 'a', meta: NEW_META, url: '/a', key: 'k', credentials: {} };
+      site.log.apply([
+        put('backupTarget', { ...target, default: { schedule: '@daily', keep: { last: 20 }, since: 0 } }),
+      ]);
+      const deploy = (text: string): Promise<void> =>
+        site.settle(site.deployFiles('shop', [database({}, text ? backup(text) : {})]));
+      const kept = (): unknown => policyOf(site.store, { name: 'shop_data-db-0' })?.backup?.keep?.last;
+      for (const text of texts) await deploy(text);
+      await site.settle(site.rollBack(1));
+      assert.equal(kept(), afterRollback);
+      await site.settle(site.put(database({ replicas: 2 }, backup(texts[0]))));
+      assert.equal(kept(), afterRollback);
+      await deploy(texts[0]);
+      assert.equal(kept(), stated);
+    });
+
   test('fences the pods if it fails over', async () => {
     const site = new Site();
     await site.settle(site.put(database()));
