@@ -549,6 +549,10 @@ export interface VolumeLocation {
   readonly removedFrom?: string;
   /** Identifies the removed node's machine if it joins again, which it can only after `lostAt`. */
   readonly machine?: { readonly engineId: string; readonly lostAt?: number; readonly lostIndex?: number };
+  /** Its service says that it needs no backup. This outlasts the service. */
+  readonly isOptedOut?: true;
+  /** It only notes what a removed global service has left, until a service of that name mounts it again. */
+  readonly isLeftover?: true;
   /** A person gave the data up. */
   readonly abandoned?: true;
   /** It was abandoned by the deletion of its claim, so the next task is meant to start empty. */

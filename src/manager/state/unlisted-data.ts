@@ -48,14 +48,32 @@ export function driverData(view: StateView): DataItem[] {
   });
 }
 
+export type LeftData = DataItem & { readonly isOptedOut?: boolean };
+
+/** Restored anonymous volumes that the next `up` mounts. It mounts none that a `down` has left. */
+export function awaitingData(view: StateView): DataItem[] {
+  return [...view.all('managedVolume')]
+    .filter(({ awaitsService, removed, nodeId }) => awaitsService && !removed && view.get('node', nodeId))
+    .map(({ name, nodeId, stack }) => ({
+      name,
+      nodeId,
+      kind: 'anonymous',
+      stack,
+      serviceIds: [],
+      isDefault: false,
+    }));
+}
+
 /** The volumes that a service has used and that their nodes still have, mounted or not, once for each use. */
-export function recordedData(view: StateView): DataItem[] {
-  return namedRecords(view).flatMap((record): DataItem[] => {
+export function recordedData(view: StateView): LeftData[] {
+  const leftovers = [...view.all('volume')].filter(({ isLeftover }) => isLeftover);
+  return [...namedRecords(view), ...leftovers].flatMap((record): LeftData[] => {
     const [name, node] = [volumeName(record), holderOf(view, record)];
     if (record.unused || node === undefined || !reportsVolume(node, name)) return [];
     const stack =
       ownerOf(view, record)?.spec.labels[STACK_LABEL] ?? liveVolumesOn(view, name, node.id)[0]?.stack ?? '';
     const kind = isBindName(name) ? 'directory' : 'volume';
-    return [{ name, nodeId: node.id, kind, stack, serviceIds: [], isDefault: false }];
+    const { isOptedOut = false } = record;
+    return [{ name, nodeId: node.id, kind, stack, serviceIds: [], isDefault: false, isOptedOut }];
   });
 }

@@ -7,9 +7,9 @@ import type { StateView } from './view.ts';
 import { volumeArgument } from './volume-commands.ts';
 import { defaultTarget, policyOf } from './volume-policy.ts';
 import { isOfSystem } from '../../model/volumes/directories.ts';
-import { driverData, recordedData } from './unlisted-data.ts';
 import { hiddenParts } from './hidden-data.ts';
 import { hiddenRemedy, hiddenText } from '../../model/volumes/hidden-paths.ts';
+import { awaitingData, driverData, type LeftData, recordedData } from './unlisted-data.ts';
 
 /** Null if a policy covers the data. That its backups are late or fail is a condition of the volume. */
 export function whyUnprotected(view: StateView, data: DataItem): Unprotected | null {
@@ -49,7 +49,9 @@ export function unlistedGaps(
 ): (readonly [DataItem, Unprotected])[] {
   const keyOf = ({ name, nodeId }: DataItem): string => `${name} ${nodeId}`;
   const seen = new Set(listData(view).map(keyOf));
-  return [...driverData(view), ...recordedData(view)].flatMap((data) => {
+  // The first use decides, and data has opted out only if all its services had.
+  const recorded = recordedData(view).sort((a, b) => Number(a.isOptedOut) - Number(b.isOptedOut));
+  return [...driverData(view), ...recorded, ...awaitingData(view)].flatMap((data) => {
     if (seen.has(keyOf(data)) || !data.serviceIds.every(isShown)) return [];
     seen.add(keyOf(data));
     const gap = data.serviceIds.length > 0 ? driverGap(view, data) : unmountedGap(view, data);
@@ -64,7 +66,8 @@ function driverGap(view: StateView, data: DataItem): Unprotected {
   return { nodeId, reason: 'Unsupported', remedy };
 }
 
-function unmountedGap(view: StateView, { name, nodeId, stack }: DataItem): Unprotected | null {
+function unmountedGap(view: StateView, { name, nodeId, stack, isOptedOut }: LeftData): Unprotected | null {
+  if (isOptedOut) return { nodeId, reason: 'OptedOut', remedy: '', stack };
   const isSaved = liveVolumesOn(view, name, nodeId).some(
     ({ id, copies, finalBackup }) => lastGoodBackup(view, id) ?? copies[0] ?? finalBackup,
   );

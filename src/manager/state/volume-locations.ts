@@ -42,7 +42,7 @@ const REPORTED_MS = 30_000;
 
 /** All records but those of anonymous volumes. */
 export function namedRecords(view: StateView): VolumeLocation[] {
-  return [...view.all('volume')].filter((record) => !isAnonymousRecord(record));
+  return [...view.all('volume')].filter((record) => !isAnonymousRecord(record) && !record.isLeftover);
 }
 
 /** The task's local volumes with the ids of their records, which a global service has for each node. */

@@ -216,6 +216,8 @@ export interface VolumeBackup extends Capture {
   readonly isInherited?: true;
   /** A person asked for it. */
   readonly isManual?: true;
+  /** It was made because nothing mounted the volume any longer, which damage may have led to. */
+  readonly isFinal?: true;
   /** It was made under the default target's `keep`, which expires no other backups. */
   readonly hasDefaultKeep?: true;
   /** The paths that it omits. */

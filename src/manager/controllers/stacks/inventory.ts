@@ -74,7 +74,7 @@ export async function stackInventory(
   const names = [...new Set([...searched, ...nodes.flatMap((node) => node.volumes.map(({ name }) => name))])];
   const records = names
     .flatMap((name) => known.get(name) ?? [])
-    .filter((record) => locatesData(view, record))
+    .filter((record) => !record.isLeftover && locatesData(view, record))
     .map((record) => {
       const { service = '', slot = 0 } = record.user ?? {};
       return {

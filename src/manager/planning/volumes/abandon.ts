@@ -25,7 +25,9 @@ interface Copy {
 }
 
 function copiesOf(view: StateView, name: string): Copy[] {
-  const all = [...view.all('volume')].filter((one) => volumeName(one) === name && locatesData(view, one));
+  const all = [...view.all('volume')].filter(
+    (one) => volumeName(one) === name && !one.isLeftover && locatesData(view, one),
+  );
   return [...Map.groupBy(all, (one) => holderIdOf(view, one))].map(([nodeId, records]) => {
     const node = view.get('node', nodeId);
     const reachable = node !== undefined && isNodeUp(node) ? node : undefined;

@@ -17,6 +17,7 @@ import {
   locationId,
   removedId,
   volumeName,
+  writtenVolumes,
 } from '../../../model/placement/local-volumes.ts';
 import {
   type ClusterNode,
@@ -52,11 +53,11 @@ import {
 import { constraintsHold } from '../../../model/placement/constraint.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { type ManagedVolume, awaitsSettingAside } from '../../../model/volumes/objects.ts';
-import { openOperationOf } from '../../state/managed-volumes.ts';
+import { namesVolume, openOperationOf } from '../../state/managed-volumes.ts';
 import { possibleRivals } from '../../state/volume-doubts.ts';
 import { isInDoubt } from '../../state/volume-holds.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { requiredOf } from '../../../model/placement/requirements.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { hostnameOf } from '../../state/hostname.ts';
@@ -87,9 +88,10 @@ export function userOf(task: Task): NonNullable<VolumeLocation['user']> {
 
 function recordOf(view: StateView, volume: LocalVolume, task: Task, nodeId: NodeId): VolumeLocation {
   const { id, name, directory } = volume;
-  const record = { id, meta: NEW_META, nodeId, name, user: userOf(task), ...(directory && { directory }) };
+  const place = { id, meta: NEW_META, nodeId, name, user: userOf(task), ...(directory && { directory }) };
   const service = view.get('service', task.serviceId);
-  if (service === undefined) return record;
+  if (service === undefined) return place;
+  const record = { ...place, ...optOutOf(view, service, name) };
   if (isRequiredBy(view, service, record)) return { ...record, required: true };
   // The data stays required if this record takes over from the slot's earlier one, or from a service that is gone.
   const former = requiredData(view, task, volume);
@@ -208,13 +210,23 @@ export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
   const actions = new Map<string, Action>();
   for (const service of new Set([...servicesOf(view, context), ...awaitedServices(view, context)])) {
     for (const record of mountedRecords(view, service)) {
+      if (record.isLeftover) {
+        actions.set(record.id, deleteRecord(record));
+        continue;
+      }
       const required = isRequiredBy(view, service, record);
       const isKept = required && service.spec.task.placement.volumeAffinity === 'preferred';
-      const { keptAtSpecVersion: _earlier, ...rest } = record;
-      const next = { ...rest, required, ...(isKept && { keptAtSpecVersion: service.specVersion }) };
+      const { keptAtSpecVersion: _earlier, isOptedOut: _stated, ...rest } = record;
+      const next = {
+        ...rest,
+        required,
+        ...optOutOf(view, service, volumeName(record)),
+        ...(isKept && { keptAtSpecVersion: service.specVersion }),
+      };
       if (!deepEqual(record, next) && !actions.has(record.id))
         actions.set(record.id, writeRecord(record, next));
     }
+    for (const record of leftovers(view, service)) actions.set(record.id, writeRecord(undefined, record));
     for (const task of lastStarted(view, service)) {
       for (const volume of recordedVolumes(view, task)) {
         const action = recordStart(view, volume, task);
@@ -233,6 +245,34 @@ export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
     }
   }
   return { actions: [...actions.values()], wakeAt: null, notes: [] };
+}
+
+function optOutOf(view: StateView, service: Service, name: string): Pick<VolumeLocation, 'isOptedOut'> {
+  const isOptedOut = service.spec.volumePolicies?.some(
+    ({ noBackup, source }) => noBackup && namesVolume(view, service, source, name),
+  );
+  return isOptedOut ? { isOptedOut } : {};
+}
+
+function needsRecords({ spec }: Pick<Service, 'spec'>): boolean {
+  const { volumeAffinity, directories } = spec.task.placement;
+  return !isGlobal({ spec }) || volumeAffinity === 'required' || directories !== undefined;
+}
+
+/** New records for a service that is being removed, and of whose data only its tasks tell. */
+function leftovers(view: StateView, service: Service): VolumeLocation[] {
+  if (!service.pendingDelete || needsRecords(service) || clusterLevel(view) < LEVEL_0_4) return [];
+  if (view.byName('service', service.spec.name)?.pendingDelete === false) return [];
+  return [...view.tasksOfService(service.id)].filter(hasRun).flatMap((task) => {
+    const node = view.get('node', task.nodeId);
+    return recordedVolumes(view, task).flatMap(({ id, name }): VolumeLocation[] => {
+      if (node === undefined || !reportsVolume(node, name)) return [];
+      if (view.get('volume', id) ?? view.get('volume', removedId(id))) return [];
+      if (!writtenVolumes(task).some((one) => one.name === name)) return [];
+      const record = { id, meta: NEW_META, nodeId: node.id, name, user: userOf(task), required: false };
+      return [{ ...record, isLeftover: true, ...optOutOf(view, service, name) }];
+    });
+  });
 }
 
 /** The deferred services whose tasks may have created data that a pending task mounts. The scheduler does not wait for their turn. */
@@ -282,9 +322,7 @@ function mountedRecords(view: StateView, { spec, pendingDelete }: Service): Volu
  */
 function lastStarted(view: StateView, { id, spec }: Service): Iterable<Task> {
   const isPerNode = isGlobal({ spec });
-  const { volumeAffinity, directories } = spec.task.placement;
-  if (isPerNode && volumeAffinity !== 'required' && directories === undefined) return [];
-  if (localVolumeSources(spec.task).length === 0) return [];
+  if (!needsRecords({ spec }) || localVolumeSources(spec.task).length === 0) return [];
   const slots = new Map<number | string, Task>();
   const running = new Set<Task>();
   for (const task of view.tasksOfService(id)) {
@@ -303,7 +341,7 @@ function lastStarted(view: StateView, { id, spec }: Service): Iterable<Task> {
 function recordStart(view: StateView, volume: LocalVolume, task: Task): Action | null {
   const before = view.get('volume', volume.id);
   const former = view.get('volume', removedId(volume.id));
-  const known = before ?? former;
+  const known = before?.isLeftover ? undefined : (before ?? former);
   const hasOtherPath =
     before?.nodeId === task.nodeId &&
     !deepEqual(before.directory, volume.directory) &&

@@ -100,6 +100,7 @@ function unmoved(ledger: Ledger, store: Store, state: Healed, node: ClusterNode)
   const volumes = ledger.machineOf(node.id)?.engine.volumes;
   return store
     .all('volume')
+    .filter(({ isLeftover }) => !isLeftover)
     .filter(({ nodeId, unused, abandoned }) => nodeId === node.id && !unused && !abandoned)
     .map(volumeName)
     .filter((name) => volumes?.get(name)?.isLocal === true && !isExcused(name));

@@ -19,11 +19,12 @@ export function backupMarks(
   view: StateView,
   { cause }: VolumeOperation,
   volume: ManagedVolume,
-): Pick<VolumeBackup, 'isManual' | 'hasDefaultKeep' | 'excluded'> {
+): Pick<VolumeBackup, 'isManual' | 'isFinal' | 'hasDefaultKeep' | 'excluded'> {
   if (clusterLevel(view) < LEVEL_0_4) return {};
   const excluded = canExclude(view, volume) ? excludedPaths(view, volume) : [];
   return {
     ...(cause === 'user' && { isManual: true }),
+    ...(cause === 'policy' && volume.finalBackup?.unmounted && { isFinal: true }),
     ...(usesDefaultKeep(view, volume) && { hasDefaultKeep: true }),
     ...(excluded.length > 0 && { excluded }),
   };

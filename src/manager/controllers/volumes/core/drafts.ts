@@ -36,6 +36,7 @@ import {
   runningUser,
 } from './adoption.ts';
 import { refillNotes } from './content.ts';
+import { finalNotes } from './final-backup.ts';
 import { skippedHookNote } from './hooks.ts';
 import { type BackupChoice, findBackup, predecessorsOf, recoveryBackup } from './lookup.ts';
 import { nodeRefusal } from './records.ts';
@@ -335,6 +336,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   if (volume.directory !== undefined && isOfSystem(volume.directory.path))
     reject(`${volume.directory.path} belongs to the system, and is never replaced; restore it with --as`);
 
+  if (cause === 'user') notes.push(...finalNotes(view, volume, backup));
   const isOwnerLost = isLost(view.get('node', volume.nodeId));
   const backupIds = new Map([[volume.id, backup.id]]);
   const group = groupOf(drafting);

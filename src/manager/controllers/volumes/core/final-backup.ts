@@ -4,14 +4,16 @@
  */
 import { parseAnonymous } from '../../../../model/stack/project.ts';
 import { holdsPlace } from '../../../../model/task-state.ts';
-import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
+import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { isDue } from '../../../state/deadline.ts';
-import { lastGoodBackup, statedPolicy } from '../../../state/managed-volumes.ts';
+import { backupsOf, lastGoodBackup, statedPolicy } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { mountKey, mountKeysOn } from '../../../state/volume-holds.ts';
 import { reportsVolume } from '../../../state/volume-index.ts';
 import { dataAt, defaultTarget, policyOf } from '../../../state/volume-policy.ts';
+import { utcText } from '../../../../model/cron.ts';
+import { restoreCommand } from '../../../state/volume-commands.ts';
 
 /** Time for `down -v` to delete the volume, or for `up` to mount it again. */
 const FINAL_BACKUP_MS = 20_000;
@@ -49,4 +51,21 @@ export function withFinalBackup(view: StateView, volume: ManagedVolume, nowMs: n
   const isDone = (lastGoodBackup(view, id, to)?.index ?? 0) > unmounted.index;
   const isGone = isDue(unmounted.at, FINAL_BACKUP_MS, nowMs) && !reportsVolume(node, name);
   return isDone || isGone || view.get('backupTarget', to) === undefined ? without : volume;
+}
+
+/** The good backup before a final one; undefined for any other. */
+export function beforeFinal(view: StateView, backup: VolumeBackup | undefined): VolumeBackup | undefined {
+  if (backup?.isFinal !== true) return undefined;
+  const all = backupsOf(view, backup.volumeId);
+  return all.slice(all.findIndex(({ id }) => id === backup.id) + 1).find(({ verified }) => !verified?.error);
+}
+
+export function finalNote(earlierAt: number, command: string): string {
+  return `this restores the data as "down" or the removal of its service left it, including any damage; for the backup before that, from ${utcText(earlierAt)}, run "${command}"`;
+}
+
+/** For the restore of a volume. */
+export function finalNotes(view: StateView, volume: ManagedVolume, backup: VolumeBackup): string[] {
+  const earlier = beforeFinal(view, backup);
+  return earlier === undefined ? [] : [finalNote(earlier.at, restoreCommand(view, volume, earlier))];
 }

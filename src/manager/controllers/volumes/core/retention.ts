@@ -14,6 +14,7 @@ import { changeVolume, remove } from './records.ts';
 import { policyOf, usesDefaultKeep } from '../../../state/volume-policy.ts';
 import { utcText } from '../../../../model/cron.ts';
 import { counted } from '../../../../base/counted.ts';
+import { beforeFinal } from './final-backup.ts';
 
 /** The most snapshots that wait for a target to delete them. Beyond it, their records stay too. */
 const EXPIRED_MAX = 200;
@@ -43,8 +44,13 @@ function keptBackups(view: StateView, volume: ManagedVolume): VolumeBackup[] {
   const complete = good.filter(({ preBackup }) => preBackup !== 'skipped');
   // A manual backup after a bad migration must not replace that of the night before.
   const scheduled = schedule === undefined ? [] : complete.filter(({ isManual }) => !isManual);
+  // Nor must a final one, since people take down what is broken.
+  const covered = [ruled, good, complete, scheduled]
+    .flatMap((backups) => [backups, backups.filter(({ isFinal }) => !isFinal)])
+    .flatMap((backups) => [...retained(backups, keep)]);
   const kept = new Set([
-    ...[ruled, good, complete, scheduled].flatMap((backups) => [...retained(backups, keep)]),
+    ...covered,
+    ...Array.from(new Set(covered), (one) => beforeFinal(view, one)),
     ...retainedManual(ruled, keep),
     // The service with the hook may have gone, while another still mounts the volume.
     good.find(({ preBackup }) => preBackup === 'passed'),

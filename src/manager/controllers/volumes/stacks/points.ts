@@ -16,6 +16,7 @@ import { savedRevisions } from '../../../state/stack-operations.ts';
 import type { StateView } from '../../../state/view.ts';
 import { endOfSecond } from '../core/lookup.ts';
 import { isBorrowed } from './data.ts';
+import { beforeFinal, finalNote } from '../core/final-backup.ts';
 
 /** By default, the stack's backup is preferred to those of single volumes that are up to this much newer. */
 const PREFERRED_MS = 86_400_000;
@@ -134,6 +135,19 @@ export function commandOf({ id, sources }: Point, { stack, into }: StackRestoreC
   const command =
     id === '' ? `swarmd stack restore ${stack} --at ${utcText(newest)}` : stackRestoreCommand(stack, id);
   return into === undefined ? command : `${command} --into ${into}`;
+}
+
+/** Names the way back from a point that has final backups. */
+export function finalPointNotes(view: StateView, point: Point, choice: StackRestoreChoice): string[] {
+  const finals = point.sources.filter(({ backup }) => beforeFinal(view, backup));
+  const finalAt = Math.max(...finals.map(({ backup }) => backup.at));
+  const sources = point.sources.flatMap(({ volume, backup: own }) => {
+    const backup = own.isFinal ? beforeFinal(view, own) : own;
+    return backup && backup.at < finalAt ? { volume, backup } : [];
+  });
+  if (sources.length === 0) return [];
+  const at = Math.max(...sources.map(({ backup }) => backup.at));
+  return [finalNote(at, commandOf({ ...point, sources }, choice))];
 }
 
 export function listPoints(view: StateView, stack: string): StackBackupView[] {

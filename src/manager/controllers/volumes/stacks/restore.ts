@@ -18,7 +18,7 @@ import { nodeRefusal } from '../core/records.ts';
 import { planDraft, type PlannedRequest } from '../core/requests.ts';
 import { planTransfers, type Transfer } from './destinations.ts';
 import type { Renaming } from './names.ts';
-import { choosePoint, commandOf, type Point } from './points.ts';
+import { choosePoint, commandOf, finalPointNotes, type Point } from './points.ts';
 import { prepareReturn } from './resume.ts';
 import { type PlannedWhole, planWhole, requireIdle } from './whole.ts';
 
@@ -59,6 +59,7 @@ export function planStackRestore(
     point.id === ''
       ? "taking each volume's own backup, so they may be of different moments"
       : `restoring backup ${point.id.slice(0, 12)}, from ${timeText(point.at, nowMs)}: ${transfers.map(({ to }) => to.name).join(', ')}`,
+    ...finalPointNotes(view, point, choice),
     changes.length > 0
       ? `returning to ${revision?.number ? `revision ${revision.number}` : 'the services of that time'}, which ${changes.join(', ')}`
       : renaming.after.length === 0

@@ -23,6 +23,7 @@ import { listVolumes } from '../../../../../src/manager/api/volumes/list.ts';
 import { LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
 import { report, specWith } from '../../../../support/fixtures/volumes.ts';
 import { taskState } from '../../../../../src/worker/runtime/docker/state.ts';
+import { drainedGroups } from '../../../../../src/manager/planning/volumes/drain.ts';
 
 const DAY_MS = 86_400_000;
 const BACKUP = { kind: 'backup', name: 'data' } as const;
@@ -322,4 +323,65 @@ test("a volume is unprotected while an image's VOLUME hides a part of it", async
   assert.deepEqual(statuses(rig), { cache: '', data: 'unprotected' });
   assert.equal(observe(`${target}/pg`, [`${target}/pg`]), '');
   assert.equal(observe(`${target}-other`, []), '');
+});
+
+for (const keep of [{ last: 1 }, { daily: 7 }])
+  test(`with ${JSON.stringify(keep)}, a final backup spares the one before, and its restore names that`, async () => {
+    const rig = await start();
+    await setDefault(rig, { keep });
+    for (const content of ['two', 'good', 'damaged']) {
+      if (content !== 'two') rig.deploy('svc', ['data', 'cache']);
+      await rig.pass(5_000);
+      rig.write(content);
+      rig.cluster.remove();
+      await rig.pass(30_000);
+    }
+    assert.deepEqual(
+      rig.backups().map(({ path, snapshot }) => rig.nodes.remotes.get(`/backups/${path}`)?.get(snapshot)),
+      ['damaged', 'good', 'one'],
+    );
+    const { notes } = await rig.run({ kind: 'restore', name: 'data' });
+    const [, backupId] = /as "down".*"swarmd volume restore data --backup (\w+)"/.exec(notes.join()) ?? [];
+    await rig.run({ kind: 'restore', name: 'data', backupId });
+    assert.equal(rig.nodes.disk(N1).volumes.get('data'), 'good');
+  });
+
+test('the opt-out that a service last stated outlasts it', async () => {
+  const rig = await start();
+  for (const source of ['data', 'cache']) {
+    state(rig, { source, noBackup: true });
+    await rig.pass(1_000);
+  }
+  rig.cluster.remove();
+  await rig.pass(5_000);
+  assert.deepEqual(statuses(rig), { cache: 'opted out', data: 'unprotected' });
+  assert.match(findings(rig).join(), /for data;/);
+});
+
+test('what a global service has left is named, and binds no later service', async () => {
+  const rig = await start();
+  const mounts = [mountOf('logs'), mountOf('tmp'), { ...mountOf('read'), readOnly: true }];
+  const task = makeTaskSpec({ container: { mounts } });
+  const volumePolicies = [{ source: 'tmp', noBackup: true }] as const;
+  for (const id of ['first', 'second']) {
+    rig.cluster.create({ name: 'all', task, mode: { kind: 'global' }, volumePolicies }, id);
+    await rig.pass(5_000);
+    assert.equal(rig.view.count('volume'), 2);
+    rig.cluster.remove(id);
+    await rig.pass(5_000);
+    const { logs, tmp, read } = statuses(rig);
+    assert.deepEqual([logs, tmp, read], ['unprotected', 'opted out', '']);
+    assert.match(findings(rig).join(), /for logs; data that no service mounts/);
+    assert.deepEqual([...drainedGroups(rig.view, rig.cluster.node(N2))], []);
+  }
+});
+
+test('an anonymous volume without a service is named only if the next one will mount it', async () => {
+  const rig = await start();
+  await setDefault(rig);
+  const name = 'swarmd-anonymous-next-1-0123456789ab';
+  await rig.run({ kind: 'restore', name: 'data', as: name });
+  assert.deepEqual(findings(rig), []);
+  rig.cluster.apply([put('managedVolume', { ...rig.volume(name), awaitsService: 'db' })]);
+  assert.equal(statuses(rig)[name], 'unprotected');
 });

@@ -122,6 +122,21 @@ async function afterBadRelease(keys?: Parameters<typeof Site.open>[0]): Promise<
   return site;
 }
 
+test('a restore of the state at down says so, and its command brings back the state before', async () => {
+  const site = await Site.open();
+  const settings = { schedule: '0 3 29 2 *', keep: { last: 1 }, since: site.cluster.nowMs };
+  site.cluster.apply([put('backupTarget', { ...site.view.all('backupTarget')[0], default: settings })]);
+  await site.pass(60_000, 6_000);
+  site.write('bad');
+  await site.call('stack.remove', { stack: 'shop' });
+  await site.pass(60_000, 6_000);
+  const { notes } = await site.restore();
+  assert.equal(site.data(), 'bad bad');
+  const [, at = ''] = /as "down".*"swarmd stack restore shop --at (\S+)"/.exec(notes.join()) ?? [];
+  assert.doesNotMatch((await site.restore({ until: Date.parse(at) })).notes.join(), /as "down"/);
+  assert.equal(site.data(), 'old old');
+});
+
 test('only the old code starts, only on the old data, and no migration runs, whenever the leader changes', async () => {
   for (let write = 1, isReached = true; isReached; write++) {
     const site = await afterBadRelease();
