@@ -21,6 +21,8 @@ import type { Renaming } from './names.ts';
 import { choosePoint, commandOf, finalPointNotes, type Point } from './points.ts';
 import { prepareReturn } from './resume.ts';
 import { type PlannedWhole, planWhole, requireIdle } from './whole.ts';
+import { isHome } from '../../../../model/volumes/directories.ts';
+import type { StateView } from '../../../state/view.ts';
 
 /** @param by the non-admin who asks. */
 export function planStackRestore(
@@ -67,7 +69,7 @@ export function planStackRestore(
         : 'the services restart as they are; a migration that has completed does not run again',
     ...omissions,
     ...(deployment?.plan.warnings ?? []),
-    ...(revision ? hostFileNotes(renaming.after, transfers) : []),
+    ...(revision ? hostFileNotes(view, renaming.after, transfers) : []),
     ...transfers
       .filter(({ volume, to }) => point.id === '' || to.name !== volume.name)
       .map(
@@ -96,11 +98,19 @@ function requireDeployable(
 }
 
 /** Code and settings that a service reads from its host are in neither the data nor the revision. */
-function hostFileNotes(services: readonly ServiceSpec[], transfers: readonly Transfer[]): string[] {
+function hostFileNotes(
+  view: StateView,
+  services: readonly ServiceSpec[],
+  transfers: readonly Transfer[],
+): string[] {
+  const nodes = [...view.all('node')];
   const paths = new Set(
     services.flatMap((spec) => [
       ...immovablePaths(spec).map(({ path }) => path),
-      ...fileCopiesOf(spec.task).map(({ source }) => source),
+      // Without their machine, as after a recovery, tasks get the revision's copies.
+      ...fileCopiesOf(spec.task)
+        .filter(({ home }) => nodes.some((one) => isHome(home, one)))
+        .map(({ source }) => source),
     ]),
   );
   for (const { to } of transfers) paths.delete(to.directory?.path ?? '');

@@ -24,7 +24,10 @@ function assertAsBefore(site: Site): void {
     tasks.map((one) => one.slice(2)),
     ['n1', 'n2', 'n3', 'n2', 'n2'],
   );
-  assert.deepEqual([...new Set(tasks)].map((one) => one[0]).sort(), ['a', 'b', 'c']);
+  assert.deepEqual(
+    [...new Set(tasks)].map((one) => one.charAt(0)).sort((a, b) => a.localeCompare(b)),
+    ['a', 'b', 'c'],
+  );
 }
 
 for (const [source, alone] of [

@@ -129,7 +129,10 @@ for (const [name, trouble] of Object.entries(troubles))
   for (const count of [1, 2])
     test(`${name}, with ${count} of the same name`, async () => {
       const [, commands] = await afflicted(trouble, count);
-      assert.equal([...new Set(commands.map((one) => one.split(' ')[2]))].sort().join(' '), trouble.verbs);
+      assert.equal(
+        [...new Set(commands.map((one) => one.split(' ')[2]))].sort((a, b) => a.localeCompare(b)).join(' '),
+        trouble.verbs,
+      );
       for (const command of commands) {
         const [site] = await afflicted(trouble, count);
         const before = site.cluster.up('db').length;
