@@ -1,8 +1,12 @@
 /** Where a project's directories are, and the form in which a node gets them (ADR 144). */
-import { STACK_LABEL, type Task, type VolumeLocation } from '../../model/objects.ts';
+import { STACK_LABEL, type Service, type Task, type VolumeLocation } from '../../model/objects.ts';
 import type { LocalVolume } from '../../model/placement/local-volumes.ts';
+import { allMounts } from '../../model/pod.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import {
+  boundPath,
+  isOfSystem,
+  overlaps,
   type Directory,
   directoryAt,
   isBindName,
@@ -18,6 +22,9 @@ import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
 import { withCopiesMounted } from '../../model/stack/file-copies.ts';
+import type { NodeId } from '../../model/ids.ts';
+import { isPinnedTo } from '../../model/stack/project.ts';
+import { isLive } from '../../model/task-state.ts';
 
 export type MovedVolume = ManagedVolume & { readonly directory: Directory };
 
@@ -92,4 +99,25 @@ function withDirectoriesMounted(view: StateView, { spec, nodeId, serviceAnnotati
       : volumeMountOf(mount, directory, labels);
   });
   return withDirectoriesOf(substituted, atHome);
+}
+
+/** The services that see a directory on its home node through a bind which does not follow it elsewhere. */
+export function stayingBinds(
+  view: StateView,
+  directory: Directory | undefined,
+  nodeId: NodeId,
+): { readonly service: Service; readonly path: string }[] {
+  const node = view.get('node', nodeId);
+  if (directory === undefined || !isHome(directory.home, node)) return [];
+  const follows = (one?: Directory): boolean =>
+    one !== undefined && (one.name === directory.name || !isHome(one.home, node));
+  const running = new Set([...view.tasksOfNode(nodeId)].filter(isLive).map(({ serviceId }) => serviceId));
+  return [...view.all('service')].flatMap((service) => {
+    const { id, spec, pendingDelete } = service;
+    if (pendingDelete || !(running.has(id) || isPinnedTo(spec.task, nodeId))) return [];
+    const path = allMounts(spec.task)
+      .flatMap((one) => (follows(directoryAt(spec.task, one)) ? [] : (boundPath(one) ?? [])))
+      .find((one) => !isOfSystem(one) && overlaps(one, directory.path));
+    return path === undefined ? [] : { service, path };
+  });
 }

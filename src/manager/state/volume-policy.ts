@@ -96,3 +96,9 @@ export function policyStart(
 ): number {
   return Math.max(meta.createdAt, (isDefault && defaultTarget(view)?.default.since) ?? 0);
 }
+
+/** Whether the default policy will rule the volume's backups at `target` once a service mounts it. */
+export function awaitsDefault(view: StateView, volume: ManagedVolume, target: string | undefined): boolean {
+  if (target === undefined || target !== defaultTarget(view)?.id || volume.isHostPath) return false;
+  return (policyOf(view, volume) ?? dataAt(view, volume)) === undefined;
+}

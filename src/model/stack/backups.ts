@@ -1,5 +1,16 @@
 /** Backups and restores of a whole stack (ADR 148). */
 import type { Caller } from '../access/caller.ts';
+import type { Directory } from '../volumes/home.ts';
+
+/** Data that exists, and that the stack's next deployment will mount. */
+export interface UpcomingData {
+  readonly name: string;
+  /** Absent for a host path. */
+  readonly nodeId?: string;
+  readonly directory?: Directory;
+  /** The backup target that its policy will have. */
+  readonly target?: string;
+}
 
 /** What the revision of a backup knows beside the specs. */
 export interface SavedStack {

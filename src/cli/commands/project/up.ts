@@ -185,7 +185,13 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
     await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: options.dryRun });
     // As late as possible, because a restore loses what is written from here on.
     using _undo = flags.backup
-      ? await (await import('../stack/backups.ts')).backUpFirst(cli, api, plan.name, options.dryRun)
+      ? await (await import('../stack/backups.ts')).backUpFirst(
+          cli,
+          api,
+          plan.name,
+          await (await import('./upcoming-data.ts')).findUpcoming(api, plan, isRemote(endpoint)),
+          options.dryRun,
+        )
       : null;
     const isForced = flags.forceRecreate === true || flags.renewAnonVolumes === true;
     const due = plan.services

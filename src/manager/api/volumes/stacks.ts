@@ -9,8 +9,10 @@ import { listPoints } from '../../controllers/volumes/stacks/points.ts';
 import { planStackRestore } from '../../controllers/volumes/stacks/restore.ts';
 import { type PlannedWhole, planStackCancel } from '../../controllers/volumes/stacks/whole.ts';
 import type { Handlers } from '../handler.ts';
-import { admitPlan } from './operations.ts';
+import { admitPlan, requireReach } from './operations.ts';
 import { operationView, redactedOperation } from './views.ts';
+import { ProposedState } from '../../admission/proposed-state.ts';
+import { admitDirectory } from '../../admission/volume-access.ts';
 
 /** The caller needs the rights that each volume's own operation would need. */
 function submit(
@@ -30,8 +32,15 @@ function submit(
 
 export const stackDataHandlers = {
   'stack.backup': {
-    run: (context, params, signal) =>
-      submit(context, params, () => planStackBackup(context, params.stack, params.target), signal),
+    run(context, params, signal) {
+      const { stack, target, upcoming = [] } = params;
+      for (const one of upcoming) {
+        requireReach(context, one.name);
+        // No admitted spec has this path yet.
+        admitDirectory(new ProposedState(context.view), context.caller, stack, { ...one, stack }, false);
+      }
+      return submit(context, params, () => planStackBackup(context, stack, target, upcoming), signal);
+    },
     visibility: { params: inScope, result: redactedOperation },
     repeated: 'volume.operation',
   },

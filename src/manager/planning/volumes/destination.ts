@@ -6,7 +6,7 @@ import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
 import { allMounts } from '../../../model/pod.ts';
-import { isPinnedTo, pinsOf, withPins } from '../../../model/stack/project.ts';
+import { pinsOf, withPins } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
@@ -24,18 +24,10 @@ import { holderOf, locatesData } from '../../state/volume-locations.ts';
 import { missingGlobalProvider, withoutInnerAffinities } from '../sharing/group-fit.ts';
 import { Groups } from '../replacement/groups.ts';
 import { namedAfter, recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
-import {
-  boundPath,
-  type Directory,
-  directoryAt,
-  isBindName,
-  isHome,
-  isOfSystem,
-  overlaps,
-  pathOn,
-} from '../../../model/volumes/directories.ts';
+import { isHome, isBindName } from '../../../model/volumes/directories.ts';
 import { hostPathsNamed } from '../../state/data-list.ts';
 import { type ServiceSpec } from '../../../model/spec.ts';
+import { stayingBinds } from '../../state/directories.ts';
 
 /** The most nodes whose refusals an error quotes. */
 const QUOTED_MAX = 3;
@@ -72,19 +64,10 @@ function pathTieOf(view: StateView, { nodeId, names }: VolumeGroup): string | nu
     const known = [...liveVolumes(view, name), ...view.derived(volumeIndex).records(name)];
     if (isHostPathOn(view, name, nodeId))
       return `${name} is a path of its node, which no task would follow: only the directories that "swarmd up" has named can move. A backup can be restored with --as`;
-    const path = pathOn(known.find((one) => one.nodeId === nodeId)?.directory, source);
-    if (isLost(source) || path === undefined) continue;
-    const follows = (one?: Directory): boolean =>
-      one !== undefined && (one.name === name || !isHome(one.home, source));
-    const running = new Set([...view.tasksOfNode(nodeId)].filter(isLive).map(({ serviceId }) => serviceId));
-    for (const { id, spec, pendingDelete } of view.all('service')) {
-      if (pendingDelete || !(running.has(id) || isPinnedTo(spec.task, nodeId))) continue;
-      const other = allMounts(spec.task)
-        .flatMap((one) => (follows(directoryAt(spec.task, one)) ? [] : (boundPath(one) ?? [])))
-        .find((one) => !isOfSystem(one) && overlaps(one, path));
-      if (other !== undefined)
-        return `${spec.name} also uses ${other}, and would keep seeing the outdated ${path}: remove that from the service first`;
-    }
+    const directory = known.find((one) => one.nodeId === nodeId)?.directory;
+    const [other] = isLost(source) ? [] : stayingBinds(view, directory, nodeId);
+    if (other !== undefined)
+      return `${other.service.spec.name} also uses ${other.path}, and would keep seeing the outdated ${directory?.path}: remove that from the service first`;
   }
   return null;
 }

@@ -4,6 +4,7 @@ import { STACK_NAME } from '../../stack/definition.ts';
 import { INVENTORY_NAMES_MAX } from '../../stack/project.ts';
 import { SAFE_VOLUME_NAME } from '../../workload/volumes.ts';
 import { at } from './past.ts';
+import { directorySchema } from '../workload/directories.ts';
 
 const stack = z.string().regex(STACK_NAME).describe('The name of the stack, which need not be deployed.');
 const names = z.array(z.string()).max(INVENTORY_NAMES_MAX).default([]);
@@ -55,6 +56,18 @@ function operationShapes(once: z.ZodType<string | null>) {
       parameters: {
         stack,
         target: optional('The backup target, if not those of the policies.'),
+        upcoming: z
+          .array(
+            z.strictObject({
+              name: volumeName,
+              nodeId: optional('The id of its node.'),
+              directory: directorySchema.exactOptional(),
+              target: optional('The backup target that its policy will have.'),
+            }),
+          )
+          .max(INVENTORY_NAMES_MAX)
+          .exactOptional()
+          .describe('Further data, which the next deployment will mount.'),
         dryRun: choice.dryRun,
         once,
       },

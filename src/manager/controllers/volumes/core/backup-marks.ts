@@ -3,7 +3,7 @@ import { LEVEL_0_4, reportedLevel } from '../../../../base/feature-level.ts';
 import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../model/volumes/objects.ts';
 import { clusterLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
-import { usesDefaultKeep, ownBackup } from '../../../state/volume-policy.ts';
+import { awaitsDefault, usesDefaultKeep, ownBackup } from '../../../state/volume-policy.ts';
 
 /** They apply at any target, and so also while none is the default. */
 export function excludedPaths(view: StateView, volume: ManagedVolume): readonly string[] {
@@ -17,7 +17,7 @@ function canExclude(view: StateView, { nodeId }: ManagedVolume): boolean {
 
 export function backupMarks(
   view: StateView,
-  { cause }: VolumeOperation,
+  { cause, target, partOf }: VolumeOperation,
   volume: ManagedVolume,
 ): Pick<VolumeBackup, 'isManual' | 'isFinal' | 'hasDefaultKeep' | 'excluded'> {
   if (clusterLevel(view) < LEVEL_0_4) return {};
@@ -25,7 +25,9 @@ export function backupMarks(
   return {
     ...(cause === 'user' && { isManual: true }),
     ...(cause === 'policy' && volume.finalBackup?.unmounted && { isFinal: true }),
-    ...(usesDefaultKeep(view, volume) && { hasDefaultKeep: true }),
+    ...((usesDefaultKeep(view, volume) || (partOf !== undefined && awaitsDefault(view, volume, target))) && {
+      hasDefaultKeep: true,
+    }),
     ...(excluded.length > 0 && { excluded }),
   };
 }

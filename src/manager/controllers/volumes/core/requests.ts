@@ -33,9 +33,10 @@ import { findVolume, type VolumeChoice } from './lookup.ts';
 import { ended, planFailure, withNotes } from './outcomes.ts';
 import { put, withNodes, REMOVAL_TIMEOUT_MS } from './records.ts';
 import { draftConfirmation, findUnconfirmed } from './confirmation.ts';
-import { policyOf, captureOf, defaultTarget } from '../../../state/volume-policy.ts';
+import { awaitsDefault, policyOf, captureOf, defaultTarget } from '../../../state/volume-policy.ts';
 import { cancelAdvice } from '../../../state/volume-commands.ts';
 import { isByDefault } from './queue.ts';
+import { stayingBinds } from '../../../state/directories.ts';
 
 export type VolumeRequest = VolumeChoice & { readonly cause?: VolumeOperation['cause'] } & (
     | { readonly kind: 'backup'; readonly target?: string | undefined }
@@ -113,7 +114,10 @@ export function planDraft(
     notes: [],
     ...details,
   };
-  const operation = withNotes(drafted, unfencedNotes(view, drafted));
+  const operation = withNotes(drafted, [
+    ...unfencedNotes(view, drafted),
+    ...stayingNotes(view, drafted, volumes),
+  ]);
   const adopter = volumes.some(({ meta }) => meta.version === 0) ? view.get('node', fromNode) : undefined;
   const actions = [
     put('volumeOperation', operation),
@@ -133,6 +137,20 @@ export function planDraft(
     ...(adopter === undefined ? [] : [put('node', adopter)]),
   ];
   return { operation, actions };
+}
+
+/** A move refuses this. The data of a lost node must be able to go on without such a service. */
+function stayingNotes(
+  view: StateView,
+  { fromNode, toNode }: VolumeOperation,
+  volumes: readonly ManagedVolume[],
+): string[] {
+  return (fromNode === toNode ? [] : volumes).flatMap(({ name, directory, hostname }) =>
+    stayingBinds(view, directory, fromNode).map(
+      ({ service }) =>
+        `${service.spec.name} binds the files of ${name} too, and resumes on the outdated ones if node ${hostname} returns; stop it before that`,
+    ),
+  );
 }
 
 /** The routine operations and retries that end in favour of this request. Any other one refuses it. */
@@ -231,7 +249,12 @@ function draftBackup(drafting: Drafting, requested: string | undefined): Draft {
 }
 
 /** Without `named`, each volume goes to the target of its policy. */
-export function backupDraft(view: StateView, volumes: readonly ManagedVolume[], named?: string): Draft {
+export function backupDraft(
+  view: StateView,
+  volumes: readonly ManagedVolume[],
+  named?: string,
+  isOfStack = false,
+): Draft {
   const stated = (one: ManagedVolume): string | undefined => policyOf(view, one)?.backup?.to;
   for (const target of volumes.map((one) => named ?? stated(one) ?? ''))
     if (view.get('backupTarget', target) === undefined)
@@ -239,11 +262,12 @@ export function backupDraft(view: StateView, volumes: readonly ManagedVolume[], 
   if (named === undefined) return { volumes };
   const notes = volumes
     .filter((one) => stated(one) !== named)
-    .map(({ id, name }) => {
+    .flatMap((one) => {
+      const { id, name } = one;
       const note = `backups of ${name} at ${named} never expire; to delete old ones, give it x-backup with that target and "keep"`;
       if (backupsOf(view, id).filter(({ target }) => target === named).length >= KEPT_BACKUPS_MAX)
         throw new SwarmdError('RESOURCE_EXHAUSTED', `the limit of ${KEPT_BACKUPS_MAX} is reached: ${note}`);
-      return note;
+      return isOfStack && awaitsDefault(view, one, named) ? [] : note;
     });
   return { volumes, target: named, notes };
 }

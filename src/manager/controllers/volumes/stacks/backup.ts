@@ -6,7 +6,7 @@ import { newId } from '../../../../model/ids.ts';
 import type { Service } from '../../../../model/objects.ts';
 import { writtenSources, writtenVolumes } from '../../../../model/placement/local-volumes.ts';
 import { isOccupied } from '../../../../model/slots/slot.ts';
-import type { SavedService } from '../../../../model/stack/backups.ts';
+import type { SavedService, UpcomingData } from '../../../../model/stack/backups.ts';
 import { isAnonymousOf } from '../../../../model/stack/project.ts';
 import { keepsRunning } from '../../../../model/task-state.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
@@ -31,12 +31,21 @@ import { dataOfStack, isBorrowed, type StackData } from './data.ts';
 import { type PlannedWhole, planWhole, requireIdle } from './whole.ts';
 import { hiddenParts } from '../../../state/hidden-data.ts';
 import { listData } from '../../../state/data-list.ts';
+import { isBindName } from '../../../../model/volumes/directories.ts';
+import { newVolume, presentVolume } from '../core/adoption.ts';
+import { type BackupData, withUpcoming } from './upcoming.ts';
 
-export function planStackBackup(context: DeploymentContext, stack: string, target?: string): PlannedWhole {
+export function planStackBackup(
+  context: DeploymentContext,
+  stack: string,
+  target?: string,
+  upcoming: readonly UpcomingData[] = [],
+): PlannedWhole {
   const { view, random } = context;
   const nowMs = context.nowMs();
   requireIdle(view, stack, 'backup');
-  const [all, services] = [dataOfStack(view, stack), deployedServices(objectsOf(view, stack))];
+  const all = withUpcoming(view, dataOfStack(view, stack), upcoming);
+  const services = deployedServices(objectsOf(view, stack));
   requireReports(view, services, all);
   const omissions = [
     ...all.flatMap((one) => omission(view, stack, one) ?? []),
@@ -54,16 +63,20 @@ export function planStackBackup(context: DeploymentContext, stack: string, targe
   ];
   const volumes = all
     .filter((one) => omission(view, stack, one) === null)
-    .map(({ name, nodeId }) => findVolume(view, { name, node: nodeId }, nowMs, random))
-    .map((one) => ({ ...one, stack: one.stack || (one.name.startsWith(`${stack}_`) ? stack : '') }));
+    .map((one) => volumeOf(context, one))
+    .map((one) => ({
+      ...one,
+      stack: one.stack || (one.name.startsWith(`${stack}_`) ? stack : ''),
+    }));
   if (volumes.length === 0)
     throw new SwarmdError('NOT_FOUND', [`stack ${stack} has no data to back up`, ...omissions].join('; '), {
       details: omissions.length === 0 ? { reason: 'no-data' } : {},
     });
   const id = newId(random);
-  const groups = Map.groupBy(
-    volumes,
-    ({ name, nodeId }) => `${nodeId} ${volumeGroup(view, [name], nodeId).names[0]}`,
+  // No group tells which tasks write upcoming data, and two parts must not pause the same task.
+  const undivided = new Set(all.flatMap(({ nodeId, isUpcoming }) => (isUpcoming ? nodeId : [])));
+  const groups = Map.groupBy(volumes, ({ name, nodeId }) =>
+    undivided.has(nodeId) ? nodeId : `${nodeId} ${volumeGroup(view, [name], nodeId).names[0]}`,
   );
   const parts = Array.from(groups.values(), (group): PlannedRequest => {
     const first = { ...(group[0] as ManagedVolume), stack };
@@ -75,8 +88,10 @@ export function planStackBackup(context: DeploymentContext, stack: string, targe
         `swarmd on node ${first.hostname} is too old to back up a stack: upgrade it first`,
       );
     const hasTargets = group.every((one) => policyOf(view, one)?.backup);
-    const named = target ?? (hasTargets ? undefined : likelyTarget(view, stack, [...group, ...volumes]));
-    return planDraft(drafting, 'backup', { ...backupDraft(view, group, named), partOf: id });
+    const stated = upcoming.find((one) => one.target && group.some(({ name }) => name === one.name))?.target;
+    const named =
+      target ?? (hasTargets ? undefined : (stated ?? likelyTarget(view, stack, [...group, ...volumes])));
+    return planDraft(drafting, 'backup', { ...backupDraft(view, group, named, true), partOf: id });
   });
   const notes = [
     `taking ${volumes.map(({ name, hostname }) => `${name} on ${hostname}`).join(', ')}`,
@@ -90,6 +105,17 @@ export function planStackBackup(context: DeploymentContext, stack: string, targe
   ];
   const whole = planWhole({ id, kind: 'backup', stack, notes, phaseSince: nowMs }, {}, parts);
   return { ...whole, actions: [...whole.actions, ...saveRevision(context, stack, id, volumes)] };
+}
+
+function volumeOf(context: DeploymentContext, { name, nodeId, directory }: BackupData): ManagedVolume {
+  const { view, random } = context;
+  const [node, nowMs] = [view.get('node', nodeId), context.nowMs()];
+  if (directory === undefined || node === undefined)
+    return findVolume(view, { name, node: nodeId }, nowMs, random);
+  const volume = presentVolume(view, { name, nodeId }) ?? newVolume(view, name, node, nowMs, random);
+  if (volume.directory === undefined && isBindName(name) && volume.meta.version > 0)
+    throw failedPrecondition(`${name} is a volume on node ${volume.hostname}, and no directory`);
+  return { directory, ...volume, runtime: 'docker' };
 }
 
 function omission(view: StateView, stack: string, data: StackData): string | null {

@@ -14,6 +14,8 @@ import { type Risk, targetRisks, volumeRisks } from '../../../state/volume-condi
 import { mixtureText } from '../../../../model/stack/backups.ts';
 import { isInDoubt } from '../../../state/volume-holds.ts';
 import { emit, type Entry, type Subject } from './entry.ts';
+import { STACK_LABEL } from '../../../../model/meta.ts';
+import { stayingBinds } from '../../../state/directories.ts';
 
 /** The action with which a condition begins, and what is said when it ends. */
 const CONDITIONS: Readonly<Record<VolumeCondition['type'], readonly [string, string]>> = {
@@ -136,6 +138,19 @@ export function operationEvents(
     };
     if (hasEnded(after) && after.notes.includes(INDEX_REBUILT_NOTE))
       emit(entry, subject, 'backup-damaged', `volume ${name}: ${INDEX_REBUILT_NOTE}`, { alert: 'data' });
+    const hasLeft = step === 'completed' && fromNode !== toNode;
+    const directory = hasLeft ? entry.view.get('managedVolume', objectId)?.directory : undefined;
+    // The event is the other service's, whose stack may not know of this volume.
+    for (const { id: serviceId, spec } of stayingBinds(entry.view, directory, fromNode).map(
+      ({ service }) => service,
+    ))
+      emit(
+        entry,
+        { kind: 'service', objectId: serviceId, name: spec.name, stack: spec.labels[STACK_LABEL] },
+        'files-outdated',
+        `service ${spec.name} binds a directory whose data a ${kind} has taken ${place}; stop it, or it resumes on the outdated files when its node returns`,
+        { alert: 'data' },
+      );
     // One failure may be a short outage of the target.
     const isUnchecked =
       kind === 'verify' &&

@@ -26,6 +26,7 @@ import { requestedSpec, serviceOf } from '../../../../../src/manager/calls/servi
 import { isBindName, isHostName, NO_HOME } from '../../../../../src/model/volumes/directories.ts';
 import { redactedOperation } from '../../../../../src/manager/api/volumes/views.ts';
 import { CallerScope } from '../../../../../src/manager/access/caller-scope.ts';
+import { upcomingData } from '../../../../../src/cli/commands/project/upcoming-data.ts';
 
 const name = 'shop_bind.data';
 const labels = { [STACK_LABEL]: 'shop', [PROJECT_LABEL]: 'true' };
@@ -330,4 +331,50 @@ test('a directory with a backup target is not taken by default, also after its s
   rig.cluster.apply([put('service', { ...rig.cluster.service(), pendingDelete: true })]);
   await rig.pass(3_000);
   assert.deepEqual(taken(), [false]);
+});
+
+test('"up --backup" takes a bind of 0.3.0 as its directory, and refuses what it cannot take', async () => {
+  const rig = await started(taskOf());
+  rig.nodes.disk(N1).volumes.set(name, 'one');
+  const upcomingOf = (directory = at(N1), isVacant = false) =>
+    upcomingData([{ ...rig.cluster.service().spec, task: taskOf(directory) }], {
+      nodes: [],
+      isVacant: () => isVacant,
+    }).data;
+  const backUp = async (upcoming: object[], caller?: object) =>
+    await rig.call('stack.backup', { stack: 'shop', upcoming }, caller);
+  assert.deepEqual(upcomingOf(at(N1), true), []);
+  const dana = { name: 'dana', role: 'deployer', stacks: ['shop'], via: 'socket', from: 'test' };
+  await assert.rejects(backUp(upcomingOf(), dana), /needs bind=/);
+  await assert.rejects(backUp([{ name: 'bank_db', nodeId: N1 }], dana), /no grant volume=/);
+  const { error, notes } = await rig.run((await backUp(upcomingOf())).id);
+  assert.doesNotMatch(notes.join(), /leaves out/);
+  await change(rig, taskOf(at(N1)));
+  assert.deepEqual([error, rig.backups(name).length, rig.volume(name).directory], ['', 1, at(N1)]);
+  for (const upcoming of [upcomingOf(at(N1, '/srv/other/data')), [{ name: 'shop_host.etc.app' }]])
+    await assert.rejects(backUp(upcoming), /up --no-start/);
+});
+
+test('"up --backup" takes a volume that no service has mounted, under the default retention', async () => {
+  const rig = await started();
+  const [target] = rig.view.all('backupTarget');
+  rig.cluster.apply([
+    put('backupTarget', { ...target, default: { schedule: '0 3 * * *', keep: { last: 2 }, since: 0 } }),
+  ]);
+  rig.nodes.disk(N2).volumes.set('blog_db', 'one');
+  await rig.pass(3_000);
+  const upcoming = [{ name: 'blog_db', nodeId: N2 }];
+  const { notes } = await rig.run((await rig.call('stack.backup', { stack: 'blog', upcoming })).id);
+  assert.doesNotMatch(notes.join(), /never expire/);
+  assert.equal(rig.backups('blog_db')[0].hasDefaultKeep, true);
+});
+
+test('data that leaves a lost home names the project that stays on its files', async () => {
+  const rig = await started();
+  rig.cluster.create({ name: 'store_db', task: taskOf({ ...at(N1), name: 'store_bind.data' }) }, 'other');
+  await rig.run({ kind: 'backup', name, target: 'offsite' });
+  rig.setState(N1, 'down');
+  const { error, notes } = await rig.run({ kind: 'restore', name, to: N2 });
+  assert.equal(error, '');
+  assert.match(notes.join(), /store_db binds the files of shop_bind.data too/);
 });

@@ -1,0 +1,89 @@
+/** The data that a deployment will find, for `up --backup`. The managers know only what services have mounted. */
+import { opendirSync } from 'node:fs';
+import { compact } from '../../../base/compact.ts';
+import { systemErrorCode } from '../../../base/errors.ts';
+import { hostData } from '../../../model/placement/host-paths.ts';
+import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
+import { allMounts } from '../../../model/pod.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import type { UpcomingData } from '../../../model/stack/backups.ts';
+import { INVENTORY_NAMES_MAX, pinsOf, type StackInventory } from '../../../model/stack/project.ts';
+import { boundPath } from '../../../model/volumes/directories.ts';
+import { mountSource, namesOf } from '../../../model/volumes/policy-rules.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+
+import type { ApiConnection } from '../../context.ts';
+import { clusterLevel } from '../stack/managers.ts';
+import { takeInventory } from './inventory.ts';
+
+export interface Upcoming {
+  readonly data: UpcomingData[];
+  /** The names and paths for which the files ask no backup. */
+  readonly omitted: string[];
+}
+
+interface Facts extends Pick<StackInventory, 'nodes' | 'directories'> {
+  /** Whether the path is known to be missing or empty. */
+  isVacant(nodeId: string | undefined, path: string): boolean;
+}
+
+export function upcomingData(services: readonly ServiceSpec[], facts: Facts): Upcoming {
+  const [data, omitted] = [new Map<string, UpcomingData>(), new Set<string>()];
+  const policies = services.flatMap(({ volumePolicies = [] }) => volumePolicies);
+  const add = (one: UpcomingData, sources: readonly string[], isDefault: boolean, shown = one.name): void => {
+    const stated = policies.filter(({ source }) => sources.includes(source));
+    const backup = stated.find((policy) => policy.backup)?.backup;
+    if (backup === undefined && (!isDefault || stated.some(({ noBackup }) => noBackup))) omitted.add(shown);
+    else data.set(`${one.name} ${one.nodeId}`, { ...one, ...compact({ target: backup?.to }) });
+  };
+  for (const spec of services) {
+    const [mounts, [pin]] = [allMounts(spec.task), pinsOf(spec)];
+    for (const source of localVolumeSources(spec.task)) {
+      const directory = spec.task.placement.directories?.find(({ name }) => name === source);
+      const moved = facts.directories?.find((one) => one.hasMoved && one.directory.name === source);
+      if (directory !== undefined) {
+        const nodeId = moved?.nodeId ?? pin ?? directory.home.nodeId;
+        if (moved || !facts.isVacant(nodeId, directory.path))
+          add({ name: source, nodeId, ...(!moved && { directory }) }, [source], true, directory.path);
+        continue;
+      }
+      const names = namesOf({ id: '', spec }, source);
+      const isDevice = mounts.some((one) => one.source === source && one.volume?.driverOptions?.['device']);
+      for (const { nodeId, volumes } of facts.nodes.filter((one) => one.nodeId === (pin ?? one.nodeId)))
+        for (const { name, isLocal } of volumes)
+          if (names.has(name)) add({ name, nodeId }, [source], isLocal && !isDevice);
+    }
+    for (const { name, path } of hostData(spec, spec.task)) {
+      const sources = mounts.filter((one) => boundPath(one) === path).map((one) => mountSource(spec, one));
+      if (!facts.isVacant(pin, path)) add({ name }, sources, false, path);
+    }
+  }
+  return { data: [...data.values()], omitted: [...omitted] };
+}
+
+/** A directory that only a container's user may read has data. */
+function isVacantHere(path: string): boolean {
+  try {
+    using directory = opendirSync(path);
+    return directory.readSync() === null;
+  } catch (error) {
+    return systemErrorCode(error) === 'ENOENT';
+  }
+}
+
+export async function findUpcoming(
+  api: ApiConnection,
+  { name: stack, services }: StackPlan,
+  isRemote: boolean,
+): Promise<Upcoming> {
+  const names = services.flatMap((spec) =>
+    localVolumeSources(spec.task).flatMap((source) => [...namesOf({ id: '', spec }, source)]),
+  );
+  const query = { stack, volumes: [...new Set(names)].slice(0, INVENTORY_NAMES_MAX), images: [] };
+  const inventory = await takeInventory(api, query, await clusterLevel(api));
+  const here = isRemote ? null : (await api.call('info', {})).nodeId;
+  return upcomingData(services, {
+    ...inventory,
+    isVacant: (nodeId, path) => nodeId === here && isVacantHere(path),
+  });
+}
