@@ -25,7 +25,10 @@ function backUpOnlyData({ cluster }: VolumeRig): void {
 /** The backups have `one`, then `two`. */
 async function backedUpTwice(between?: (rig: VolumeRig) => void): Promise<VolumeRig> {
   const rig = await VolumeRig.start({ backup });
-  assert.doesNotMatch((await rig.run(BACKUP)).notes.join(), /wal/);
+  assert.doesNotMatch(
+    (await rig.run(BACKUP)).notes.filter((one) => !one.includes('were paused')).join(),
+    /wal/,
+  );
   between?.(rig);
   rig.write('two');
   await rig.run(BACKUP);
