@@ -287,12 +287,17 @@ export class Capture {
     return await this.#withSeries(true, [...clones.keys()], outer, async (signal) => {
       let isCloned = true;
       const clone = (part: Part, inner: AbortSignal): Promise<unknown> =>
-        cloneTree(part.directory, join(cloneOf(part), part.isFile ? FILE_ENTRY : ''), inner).catch((error: unknown) => {
-          inner.throwIfAborted();
-          // As with a file on btrfs that has copy-on-write turned off.
-          this.#context.log.warn('cannot clone a volume', { volume: part.name, error: errorMessage(error) });
-          isCloned = false;
-        });
+        cloneTree(part.directory, join(cloneOf(part), part.isFile ? FILE_ENTRY : ''), inner).catch(
+          (error: unknown) => {
+            inner.throwIfAborted();
+            // As with a file on btrfs that has copy-on-write turned off.
+            this.#context.log.warn('cannot clone a volume', {
+              volume: part.name,
+              error: errorMessage(error),
+            });
+            isCloned = false;
+          },
+        );
       await this.#withHooks(signal, async () => {
         await this.#flush(signal);
         await this.#whileQuiet(signal, {

@@ -224,7 +224,7 @@ test('the leader reads the name from a container of 0.3.0, until it gets a defau
     log: { warn() {} },
   });
   for (let second = 0; second < 20; second++) {
-    await clock.advance(1_000);
+    clock.advance(1_000);
     await new Promise(setImmediate);
   }
   await reader.stop();
