@@ -126,6 +126,7 @@ test('one command brings back the project with its secret, image and volume', as
   assert.match(daemon.log(), /1 stack, 4 services, .* 1 image\./);
   assert.match(daemon.log(), /shop_data, from .* ago/);
   assert.match(daemon.log(), /volume shop_cache of node \S+ has no backup/);
+  assert.doesNotMatch(daemon.log(), /the target lacks/);
   assert.match(daemon.log(), /service shop_db waits for a node with node.labels.disk==ssd/);
   assert.equal((await daemon.call('node.list', {})).length, 1);
 

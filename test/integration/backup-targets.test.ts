@@ -8,13 +8,14 @@ import { mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } f
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { systemClock } from '../../src/base/clock.ts';
-import { clusterArchive, fetchBackup } from '../../src/daemon/recovery/archive.ts';
+import { clusterArchive, fetchBackup, findMissingBackups } from '../../src/daemon/recovery/archive.ts';
 import { writerTag } from '../../src/daemon/recovery/saved-states.ts';
 import { CLUSTER_PATH, repositoryOf } from '../../src/model/volumes/target.ts';
 import { Restic } from '../../src/worker/volumes/restic/restic.ts';
 import type { Daemon } from '../e2e/lib/daemon.ts';
 import { LocalCluster, NODE_FLAGS } from './lib/cluster.ts';
 import { type NodeId } from '../../src/model/ids.ts';
+import { VolumeRig } from '../support/fixtures/volume-controller.ts';
 
 const cluster = new LocalCluster();
 const url = join(cluster.place.directory, 'target');
@@ -216,4 +217,17 @@ test('a target lists its backups for whoever adds it again', async ({ signal }) 
   const { warnings } = await manager.call('backup-target.create', { name, url, key, clusterSchedule: '' });
   assert.match(warnings.at(-1) ?? '', /lists 1 backup of 1 volume/);
   assert.match(await manager.run('volume', 'backups', 'data'), /offsite/);
+});
+
+test("a recovery notices that a volume's repository is gone", async ({ signal }) => {
+  const rig = await VolumeRig.start(undefined, ['data']);
+  await rig.run({ kind: 'backup', name: 'data', target: name });
+  const notes = await findMissingBackups(
+    restic,
+    { url, key, credentials: {} },
+    name,
+    rig.view.contents(),
+    signal,
+  );
+  assert.match(String(notes), /the target lacks the backup of volume data/);
 });

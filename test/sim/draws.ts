@@ -332,7 +332,7 @@ export function mixDraws(seed: number): Partial<Draws> {
       ],
     }),
     ...(seed % 40 === 34 && {
-      theme: ['moveTarget', 'addTargetAgain', 'volume', 'backUp', 'restore', 'rollback', 'drain'],
+      theme: ['moveTarget', 'addTargetAgain', 'volume', 'backUp', 'verify', 'restore', 'rollback', 'drain'],
     }),
     ...(seed % 40 === 27 && { theme: [...controlTheme, 'dependency', 'upOne'] }),
     ...(seed % 40 === 37 && { theme: anonymousTheme, workloadEveryMs: 1_000 }),

@@ -41,10 +41,11 @@ import { version } from '../../system/program.ts';
 import type { NodeImages } from '../../worker/images/node-images.ts';
 import { ImageStore } from '../../worker/images/store.ts';
 import type { CallOptions } from '../../worker/volumes/restic/command.ts';
-import type { Restic } from '../../worker/volumes/restic/restic.ts';
+import type { Repository, Restic } from '../../worker/volumes/restic/restic.ts';
 import { decodeSnapshotFile, encodeSnapshotFile, type SnapshotFile } from './snapshot-file.ts';
 import { readable } from './restore.ts';
-import { Store } from '../../manager/state/store.ts';
+import { missingBackupNotes } from '../../manager/controllers/backup-targets/missing-backups.ts';
+import { Store, type StoreContents } from '../../manager/state/store.ts';
 import { type Catalogue, catalogueOf } from '../../manager/controllers/backup-targets/catalogue.ts';
 
 const STAGING = 'cluster-backup';
@@ -88,6 +89,19 @@ function damaged({ id }: Pick<BackupTarget, 'id'>, damage: string): SwarmdError 
   );
 }
 
+async function snapshotIds(
+  restic: Restic,
+  repository: Repository,
+  signal: AbortSignal,
+): Promise<string[] | null> {
+  try {
+    return (await restic.snapshots(repository, { signal })).map(({ id }) => id);
+  } catch (error) {
+    if (hasCode(error, 'NOT_FOUND')) return null;
+    throw hasCode(error, 'PERMISSION_DENIED') ? failedPrecondition(errorMessage(error)) : error;
+  }
+}
+
 function listings(
   dataDir: string,
   restic: Restic,
@@ -105,14 +119,7 @@ function listings(
     return catalogueOf(store, tagOf(one, 'target'));
   };
   return {
-    async snapshots(target, path, signal) {
-      try {
-        return (await restic.snapshots(repositoryOf(target, path), { signal })).map(({ id }) => id);
-      } catch (error) {
-        if (hasCode(error, 'NOT_FOUND')) return null;
-        throw hasCode(error, 'PERMISSION_DENIED') ? failedPrecondition(errorMessage(error)) : error;
-      }
-    },
+    snapshots: (target, path, signal) => snapshotIds(restic, repositoryOf(target, path), signal),
     async writeCatalogue(target, catalogue, signal) {
       await using staged = await scratch(join(dataDir, STAGING, `to-${target.id}`));
       await writeFile(join(staged.path, 'catalogue'), JSON.stringify(catalogue), { mode: 0o600 });
@@ -225,6 +232,9 @@ export function clusterArchive(
   };
 }
 
+/** How long a recovery may look for the backups of volumes before it starts. */
+const LISTING_MS_MAX = 5_000;
+
 export interface FetchedBackup {
   readonly file: SnapshotFile;
   readonly snapshot: string;
@@ -266,6 +276,26 @@ export async function fetchBackup(
   await rm(join(dataDir, 'images'), { recursive: true, force: true });
   await rename(join(staged.path, 'images'), join(dataDir, 'images'));
   return { file, snapshot: backup.id, target: tagOf(backup, 'target'), images, notes };
+}
+
+/** Notes on the backups of volumes that the saved state counts on, and the target lacks. */
+export async function findMissingBackups(
+  restic: Restic,
+  source: BackupSource,
+  target: string,
+  contents: StoreContents,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const saved = new Store();
+  saved.load(contents);
+  const limit = AbortSignal.any([signal, AbortSignal.timeout(LISTING_MS_MAX)]);
+  const notes = await missingBackupNotes(saved, target, async (path) =>
+    limit.aborted
+      ? undefined
+      : await snapshotIds(restic, repositoryOf(source, path), limit).catch(() => undefined),
+  );
+  signal.throwIfAborted();
+  return notes;
 }
 
 /** Reading a damaged layer deletes it. */

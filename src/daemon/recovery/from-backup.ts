@@ -8,8 +8,8 @@ import { type BackupSource, checkTarget } from '../../model/volumes/target.ts';
 import { removeIdentity, type StoredIdentity } from '../identity/identity.ts';
 import { resticOf } from '../restic.ts';
 import type { NodeOptions } from '../types.ts';
-import { fetchBackup } from './archive.ts';
-import { restoreLog } from './restore.ts';
+import { fetchBackup, findMissingBackups } from './archive.ts';
+import { readable, restoreLog } from './restore.ts';
 
 /** The caller saves the identity. A failure leaves nothing of the backup in the directory. */
 export async function restoreFromBackup(
@@ -21,8 +21,11 @@ export async function restoreFromBackup(
   const { dataDir } = options;
   required(checkTarget(source.url, source.credentials));
   try {
-    const { file, snapshot, ...fetched } = await fetchBackup(dataDir, resticOf(options), source, signal);
-    const origin = { ...fetched, source, backup: { at: file.header.takenAt, snapshot } };
+    const restic = resticOf(options);
+    const { file, snapshot, ...fetched } = await fetchBackup(dataDir, restic, source, signal);
+    const missing = await findMissingBackups(restic, source, fetched.target, readable(file), signal);
+    const notes = [...fetched.notes, ...missing];
+    const origin = { ...fetched, notes, source, backup: { at: file.header.takenAt, snapshot } };
     const { stored } = await restoreLog(file, options, random, (contents, own) =>
       withoutFormerMachines(contents, own, origin, random),
     );

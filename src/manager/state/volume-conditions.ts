@@ -7,7 +7,7 @@ import { counted } from '../../base/counted.ts';
 import { nextTime, parseCron } from '../../model/cron.ts';
 import { roughDuration } from '../../model/history/event.ts';
 import { type Service } from '../../model/objects.ts';
-import { volumeName } from '../../model/placement/local-volumes.ts';
+import { abandonAdvice, volumeName } from '../../model/placement/local-volumes.ts';
 import type { VolumeCondition } from '../../model/status/conditions.ts';
 import { isOwedHookWarning } from '../../model/status/texts.ts';
 import {
@@ -326,10 +326,21 @@ function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
   const [copy] = usableCopies(view, volume);
   const backup = lastGoodBackup(view, id);
   const hasFailed = volume.failures.restore !== undefined;
+  // A restore for which no node is found yet counts as a failure too, but has no operation.
+  const wasTried =
+    hasFailed &&
+    [...view.all('volumeOperation')].some(
+      ({ kind, phase, volumes }) =>
+        kind === 'restore' && phase === 'failed' && volumes.some((one) => one.id === id),
+    );
   const open = openOperationOf(view, id);
+  const awaited =
+    volume.awaitsRecovery &&
+    `the recovery ${wasTried ? 'keeps trying' : 'restores it as soon as a node can'}`;
   // A second operation would be refused.
-  const awaited = volume.awaitsRecovery && 'the recovery restores it as soon as a node can';
-  const comeback = open?.epoch === undefined ? awaited : `its ${open.kind} is in progress`;
+  const running = open?.epoch === undefined ? undefined : `its ${open.kind} is in progress`;
+  const hasWayBack = running !== undefined || (!wasTried && (awaited ?? copy ?? backup) !== undefined);
+  const mayAbandon = !hasWayBack && view.derived(volumeIndex).requiredOn(name, nodeId).length > 0;
   const ways = [
     'bring the machine back',
     ...(copy
@@ -349,7 +360,8 @@ function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
       message: `volume ${name} is on ${hostname}, which ${isRemoved ? 'was removed' : 'is down'}${hasFailed ? ', and its restore failed' : ''}`,
       hint:
         (hasFailed ? `"swarmd volume inspect ${name}" shows the error; ` : '') +
-        (comeback ?? ways.join(', or ')),
+        (running ?? awaited ?? ways.join(', or ')) +
+        (mayAbandon ? `; ${abandonAdvice([volumeArgument(view, volume)])}` : ''),
     },
   };
 }

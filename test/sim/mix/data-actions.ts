@@ -289,7 +289,10 @@ export function dataActions({ archive, ledger, machines, call, anyCaller, deploy
       await sleep(3_000);
       await call('stack.cancel', { stack });
     },
-    verify: () => call('volume.verify', managed(backedUp()), anyCaller()),
+    verify: async () => {
+      if (backedUp().length === 0) await backUpSome();
+      await call('volume.verify', managed(backedUp()), anyCaller());
+    },
     restore: () => {
       const as = dice.chance(250) ? dice.oneOf('common-data', 'c-data', 'spare') : undefined;
       return call(

@@ -50,6 +50,7 @@ export const OCCASIONS = [
   'sharedImage',
   'imageCopies',
   'backup.user',
+  'verify.user',
   'copy.policy',
   'move.user',
   'move.drain',

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { it } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
 import { CACHE_BYTES_MAX, Caches } from '../../../src/worker/volumes/restic/cache.ts';
-import { Failures, RETRY_MS_MAX } from '../../../src/worker/volumes/restic/failures.ts';
+import { Failures, RETRY_MS_MAX, wordsOf } from '../../../src/worker/volumes/restic/failures.ts';
 import { areRaces } from '../../../src/worker/volumes/restic/races.ts';
 
 it('gives up only on complaints without progress, whatever they say, and masks secrets', () => {
@@ -24,6 +24,12 @@ it('gives up only on complaints without progress, whatever they say, and masks s
     const { code, message } = failures.toError('there', exit, true);
     assert.deepEqual([code, message], ['UNAVAILABLE', 'there: its requests keep failing (busy for ***)']);
   }
+});
+
+it('quotes a heading with the line below it', () => {
+  const failures = new Failures([], 'full', 0);
+  for (const line of ['error for tree 1:', '  id 1 not found', 'more words']) failures.add(line, 0);
+  assert.equal(wordsOf(failures.toError('there', 1, true)), 'error for tree 1: id 1 not found');
 });
 
 it('deletes the least recently used caches, but none in use', async () => {

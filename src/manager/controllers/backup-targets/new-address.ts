@@ -14,8 +14,8 @@ import { nextEpoch } from '../volumes/core/adoption.ts';
 import { ended } from '../volumes/core/outcomes.ts';
 import { changeVolume, put } from '../volumes/core/records.ts';
 import type { ClusterArchive } from './archive.ts';
+import { missingBackups } from './missing-backups.ts';
 
-const READERS = 4;
 const NAMED_MAX = 5;
 
 function goodBackups(view: StateView, { id }: BackupTarget): VolumeBackup[] {
@@ -43,14 +43,9 @@ export async function tryAddress(
   const missing = (): VolumeBackup[] => goodBackups(view, after).filter(({ id }) => !found.has(id));
   // The second pass finds the backups that were made during the first.
   for (let pass = 0; pass < 2; pass++) {
-    const repositories = Map.groupBy(missing(), ({ path }) => path).entries();
-    const read = async (): Promise<void> => {
-      for (const [path, backups] of repositories) {
-        const snapshots = await archive.snapshots(after, path, signal);
-        for (const { id, snapshot } of backups) if (snapshots?.includes(snapshot)) found.add(id);
-      }
-    };
-    await Promise.all(Array.from({ length: READERS }, read));
+    const sought = missing();
+    const absent = await missingBackups(sought, (path) => archive.snapshots(after, path, signal));
+    for (const one of sought) if (!absent.has(one)) found.add(one.id);
   }
   const [newest] = missing().sort((a, b) => b.at - a.at);
   if (newest === undefined) return found;

@@ -118,8 +118,7 @@ function resetVolumes(view: StateView, nowMs: number): Action[] {
   const volumes = Array.from(view.all('managedVolume'), (volume) => {
     // The former cluster may have written data or copies under later epochs.
     const epoch = nextEpoch([volume], nowMs);
-    // Their backups stay, but a restore never writes to a path of a new machine by itself.
-    const isLeft = volume.removed ?? volume.isHostPath ?? isOptedOut(view, volume);
+    const isLeft = isLeftBehind(view, volume);
     const { awaitsRecovery: _awaited, recovered: _earlier, ...rest } = volume;
     const isSaved = !isLeft && (restoredBackup(view, volume) ?? backupsOf(view, volume.id)[0]) !== undefined;
     return put('managedVolume', {
@@ -135,6 +134,11 @@ function resetVolumes(view: StateView, nowMs: number): Action[] {
     });
   });
   return [...volumes, ...Array.from(view.all('volumeOperation'), (one) => remove('volumeOperation', one))];
+}
+
+/** Its backups stay, and are not restored. A restore never writes to a path of a new machine by itself. */
+export function isLeftBehind(view: StateView, volume: ManagedVolume): boolean {
+  return volume.removed ?? volume.isHostPath ?? isOptedOut(view, volume);
 }
 
 function isOptedOut(view: StateView, { name }: { readonly name: string }): boolean {
@@ -252,7 +256,7 @@ function dataNotes(view: StateView): string[] {
     .filter((one) => one.abandoned !== true && !isAwaited(view, one))
     .map(
       (one) =>
-        `volume ${volumeName(one)} of node ${one.removedFrom} has no backup, so its tasks wait; ${abandonAdvice([volumeArgument(view, { name: volumeName(one), nodeId: one.nodeId })])}`,
+        `volume ${volumeName(one)} of node ${one.removedFrom} has no backup, so any task that needs it waits; ${abandonAdvice([volumeArgument(view, { name: volumeName(one), nodeId: one.nodeId })])}`,
     );
   const images = [...view.all('image')]
     .filter(({ holders }) => holders.length === 0)

@@ -67,10 +67,10 @@ async function examine(
   volume: ManagedVolume,
   backups: Backups,
   reading: Reading,
+  // A scheduled check ends with its node, so that it delays no failover.
+  reader = reading === 'all' ? readerOf(run.view, volume) : volume.nodeId,
 ): Promise<Verdict> {
   const [{ view }, [newest]] = [run, backups];
-  // A scheduled check ends with its node, so that it delays no failover.
-  const reader = reading === 'all' ? readerOf(view, volume) : volume.nodeId;
   if (reader === undefined) throw failedPrecondition('no node is available to read the backups');
   const isOwner = reader === volume.nodeId;
   try {
@@ -107,12 +107,14 @@ export async function withHealing<T>(
   }
 }
 
-async function leaveIfDamaged(run: Run, volume: ManagedVolume, place: Place, error: unknown): Promise<void> {
-  const [backups] = byRepository(
-    backupsOf(run.view, volume.id).filter(
-      ({ target, path }) => target === place.target && path === place.path,
-    ),
+function backupsAt({ view }: Run, volumeId: string, place: Place): Backups | undefined {
+  return byRepository(backupsOf(view, volumeId)).find(
+    ([{ target, path }]) => target === place.target && path === place.path,
   );
+}
+
+async function leaveIfDamaged(run: Run, volume: ManagedVolume, place: Place, error: unknown): Promise<void> {
+  const backups = backupsAt(run, volume.id, place);
   // A target that spoils every new repository must not get another with each retry.
   if (backups === undefined && volume.failures.backup !== undefined && run.operation.cause !== 'user') return;
   const found = backups && (await examine(run, volume, backups, 'none').catch(() => undefined));
@@ -128,9 +130,21 @@ async function leaveIfDamaged(run: Run, volume: ManagedVolume, place: Place, err
   ]);
 }
 
-/** Records that reading a backup has found it damaged. */
-export async function recordDamage(run: Run, backup: VolumeBackup, damage: string): Promise<void> {
+/** Records the damage that a restore to `volume` has met. No later backup looks into that repository again. */
+export async function recordDamage(
+  run: Run,
+  volume: ManagedVolume,
+  backup: VolumeBackup,
+  damage: string,
+): Promise<void> {
   await run.write(() => damageActions(run, backup, { damage, lost: [backup] }));
+  const [{ cause, toNode }, backups] = [run.operation, backupsAt(run, backup.volumeId, backup)];
+  // A recovery tries each unmarked backup in turn, and a check may mark some that can be restored.
+  if (cause === 'recovery' || !backups?.some(({ verified }) => !verified?.error)) return;
+  // An older node would read all data.
+  if (clusterLevel(run.view) < LEVEL_0_4) return;
+  const found = await examine(run, volume, backups, 'none', toNode).catch(() => undefined);
+  if (found?.damage) await run.write(() => marks(run, found.lost, found.damage));
 }
 
 function damageActions(

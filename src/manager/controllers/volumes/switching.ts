@@ -85,7 +85,7 @@ export async function restore(run: Run): Promise<void> {
     for (const one of taken)
       await stage(run, one, run.repository(one.capture)).catch(async (error: unknown) => {
         if (!hasCode(error, 'CORRUPT')) throw error;
-        await recordDamage(run, one.capture, errorMessage(error));
+        await recordDamage(run, one.volume, one.capture, errorMessage(error));
         const source = view.get('managedVolume', one.capture.volumeId) ?? one.volume;
         throw new SwarmdError(
           'CORRUPT',

@@ -111,7 +111,9 @@ export class Failures {
     // If it is interrupted while it loads a key, restic reports a wrong password.
     const exit = this.isHopeless ? EXIT_UNAVAILABLE : status;
     const said = this.#lines.join('; ') || `it ended with ${exit}`;
-    const details = { exit, said: this.#lines[0] ?? said, isWrongKey: exit === EXIT_WRONG_PASSWORD };
+    // A heading says nothing without the line below it.
+    const first = this.#lines.slice(0, this.#lines[0]?.endsWith(':') ? 2 : 1).join(' ');
+    const details = { exit, said: first || said, isWrongKey: exit === EXIT_WRONG_PASSWORD };
     const error = (code: ErrorCode, text: string): SwarmdError =>
       new SwarmdError(code, `${name}: ${text}`, { details });
     if (exit === EXIT_REFUSED) return new SwarmdError('FAILED_PRECONDITION', said);

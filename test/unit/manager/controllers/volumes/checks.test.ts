@@ -40,6 +40,24 @@ for (const mode of ['pause', 'stop'] as const)
       );
   });
 
+for (const as of [undefined, 'other'])
+  test(`a restore to ${as ?? 'data'} that meets damage marks the other backups that are lost`, async () => {
+    const rig = await VolumeRig.start(undefined, ['data']);
+    rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+    for (const isLost of [false, true, true]) {
+      await rig.run(BACKUP);
+      if (isLost) loseNewest(rig, 'data');
+    }
+    rig.nodes.before = (_node, { step }) => {
+      if (step === 'stage') throw new SwarmdError('CORRUPT', 'it is damaged');
+    };
+    assert.match((await rig.run({ kind: 'restore', name: 'data', as })).error, /it is damaged/);
+    assert.deepEqual(
+      rig.backups().map(({ verified }) => Boolean(verified?.error)),
+      [true, true, false],
+    );
+  });
+
 test('each day reads the next part, and a target that is away marks nothing as damaged', async () => {
   const rig = await VolumeRig.start(undefined, ['data']);
   await rig.run(BACKUP);

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withoutFormerMachines } from '../../../../../src/manager/controllers/backup-targets/recovery.ts';
+import { missingBackupNotes } from '../../../../../src/manager/controllers/backup-targets/missing-backups.ts';
+import { volumeConditions } from '../../../../../src/manager/state/volume-conditions.ts';
 import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 import { SwarmdError } from '../../../../../src/base/errors.ts';
 import { deriveEvents } from '../../../../../src/manager/records/events/core/derive.ts';
@@ -114,6 +116,30 @@ for (const name of ['data', 'wal'])
       assert.equal(/not restored from its newest backup/.test(notes), isKnown);
       assert.equal(alertsOf(rig).filter((text) => /from an earlier backup/.test(text)).length, 2);
     });
+
+function hintOf(rig: VolumeRig): string {
+  return volumeConditions(rig.view, rig.volume(), 0)[0]?.hint ?? '';
+}
+
+test('a recovery names the backups that the target lacks, and the way to go on without them', async () => {
+  const rig = await backedUpTwice();
+  const notes = (absent?: null): Promise<string[]> =>
+    missingBackupNotes(rig.view, 'offsite', (path) =>
+      Promise.resolve(rig.nodes.remotes.get(`/backups/${path}`)?.keys().toArray() ?? absent),
+    );
+  assert.deepEqual(await notes(null), []);
+  rig.nodes.remotes.delete(`/backups/${rig.backups()[0]?.path}`);
+  assert.deepEqual(await notes(), [], 'no answer is no loss');
+  assert.match((await notes(null)).join('\n'), /^the target lacks the backup of volume data .*$/);
+  await recover(rig);
+  assert.match(hintOf(rig), /shows the error; the recovery keeps trying; .*"swarmd volume abandon data"/);
+});
+
+test('a lost volume without a backup or a copy names "volume abandon"', async () => {
+  const rig = await VolumeRig.start({ backup });
+  await recover(rig);
+  assert.match(hintOf(rig), /^bring the machine back; .*"swarmd volume abandon data"$/);
+});
 
 async function removeService(rig: VolumeRig): Promise<void> {
   rig.cluster.remove();
