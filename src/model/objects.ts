@@ -349,6 +349,12 @@ export interface PortMapping {
   readonly hostPort: number;
 }
 
+export interface ContainerPath {
+  readonly path: string;
+  /** Absent for the main container. */
+  readonly sidecar?: string;
+}
+
 export interface ContainerStatus {
   readonly containerId: string;
   readonly pid: number;
@@ -357,8 +363,8 @@ export interface ContainerStatus {
   readonly hostname?: string;
   /** It mounts anonymous volumes that the next task of its slot takes over. */
   readonly hasLastingVolumes?: true;
-  /** The paths at which a `VOLUME` of its image hides a part of another mount, and ends with the task. */
-  readonly hiddenPaths?: readonly string[];
+  /** Each `VOLUME` of its image, or of a sidecar's, at which the spec mounts nothing. */
+  readonly imageVolumes?: readonly ContainerPath[];
   /** `task.control` has paused it. The short pause of a backup is not reported. */
   readonly paused?: true;
 }

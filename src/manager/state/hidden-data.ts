@@ -1,25 +1,37 @@
-/** The parts of listed data that an image's `VOLUME` hides, as the nodes report them. */
-import { isLive } from '../../model/task-state.ts';
+/** The data in anonymous volumes that end with their task. Only the nodes know those of an image. */
+import { isLive, keepsRunning } from '../../model/task-state.ts';
 import { asVolumes } from '../../model/volumes/directories.ts';
-import { mountAbove } from '../../model/volumes/hidden-paths.ts';
-import { isNamedVolume } from '../../model/volumes/mounts.ts';
+import { mountAbove, type TransientVolume } from '../../model/volumes/hidden-paths.ts';
+import { classifyMount, isNamedVolume } from '../../model/volumes/mounts.ts';
 import { mountSource } from '../../model/volumes/policy-rules.ts';
 import { expandTemplate, taskTemplateData } from '../../model/task-template.ts';
-import type { Task } from '../../model/objects.ts';
-import type { DataItem } from './data-list.ts';
+import type { ContainerPath, Task } from '../../model/objects.ts';
+import { earlySidecars, isPod, podContainers, sharedMount } from '../../model/pod.ts';
+import type { Mount, TaskSpec } from '../../model/spec.ts';
+import { isOneOff } from '../../model/stack/one-off.ts';
+import { isJob } from '../../model/workload/service-mode.ts';
+import { traitsOf } from '../../model/workload/traits.ts';
+import { type DataItem, listData } from './data-list.ts';
 import { isMountedAs } from './mount-policies.ts';
 import type { StateView } from './view.ts';
 
-export interface HiddenPart {
+export interface HiddenPart extends ContainerPath {
   readonly taskId: string;
-  /** In the container. */
-  readonly path: string;
 }
 
-function isBelow(view: StateView, task: Task, path: string, name: string): boolean {
+function mountsOf(spec: TaskSpec, sidecar: string | undefined): readonly Mount[] {
+  if (sidecar === undefined) return spec.container.mounts;
+  const { mounts = [] } = podContainers(spec).find(({ name }) => name === sidecar)?.container ?? {};
+  return mounts.map((own) => {
+    const shared = sharedMount(own, spec.container);
+    return shared?.source ? shared : own;
+  });
+}
+
+function isBelow(view: StateView, task: Task, { path, sidecar }: ContainerPath, name: string): boolean {
   const [service, node] = [view.get('service', task.serviceId), view.get('node', task.nodeId)];
-  const mount = mountAbove(asVolumes(task.spec).container.mounts, path);
-  if (!service || !node || !mount) return false;
+  const mount = mountAbove(mountsOf(asVolumes(task.spec), sidecar), path);
+  if (!service || !node || !mount || mount.readOnly) return false;
   if (!isNamedVolume(mount)) return isMountedAs(service, mountSource(service.spec, mount), name);
   const source = expandTemplate(mount.source ?? '', taskTemplateData(task, node.description));
   return source.ok && source.value === name;
@@ -28,11 +40,59 @@ function isBelow(view: StateView, task: Task, path: string, name: string): boole
 export function hiddenParts(view: StateView, { name, nodeId, serviceIds }: DataItem): HiddenPart[] {
   return [...view.tasksOfNode(nodeId)]
     .filter(
-      (task) => task.status.container?.hiddenPaths && isLive(task) && serviceIds.includes(task.serviceId),
+      (task) => task.status.container?.imageVolumes && isLive(task) && serviceIds.includes(task.serviceId),
     )
     .flatMap((task) =>
-      (task.status.container?.hiddenPaths ?? [])
-        .filter((path) => isBelow(view, task, path, name))
-        .map((path) => ({ taskId: task.id, path })),
+      (task.status.container?.imageVolumes ?? [])
+        .filter((one) => isBelow(view, task, one, name))
+        .map((one) => ({ ...one, taskId: task.id })),
     );
+}
+
+function isTransient(mount: Mount): boolean {
+  const { kind, locality, isWritten } = classifyMount(mount);
+  return kind === 'anonymous' && locality === 'node' && isWritten && !mount.volume?.driverOptions?.['device'];
+}
+
+/** The anonymous volumes that the spec itself asks for. A shared one counts once. */
+function declaredPaths(spec: TaskSpec): ContainerPath[] {
+  const own = spec.container.mounts.filter(isTransient);
+  const ofSidecars = [...earlySidecars(spec), ...(spec.sidecars ?? [])].flatMap(({ name }) =>
+    mountsOf(spec, name)
+      .filter((one) => isTransient(one) && !own.includes(sharedMount(one, spec.container) ?? one))
+      .map(({ target }) => ({ path: target, sidecar: name })),
+  );
+  return [...own.map(({ target }) => ({ path: target })), ...ofSidecars];
+}
+
+/**
+ * None in a cluster that takes no backups. It omits the {@link hiddenParts}, which go with the data above them.
+ * @param shown gives a spec as the caller may see it.
+ */
+export function transientVolumes(
+  view: StateView,
+  shown: (spec: TaskSpec) => TaskSpec = (spec) => spec,
+): TransientVolume[] {
+  if (view.count('backupTarget') === 0) return [];
+  const dataOn = Map.groupBy(listData(view), ({ nodeId }): string => nodeId);
+  const isPart = (task: Task, place: ContainerPath): boolean =>
+    (dataOn.get(task.nodeId) ?? []).some(
+      ({ name, serviceIds }) => serviceIds.includes(task.serviceId) && isBelow(view, task, place, name),
+    );
+  return [...view.all('service')].flatMap(({ id, spec, pendingDelete }) => {
+    if (pendingDelete || isJob(spec) || isOneOff(spec)) return [];
+    const { keepsAnonymousVolumes } = traitsOf(spec);
+    const tasks = [...view.tasksOfService(id)].filter(
+      (task) => keepsRunning(task) && (!keepsAnonymousVolumes || isPod(task.spec)),
+    );
+    const specs = [...new Set(tasks.map((task) => task.spec))].filter((one) => declaredPaths(one).length > 0);
+    const places = [
+      ...specs.flatMap((one) => declaredPaths(shown(one))),
+      ...tasks.flatMap(
+        (task) => task.status.container?.imageVolumes?.filter((one) => !isPart(task, one)) ?? [],
+      ),
+    ];
+    const distinct = new Map(places.map((one) => [`${one.sidecar ?? ''} ${one.path}`, one]));
+    return Array.from(distinct.values(), (one) => ({ ...one, serviceId: id, service: spec.name }));
+  });
 }

@@ -8,7 +8,7 @@ import { volumeArgument } from './volume-commands.ts';
 import { defaultTarget, policyOf } from './volume-policy.ts';
 import { isOfSystem } from '../../model/volumes/directories.ts';
 import { hiddenParts } from './hidden-data.ts';
-import { hiddenRemedy, hiddenText } from '../../model/volumes/hidden-paths.ts';
+import { hiddenText, mountRemedy } from '../../model/volumes/hidden-paths.ts';
 import { awaitingData, driverData, type LeftData, recordedData } from './unlisted-data.ts';
 
 /** Null if a policy covers the data. That its backups are late or fail is a condition of the volume. */
@@ -18,7 +18,7 @@ export function whyUnprotected(view: StateView, data: DataItem): Unprotected | n
   const hidden = noBackup ? [] : hiddenParts(view, data);
   if (hidden.length > 0) {
     // Each is named, because the first new mount deletes the files of all.
-    const remedies = hidden.map(({ path, taskId }) => `${hiddenText(path)}: ${hiddenRemedy(path, taskId)}`);
+    const remedies = hidden.map((one) => `${hiddenText(one)}: ${mountRemedy([one], one.taskId)}`);
     return { nodeId, reason: 'Hidden', remedy: remedies.join('; ') };
   }
   if ((backup?.schedule ?? copies) !== undefined || view.get('node', nodeId) === undefined) return null;

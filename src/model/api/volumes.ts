@@ -1,4 +1,5 @@
 /** The methods of volumes and their data. */
+import type { TransientVolume } from '../volumes/hidden-paths.ts';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../base/feature-level.ts';
 import type { VolumeView } from '../resource-api.ts';
 import type { InventoryQuery, StackInventory } from '../stack/project.ts';
@@ -34,7 +35,7 @@ export const volumeContracts = {
     /** Those that services mount come first. `total` counts those beyond the limit too. */
     'volume.list': onManager<
       { name: string | null; allNodes?: boolean },
-      { volumes: VolumeView[]; total: number }
+      { volumes: VolumeView[]; total: number; transient?: TransientVolume[] }
     >('viewer', 'read'),
     /** Omits what the nodes cannot measure in time. */
     'volume.measure': onLeader<{ name: string | null }, VolumeSize[]>('viewer', 'read', {

@@ -156,6 +156,8 @@ export interface ManagedVolume {
   readonly keptBackup?: string;
   /** Its last restore chose this backup over its others, of which the newest had `index`. */
   readonly restoredFrom?: { readonly backupId: string; readonly index: number };
+  /** When its last restore gave it another volume's data, and the `index` of its own newest backup then. */
+  readonly imported?: { readonly at: number; readonly index: number };
   /** When all its files were last replaced, and when that last raised an alert. `keptAs` has its copy from before the alert. */
   readonly refill?: { readonly at: number; readonly alertedAt: number; readonly keptAs?: string };
   /** A person has accepted that all its files get replaced. */
@@ -218,6 +220,8 @@ export interface VolumeBackup extends Capture {
   readonly isManual?: true;
   /** It was made because nothing mounted the volume any longer, which damage may have led to. */
   readonly isFinal?: true;
+  /** It was made because a restore gave the volume another's data, which may have been a mistake. */
+  readonly followsImport?: true;
   /** It was made under the default target's `keep`, which expires no other backups. */
   readonly hasDefaultKeep?: true;
   /** The paths that it omits. */

@@ -10,7 +10,7 @@ import { type MemberRun, type MemberStatus, outlastsEngine } from '../../model/p
 import { RESTART_NOTICE_MS } from '../../model/status/restarts.ts';
 import type { PodShape, RunHistory, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
-import { hasSucceeded, holderOf, type MemberStates, memberTitle } from './pod.ts';
+import { hasSucceeded, holderOf, type MemberStates, memberTitle, withSidecarVolumes } from './pod.ts';
 import { PAUSE } from '../../model/workload/member-id.ts';
 
 /** The kubelet's back-off. */
@@ -229,7 +229,7 @@ function baseOf(shape: PodShape, states: MemberStates): Omit<RuntimeTaskState, '
   const { ports = [], networks, namespacePath } = holder ?? {};
   return {
     taskId: shape.taskId,
-    container,
+    container: withSidecarVolumes(shape, states, container),
     ports,
     error: '',
     ...(mounts && { mounts }),

@@ -10,10 +10,11 @@
 import { compact } from '../../base/compact.ts';
 import { defaultContainerSpec } from '../../model/defaults.ts';
 import type { TaskId } from '../../model/ids.ts';
-import type { Task } from '../../model/objects.ts';
+import type { ContainerStatus, Task } from '../../model/objects.ts';
 import { barePath, earlySidecars, isPod, sharedMount } from '../../model/pod.ts';
 import type { ContainerSpec, Mount, PodContainer, TaskSpec } from '../../model/spec.ts';
 import { isOneOff } from '../../model/stack/one-off.ts';
+import { IMAGE_VOLUMES_MAX } from '../../model/volumes/hidden-paths.ts';
 import { memberId, PAUSE } from '../../model/workload/member-id.ts';
 import { withVolumeSettings } from '../../model/workload/volumes.ts';
 import type { PodPlace, PodShape, RuntimeTaskState } from '../types.ts';
@@ -271,7 +272,8 @@ function mainOf(shape: PodShape, states: MemberStates): RuntimeTaskState {
   if (main !== undefined) {
     const { networks: _, ...own } = main;
     const { ports = [], networks } = holder ?? {};
-    return { ...own, ports, ...(networks === undefined ? {} : { networks }) };
+    const container = withSidecarVolumes(shape, states, own.container);
+    return { ...own, container, ports, ...(networks === undefined ? {} : { networks }) };
   }
   // The worker stopped after creating the holder and before creating the main container.
   if (holder?.phase === 'created' && states.size === 1) return { ...holder, taskId };
@@ -284,6 +286,19 @@ function mainOf(shape: PodShape, states: MemberStates): RuntimeTaskState {
     main: 'missing',
     error: 'its main container was removed by another program',
   };
+}
+
+/** The managers get only the main container's status. */
+export function withSidecarVolumes(
+  shape: PodShape,
+  states: MemberStates,
+  main: ContainerStatus,
+): ContainerStatus {
+  const added = sidecarsOf(shape).flatMap((sidecar) =>
+    (states.get(sidecar)?.container.imageVolumes ?? []).map(({ path }) => ({ path, sidecar })),
+  );
+  if (added.length === 0) return main;
+  return { ...main, imageVolumes: [...(main.imageVolumes ?? []), ...added].slice(0, IMAGE_VOLUMES_MAX) };
 }
 
 function isComplete(shape: PodShape, states: MemberStates): boolean {

@@ -256,6 +256,7 @@ function differs(a: TaskStatus, b: TaskStatus): boolean {
       announcesVolumes(one),
       container?.containerId,
       container?.hostname,
+      container?.imageVolumes,
       members,
     ];
   };

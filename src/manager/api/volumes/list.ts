@@ -25,6 +25,7 @@ import { lastNodeOf } from '../../state/anonymous-volumes.ts';
 import { recordedHome } from '../../state/anonymous-records.ts';
 import { mountKey } from '../../state/volume-holds.ts';
 import { asVolumes, directoryAmong } from '../../../model/volumes/directories.ts';
+import { transientVolumes } from '../../state/hidden-data.ts';
 import { listData } from '../../state/data-list.ts';
 import { compact } from '../../../base/compact.ts';
 import { maskTaskSpec } from '../../../model/access/masks.ts';
@@ -185,5 +186,9 @@ export function listVolumes(
     nodeIds: [...nodes].slice(0, allNodes ? undefined : LISTED_HOLDERS_MAX),
     nodes: nodes.size,
   }));
-  return { volumes, total: all.size };
+  const mask = caller.role === 'viewer' ? maskTaskSpec : undefined;
+  const transient = (only === null ? transientVolumes(view, mask) : [])
+    .filter(({ serviceId }) => isOwn(view.get('service', serviceId)))
+    .slice(0, LISTED_VOLUMES_MAX);
+  return { volumes, total: all.size, ...(transient.length > 0 && { transient }) };
 }

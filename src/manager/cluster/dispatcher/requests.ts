@@ -13,6 +13,7 @@ import { REPORTED_PORTS_MAX } from '../../../model/network/expose.ts';
 import type { MemberRun, MemberStatus } from '../../../model/pod.ts';
 import type { NodeId, TaskId } from '../../../model/ids.ts';
 import type {
+  ContainerPath,
   ContainerStatus,
   NodeDescription,
   NodeVolumes,
@@ -31,7 +32,7 @@ import { type OverlayReport, PATH_KINDS } from '../../../model/network/overlay-r
 import { storedStatus } from '../../../model/status/texts.ts';
 import { SLOWNESS_KINDS } from '../../../model/status/slowness.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
-import { HIDDEN_PATHS_MAX } from '../../../model/volumes/hidden-paths.ts';
+import { IMAGE_VOLUMES_MAX } from '../../../model/volumes/hidden-paths.ts';
 
 /** Characters kept of a status message or error; the task's logs have the rest. */
 const STATUS_TEXT_MAX = 1_024;
@@ -168,13 +169,15 @@ const workerStates = (Object.keys(taskStateOwner) as TaskState[]).filter(
   (state) => taskStateOwner[state] === 'worker',
 );
 
+const containerPath = openObject<ContainerPath>({ path: text, sidecar: ifValid(text) }).overwrite(compact);
+
 const containerStatus = openObject<ContainerStatus>({
   containerId: text,
   pid: amount,
   exitCode: ifValid(z.int()),
   hostname: ifValid(text),
   hasLastingVolumes: ifValid(z.literal(true)),
-  hiddenPaths: ifValid(z.array(text).max(HIDDEN_PATHS_MAX)),
+  imageVolumes: ifValid(z.array(containerPath).max(IMAGE_VOLUMES_MAX)),
   paused: ifValid(z.literal(true)),
 });
 
@@ -258,8 +261,9 @@ export function statusAtLevel(reported: TaskStatus, level: number): TaskStatus {
   if (level >= LEVEL_0_4) return reported;
   const { startedAt: _at, exposedPorts: _ports, ...known } = reported;
   if (known.container === undefined) return known;
-  // The host name stays: the managers need it as soon as the level rises, and may get no further report.
-  const { paused: _, hiddenPaths: _hidden, ...container } = known.container;
+  // The host name and the image's volumes stay: the managers need them as soon as the level rises, and may
+  // get no further report.
+  const { paused: _, ...container } = known.container;
   return { ...known, container };
 }
 

@@ -13,7 +13,7 @@ import { sharedMounts } from './shared.ts';
 import { HEALTH_RETRIES } from '../../core/health.ts';
 import { lastLines } from '../../core/probes.ts';
 import { shapeOfContainer } from './ownership.ts';
-import { hiddenPathsOf } from './hidden-paths.ts';
+import { imageVolumesOf } from './hidden-paths.ts';
 
 /** Whether the container has processes. */
 export function isUp({ State }: Dockerode.ContainerInspectInfo): boolean {
@@ -26,13 +26,13 @@ export function taskState(
   wasPaused = false,
 ): RuntimeTaskState {
   const { State } = info;
-  const hiddenPaths = hiddenPathsOf(info);
+  const imageVolumes = imageVolumesOf(info);
   const container = {
     containerId: info.Id,
     pid: State.Pid,
     ...hostnameOf(info),
     ...lastingOf(info),
-    ...(hiddenPaths.length > 0 && { hiddenPaths }),
+    ...(imageVolumes.length > 0 && { imageVolumes }),
   };
   const mounts = sharedMounts(info);
   const pod = podOf(info);

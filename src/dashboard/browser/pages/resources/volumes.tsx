@@ -1,15 +1,17 @@
 /** The list of named volumes, and the page of one. */
 import type { JSX } from 'preact';
+import { counted } from '../../../../base/counted.ts';
 import { hasCode } from '../../../../base/errors.ts';
 import type { ApiResult } from '../../../../model/api.ts';
 import type { NodeSummary } from '../../../../model/summary/api.ts';
 import type { VolumeView } from '../../../../model/resource-api.ts';
+import { transientWarning } from '../../../../model/volumes/hidden-paths.ts';
 import { call } from '../../api/client.ts';
 import { type Query, useQuery, useRead, useTopic } from '../../api/query.ts';
 import { useServiceChanges } from './service-changes.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useNow, useParameter } from '../../app/location.ts';
-import { bytesText } from '../../ui/format.ts';
+import { bytesText, sentence } from '../../ui/format.ts';
 import { Field } from '../../ui/form.tsx';
 import { Card, Page } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
@@ -69,10 +71,22 @@ export function UnprotectedData({
   readonly stack: string;
   readonly services: readonly { readonly id: string }[];
 }): JSX.Element {
-  const { all } = useVolumes(null, false);
+  const { query, all } = useVolumes(null, false);
+  const transient =
+    query.data?.transient?.filter((one) => services.some(({ id }) => id === one.serviceId)) ?? [];
+  const { message, remedy } = transientWarning(transient);
   const isOwn = (one: NodeVolume): boolean =>
     unprotectedOf(one)?.stack === stack || services.some(({ id }) => one.volume.serviceIds.includes(id));
-  return <UnprotectedNotices all={all.filter(isOwn)} />;
+  return (
+    <>
+      <UnprotectedNotices all={all.filter(isOwn)} />
+      {transient.length > 0 && (
+        <Notice severity="troubled" title={counted(transient.length, 'unprotected anonymous volume')}>
+          {sentence(message)} {sentence(remedy)}
+        </Notice>
+      )}
+    </>
+  );
 }
 
 const isUnused = ({ serviceIds }: VolumeView): boolean => serviceIds.length === 0;

@@ -4,6 +4,7 @@ import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../m
 import { clusterLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import { awaitsDefault, usesDefaultKeep, ownBackup } from '../../../state/volume-policy.ts';
+import { unsavedImportAt } from './restored.ts';
 
 /** They apply at any target, and so also while none is the default. */
 export function excludedPaths(view: StateView, volume: ManagedVolume): readonly string[] {
@@ -19,7 +20,7 @@ export function backupMarks(
   view: StateView,
   { cause, target, partOf }: VolumeOperation,
   volume: ManagedVolume,
-): Pick<VolumeBackup, 'isManual' | 'isFinal' | 'hasDefaultKeep' | 'excluded'> {
+): Pick<VolumeBackup, 'isManual' | 'isFinal' | 'followsImport' | 'hasDefaultKeep' | 'excluded'> {
   if (clusterLevel(view) < LEVEL_0_4) return {};
   const excluded = canExclude(view, volume) ? excludedPaths(view, volume) : [];
   return {
@@ -28,6 +29,7 @@ export function backupMarks(
     ...((usesDefaultKeep(view, volume) || (partOf !== undefined && awaitsDefault(view, volume, target))) && {
       hasDefaultKeep: true,
     }),
+    ...(cause === 'policy' && unsavedImportAt(view, volume, target) !== undefined && { followsImport: true }),
     ...(excluded.length > 0 && { excluded }),
   };
 }

@@ -18,6 +18,7 @@ import type { VolumeRequest } from './requests.ts';
 import { policyOf, captureOf, policyStart, dataAt } from '../../../state/volume-policy.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import { awaitsHeir } from '../../../planning/volumes/heirs.ts';
+import { unsavedImportAt } from './restored.ts';
 import { finalBackupAt } from './final-backup.ts';
 
 /** The delay after a failure. It doubles with each further one. */
@@ -122,8 +123,8 @@ function backupDueAt(view: StateView, volume: ManagedVolume, policy: EffectiveBa
   const isFirst =
     policy.isDefault && (last?.at ?? -Infinity) < startAt - SKEW_MS && startAt <= nowMs + SKEW_MS;
   const scheduledAt = after(isFirst ? startAt : (last?.at ?? startAt));
-  const dueAt =
-    isFirst && capture().mode !== 'stop' ? Math.min(scheduledAt, startAt + FIRST_BACKUP_MS) : scheduledAt;
+  const firstAt = isFirst && capture().mode !== 'stop' ? startAt + FIRST_BACKUP_MS : Infinity;
+  const dueAt = Math.min(scheduledAt, firstAt, importDueAt(view, volume, policy.to, nowMs));
   const { at = 0, count = 1, exceededPauseMs } = volume.failures.backup ?? {};
   // Each further attempt would freeze the application for the whole pause again.
   const isInVain =
@@ -131,6 +132,15 @@ function backupDueAt(view: StateView, volume: ManagedVolume, policy: EffectiveBa
     exceededPauseMs !== undefined &&
     deepEqual(capture(), { mode: 'pause', maxPauseMs: exceededPauseMs });
   return Math.max(dueAt, retryAt(view, volume, 'backup', nowMs), isInVain ? after(at) : -Infinity);
+}
+
+/** Until this backup, a recovery would bring back the data that a restore has replaced with another volume's. */
+function importDueAt(view: StateView, volume: ManagedVolume, target: string, nowMs: number): number {
+  const at = unsavedImportAt(view, volume, target);
+  if (at === undefined) return Infinity;
+  // With no backup of replaced data, it is not worth an outage.
+  if (!lastGoodBackup(view, volume.id) && groupCapture(view, volume).mode === 'stop') return Infinity;
+  return isDue(at, FIRST_BACKUP_MS, nowMs) ? -Infinity : at + FIRST_BACKUP_MS;
 }
 
 function groupCapture(view: StateView, { name, nodeId }: ManagedVolume): CapturePolicy {

@@ -39,7 +39,7 @@ import { currentHolder } from '../../../state/volume-index.ts';
 import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import { clusterLevel } from '../../../state/feature-levels.ts';
 import { isHome } from '../../../../model/volumes/directories.ts';
-import { planSavingChoice, restoredFrom } from './restored.ts';
+import { imported, planSavingChoice, restoredFrom } from './restored.ts';
 
 const NOTES_MAX = 32;
 
@@ -303,6 +303,7 @@ function settled(
     removed: _back,
     awaitsRecovery: _awaited,
     restoredFrom: _earlier,
+    imported: _former,
     recovered,
     refill,
     ...volume
@@ -328,7 +329,10 @@ function settled(
   return {
     ...volume,
     ...(operation.kind !== 'restore' && compact({ refill })),
-    ...compact({ restoredFrom: restoredFrom(view, operation, before) }),
+    ...compact({
+      restoredFrom: restoredFrom(view, operation, before),
+      imported: imported(view, operation, before, nowMs),
+    }),
     ...(operation.fromNode === operation.toNode && compact({ recovered })),
     ...(recovered && operation.cause === 'recovery' && { recovered: { ...recovered, at: nowMs } }),
     copies,

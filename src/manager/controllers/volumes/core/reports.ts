@@ -21,6 +21,8 @@ import {
 } from '../../../state/volume-conditions.ts';
 import { namedRecords } from '../../../state/volume-locations.ts';
 import { policyOf } from '../../../state/volume-policy.ts';
+import { transientWarning } from '../../../../model/volumes/hidden-paths.ts';
+import { transientVolumes } from '../../../state/hidden-data.ts';
 import { listData } from '../../../state/data-list.ts';
 import { whyUnprotected, unlistedGaps } from '../../../state/unprotected-data.ts';
 
@@ -86,6 +88,8 @@ export function dataChecks(view: StateView, nowMs: number): Check[] {
     }),
   );
   checks.push(...unprotectedChecks(view));
+  const transient = transientVolumes(view);
+  if (transient.length > 0) checks.push({ id, status: 'warning', ...transientWarning(transient, NAMED_MAX) });
   if (risks.length === 0 || checks.length > 0) return checks;
   return [{ id, status: 'ok', message: 'no scheduled backup or standby copy is overdue', remedy: '' }];
 }

@@ -44,9 +44,9 @@ function keptBackups(view: StateView, volume: ManagedVolume): VolumeBackup[] {
   const complete = good.filter(({ preBackup }) => preBackup !== 'skipped');
   // A manual backup after a bad migration must not replace that of the night before.
   const scheduled = schedule === undefined ? [] : complete.filter(({ isManual }) => !isManual);
-  // Nor must a final one, since people take down what is broken.
+  // Nor must a final one, since people take down what is broken, or one of another volume's data.
   const covered = [ruled, good, complete, scheduled]
-    .flatMap((backups) => [backups, backups.filter(({ isFinal }) => !isFinal)])
+    .flatMap((backups) => [backups, backups.filter((one) => !one.isFinal && !one.followsImport)])
     .flatMap((backups) => [...retained(backups, keep)]);
   const kept = new Set([
     ...covered,

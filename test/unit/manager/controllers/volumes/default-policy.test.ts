@@ -321,8 +321,9 @@ test("a volume is unprotected while an image's VOLUME hides a part of it", async
     /for a part of data; the image's VOLUME .*"swarmd cp \S+\/pg \."/,
   );
   assert.deepEqual(statuses(rig), { cache: '', data: 'unprotected' });
+  assert.equal(findings(rig).length, 1);
   assert.equal(observe(`${target}/pg`, [`${target}/pg`]), '');
-  assert.equal(observe(`${target}-other`, []), '');
+  assert.match(observe(`${target}-other`, []), /^these anonymous volumes .*: \S+-other of svc; /);
 });
 
 for (const keep of [{ last: 1 }, { daily: 7 }])

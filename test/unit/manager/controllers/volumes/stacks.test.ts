@@ -4,6 +4,8 @@ import { test } from 'node:test';
 import { failedPrecondition } from '../../../../../src/base/errors.ts';
 import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { put, remove } from '../../../../../src/manager/controllers/volumes/core/records.ts';
+import { recoveryBackup } from '../../../../../src/manager/controllers/volumes/core/lookup.ts';
+import { managedVolumesNamed } from '../../../../../src/manager/state/managed-volumes.ts';
 import type { Caller } from '../../../../../src/model/access/caller.ts';
 import type { ApiParams } from '../../../../../src/model/api.ts';
 import { localVolumes } from '../../../../../src/model/placement/local-volumes.ts';
@@ -412,4 +414,34 @@ test('a restore names a damaged backup, and all that a service has of its host',
   const { notes } = await site.call('stack.restore', { stack: 'shop', dryRun: true });
   assert.match(String(notes), /shop_db: its repository was found damaged/);
   assert.match(String(notes), /stay as they are: \/dev\/sda, \/dev\/sdb/);
+});
+
+test("a volume that got another's data is backed up once, soon, and keeps its scheduled backup", async () => {
+  const site = await afterBadRelease();
+  const { view, cluster } = site;
+  await site.release(5, 'own', 'staging');
+  const settings = { schedule: '0 3 29 2 *', keep: { last: 1 }, since: cluster.nowMs };
+  const [backup] = await site.listed();
+  cluster.apply([put('backupTarget', { ...view.all('backupTarget')[0], default: settings })]);
+  await site.pass(90_000, 6_000);
+  const ids = () => site.backups('staging_db').map(({ id }) => id);
+  const [scheduled = assert.fail()] = ids();
+  for (let round = 0; round < 2; round++) {
+    const [before] = ids();
+    await site.restore({ into: 'staging', backup });
+    site.changeLeader();
+    await site.pass(60_000, 6_000);
+    const [newest] = ids();
+    assert.notEqual(newest, before);
+    await site.pass(120_000, 6_000);
+    assert.deepEqual(ids(), [newest, scheduled]);
+    assert.equal(
+      recoveryBackup(view, managedVolumesNamed(view, 'staging_db')[0] ?? assert.fail())?.id,
+      newest,
+    );
+  }
+  const kept = ids();
+  await site.run({ kind: 'restore', name: 'staging_db', backupId: scheduled });
+  await site.pass(60_000, 6_000);
+  assert.deepEqual([ids(), site.running('staging')], [kept, 'db:5=own files:5=old web:5=']);
 });
