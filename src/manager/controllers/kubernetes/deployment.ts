@@ -53,6 +53,7 @@ import { requireTargets, withPolicy } from './claims/policies.ts';
 import { dependentClaims, objectRelease, remainderOf, withDeletions } from './claims/removal.ts';
 import { storesClaims } from '../../state/volume-claims.ts';
 import { withRollbackMark } from './claims/rollback.ts';
+import { protectionWarnings } from './claims/warnings.ts';
 
 export interface ObjectDeployment extends Deployment {
   /** Of the written objects, with their images as they name them. */
@@ -256,6 +257,12 @@ function prepareChange(
     return spec === undefined ? [] : { kind, namespace, name, spec };
   });
   const claimWarnings = objects.flatMap((one) => (written.has(one.id) && change.binder?.warnings(one)) || []);
+  claimWarnings.push(
+    ...protectionWarnings(
+      view,
+      next.filter(({ id }) => written.has(id)),
+    ),
+  );
   const derived = {
     workloads: workloads.sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1)),
     warnings,

@@ -35,6 +35,7 @@ import { isInUse, remainderOf, withDeletions } from './claims/removal.ts';
 import { requireTargets, withPolicy } from './claims/policies.ts';
 import { Report } from '../../../stacks/formats/report.ts';
 import type { StackWarning } from '../../../stacks/compose/yaml/reader.ts';
+import { protectionWarnings } from './claims/warnings.ts';
 
 interface Planned {
   readonly actions: readonly Action[];
@@ -233,6 +234,7 @@ function planChanges(context: StackContext, stack: string, changes: ObjectChange
     actions: [...removals.map(objectRemoval), ...stored],
     warnings: [
       ...textsOf(report.warnings),
+      ...protectionWarnings(view, checked),
       ...limits.map(
         ({ kind }) => `a ${kind} is stored, but not enforced; limit a stack with \`swarmd quota\``,
       ),

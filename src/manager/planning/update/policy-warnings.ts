@@ -48,15 +48,19 @@ function surplusWarnings(view: StateView, service: Service): string[] {
   return (service.spec.volumePolicies ?? []).flatMap((policy) => {
     const current = servicesWithPolicies(view).map(({ spec }) => spec);
     if (policy.backup === undefined || policyAtTarget(current, policy) !== undefined) return [];
-    if ((policy.backup.to ?? policy.backup.keep) === undefined) return [];
-    const { to, keep = DEFAULT_RETENTION } = effectiveBackup(view, policy.backup) ?? {};
-    const volumes = [...namesOf(service, policy.source)].flatMap((name) => liveVolumes(view, name));
-    return volumes.flatMap(({ id, name }) => {
-      const backups = backupsOf(view, id).filter(({ target }) => target === to);
-      const { size } = new Set([...retained(backups, keep), ...retainedManual(backups, keep)]);
-      if (size === backups.length) return [];
-      return `volume ${name} has ${backups.length} backups at ${to}, and "keep" covers ${size}; its next backup deletes the others`;
-    });
+    return surplusOf(view, namesOf(service, policy.source), policy.backup);
+  });
+}
+
+function surplusOf(view: StateView, names: Iterable<string>, backup: BackupPolicy): string[] {
+  if ((backup.to ?? backup.keep) === undefined) return [];
+  const { to, keep = DEFAULT_RETENTION } = effectiveBackup(view, backup) ?? {};
+  const volumes = [...names].flatMap((name) => liveVolumes(view, name));
+  return volumes.flatMap(({ id, name }) => {
+    const backups = backupsOf(view, id).filter(({ target }) => target === to);
+    const { size } = new Set([...retained(backups, keep), ...retainedManual(backups, keep)]);
+    if (size === backups.length) return [];
+    return `volume ${name} has ${backups.length} backups at ${to}, and "keep" covers ${size}; its next backup deletes the others`;
   });
 }
 
@@ -89,6 +93,36 @@ function optOutWarnings(view: StateView, service: Service): string[] {
     .map((name) => `volume ${name} ${ENDED}`);
 }
 
+function losses(policy: VolumePolicy, left: readonly VolumePolicy[], fallback?: VolumePolicy): string[] {
+  const ended = PROTECTIONS.flatMap(
+    (list) =>
+      list.find(
+        ([, of]) => of(policy) !== undefined && ![...left, ...(fallback ? [fallback] : [])].some(of),
+      )?.[0] ?? [],
+  );
+  if (fallback) ended.push(`falls back to the default policy of ${fallback.backup?.to}; its backups stay`);
+  return [...ended, ...left.flatMap((one) => weakenings(policy, one))].map(
+    (text) => `volume ${policy.source} ${text}`,
+  );
+}
+
+/** For the volume of a claim whose policy is about to change. */
+export function claimPolicyWarnings(view: StateView, stated: VolumePolicy): string[] {
+  const { source } = stated;
+  const before: VolumePolicy = policyOf(view, { name: source }) ?? { source };
+  const after = completed(view, stated);
+  const isTaken = defaultTarget(view) && before.backup && !(after.backup ?? after.noBackup);
+  const fallback = isTaken ? completed(view, { source, backup: {} }) : undefined;
+  const isUnchanged = fallback && !statedPolicy(view, { name: source })?.backup;
+  const lost = isUnchanged ? losses(before, [{ ...after, ...fallback }]) : losses(before, [after], fallback);
+  return [
+    ...lost.map((text) => text.replace('(x-', '(swarmd.')),
+    ...(stated.backup && before.backup?.to !== after.backup?.to
+      ? surplusOf(view, [source], stated.backup)
+      : []),
+  ];
+}
+
 /** For services that are about to be stored or removed. */
 export function policyWarnings(
   view: StateView,
@@ -112,16 +146,7 @@ export function policyWarnings(
     const fallback = left.some((one) => one.backup ?? one.noBackup)
       ? undefined
       : fallbackOf(view, services, policy);
-    const ended = PROTECTIONS.flatMap(
-      (list) =>
-        list.find(
-          ([, of]) => of(policy) !== undefined && ![...left, ...(fallback ? [fallback] : [])].some(of),
-        )?.[0] ?? [],
-    );
-    if (fallback) ended.push(`falls back to the default policy of ${fallback.backup?.to}; its backups stay`);
-    return [...ended, ...left.flatMap((one) => weakenings(policy, one))].map(
-      (text) => `volume ${policy.source} ${text}`,
-    );
+    return losses(policy, left, fallback);
   });
   return [...new Set(warnings), ...surplus];
 }

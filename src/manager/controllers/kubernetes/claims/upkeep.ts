@@ -97,7 +97,11 @@ function hasReplica(view: StateView, set: KubernetesObject, { name }: Kubernetes
 }
 
 /** A claim follows its template's policy, except in the annotations that someone has changed on the claim. */
-function asReplicaOf(view: StateView, set: KubernetesObject, claim: KubernetesObject): KubernetesObject {
+export function asReplicaOf(
+  view: StateView,
+  set: KubernetesObject,
+  claim: KubernetesObject,
+): KubernetesObject {
   const inherited = inheritedBy(view, set, claim);
   const scales =
     deletesClaims(set, 'whenScaled') &&

@@ -418,6 +418,35 @@ describe("a claim's policy", () => {
       assert.equal(kept(), stated);
     });
 
+  for (const [first, second, expected] of [
+    [keeping(30), keeping(3), /^keeps fewer backups \(last from 30 to 3\)[^,]*$/],
+    ['', keeping(3), /keeps fewer backups \(last from 20 to 3\)/],
+    [keeping(30), 'false', /^is no longer backed up \(swarmd.backup\)/],
+    ['', 'false', /^is no longer backed up \(swarmd.backup\)/],
+    [keeping(30), '', /^falls back to the default policy of a; its backups stay$/],
+    [keeping(3), keeping(30), /^$/],
+    ['false', '', /^$/],
+  ] as const)
+    test(`says what a change from "${first}" to "${second}" takes away`, async () => {
+      for (const way of ['template', 'files', 'data-db-0', 'own']) {
+        const site = new Site();
+        const target = { id: 'a', meta: NEW_META, url: '/a', key: 'k', credentials: {} };
+        site.log.apply([
+          put('backupTarget', { ...target, default: { schedule: '@daily', keep: { last: 20 }, since: 0 } }),
+        ]);
+        const write = (text: string) => {
+          const annotations = text ? backup(text) : {};
+          if (way === 'files') return site.deployFiles('shop', [database({}, annotations)]);
+          return site.put(way === 'template' ? database({}, annotations) : claim(way, { annotations }));
+        };
+        if (way === 'data-db-0') await site.settle(site.put(database()));
+        await site.settle(write(first));
+        if (way === 'own') await site.settle(site.put(user(way)));
+        const { warnings } = await write(second);
+        assert.match(warnings.flatMap((one) => /^volume \S+ (.*)/.exec(one)?.[1] ?? []).join(), expected);
+      }
+    });
+
   test('fences the pods if it fails over', async () => {
     const site = new Site();
     await site.settle(site.put(database()));
