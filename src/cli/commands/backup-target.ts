@@ -224,10 +224,11 @@ function registerRemove(group: SwarmdCommand, run: Run): void {
     .argument('<name...>', 'names')
     .flag('-f, --force', 'also if they have backups, which the cluster forgets');
   runForEach(command, run, async (api, cli, name) => {
-    await api.call('backup-target.remove', {
+    const result = await api.call('backup-target.remove', {
       name,
       force: command.opts<{ force?: boolean }>().force === true,
     });
+    printWarnings(cli, result?.warnings ?? []);
     printLine(cli, name);
     printError(cli, `The files of ${name} stay, and only your copy of its key can read them.`);
   });

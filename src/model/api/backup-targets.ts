@@ -59,8 +59,13 @@ export const backupTargetContracts = about('backupTarget', {
     { name: string; volume?: string },
     { key: string } | { repositories: RepositoryAccess[] }
   >('admin', 'reveal'),
-  'backup-target.remove': onLeader<{ name: string; force?: boolean } & Keyed, null>('admin', 'change', {
-    locks: 'all',
-    retriedBy: 'client',
-  }),
+  'backup-target.remove': onLeader<{ name: string; force?: boolean } & Keyed, Warned | null>(
+    'admin',
+    'change',
+    {
+      // It takes them all, once it has waited for the target.
+      locks: 'none',
+      retriedBy: 'client',
+    },
+  ),
 });

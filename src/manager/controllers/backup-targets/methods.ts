@@ -24,7 +24,7 @@ import {
   repositoryUrl,
 } from '../../../model/volumes/target.ts';
 import { commit, commitLatest } from '../../calls/commit.ts';
-import type { ApiContext } from '../../calls/context.ts';
+import type { ApiContext, StackContext } from '../../calls/context.ts';
 import { findSecret } from '../../calls/lookup.ts';
 import { required } from '../../calls/required.ts';
 import type { Action } from '../../state/actions.ts';
@@ -223,12 +223,8 @@ async function updateTarget(
   return { ...inspectTarget(context, { name }), warnings: [...warnings, ...losses] };
 }
 
-async function removeTarget(
-  context: ApiContext,
-  { name, force = false }: ApiParams<'backup-target.remove'>,
-  signal: AbortSignal,
-): Promise<null> {
-  const { view } = context;
+/** Throws its refusals. */
+function planRemoval(view: StateView, { name, force = false }: ApiParams<'backup-target.remove'>): Action[] {
   const { id, cluster, clusterBackup } = findTarget(view, name);
   if (defaultTarget(view)?.id === id)
     throw failedPrecondition(
@@ -271,8 +267,27 @@ async function removeTarget(
   const forgotten = backups.map(
     (one): Action => ({ kind: 'delete', table: 'volumeBackup', id: one.id, expect: null }),
   );
-  await commit(context, [{ kind: 'delete', table: 'backupTarget', id, expect: null }, ...forgotten], signal);
-  return null;
+  return [{ kind: 'delete', table: 'backupTarget', id, expect: null }, ...forgotten];
+}
+
+async function removeTarget(
+  context: TargetContext & Pick<StackContext, 'withLocks'>,
+  params: ApiParams<'backup-target.remove'>,
+  signal: AbortSignal,
+): Promise<ApiResult<'backup-target.remove'>> {
+  const { view, saver } = context;
+  // A refusal does not wait for the target.
+  planRemoval(view, params);
+  const failure = await saver
+    ?.completeList(findTarget(view, params.name), signal)
+    .then(() => undefined, errorMessage);
+  await context.withLocks('all', async () => {
+    if (signal.aborted)
+      throw new SwarmdError('CANCELLED', 'the call was cancelled before the change was made');
+    await commit(context, planRemoval(view, params), signal);
+  });
+  if (failure === undefined) return null;
+  return { warnings: [`if ${params.name} is added again, it may not list its newest backups: ${failure}`] };
 }
 
 function revealKey(

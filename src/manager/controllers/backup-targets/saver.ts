@@ -16,6 +16,7 @@ import { isVerificationDue, saveDueAt, RETRY_MS } from './schedule.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { catalogueOf } from './catalogue.ts';
+import { abortable, timeLimit } from '../../../base/abort.ts';
 
 export interface SaverDependencies {
   readonly archive: ClusterArchive;
@@ -30,6 +31,8 @@ const SLEEP_MIN_MS = 1_000;
 const SLEEP_MAX_MS = 600_000;
 /** Pruning locks the repository, so it does not follow every save. */
 const PRUNE_INTERVAL_MS = 3_600_000;
+/** A target that does not answer delays its removal by this long. */
+export const LAST_LIST_MS = 10_000;
 
 export class ClusterSaver {
   readonly archive: ClusterArchive;
@@ -108,6 +111,19 @@ export class ClusterSaver {
     return saved;
   }
 
+  /** Before a removal: resolves once the target lists all its backups. */
+  async completeList({ id, cluster, clusterBackup }: BackupTarget, signal: AbortSignal): Promise<void> {
+    if (!this.#hasBackupsAfter(id, (cluster ? clusterBackup : this.#catalogues.get(id))?.index ?? 0)) return;
+    const late = (): Error => failedPrecondition('the target did not take their list in time');
+    using limit = timeLimit(this.#dependencies.clock, LAST_LIST_MS, late, signal);
+    await abortable(limit.signal, () => (cluster ? this.save(id) : this.saveCatalogue(id)));
+  }
+
+  #hasBackupsAfter(name: string, index: number): boolean {
+    const backups = [...this.#context.view.all('volumeBackup')];
+    return backups.some(({ target, meta }) => target === name && meta.version > index);
+  }
+
   #occupy(name: string, work: Promise<void>): void {
     const ended = work.finally(() => {
       if (this.#busy.get(name) === ended) this.#busy.delete(name);
@@ -118,8 +134,7 @@ export class ClusterSaver {
 
   #catalogueDueIn(name: string): number {
     const { index = 0, triedAt = -Infinity } = this.#catalogues.get(name) ?? {};
-    const backups = [...this.#context.view.all('volumeBackup')];
-    if (!backups.some(({ target, meta }) => target === name && meta.version > index)) return Infinity;
+    if (!this.#hasBackupsAfter(name, index)) return Infinity;
     return triedAt + RETRY_MS - this.#dependencies.clock.monotonicMs();
   }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { backupTargetHandlers } from '../../../../../src/manager/controllers/backup-targets/methods.ts';
-import { ClusterSaver } from '../../../../../src/manager/controllers/backup-targets/saver.ts';
+import { ClusterSaver, LAST_LIST_MS } from '../../../../../src/manager/controllers/backup-targets/saver.ts';
 import { COALESCE_MS, RETRY_MS } from '../../../../../src/manager/controllers/backup-targets/schedule.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
 import { LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
@@ -29,6 +29,7 @@ async function leader() {
     caller: LOCAL_ADMIN,
     view: store,
     proposer: { propose },
+    withLocks: (_claims, run) => run(),
     random: { uint32: () => 0 },
     nowMs: () => clock.nowMs(),
   };
@@ -179,3 +180,27 @@ test('a new leader lists the backups at a target for volumes only, without waiti
   assert.deepEqual(listed, ['a']);
   await saver.stop();
 });
+
+for (const clusterSchedule of ['@daily', ''])
+  for (const state of ['answers', 'fails', 'hangs'])
+    test(`a target that ${state} gets its list before it goes, with the schedule "${clusterSchedule}"`, async () => {
+      const { context, propose, savesAfter } = await leader();
+      const [name, listed] = ['offsite', [] as number[]];
+      await backupTargetHandlers['backup-target.update'].run(context, { name, clusterSchedule }, signal);
+      context.saver.archive[clusterSchedule ? 'save' : 'writeCatalogue'] = async () => {
+        listed.push(context.view.count('volumeBackup'));
+        if (state === 'fails') throw new Error('full');
+        if (state === 'hangs') await new Promise(() => {});
+        return { snapshot: 'last', missing: [] };
+      };
+      await propose([backupCreation('a')]);
+      const removal = backupTargetHandlers['backup-target.remove'].run(
+        context,
+        { name, force: true },
+        signal,
+      );
+      await setImmediate();
+      if (state === 'hangs') await savesAfter(LAST_LIST_MS);
+      assert.match((await removal)?.warnings.join() ?? '', state === 'answers' ? /^$/ : /may not list/);
+      assert.deepEqual([listed, context.view.count('backupTarget')], [[1], 0]);
+    });
