@@ -33,6 +33,8 @@ export interface VolumeView {
   readonly managed?: readonly ManagedVolumeView[];
   /** Of a host path, or of a project's directory on its home machine. */
   readonly path?: string;
+  /** The nodes that have the directory as a plain volume, and so not at `path`. */
+  readonly awayNodes?: readonly string[];
   /** It is no directory of a project: it never moves, and is backed up only on request. */
   readonly isHostPath?: true;
   /** For each node on which nothing protects a service's data. */

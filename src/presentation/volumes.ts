@@ -43,6 +43,11 @@ export function nodeVolumes(
   );
 }
 
+/** Empty where the data is a plain volume. */
+export function pathText({ volume: { path = '', awayNodes }, nodeId }: NodeVolume): string {
+  return awayNodes?.includes(nodeId) ? '' : path;
+}
+
 export function storageText({ isLocal, driver }: VolumeView): string {
   if (isLocal) return 'local';
   return driver === '' || driver === 'local' ? 'network or memory' : driver;

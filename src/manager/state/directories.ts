@@ -1,5 +1,11 @@
 /** Where a project's directories are, and the form in which a node gets them (ADR 144). */
-import { STACK_LABEL, type Service, type Task, type VolumeLocation } from '../../model/objects.ts';
+import {
+  type ClusterNode,
+  STACK_LABEL,
+  type Service,
+  type Task,
+  type VolumeLocation,
+} from '../../model/objects.ts';
 import type { LocalVolume } from '../../model/placement/local-volumes.ts';
 import { allMounts } from '../../model/pod.ts';
 import type { TaskSpec } from '../../model/spec.ts';
@@ -81,15 +87,17 @@ export function specOnNode(view: StateView, task: Task): TaskSpec {
   return spec.placement.copies ? withCopiesMounted(spec, view.get('node', task.nodeId)) : spec;
 }
 
+/** Whether a spec's directory is a bind on the node. A rollback may bring back an earlier checkout's home. */
+export function isBoundOn(view: StateView, own: Directory, node: ClusterNode | undefined): boolean {
+  return [own, ...moved(view, own.name).map((one) => one.directory)].every(({ home }) => isHome(home, node));
+}
+
 /** Only the directories that are at home there remain, and remain binds. */
 function withDirectoriesMounted(view: StateView, { spec, nodeId, serviceAnnotations }: Task): TaskSpec {
   const { directories } = spec.placement;
   if (directories === undefined) return spec;
   const node = view.get('node', nodeId);
-  // A rollback may bring back the home of an earlier checkout.
-  const atHome = directories.filter((own) =>
-    [own, ...moved(view, own.name).map((one) => one.directory)].every(({ home }) => isHome(home, node)),
-  );
+  const atHome = directories.filter((own) => isBoundOn(view, own, node));
   if (atHome.length === directories.length) return spec;
   const labels = { [STACK_LABEL]: serviceAnnotations.labels[STACK_LABEL] ?? '' };
   const substituted = mapMounts(spec, (mount) => {

@@ -14,6 +14,8 @@ import { statedPolicy, liveVolumesOn } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import { type DataItem, dataNamed } from './data-list.ts';
 import { compact } from '../../base/compact.ts';
+import { volumeName } from '../../model/placement/local-volumes.ts';
+import { lookup } from './reverse-index.ts';
 
 /** Without a node: the volume of that name on any. */
 type Named = Pick<ManagedVolume, 'name'> & Partial<Pick<ManagedVolume, 'nodeId'>>;
@@ -65,6 +67,16 @@ export function policyOf(view: StateView, volume: Named): EffectivePolicy | unde
   const wanted = own ?? impliedBackup(view, volume) ?? formerBackup(view, volume);
   const backup = wanted && effectiveBackup(view, wanted);
   return backup === undefined ? stated && rest : { ...rest, backup };
+}
+
+/** Also those of global services, which `volumeIndex` lacks. */
+const recordsNamed = lookup('volume', (one) => [volumeName(one)]);
+
+/** Whether nothing mounts the volume, and all its last services had opted out of backups. */
+export function wasOptedOut(view: StateView, name: string): boolean {
+  const records = recordsNamed(view, name);
+  if (records.length === 0 || !records.every(({ isOptedOut }) => isOptedOut)) return false;
+  return (statedPolicy(view, { name }) ?? dataAt(view, { name })) === undefined;
 }
 
 /** Whether a service names a target or asks for copies. The default target also takes caches and scratch space. */

@@ -10,6 +10,8 @@ export interface UpcomingData {
   readonly directory?: Directory;
   /** The backup target that its policy will have. */
   readonly target?: string;
+  /** The paths that its policy will exclude. */
+  readonly exclude?: readonly string[];
 }
 
 /** What the revision of a backup knows beside the specs. */

@@ -264,6 +264,8 @@ export interface VolumeOperation {
   readonly whole?: StackWork;
   /** The id of the stack's operation that this is a part of. */
   readonly partOf?: string;
+  /** For a part of `up --backup`, by volume id: the paths that the next deployment excludes. */
+  readonly excluded?: Readonly<Record<string, readonly string[]>>;
   /** For a part of a backup: its last attempt needed a second pause, as after a clone that failed. */
   readonly skipsClones?: true;
   /** For a restore: it creates its volume, under a new name. */

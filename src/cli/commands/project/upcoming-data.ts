@@ -34,7 +34,11 @@ export function upcomingData(services: readonly ServiceSpec[], facts: Facts): Up
     const stated = policies.filter(({ source }) => sources.includes(source));
     const backup = stated.find((policy) => policy.backup)?.backup;
     if (backup === undefined && (!isDefault || stated.some(({ noBackup }) => noBackup))) omitted.add(shown);
-    else data.set(`${one.name} ${one.nodeId}`, { ...one, ...compact({ target: backup?.to }) });
+    else
+      data.set(`${one.name} ${one.nodeId}`, {
+        ...one,
+        ...compact({ target: backup?.to, exclude: backup?.exclude }),
+      });
   };
   for (const spec of services) {
     const [mounts, [pin]] = [allMounts(spec.task), pinsOf(spec)];

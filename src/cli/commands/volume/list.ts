@@ -7,6 +7,7 @@ import {
   backupNote,
   lastBackup,
   type NodeVolume,
+  pathText,
   statusText,
   storageText,
   verifiedText,
@@ -55,7 +56,7 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     const rows = shown
       .map((one) => ({
         Name: one.volume.name,
-        Path: one.volume.path ?? '',
+        Path: pathText(one),
         Node: one.hostname,
         Storage: storageText(one.volume),
         Size: one.sizeBytes === null ? '' : formatBytes(one.sizeBytes),

@@ -30,6 +30,7 @@ import { listData } from '../../state/data-list.ts';
 import { compact } from '../../../base/compact.ts';
 import { maskTaskSpec } from '../../../model/access/masks.ts';
 import { whyUnprotected, unlistedGaps } from '../../state/unprotected-data.ts';
+import { isBoundOn } from '../../state/directories.ts';
 
 interface Found {
   isLocal: boolean;
@@ -37,6 +38,7 @@ interface Found {
   managed?: ManagedVolumeView[];
   formerNodes?: string[];
   path?: string;
+  awayNodes?: string[];
   isHostPath?: true;
   unprotected?: Unprotected[];
   keptFrom?: string;
@@ -149,6 +151,9 @@ export function listVolumes(
       found,
       compact({ path: isShown ? path : undefined, isHostPath: kind === 'host' || undefined }),
     );
+    const directory = users[0]?.spec.task.placement.directories?.find((one) => one.name === name);
+    if (directory && !isBoundOn(view, directory, view.get('node', nodeId)))
+      (found.awayNodes ??= []).push(nodeId);
     for (const { id } of users) found.services.add(id);
     const gap = whyUnprotected(view, { ...data, serviceIds: users.map(({ id }) => id) });
     if (gap !== null) (found.unprotected ??= []).push(isIdleClaim ? { ...gap, stack: data.stack } : gap);

@@ -46,10 +46,11 @@ import { put, remove } from '../volumes/core/records.ts';
 import { fileCopiesOf } from '../../../model/stack/file-copies.ts';
 import { goesToManager, lostPath, repinning, type Ties, tiesOf, unmetConstraints } from './ties.ts';
 import { volumeArgument } from '../../state/volume-commands.ts';
-import { policyOf } from '../../state/volume-policy.ts';
+import { policyOf, wasOptedOut } from '../../state/volume-policy.ts';
 import { listData } from '../../state/data-list.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { recordedData } from '../../state/unlisted-data.ts';
 
 export interface Origin {
   readonly source: BackupSource;
@@ -142,7 +143,7 @@ export function isLeftBehind(view: StateView, volume: ManagedVolume): boolean {
 }
 
 function isOptedOut(view: StateView, { name }: { readonly name: string }): boolean {
-  return policyOf(view, { name })?.noBackup === true;
+  return policyOf(view, { name })?.noBackup ?? wasOptedOut(view, name);
 }
 
 function markOrigins(view: StateView, own: ClusterNode, ties: Ties): Action[] {
@@ -232,7 +233,7 @@ function momentNotes(view: StateView, volume: ManagedVolume): string[] {
 /** The data that is not restored although no task waits for it, or although it has a backup. */
 function omissionNotes(view: StateView): Set<string> {
   return new Set(
-    listData(view).flatMap((data) => {
+    [...listData(view), ...recordedData(view)].flatMap((data) => {
       const { name, nodeId, kind, path } = data;
       if (kind !== 'host')
         return isOptedOut(view, data) ? `volume ${name} opted out of backups, and starts empty` : [];

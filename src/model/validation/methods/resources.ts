@@ -63,6 +63,11 @@ function operationShapes(once: z.ZodType<string | null>) {
               nodeId: optional('The id of its node.'),
               directory: directorySchema.exactOptional(),
               target: optional('The backup target that its policy will have.'),
+              exclude: z
+                .array(z.string())
+                .readonly()
+                .exactOptional()
+                .describe('The paths that its policy will exclude.'),
             }),
           )
           .max(INVENTORY_NAMES_MAX)

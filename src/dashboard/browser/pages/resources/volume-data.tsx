@@ -11,6 +11,7 @@ import {
   openOperation,
   operationTitle,
   progressText,
+  pathText,
   statusText,
   backupNote,
   verifiedText,
@@ -153,7 +154,7 @@ export function VolumeData({ one }: Props): JSX.Element {
         <Facts
           facts={[
             ['Status', statusText(one)],
-            ['Path', one.volume.path ?? false],
+            ['Path', pathText(one) || false],
             ['Size', one.sizeBytes !== null && bytesText(one.sizeBytes)],
             ['Backed up to', to !== undefined && `${to} (${schedule})`],
             ['Last backup', ageText(lastBackup(one), nowMs) || 'none'],

@@ -5,10 +5,12 @@ import { clusterLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import { awaitsDefault, usesDefaultKeep, ownBackup } from '../../../state/volume-policy.ts';
 import { unsavedImportAt } from './restored.ts';
+import { openOperationOf } from '../../../state/managed-volumes.ts';
 
 /** They apply at any target, and so also while none is the default. */
 export function excludedPaths(view: StateView, volume: ManagedVolume): readonly string[] {
-  return ownBackup(view, volume)?.exclude ?? [];
+  const upcoming = openOperationOf(view, volume.id)?.excluded?.[volume.id] ?? [];
+  return [...new Set([...(ownBackup(view, volume)?.exclude ?? []), ...upcoming])];
 }
 
 function canExclude(view: StateView, { nodeId }: ManagedVolume): boolean {

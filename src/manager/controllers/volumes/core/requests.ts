@@ -84,7 +84,7 @@ function plan(drafting: Drafting, request: VolumeRequest): PlannedRequest {
 export function planDraft(
   drafting: Drafting,
   kind: VolumeOperation['kind'],
-  { volumes, backupIds, toNode, ...details }: Draft & Pick<VolumeOperation, 'partOf'>,
+  { volumes, backupIds, toNode, ...details }: Draft & Pick<VolumeOperation, 'partOf' | 'excluded'>,
 ): PlannedRequest {
   const { view, volume, cause, nowMs, random } = drafting;
   const refusal = ['backup', 'copy', 'move'].includes(kind) ? captureRefusal(view, volumes, kind) : null;

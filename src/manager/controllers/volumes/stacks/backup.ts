@@ -22,7 +22,7 @@ import { deployedServices, objectsOf } from '../../../records/stacks/snapshot.ts
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { defaultTarget, policyOf } from '../../../state/volume-policy.ts';
+import { defaultTarget, policyOf, wasOptedOut } from '../../../state/volume-policy.ts';
 import { credentialsOf, type DeploymentContext, stateBefore } from '../../stacks/deployment.ts';
 import { requireData } from '../core/drafts.ts';
 import { findVolume } from '../core/lookup.ts';
@@ -33,7 +33,7 @@ import { hiddenParts } from '../../../state/hidden-data.ts';
 import { listData } from '../../../state/data-list.ts';
 import { isBindName } from '../../../../model/volumes/directories.ts';
 import { newVolume, presentVolume } from '../core/adoption.ts';
-import { type BackupData, withUpcoming } from './upcoming.ts';
+import { type BackupData, upcomingExclusions, withUpcoming } from './upcoming.ts';
 
 export function planStackBackup(
   context: DeploymentContext,
@@ -48,7 +48,7 @@ export function planStackBackup(
   const services = deployedServices(objectsOf(view, stack));
   requireReports(view, services, all);
   const omissions = [
-    ...all.flatMap((one) => omission(view, stack, one) ?? []),
+    ...all.flatMap((one) => omission(view, stack, one, upcoming) ?? []),
     ...listData(view, stack).flatMap((one) =>
       hiddenParts(view, one).map(
         ({ path }) =>
@@ -62,7 +62,7 @@ export function planStackBackup(
       ),
   ];
   const volumes = all
-    .filter((one) => omission(view, stack, one) === null)
+    .filter((one) => omission(view, stack, one, upcoming) === null)
     .map((one) => volumeOf(context, one))
     .map((one) => ({
       ...one,
@@ -91,7 +91,11 @@ export function planStackBackup(
     const stated = upcoming.find((one) => one.target && group.some(({ name }) => name === one.name))?.target;
     const named =
       target ?? (hasTargets ? undefined : (stated ?? likelyTarget(view, stack, [...group, ...volumes])));
-    return planDraft(drafting, 'backup', { ...backupDraft(view, group, named, true), partOf: id });
+    return planDraft(drafting, 'backup', {
+      ...backupDraft(view, group, named, true),
+      ...upcomingExclusions(group, upcoming),
+      partOf: id,
+    });
   });
   const notes = [
     `taking ${volumes.map(({ name, hostname }) => `${name} on ${hostname}`).join(', ')}`,
@@ -118,10 +122,17 @@ function volumeOf(context: DeploymentContext, { name, nodeId, directory }: Backu
   return { directory, ...volume, runtime: 'docker' };
 }
 
-function omission(view: StateView, stack: string, data: StackData): string | null {
+function omission(
+  view: StateView,
+  stack: string,
+  data: StackData,
+  upcoming: readonly UpcomingData[],
+): string | null {
   const policy = policyOf(view, data);
   const lead = `this leaves out ${data.path ?? data.name}`;
   if (policy?.noBackup) return `${lead}, which has "x-backup: false"`;
+  if (wasOptedOut(view, data.name) && !upcoming.some(({ name }) => name === data.name))
+    return `${lead}, which had "x-backup: false"`;
   if (!data.isDefault && !policy?.backup) return `${lead}, which is a path of the host without x-backup`;
   return isBorrowed(view, stack, data) ? `${lead}, which another stack uses too` : null;
 }

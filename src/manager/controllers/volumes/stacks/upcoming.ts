@@ -8,6 +8,8 @@ import { liveVolumes } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { directoryOn, nodesWith } from '../core/adoption.ts';
 import type { StackData } from './data.ts';
+import { exclusionProblem } from '../../../../model/volumes/exclusions.ts';
+import type { ManagedVolume, VolumeOperation } from '../../../../model/volumes/objects.ts';
 
 export type BackupData = StackData & Pick<UpcomingData, 'directory'> & { readonly isUpcoming?: true };
 
@@ -24,6 +26,8 @@ function notMounted(what: string): SwarmdError {
 
 function added(view: StateView, known: readonly StackData[], wanted: UpcomingData): BackupData[] {
   const { name, directory } = wanted;
+  const problem = exclusionProblem(wanted.exclude ?? []);
+  if (problem !== null) throw invalidArgument(`upcoming: ${name}: ${problem}`);
   const namesakes = known.filter((one) => one.name === name);
   if (isHostName(name) && directory === undefined) {
     if (namesakes.length === 0) throw notMounted(`the host path ${name}`);
@@ -64,4 +68,21 @@ export function withUpcoming(
       all = [...all.filter((one) => !isReplaced(one)), next];
     }
   return all;
+}
+
+/** What the next policies exclude from these volumes. A directory may be taken as a part of a larger one. */
+export function upcomingExclusions(
+  volumes: readonly ManagedVolume[],
+  upcoming: readonly UpcomingData[],
+): Pick<VolumeOperation, 'excluded'> {
+  const entries = volumes.flatMap((volume) => {
+    const paths = upcoming.flatMap(({ name, nodeId, directory, exclude = [] }) => {
+      if (name === volume.name) return exclude;
+      if (nodeId !== volume.nodeId || directory === undefined || volume.directory === undefined) return [];
+      const inside = pathInside(volume.directory.path, directory.path);
+      return inside === null ? [] : exclude.map((path) => `${inside}/${path}`);
+    });
+    return paths.length === 0 ? [] : [[volume.id, [...new Set(paths)]] as const];
+  });
+  return entries.length === 0 ? {} : { excluded: Object.fromEntries(entries) };
 }

@@ -27,6 +27,9 @@ import { isBindName, isHostName, NO_HOME } from '../../../../../src/model/volume
 import { redactedOperation } from '../../../../../src/manager/api/volumes/views.ts';
 import { CallerScope } from '../../../../../src/manager/access/caller-scope.ts';
 import { upcomingData } from '../../../../../src/cli/commands/project/upcoming-data.ts';
+import { operationEvents } from '../../../../../src/manager/records/events/core/volumes.ts';
+import { nodeVolumes, pathText } from '../../../../../src/presentation/volumes.ts';
+import { Site } from '../backup-targets/site.ts';
 
 const name = 'shop_bind.data';
 const labels = { [STACK_LABEL]: 'shop', [PROJECT_LABEL]: 'true' };
@@ -374,7 +377,76 @@ test('data that leaves a lost home names the project that stays on its files', a
   rig.cluster.create({ name: 'store_db', task: taskOf({ ...at(N1), name: 'store_bind.data' }) }, 'other');
   await rig.run({ kind: 'backup', name, target: 'offsite' });
   rig.setState(N1, 'down');
-  const { error, notes } = await rig.run({ kind: 'restore', name, to: N2 });
-  assert.equal(error, '');
-  assert.match(notes.join(), /store_db binds the files of shop_bind.data too/);
+  const done = await rig.run({ kind: 'restore', name, to: N2 });
+  assert.equal(done.error, '');
+  assert.match(done.notes.join(), /store_db binds the files of shop_bind.data too/);
+  const alerts = (changes: object): string[] => {
+    const entry = { view: rig.view, index: 1, at: 0, events: [] };
+    operationEvents(entry, { ...done, phase: 'holding' }, { ...done, ...changes });
+    return entry.events.flatMap((one) => (one.action === 'files-outdated' ? `${one.name} ${one.alert}` : []));
+  };
+  assert.deepEqual([{}, { phase: 'failed' }, { toNode: N1 }].map(alerts), [['store_db data'], [], []]);
+});
+
+test('"up --backup" omits what only the new files exclude', async () => {
+  const rig = await started();
+  const sent: string[] = [];
+  rig.nodes.before = (_node, { params }) => void sent.push(JSON.stringify(params));
+  const backUp = async (exclude: string[], directory = at(N1)) => {
+    const volumePolicies = [{ source: directory.name, backup: { to: 'offsite', exclude } }];
+    const spec = { ...rig.cluster.service().spec, task: taskOf(directory), volumePolicies };
+    const upcoming = upcomingData([spec], { nodes: [], isVacant: () => false }).data;
+    await rig.run((await rig.call('stack.backup', { stack: 'shop', upcoming })).id);
+    return rig.backups(name)[0].excluded;
+  };
+  assert.deepEqual(await backUp(['keys']), ['keys']);
+  assert.match(sent.join(), /"exclude":\["keys"\]/);
+  assert.deepEqual(await backUp(['keys'], { ...at(N1, '/srv/shop/data/db'), name: `${name}.db` }), [
+    'db/keys',
+  ]);
+  assert.equal(await backUp([]), undefined);
+  await assert.rejects(backUp(['../other']), /cannot exclude/);
+});
+
+test('its path is shown only while the data is there', async () => {
+  const site = new Site();
+  site.cluster.create({ name: 'shop_db', labels, task: taskOf(at(N1)) }, 'svc');
+  await site.protect();
+  const shown = (): string[] =>
+    nodeVolumes(listVolumes(site.view, OWN_CALLER, { name }, 0).volumes, String).map(
+      (one) => `${one.nodeId}:${pathText(one)}`,
+    );
+  await site.run({ kind: 'move', name, to: N2 });
+  assert.deepEqual(shown(), ['n2:']);
+  await site.run({ kind: 'move', name, to: N1 });
+  assert.deepEqual(shown(), ['n1:/srv/shop/data']);
+  site.recover();
+  await site.wait();
+  assert.deepEqual(shown(), ['a:']);
+});
+
+test("after down, an opt-out holds for the stack's backup and a recovery, unless new files end it", async () => {
+  const site = new Site(['n1']);
+  const [sources, volumePolicies] = [['shop_cache', 'shop_data'], [{ source: 'shop_cache', noBackup: true }]];
+  await site.add('shop_db', sources, { labels, volumePolicies });
+  site.cluster.remove('shop_db');
+  await site.pass(5_000);
+  const backUp = async (upcoming: object[]): Promise<string> =>
+    (await site.run((await site.call('stack.backup', { stack: 'shop', upcoming })).id)).notes.join();
+  assert.match(await backUp([]), /taking shop_data on host-n1,this leaves out shop_cache/);
+  assert.match(await backUp([{ name: 'shop_cache', nodeId: N1 }]), /taking shop_cache/);
+  assert.deepEqual(site.recover(), ['volume shop_cache opted out of backups, and starts empty']);
+  await site.wait();
+  site.deploy('shop_db', sources);
+  await site.wait();
+  assert.equal(site.running('shop_db'), 'a:empty:n1');
+});
+
+test('a recovery does not wait for what a removed global service had opted out', async () => {
+  const site = new Site(['n1']);
+  const volumePolicies = [{ source: 'tmp', noBackup: true }];
+  await site.add('all', ['tmp'], { mode: { kind: 'global' }, volumePolicies });
+  site.cluster.remove('all');
+  await site.pass(5_000);
+  assert.deepEqual(site.recover(), ['volume tmp opted out of backups, and starts empty']);
 });
