@@ -5,40 +5,42 @@
  * stamped once, by the leader; objects are replaced, never mutated.
  */
 import type { Authority } from './access/caller.ts';
-import type { Identity } from './access/identity.ts';
-import type { OidcProvider } from './access/oidc.ts';
-import type { TrustRule } from './access/trust.ts';
-import type { MemberStatus } from './pod.ts';
-import type { KubernetesObject } from './kubernetes/objects.ts';
 import type { StackGrant, VolumeOrigin } from './access/grant.ts';
-import type { Quota } from './access/quota.ts';
+import type { Identity } from './access/identity.ts';
 import type { NamedJoinToken } from './access/join-token.ts';
+import type { OidcProvider } from './access/oidc.ts';
+import type { Quota } from './access/quota.ts';
+import type { TrustRule } from './access/trust.ts';
 import type { StoredAuditRecord } from './audit/record.ts';
-import type { BackupTarget, ManagedVolume, VolumeBackup, VolumeOperation } from './volumes/objects.ts';
-import type { Webhook } from './history/webhook.ts';
+import type { CanaryStatus } from './canary/status.ts';
 import type { FollowedSource } from './follow/source.ts';
 import type { Framework, RoleWeight, ServiceLaunch } from './frameworks/objects.ts';
+import type { Webhook } from './history/webhook.ts';
 import type { ClusterId, ConfigId, NetworkId, NodeId, SecretId, ServiceId, TaskId, VolumeId } from './ids.ts';
 import type { ClusterImage } from './images/objects.ts';
-import type { Readmission } from './session/readmission.ts';
+import type { KubernetesObject } from './kubernetes/objects.ts';
 import type { Meta } from './meta.ts';
+import type {
+  NetworkAttachment,
+  LastingAddress,
+  FormerAddress,
+  AttachedContainer,
+} from './network/attachments.ts';
 import type { AcmeAccount, HostCertificate } from './routes/certificate.ts';
 import type { AcmeSecrets } from './routes/settings.ts';
+import type { Readmission } from './session/readmission.ts';
 import type {
-  Annotations,
   ClusterSpec,
   ConfigSpec,
   NetworkSpec,
   NodeSpec,
   PortConfig,
-  PortProtocol,
-  RuntimeKind,
   SecretSpec,
   ServiceSpec,
-  TaskSpec,
 } from './spec.ts';
 import type { RevisionPart, Stack, StagedChunk, StoredRevision } from './stack/objects.ts';
 import type { DependencyStatus } from './status/dependency-status.ts';
+import type { NodeDescription } from './status/node-description.ts';
 import type { NodeState, NodeStatus } from './status/node-status.ts';
 import type {
   AutoscaleStatus,
@@ -48,15 +50,14 @@ import type {
   ScheduleStatus,
   UpdateStatus,
 } from './status/service-status.ts';
-import type { TaskOrigin } from './status/task-origin.ts';
-import type { DesiredState, TaskState } from './task-state.ts';
-import type { PortFault } from './routes/port-faults.ts';
-import type { TaskEndpointSpec } from './routes/task-ports.ts';
-import type { CanaryStatus } from './canary/status.ts';
-import type { Preemptor } from './placement/priority.ts';
-import type { NodeCondition } from './status/node-conditions.ts';
-import type { OverlayReport } from './network/overlay-report.ts';
+import type { Election } from './status/slowness.ts';
+import type { Task } from './task.ts';
+import type { Directory } from './volumes/home.ts';
+import type { BackupTarget, ManagedVolume, VolumeBackup, VolumeOperation } from './volumes/objects.ts';
 
+export type * from './status/node-description.ts';
+export type * from './network/attachments.ts';
+export type * from './task.ts';
 export type * from './status/service-status.ts';
 export type { Meta, NodeState, NodeStatus };
 
@@ -103,143 +104,6 @@ export interface Cluster {
   readonly featureLevel?: number;
   /** The feature level at which it was created. Absent below 9. */
   readonly firstLevel?: number;
-}
-
-export interface Platform {
-  readonly os: string;
-  /** Docker's name: x86_64, aarch64. Compared through `normalArchitecture`. */
-  readonly architecture: string;
-}
-
-/** The named volumes of a node's engine. Each list has the newest 256 at most. */
-export interface NodeVolumes {
-  /** Identifies the engine across memberships of its machine. */
-  readonly engineId: string;
-  /** Volumes whose data is on the node. */
-  readonly local: readonly string[];
-  /** Volumes of other drivers, network file systems and tmpfs. */
-  readonly other: readonly string[];
-  /**
-   * The names in `local` that the leader has kept from the last list of an engine that does not respond now.
-   */
-  readonly stale?: readonly string[];
-}
-
-/** What a node reports about itself when it connects. */
-export interface NodeDescription {
-  readonly hostname: string;
-  readonly platform: Platform;
-  readonly resources: {
-    readonly nanoCpus: number;
-    readonly memoryBytes: number;
-    readonly generic: Readonly<Record<string, number>>;
-    /** The names of those generic resources whose units are distinguishable, such as GPUs. */
-    readonly genericNames?: Readonly<Record<string, readonly string[]>>;
-  };
-  readonly runtimes: readonly RuntimeKind[];
-  /** Empty if no engine is reachable. */
-  readonly engineVersion: string;
-  /** The engine's OCI runtimes. Absent if no engine is reachable, and on nodes of 0.1.0. */
-  readonly engineRuntimes?: readonly string[];
-  readonly engineLabels: Readonly<Record<string, string>>;
-  readonly plugins: readonly { readonly type: string; readonly name: string }[];
-  /** Absent if no engine is reachable, and on nodes of 0.1.0. */
-  readonly volumes?: NodeVolumes;
-  readonly swarmdVersion: string;
-  /** The highest cluster feature level that its swarmd supports. Absent: the base level. */
-  readonly featureLevel?: number;
-  /** The node's network mode: how task networks are built on it. */
-  readonly networkRung: 'overlay' | 'host-ports';
-  /**
-   * The node's load balancing modes.
-   * - `direct`: a task sees the client's own address; `translated`: it sees a node's (SNAT).
-   * - `none`: there are no virtual IPs, and names resolve to tasks.
-   * - `proxy`: published ports go through the user-space proxy.
-   * - `missing`: the capabilities whose absence caused a fallback.
-   */
-  readonly serviceRung?: {
-    readonly virtualIps: 'direct' | 'translated' | 'none';
-    readonly mesh: 'direct' | 'translated' | 'proxy';
-    readonly missing: readonly string[];
-  };
-  /** Whether its swarmd supports init containers and sidecars. */
-  readonly runsPods?: true;
-  /** Whether it supports init containers that keep running as sidecars. */
-  readonly runsEarlySidecars?: true;
-  /** The runtimes whose fenced tasks it ends even without its daemon and its engine. Absent before 0.3.0. */
-  readonly fencedRuntimes?: readonly RuntimeKind[];
-  /** The services and volumes of the tasks that it still stops without an assignment, and their longest stop time. */
-  readonly forgottenTasks?: { readonly names: readonly string[]; readonly stopMs: number };
-  /** The architectures for which its kernel has an emulator that works in containers. */
-  readonly emulates?: readonly string[];
-  /** Whether it mounts the subpaths of plain local volumes for an engine that cannot. */
-  readonly mountsSubpaths?: true;
-  /** The fixed TCP ports of its daemon. Absent before 0.3.0. */
-  readonly listenerPorts?: readonly number[];
-  /** Whether it links pods to the ingress network itself, also while they run. */
-  readonly linksPods?: true;
-  /** Which files of live directories it can change in a running container. Absent: none. */
-  readonly rewritesFiles?: 'all' | 'not-executable';
-  /** Whether it dials all managers at once. Absent: it dials one at a time, and a new leader waits longer for it. */
-  readonly dialsConcurrently?: true;
-  /** Whether it has a DNS listener for its host, which needs the names of the whole cluster. */
-  readonly servesHostDns?: true;
-  /**
-   * The daemon has just started, and its engine has neither responded nor failed yet. The leader keeps the previous
-   * engine details.
-   */
-  readonly isEnginePending?: true;
-  /** Its engine is missing, but not for longer than a restart may take. */
-  readonly isEngineAwaited?: true;
-  /** The IPv4 networks of the machine's own interfaces, in CIDR form. Absent before 0.3.0. */
-  readonly hostNetworks?: readonly string[];
-  /** Public key of the node's WireGuard, base64. Absent: it cannot encrypt. */
-  readonly wireguardKey?: string;
-  /** Absent if it has nothing to report, and before 0.3.0. */
-  readonly overlay?: OverlayReport;
-  /** The node's current problems, such as a published port that is in use or a network that cannot be created. */
-  readonly warnings?: readonly string[];
-  /** Absent if there are none, and before 0.3.0. */
-  readonly conditions?: readonly NodeCondition[];
-  /** Absent before feature level 9. */
-  readonly slowness?: readonly Slowness[];
-  /** Ids of attached containers that no longer exist; the managers detach them. */
-  readonly goneContainers?: readonly string[];
-  /** Digest of the root that signed the node's certificate, as in join tokens. */
-  readonly certificateAuthority?: string;
-}
-
-export interface NetworkAttachment {
-  readonly networkId: NetworkId;
-  /** Address with prefix length: `10.0.1.5/24`. */
-  readonly address: string;
-  /** The same on a dual-stack network: `fd00::5/64`. */
-  readonly address6?: string;
-}
-
-/** A task's address that its service retains (ADR 141). */
-export interface LastingAddress extends NetworkAttachment {
-  /** Not the current task's. Callers may remember it, so it forwards to the ready tasks. */
-  readonly isSpare?: true;
-}
-
-/** An address of a removed service, which the next service of that name gets if it is still free. */
-export interface FormerAddress extends LastingAddress {
-  readonly service: string;
-  readonly serviceId: ServiceId;
-  readonly isVirtual?: true;
-}
-
-/** A standalone container that is attached to an attachable network. */
-export interface AttachedContainer extends NetworkAttachment {
-  /** Id on the node's engine. */
-  readonly container: string;
-  /** The requested IPv4 address. */
-  readonly asked?: string;
-  /** DNS names on the network: the container's name, then its host name and aliases. */
-  readonly names?: readonly string[];
-  /** Its own name servers (`--dns`). */
-  readonly nameservers?: readonly string[];
 }
 
 export interface ClusterNode {
@@ -318,162 +182,6 @@ export interface Service {
   readonly launch?: ServiceLaunch;
   /** Set by removal: the reaper deletes the service once its tasks are gone. */
   readonly pendingDelete: boolean;
-}
-
-/** The updater's state for a task that it created. Times are the leader's, in wall-clock milliseconds. */
-export interface TaskUpdateMark {
-  /** `updateStatus.startedAt` of the update that created the task. */
-  readonly startedAt: number;
-  /** When the task was first seen running and healthy. */
-  readonly runningAt?: number;
-  /** In a safe update, when the task was first seen late for its health check or its routed ports. */
-  readonly lateAt?: number;
-  /** When the task was counted as a failure of the update. */
-  readonly failedAt?: number;
-}
-
-/** Restarts of a slot under one spec version, carried from each task to its replacement. */
-export interface RestartHistory {
-  readonly count: number;
-  /** Times of the newest restarts; kept only where the policy has a window. */
-  readonly times: readonly number[];
-  /** Restarts in a row without a long run between them; kept only where the delay grows. */
-  readonly streak?: number;
-}
-
-/** A port of one task as reached on its node. */
-export interface PortMapping {
-  readonly protocol: PortProtocol;
-  readonly targetPort: number;
-  /** Port on the node's address. */
-  readonly hostPort: number;
-}
-
-export interface ContainerPath {
-  readonly path: string;
-  /** Absent for the main container. */
-  readonly sidecar?: string;
-}
-
-export interface ContainerStatus {
-  readonly containerId: string;
-  readonly pid: number;
-  readonly exitCode?: number;
-  /** In a project, its host name once it has started. Nodes before feature level 9 report none. */
-  readonly hostname?: string;
-  /** It mounts anonymous volumes that the next task of its slot takes over. */
-  readonly hasLastingVolumes?: true;
-  /** Each `VOLUME` of its image, or of a sidecar's, at which the spec mounts nothing. */
-  readonly imageVolumes?: readonly ContainerPath[];
-  /** `task.control` has paused it. The short pause of a backup is not reported. */
-  readonly paused?: true;
-}
-
-export interface TaskStatus {
-  readonly state: TaskState;
-  /** Wall-clock milliseconds of the observation (the observer's clock). */
-  readonly at: number;
-  /** Why the task is in this state. Programs use the task's conditions instead; see status/texts.ts. */
-  readonly message: string;
-  /** What went wrong; empty when nothing did. */
-  readonly error: string;
-  readonly container?: ContainerStatus;
-  /** Each container of a task whose containers restart in place, init containers included. */
-  readonly members?: readonly MemberStatus[];
-  /** The task's ports on its node's own address (process runtime, host-mode ports, network mode `host-ports`). */
-  readonly ports?: readonly PortMapping[];
-  /** When a project's container started, by its node's clock. From feature level 9. */
-  readonly startedAt?: number;
-  /** The first ports that a project's container or its image exposes, as `80/tcp`. From feature level 9. */
-  readonly exposedPorts?: readonly string[];
-  /** False while its health check is starting or failing. Absent if it has none, which counts as healthy. */
-  readonly healthy?: boolean;
-  /** Why routers cannot reach it. It needs no feature level: older managers store a status whole. */
-  readonly portFaults?: readonly PortFault[];
-  /** Only while pending: the node whose room is kept for the task until others have stopped there. */
-  readonly nominatedNodeId?: NodeId;
-  /** Only in a node's report, which is then about the task's `prepull`. */
-  readonly isPrepull?: true;
-}
-
-export interface Task {
-  readonly id: TaskId;
-  readonly meta: Meta;
-  readonly serviceId: ServiceId;
-  /** The service's name and labels when the task was created. */
-  readonly serviceAnnotations: Annotations;
-  /** 1.. for replicated services, 0 for global ones. */
-  readonly slot: number;
-  /** '' until assigned; preset for global services. */
-  readonly nodeId: NodeId | '';
-  readonly spec: TaskSpec;
-  readonly specVersion: number;
-  readonly status: TaskStatus;
-  readonly desiredState: DesiredState;
-  /** The task's allocated address and its DNS aliases on each network. */
-  readonly networks: readonly (NetworkAttachment & { readonly aliases: readonly string[] })[];
-  /** The service's published ports when the task was allocated, and its routed ports, which have no published number. */
-  readonly endpointPorts: readonly PortConfig[];
-  /** Generic resources claimed by the scheduler. */
-  readonly genericResources?: Readonly<Record<string, number>>;
-  /** The names of the claimed generic resources, if the node names them. */
-  readonly genericNames?: Readonly<Record<string, readonly string[]>>;
-  /** The tasks that `spec.shares` refers to, set by the scheduler together with the node. */
-  readonly providers?: readonly { readonly service: string; readonly taskId: TaskId }[];
-  readonly jobIteration?: number;
-  /**
-   * Set on a replacement task. Its desired state stays `ready` until `notBefore` has passed and `afterTask` has ended
-   * (waiting at most 1 minute for that, plus the drain time of its routes).
-   */
-  readonly delayedStart?: { readonly notBefore: number; readonly afterTask: TaskId };
-  /** The service's endpoint spec when the task was created. */
-  readonly endpointSpec?: TaskEndpointSpec;
-  /** Restarts of this slot so far, where the restart policy limits them or its delay grows. */
-  readonly restarts?: RestartHistory;
-  /** Set if the task ended and its restart policy does not replace it. It keeps its slot. */
-  readonly finished?: boolean;
-  /** Set while the task's container waits for the next task of its slot. */
-  readonly kept?: boolean;
-  /** Set on a task created by rebalancing: the task of its slot that stops once this one is up. */
-  readonly movedFrom?: TaskId;
-  /** Set on a task created by the updater. */
-  readonly update?: TaskUpdateMark;
-  /** Set on a replacement whose cause no other field shows. */
-  readonly origin?: TaskOrigin;
-  /** The host name of its slot, where the spec has none. Absent before feature level 9. */
-  readonly hostname?: string;
-  /** The host name that the leader has read from its container, on a node that is too old to report it. */
-  readonly foundHostname?: string;
-  /** The ordinal of slot 1. Absent: 0. */
-  readonly firstOrdinal?: number;
-  /** The first task of its slot under ordered identity: its desired state stays `ready` until the lower slots are ready. */
-  readonly awaitsTurn?: true;
-  /** Set on a task that was stopped to make room for one of higher priority. */
-  readonly preemptedBy?: Preemptor;
-  /** Why its node no longer suits it. Once the task has stopped, the node reports it as rejected with this error. */
-  readonly eviction?: string;
-  /** When a user removed it, by the leader's clock. Its record stays as history. */
-  readonly removedAt?: number;
-  /** The ids of the secrets that its live directories had earlier, which its output may still quote. */
-  readonly formerSecrets?: readonly string[];
-  /** When its `taskDeadlineMs` began, by the leader's clock. */
-  readonly activeSince?: number;
-  /**
-   * What came of the last time that its node was down. `recallable`: it is replaced, but its node is not told
-   * so yet. `dormant`: the same, and it gets no traffic in any case. `over`: the node returned in time.
-   */
-  readonly outage?: 'waiting' | 'recallable' | 'dormant' | 'given-up' | 'over';
-  /** Set on a successor that gets its place only once a ready task has stopped: the node that pulls its images first. */
-  readonly prepull?: {
-    readonly nodeId: NodeId;
-    /** The leader's time of the request, or of the last progress. */
-    readonly at: number;
-    readonly isDone: boolean;
-    /** Set if the task itself runs, and this operation moves its volumes to that node. */
-    readonly operationId?: string;
-    /** Why such a pull failed. */
-    readonly error?: string;
-  };
 }
 
 export interface Network {
@@ -640,8 +348,6 @@ export const tableNames = [
 ] as const satisfies TableName[];
 
 export { STACK_LABEL } from './meta.ts';
-import type { Election, Slowness } from './status/slowness.ts';
-import type { Directory } from './volumes/home.ts';
 
 /** Whether the node may be running tasks: its daemon is connected or restarting. */
 export function isNodeUp({ status }: Pick<ClusterNode, 'status'>): boolean {
