@@ -138,3 +138,5 @@ export function isReady(state: State, task: Task): boolean {
 export function nameOf({ serviceAnnotations, slot, id }: Task): string {
   return `${serviceAnnotations.name}.${slot} (${id.slice(0, 5)})`;
 }
+
+export const STACK_LABEL = 'com.docker.stack.namespace';

@@ -14,6 +14,7 @@ import {
   nodeOf,
   serviceOf,
   slotMates,
+  STACK_LABEL,
   type State,
   tasksOf,
 } from './state.ts';
@@ -24,7 +25,7 @@ function budgetMembers(state: State, service: Service): Service[] {
   const groupName = ({ id, spec }: Service): string =>
     spec.disruptionBudget?.group === undefined
       ? id
-      : `${spec.labels['com.docker.stack.namespace']} ${spec.disruptionBudget.group}`;
+      : `${spec.labels[STACK_LABEL]} ${spec.disruptionBudget.group}`;
   return state.services.filter((one) => groupName(one) === groupName(service));
 }
 

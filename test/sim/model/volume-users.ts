@@ -1,11 +1,9 @@
 /** Which services and volumes a move takes along (docs/concepts/volumes.md). It ignores their slots. */
-import type { Service } from '../../../src/model/objects.ts';
-import type { ManagedVolume } from '../../../src/model/volumes/objects.ts';
+import type { Service, Task } from '../../../src/model/objects.ts';
+import type { ManagedVolume, VolumeOperation } from '../../../src/model/volumes/objects.ts';
 import { linkedServices } from './groups.ts';
-import { STACK_LABEL, type Task } from '../../../src/model/objects.ts';
-import type { VolumeOperation } from '../../../src/model/volumes/objects.ts';
 import { mountsOf } from './homes.ts';
-import { type Healed, type State, tasksOf } from './state.ts';
+import { type Healed, STACK_LABEL, type State, tasksOf } from './state.ts';
 
 /** Whether the service mounts the volume in some slot, or did so last. */
 function uses(state: State, { id, spec }: Service, name: string): boolean {

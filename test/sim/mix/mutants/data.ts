@@ -46,6 +46,22 @@ export const dataMutants = {
     skipsHealing: true,
     stake: onData(['backup', 'loseCluster']),
   },
+  'restore-under-running-tasks': {
+    defect: 'the restore of a stack stops only the tasks that mount its volumes',
+    promise: 'stack-restores',
+    violation: /^restore: task .* may run on the wrong data/,
+    patch: () =>
+      together(
+        planWith('all', { volumeOperation: ({ whole: _whole, ...operation }) => operation }),
+        patch(Run.prototype, 'until', (until) => {
+          return async function (this: Run, ...args) {
+            if (!this.operation.whole || this.operation.phase !== 'holding') await until.apply(this, args);
+          };
+        }),
+      ),
+    skipsHealing: true,
+    stake: onData(['backup', 'stackRestore', 'dependency']),
+  },
   'order-joins-by-time': {
     defect: 'the newest node of a machine is the one with the latest time of creation',
     promise: 'rejoined',
