@@ -376,7 +376,7 @@ export const serviceSettings = {
     flag: flag(
       'containers',
       '--volume-policy <policy>',
-      'how a volume is backed up: source=NAME[,backup=false][,exclude=PATH]...[,capture=MODE][,max-pause=1m]',
+      'how a volume is backed up: source=NAME,OPTION... with the options backup=false, exclude=PATH, capture=MODE and max-pause=1m',
       'as-is',
     ),
     key: 'volumes',
