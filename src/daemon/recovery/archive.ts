@@ -198,9 +198,9 @@ export function clusterArchive(
       }
       const examination = restic.examine(repository(target), options);
       await examination.dropBrokenPacks('none');
-      // Storing the images again also mends the earlier states that have them.
-      const anew = { ...options, readsAll: true, skipsCheck: true };
-      const { snapshot } = await restic.backup(repository(target), staged.path, anew);
+      // Storing the images again also repairs the earlier states that have them.
+      const repair = { ...options, readsAll: true, skipsCheck: true };
+      const { snapshot } = await restic.backup(repository(target), staged.path, repair);
       await examination.trimSnapshots();
       const { damage } = await examination.findings([snapshot], 'none');
       if (damage !== '') throw damaged(target, damage);

@@ -107,7 +107,7 @@ export function placedAt(record: VolumeLocation): number {
 /** Whether the node's report shows that the record's volume was deleted there. */
 export function isDeleted(record: VolumeLocation, node: ClusterNode, nowMs: number): boolean {
   if (record.unused === true || reportsVolume(node, volumeName(record))) return false;
-  // As under Compose, a user may delete a directory to start anew.
+  // As under Compose, a user may delete a directory to start empty.
   if (isHome(record.directory?.home, node)) return false;
   const isReportWhole = (node.description.volumes?.local.length ?? Infinity) < REPORTED_VOLUMES_MAX;
   return isReportWhole && nowMs - record.meta.updatedAt > REPORTED_MS;

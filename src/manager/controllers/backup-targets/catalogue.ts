@@ -36,37 +36,18 @@ export interface Catalogue {
   readonly backups: readonly VolumeBackup[];
 }
 
+function listedVolume(volume: ManagedVolume): ListedVolume {
+  const { id, name, stack, nodeId, hostname, runtime, labels, epoch, backupEpoch } = volume;
+  const place = compact({ directory: volume.directory, isHostPath: volume.isHostPath });
+  return { id, name, stack, nodeId, hostname, runtime, labels, epoch, backupEpoch, ...place };
+}
+
 export function catalogueOf(view: StateView, target: string): Catalogue {
   const [cluster] = view.all('cluster');
   const backups = [...view.all('volumeBackup')].filter((one) => one.target === target);
   const volumes = [...new Set(backups.map(({ volumeId }) => volumeId))]
     .flatMap((id) => view.get('managedVolume', id) ?? [])
-    .map(
-      ({
-        id,
-        name,
-        stack,
-        nodeId,
-        hostname,
-        runtime,
-        labels,
-        directory,
-        isHostPath,
-        epoch,
-        backupEpoch,
-      }) => ({
-        id,
-        name,
-        stack,
-        nodeId,
-        hostname,
-        runtime,
-        labels,
-        epoch,
-        backupEpoch,
-        ...compact({ directory, isHostPath }),
-      }),
-    );
+    .map(listedVolume);
   return { clusterId: cluster?.id ?? '', volumes, backups };
 }
 

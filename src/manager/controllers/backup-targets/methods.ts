@@ -46,6 +46,7 @@ import { REPAIRED_TEXT } from '../../../model/volumes/checks.ts';
 import { requireLevel, clusterLevel } from '../../state/feature-levels.ts';
 import { type Catalogue, catalogueOf, inBatches, planListing } from './catalogue.ts';
 import { planNewAddress, tryAddress } from './new-address.ts';
+import { KEY_LENGTH } from '../volumes/core/adoption.ts';
 
 export interface TargetContext extends ApiContext {
   /** Only on the leader. */
@@ -53,8 +54,6 @@ export interface TargetContext extends ApiContext {
 }
 
 const TARGETS_MAX = 16;
-/** 258 bits. */
-const KEY_LENGTH = 50;
 
 function saverOf({ saver }: TargetContext): ClusterSaver {
   if (saver !== undefined) return saver;
