@@ -4,7 +4,7 @@
  *
  * It is derived from the location records, the managed volumes with their operations, and the nodes' reports.
  * It is never stored. Volumes that are on no particular node, or are named after their node or task, have no
- * entry.
+ * entry, except between a recovery and the slot's first start.
  */
 import { assertNever } from '../../base/assert.ts';
 import { type ClusterNode, isNodeUp, type Task, type VolumeLocation } from '../../model/objects.ts';
@@ -29,6 +29,7 @@ import type { StateView } from './view.ts';
 import { type Doubt, doubtOf } from './volume-doubts.ts';
 import { isRejoined, volumeIndex } from './volume-index.ts';
 import { dataRecord, holderOf, isDeleted, recordedVolumes, requiredCopies } from './volume-locations.ts';
+import { unclaimedBy } from './node-named.ts';
 
 /** Where the records and reports put the data. */
 export type RecordedPlace =
@@ -81,12 +82,15 @@ const NOWHERE: RecordedPlace = { kind: 'none' };
 export function dataOf(view: StateView, task: Task, nowMs = -Infinity): readonly TaskData[] {
   const volumes = localVolumes(task);
   const { keepsAnonymousVolumes } = traitsOf(task.serviceAnnotations);
-  if (volumes.length === 0 && !keepsAnonymousVolumes) return NO_DATA;
+  const unclaimed = unclaimedBy(view, task);
+  if (volumes.length + unclaimed.length === 0 && !keepsAnonymousVolumes) return NO_DATA;
   const service = view.get('service', task.serviceId);
   const isPerNode = service !== undefined && isGlobal(service);
   const named = isPerNode
     ? recordedVolumes(view, task).map((volume) => dataOnOwnNode(view, task, volume, nowMs))
     : volumes.flatMap((volume) => namedData(view, task, volume, nowMs));
+  for (const { name, node } of unclaimed)
+    named.push({ kind: 'named', name, place: { kind: 'at', node }, isRequired: true, isUnused: true });
   if (!keepsAnonymousVolumes) return named;
   return [...named, ...anonymousData(view, task, requiresAnonymous(view, task), isPerNode, nowMs)];
 }

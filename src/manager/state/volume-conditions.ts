@@ -96,7 +96,9 @@ export function volumeRisks(view: StateView, volume: ManagedVolume, nowMs: numbe
   if (doubt?.reason === 'Moved' || (doubt?.reason === 'Unconfirmed' && node?.status.state === 'ready'))
     return [{ fromMs: -Infinity, condition: { ...doubt, type: 'VolumeLost', reason: doubt.reason } }];
   if (node === undefined || node.status.state === 'down')
-    return isWanted(view, volume) ? [lossOf(view, volume, nowMs)] : [];
+    return (volume.awaitsRecovery && volume.recovered?.users) || isWanted(view, volume)
+      ? [lossOf(view, volume, nowMs)]
+      : [];
   const condition = contentLoss(view, volume);
   if (condition !== undefined) return [{ fromMs: -Infinity, condition }];
   const { backup, copies } = policyOf(view, volume) ?? {};
@@ -340,7 +342,11 @@ function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
   // A second operation would be refused.
   const running = open?.epoch === undefined ? undefined : `its ${open.kind} is in progress`;
   const hasWayBack = running !== undefined || (!wasTried && (awaited ?? copy ?? backup) !== undefined);
-  const mayAbandon = !hasWayBack && view.derived(volumeIndex).requiredOn(name, nodeId).length > 0;
+  // A smaller cluster never has a node for each volume that is named after one.
+  const mayAbandon =
+    awaited && volume.recovered?.users
+      ? running === undefined
+      : !hasWayBack && view.derived(volumeIndex).requiredOn(name, nodeId).length > 0;
   const ways = [
     'bring the machine back',
     ...(copy

@@ -33,6 +33,7 @@ import { dataOf, homeOf, recordedPlace, type TaskData } from './task-data.ts';
 import { hostData } from '../../model/placement/host-paths.ts';
 import { claimHold } from './volume-claims.ts';
 import { volumeArgument } from './volume-commands.ts';
+import { nodeNamedHold } from './node-named.ts';
 
 /** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
 export function mountKeys(task: Task): string[] {
@@ -98,6 +99,7 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
   }
   const ofClaim = claimHold(view, task, nodeId);
   if (ofClaim !== null) return ofClaim;
+  const ofFormerNode = nodeNamedHold(view, task, nodeId);
   const keys = view.count('managedVolume') === 0 ? [] : mountKeysOn(view, task, nodeId);
   for (const volume of keys.flatMap((key) => liveVolumes(view, key))) {
     const operation = openOperationOf(view, volume.id);
@@ -113,11 +115,13 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
     const isAwaited = volume.awaitsRecovery === true && view.get('node', volume.nodeId) === undefined;
     if (
       isAwaited &&
+      ofFormerNode === null &&
       task.nodeId !== '' &&
       !liveVolumes(view, volume.name).some((one) => one.nodeId === nodeId)
     )
       return `${volume.name} has yet to be restored`;
   }
+  if (ofFormerNode !== null) return ofFormerNode;
   for (const { id, name } of localVolumes(task)) {
     const record = view.get('volume', id);
     if (record !== undefined && seemsMoved(view, record)) return doubtText(pendingDoubt(name));

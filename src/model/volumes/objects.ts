@@ -1,5 +1,5 @@
 /** The replicated records of backups, standby copies and moves (ADR 101). Times are the leader's wall-clock milliseconds. */
-import type { NodeId } from '../ids.ts';
+import type { NodeId, ServiceId } from '../ids.ts';
 import type { Labels, Meta } from '../meta.ts';
 import type { StackWork } from '../stack/backups.ts';
 import type { BackupCheck } from './checks.ts';
@@ -100,6 +100,12 @@ export interface FormerMachine {
   readonly lostIndex?: number;
 }
 
+export interface SlotRef {
+  readonly serviceId: ServiceId;
+  /** 0 for a global service. */
+  readonly slot: number;
+}
+
 /** The data of one local volume, once it has a policy or had an operation. It outlives its service and its node. */
 export interface ManagedVolume {
   readonly id: string;
@@ -188,6 +194,12 @@ export interface ManagedVolume {
     readonly anchor?: NodeId;
     /** If it is named after that machine: its name with HOSTNAME or NODE_ID in place of the machine's. */
     readonly pattern?: string;
+    /** With `pattern`: the slots for which it takes its new node's name. A replica's goes once it has run there. */
+    readonly users?: readonly SlotRef[];
+    /** It went to a node with another host name. One that joins with this name still gets this backup. */
+    readonly owed?: { readonly hostname: string; readonly backupId: string };
+    /** It is such a second copy. */
+    readonly isTwin?: true;
     /** When it came onto its present node. */
     readonly at?: number;
   };

@@ -51,6 +51,9 @@ import { listData } from '../../state/data-list.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { recordedData } from '../../state/unlisted-data.ts';
+import { compact } from '../../../base/compact.ts';
+import { nodeNamedUsers } from '../../planning/volumes/node-named.ts';
+import { volumesOfPattern } from '../../state/node-named.ts';
 
 export interface Origin {
   readonly source: BackupSource;
@@ -103,7 +106,7 @@ export function withoutFormerMachines(
     ...origin.notes,
     ...moments,
     ...omissions,
-    ...store.all('managedVolume').flatMap((one) => namingNotes(store, one)),
+    ...new Set(store.all('managedVolume').flatMap((one) => namingNotes(store, one))),
     ...dataNotes(store),
     ...store.all('service').flatMap((one) => serviceNotes(one, own, ties)),
   ];
@@ -120,7 +123,7 @@ function resetVolumes(view: StateView, nowMs: number): Action[] {
     // The former cluster may have written data or copies under later epochs.
     const epoch = nextEpoch([volume], nowMs);
     const isLeft = isLeftBehind(view, volume);
-    const { awaitsRecovery: _awaited, recovered: _earlier, ...rest } = volume;
+    const { awaitsRecovery: _awaited, recovered, ...rest } = volume;
     const isSaved = !isLeft && (restoredBackup(view, volume) ?? backupsOf(view, volume.id)[0]) !== undefined;
     return put('managedVolume', {
       ...rest,
@@ -132,6 +135,16 @@ function resetVolumes(view: StateView, nowMs: number): Action[] {
       expired: [],
       failures: {},
       ...(isSaved && { awaitsRecovery: true }),
+      // It still waits since an earlier recovery, so its node cannot tell what its name means.
+      ...(isSaved &&
+        volume.awaitsRecovery &&
+        recovered?.users && {
+          recovered: {
+            from: recovered.from,
+            users: recovered.users,
+            ...compact({ pattern: recovered.pattern }),
+          },
+        }),
     });
   });
   return [...volumes, ...Array.from(view.all('volumeOperation'), (one) => remove('volumeOperation', one))];
@@ -149,6 +162,7 @@ function isOptedOut(view: StateView, { name }: { readonly name: string }): boole
 function markOrigins(view: StateView, own: ClusterNode, ties: Ties): Action[] {
   if (clusterLevel(view) < LEVEL_0_4) return [];
   const patterns = new Map(Array.from(view.all('node'), (node) => [node.id, namePatterns(view, node)]));
+  const users = nodeNamedUsers(view);
   const fixed = [...view.all('service')].filter((one) => goesToManager(one, own, ties));
   return [...view.all('managedVolume')]
     .filter(({ awaitsRecovery }) => awaitsRecovery)
@@ -156,9 +170,10 @@ function markOrigins(view: StateView, own: ClusterNode, ties: Ties): Action[] {
       const isAnchored = fixed.some(({ spec }) => isPinnedTo(spec.task, volume.nodeId));
       const pattern = patterns.get(volume.nodeId)?.get(volume.name) ?? volume.name;
       const recovered = {
+        ...volume.recovered,
         from: volume.nodeId,
         ...(isAnchored && { anchor: own.id }),
-        ...(pattern !== volume.name && { pattern }),
+        ...(pattern !== volume.name && { pattern, ...compact({ users: users.get(volume.id) }) }),
       };
       return put('managedVolume', { ...volume, recovered });
     });
@@ -247,9 +262,17 @@ function omissionNotes(view: StateView): Set<string> {
 function namingNotes(view: StateView, volume: ManagedVolume): string[] {
   const [pattern, backup] = [volume.recovered?.pattern, plannedBackup(view, volume)];
   if (pattern === undefined || backup === undefined) return [];
-  return [
-    `volume ${volume.name} is named after the former node ${volume.hostname}, so tasks on new nodes may start without it; once one runs, fill in its node and run "swarmd volume restore ${pattern} --backup ${backup.id}"`,
-  ];
+  const users = volume.recovered?.users;
+  if (users === undefined)
+    return [
+      `volume ${volume.name} was not in use, and keeps that name; to give its data to a running task, fill in the node and run "swarmd volume restore ${pattern} --backup ${backup.id}"`,
+    ];
+  const { length } = volumesOfPattern(view, pattern);
+  return length > 1 && users.some(({ slot }) => slot === 0)
+    ? [
+        `${length} nodes had a volume ${pattern}; under a new host name, its tasks wait until as many have joined`,
+      ]
+    : [];
 }
 
 function dataNotes(view: StateView): string[] {

@@ -41,6 +41,7 @@ import { failOver, move, resolveDoubt, restore } from './switching.ts';
 import { isRecovering } from '../../state/volume-doubts.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';
 import { recoveryMove } from '../../planning/volumes/heirs.ts';
+import { planNodeNamed } from './core/node-named.ts';
 
 const flows: Readonly<Record<OperationKind, (run: Run) => Promise<void>>> = {
   backup: backUp,
@@ -139,6 +140,9 @@ export class VolumeController {
     this.#beginRuns();
     for (const { id } of view.all('managedVolume'))
       await this.#writeVolume(id, (volume) => planUpkeep(view, volume, clock.nowMs()));
+    for (const { id, recovered } of view.all('managedVolume'))
+      if (recovered?.users)
+        await this.#writeVolume(id, (volume) => planNodeNamed(view, volume, clock.nowMs(), random));
     await this.#write(() => planAdoptions(view, clock.nowMs(), random));
     await this.#write(() => planPruning(view, clock.nowMs()));
     await this.#write(() => planForgetting(view));

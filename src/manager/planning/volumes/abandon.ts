@@ -12,6 +12,7 @@ import { holderIdOf, locatesData, recordedVolumes } from '../../state/volume-loc
 import { offersVolume } from '../../state/volume-index.ts';
 import { emptyStart, recordEmptyStart, retireRecord } from './records.ts';
 import { mountKeys } from '../../state/volume-holds.ts';
+import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 
 /** The volume on one machine. */
 interface Copy {
@@ -47,6 +48,21 @@ function writerOf({ users }: Copy): Task | undefined {
   return users.find(({ status }) => status.state === 'starting' || status.state === 'running');
 }
 
+/** A volume that is named after a former node has no location record. Its backups stay. */
+function abandonAwaited(view: StateView, name: string, node: string | null): Result<Action[]> {
+  const [volume, other] = liveVolumes(view, name).filter(
+    (one) => one.awaitsRecovery && one.recovered?.users && [null, one.nodeId, one.hostname].includes(node),
+  );
+  if (volume === undefined) return ok([]);
+  if (other !== undefined)
+    return refuse(`volume ${name} was on several nodes; choose one, as with --node ${volume.nodeId}`);
+  if (openOperationOf(view, volume.id) !== undefined)
+    return refuse(`volume ${name} is being restored; try again if that fails`);
+  const { awaitsRecovery: _awaited, ...rest } = volume;
+  const object = { ...rest, removed: true, failures: {} } as const;
+  return ok([{ kind: 'update', table: 'managedVolume', object, expect: volume.meta.version }]);
+}
+
 /**
  * No actions if no such data is recorded.
  * @param node a host name or id. Without it, the volume must be on one node, or out of reach on exactly one.
@@ -61,7 +77,7 @@ export function planAbandonment(view: StateView, name: string, node: string | nu
   );
   const meant = lost.length > 0 ? lost : copies;
   const [copy] = meant;
-  if (copy === undefined) return ok([]);
+  if (copy === undefined) return abandonAwaited(view, name, node);
   if (meant.length > 1) {
     const names = meant.map(({ hostname, nodeId }) => `${hostname} (${nodeId})`).toSorted();
     return refuse(

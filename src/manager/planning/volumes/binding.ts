@@ -48,6 +48,7 @@ import { comebackOf } from '../../state/volume-conditions.ts';
 import { doubtText } from '../../state/volume-doubts.ts';
 import { isStoppedBySwarmd } from '../../../model/status/texts.ts';
 import { nodeFlag } from '../../state/volume-commands.ts';
+import { unclaimedBy } from '../../state/node-named.ts';
 
 const CHOICE = 'to choose, constrain the service to one of these nodes';
 
@@ -95,6 +96,7 @@ export function hasHome(view: StateView, task: Task): boolean {
 export function hasKnownVolumes(view: StateView, task: Task): boolean {
   if (traitsOf(task.serviceAnnotations).keepsAnonymousVolumes || managedFor(view, task).length > 0)
     return true;
+  if (unclaimedBy(view, task).length > 0) return true;
   return localVolumes(task).some(({ name, isPerSlot }) => isPerSlot || view.derived(volumeIndex).has(name));
 }
 

@@ -10,7 +10,12 @@ import { pinsOf, withPins } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { liveVolumes, openOperationOf, managedVolumesNamed } from '../../state/managed-volumes.ts';
+import {
+  liveVolumes,
+  liveVolumesOn,
+  openOperationOf,
+  managedVolumesNamed,
+} from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import { managedFor, mayHaveCurrentCopy, mountKey, mountKeysOn } from '../../state/volume-holds.ts';
 import { isRejoined, volumeIndex } from '../../state/volume-index.ts';
@@ -23,11 +28,12 @@ import { clusterUsage } from '../scheduler/usage.ts';
 import { holderOf, locatesData } from '../../state/volume-locations.ts';
 import { missingGlobalProvider, withoutInnerAffinities } from '../sharing/group-fit.ts';
 import { Groups } from '../replacement/groups.ts';
-import { namedAfter, recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
+import { inheritedName, namedAfter, recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
 import { isHome, isBindName } from '../../../model/volumes/directories.ts';
 import { hostPathsNamed } from '../../state/data-list.ts';
 import { type ServiceSpec } from '../../../model/spec.ts';
 import { stayingBinds } from '../../state/directories.ts';
+import { restoredAhead } from '../../state/node-named.ts';
 
 /** The most nodes whose refusals an error quotes. */
 const QUOTED_MAX = 3;
@@ -125,7 +131,11 @@ function takenName(view: StateView, { names, nodeId }: VolumeGroup, node: Cluste
     ...[...view.tasksOfNode(node.id)].filter(holdsPlace).flatMap((task) => mountKeysOn(view, task, node.id)),
     ...(node.description.volumes?.other ?? []),
   ]);
-  return names.find(
+  const namesThere = names.map((name) => {
+    const volume = liveVolumesOn(view, name, nodeId).find(({ awaitsRecovery }) => awaitsRecovery);
+    return (volume && inheritedName(view, volume, node)) ?? name;
+  });
+  return namesThere.find(
     (name) =>
       taken.has(mountKey(name)) ||
       liveVolumes(view, name).some(
@@ -148,8 +158,10 @@ function newerCopyOn(view: StateView, { names, nodeId }: VolumeGroup, node: Clus
 /** The volumes of a lost node can be restored one by one, and must meet again. */
 function splitOf(view: StateView, { names, users, nodeId }: VolumeGroup, to: NodeId): string | null {
   if (!isLost(view.get('node', nodeId))) return null;
+  // A machine that returns after its data went to another node gets a second copy of a part only.
+  if (names.some((name) => liveVolumesOn(view, name, nodeId)[0]?.recovered?.isTwin)) return null;
   const ahead = users
-    .flatMap(({ task }) => managedFor(view, task))
+    .flatMap(({ task }) => [...managedFor(view, task), ...restoredAhead(view, task, nodeId)])
     .filter(({ name }) => !names.includes(name))
     .filter((one) => one.left?.nodeIds.at(-1) === nodeId && !isLost(view.get('node', one.nodeId)));
   const [first] = ahead;

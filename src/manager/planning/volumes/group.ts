@@ -17,6 +17,8 @@ import { newTask } from '../replacement/task-factory.ts';
 import { holderOf, locatesData, ownerOf, namedRecords } from '../../state/volume-locations.ts';
 import { Groups } from '../replacement/groups.ts';
 import { nodesOfMachine, reportsVolume } from '../../state/volume-index.ts';
+import { patternsOn } from '../../state/node-named.ts';
+import type { ManagedVolume } from '../../../model/volumes/objects.ts';
 
 /** A slot that has data on the node, or shares with one that has. It may have no task now. */
 export interface VolumeUser {
@@ -83,6 +85,9 @@ function usersOn(view: StateView, nodeId: NodeId, names: readonly string[]): Lin
     if (locatesData(view, record)) add(ownerOf(view, record), record.user?.slot ?? 1);
   for (const { serviceId, prefix } of names.flatMap((name) => parseAnonymous(name) ?? []))
     add(view.get('service', serviceId), Number(prefix.split('-').at(-1)));
+  for (const { name, awaitsRecovery, recovered } of managedVolumesOn(view, nodeId))
+    for (const { serviceId, slot } of (awaitsRecovery && recovered?.users) ?? [])
+      add(view.get('service', serviceId), slot, [name]);
   const [groups, sharers] = [new Groups(view), view.derived(sharerIndex)];
   for (const [key, { service, task }] of users) {
     if (isGlobal(service) || !sharers.includes(service)) continue;
@@ -101,7 +106,8 @@ function isScaledToZero({ spec: { mode } }: Service): boolean {
   return mode.kind === 'replicated' && mode.replicas === 0;
 }
 
-function templatedDrafts(view: StateView): Task[] {
+/** The next task of each slot that has a template in a mount. */
+export function templatedDrafts(view: StateView): Task[] {
   return [...view.all('service')].flatMap((service) => {
     const mounts = allMounts(service.spec.task);
     if (!mounts.some(({ source = '' }) => isTemplate(source))) return [];
@@ -125,17 +131,21 @@ export function namedAfter(view: StateView, node: ClusterNode): ReadonlyMap<stri
 
 /** The same volumes, each with its name on any node, as in `logs-HOSTNAME` or `logs-NODE_ID`. */
 export function namePatterns(view: StateView, node: ClusterNode): ReadonlyMap<string, string | undefined> {
-  const any = {
-    ...node,
-    id: 'NODE_ID' as NodeId,
-    description: { ...node.description, hostname: 'HOSTNAME' },
-  };
-  return new Map(
-    templatedDrafts(view).flatMap((task) => {
-      const patterns = nodeBoundVolumes(task, any);
-      return nodeBoundVolumes(task, node).map((name, index) => [name, patterns[index]] as const);
-    }),
-  );
+  return new Map(templatedDrafts(view).flatMap((task) => patternsOn(task, node)));
+}
+
+/** The name under which its users would mount a recovered volume on the node, if that depends on the node. */
+export function inheritedName(
+  view: StateView,
+  { recovered }: ManagedVolume,
+  node: ClusterNode,
+): string | undefined {
+  return recovered?.users
+    ?.flatMap(({ serviceId, slot }) => {
+      const service = view.get('service', serviceId);
+      return service?.pendingDelete === false ? patternsOn(draftOf(view, service, slot), node) : [];
+    })
+    .find(([, pattern]) => pattern === recovered.pattern)?.[0];
 }
 
 /** For each slot of a removed service, the volumes that it has left on the node. */

@@ -19,6 +19,8 @@ import type { StateView } from '../../state/view.ts';
 import { isRecovering } from '../../state/volume-doubts.ts';
 import { destinationRefusal } from './destination.ts';
 import { namedAfter, type VolumeGroup, volumeGroup } from './group.ts';
+import { mayInherit } from './node-named.ts';
+import { patternsOn } from '../../state/node-named.ts';
 
 /** Once data has been on a node for this long, it moves only to part replicas. */
 const SETTLED_MS = 86_400_000;
@@ -140,7 +142,9 @@ export function heirsOf(view: StateView, volume: ManagedVolume): NodeId[] | unde
     ({ phase, volumes }) => phase === 'failed' && volumes.some(({ id }) => id === volume.id),
   );
   const namesakes = [...view.all('node')].filter((node) => namedAfter(view, node).has(volume.name));
-  return ranked(candidates(view, machine), (id) => [
+  const group = volumeGroup(view, [volume.name], volume.nodeId);
+  const allowed = candidates(view, machine).filter((id) => mayInherit(view, group, id));
+  return ranked(allowed, (id) => [
     failed.filter(({ toNode }) => toNode === id).length >= FAILURES_MAX,
     !namesakes.some((node) => node.id === id),
   ]);
@@ -154,10 +158,11 @@ export function awaitsHeir(view: StateView, volume: ManagedVolume): boolean {
   const machine = machineOf(view, volume);
   if (machine === undefined) return false;
   const group = volumeGroup(view, [volume.name], volume.nodeId);
-  const heir = heirsOf(view, volume)?.find((id) => destinationRefusal(view, group, id) === null);
+  const heirs = heirsOf(view, volume) ?? [];
+  const heir = heirs.find((id) => destinationRefusal(view, group, id) === null);
   const [cluster] = view.all('cluster');
   const isEarly = cluster?.recovery !== undefined && cluster.recovery.absent === undefined;
-  if (heir === undefined) return isEarly;
+  if (heir === undefined) return isEarly || heirs.length === 0;
   if (isOn(machine, heir)) return false;
   const isUntried = ({ volumes }: Part): boolean =>
     volumes.every(({ awaitsRecovery, failures }) => awaitsRecovery && failures.restore === undefined);
@@ -181,8 +186,11 @@ function mayMove(view: StateView, { group, volumes }: Part, to: NodeId, nowMs: n
   const sharers = formerMachines(view)
     .flatMap(({ parts }) => parts)
     .filter((one) => one.place === group.nodeId && one.group.names[0] === group.names[0]);
+  const source = view.get('node', group.nodeId);
   return (
-    view.get('node', group.nodeId)?.status.state === 'ready' &&
+    source?.status.state === 'ready' &&
+    // The task would leave such a volume behind, and start on an empty one.
+    !group.users.some(({ task }) => patternsOn(task, source).some(([name, pattern]) => name !== pattern)) &&
     !isBusy &&
     sharers.length === 1 &&
     volumes.every(isFree) &&

@@ -37,6 +37,7 @@ import { compact } from '../../../../base/compact.ts';
 import { parseAnonymous } from '../../../../model/stack/project.ts';
 import { claimOfVolume } from '../../../state/volume-claims.ts';
 import { withFinalBackup } from './final-backup.ts';
+import { inheritedName } from '../../../planning/volumes/group.ts';
 
 /** 256 bits. */
 export const KEY_LENGTH = 50;
@@ -266,8 +267,12 @@ export function rejoinedOwner(view: StateView, volume: ManagedVolume): ClusterNo
         )
         .flatMap((one) => holderOf(view, one) ?? []);
   if (owner === undefined) holders.push(...unrecordedHolders(view, volume));
+  // A machine returns with a new node id, so its tasks would not mount a volume with the former one in its name.
+  const keepsName = (node: ClusterNode): boolean =>
+    !volume.awaitsRecovery || (inheritedName(view, volume, node) ?? volume.name) === volume.name;
   return holders.find(
-    (node) => node !== owner && presentVolume(view, { ...volume, nodeId: node.id }) === undefined,
+    (node) =>
+      node !== owner && keepsName(node) && presentVolume(view, { ...volume, nodeId: node.id }) === undefined,
   );
 }
 

@@ -48,6 +48,7 @@ import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import { leavingWarnings } from '../../../state/copy-warnings.ts';
 import { heirsOf } from '../../../planning/volumes/heirs.ts';
 import { nodeFlag, volumeArgument } from '../../../state/volume-commands.ts';
+import { renamedFor } from './node-named.ts';
 
 export interface Drafting {
   readonly view: StateView;
@@ -345,6 +346,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
     (one) =>
       one.removed === volume.removed &&
       !one.isHostPath &&
+      !(one.awaitsRecovery && one.recovered?.users) &&
       !group.some(({ name }) => name === one.name) &&
       !runningUser(view, one),
   );
@@ -388,11 +390,14 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
       view.get('volumeBackup', backupIds.get(one.id) ?? '')?.volumeId ?? '',
     );
     return {
-      ...one,
+      ...renamedFor(view, one, toNode, backupIds.get(one.id) ?? ''),
       stack: one.stack || (source?.stack ?? ''),
       labels: { ...source?.labels, ...one.labels },
     };
   });
+  for (const [index, { name }] of labelled.entries())
+    if (name !== volumes[index]?.name)
+      notes.push(`${volumes[index]?.name} becomes ${name}, after its new node`);
   return { volumes: labelled, backupIds, toNode, notes: [...notes, ...togetherNotes(drafting, volumes)] };
 }
 

@@ -301,7 +301,7 @@ function settled(
   const before = view.get('managedVolume', after.id) ?? after;
   const {
     removed: _back,
-    awaitsRecovery: _awaited,
+    awaitsRecovery,
     restoredFrom: _earlier,
     imported: _former,
     recovered,
@@ -334,7 +334,10 @@ function settled(
       imported: imported(view, operation, before, nowMs),
     }),
     ...(operation.fromNode === operation.toNode && compact({ recovered })),
-    ...(recovered && operation.cause === 'recovery' && { recovered: { ...recovered, at: nowMs } }),
+    ...(recovered &&
+      (operation.cause === 'recovery' || (awaitsRecovery && recovered.users)) && {
+        recovered: { ...recovered, at: nowMs },
+      }),
     copies,
     content: {
       ...(operation.kind === 'move' && lossFields(before)),

@@ -60,6 +60,7 @@ function keptBackups(view: StateView, volume: ManagedVolume): VolumeBackup[] {
   const { restoredFrom } = volume;
   if (restoredFrom && [good[0], ...saved].some((one) => one && (one.index ?? 0) <= restoredFrom.index))
     kept.add(view.get('volumeBackup', restoredFrom.backupId));
+  kept.add(view.get('volumeBackup', volume.recovered?.owed?.backupId ?? ''));
   return all.filter(
     (one) => !isRuled(one) || kept.has(one) || inUse.has(one.id) || one.id === volume.keptBackup,
   );

@@ -191,37 +191,3 @@ for (const count of [1, 2])
     await site.wait();
     assert.match(site.running('db'), /^n.:later/);
   });
-
-for (const [field, prefix] of [
-  ['Hostname', 'g-host-'],
-  ['ID', 'g-'],
-])
-  test(`a recovery names the restore for a volume with its node's ${field} in its name`, async () => {
-    const site = new Site(['n1', 'n2']);
-    const mount = (...nodes: string[]): void => {
-      for (const id of nodes)
-        site.nodes
-          .disk(id)
-          .volumes.set(prefix + id, id)
-          .set(`x${prefix}${id}`, id);
-    };
-    await site.add('g', [`g-{{.Node.${field}}}`, `xg-{{.Node.${field}}}`], { mode: { kind: 'global' } });
-    mount('n1', 'n2');
-    await site.protect();
-    const notes = site.recover();
-    site.join('b');
-    mount('a', 'b');
-    await site.wait();
-    for (const [former, heir] of [
-      ['n1', 'a'],
-      ['n2', 'b'],
-    ]) {
-      const [printed] = commandsIn(notes.filter((one) => one.startsWith(`volume ${prefix}${former} `)));
-      const command = printed.replace('HOSTNAME', `host-${heir}`).replace('NODE_ID', heir);
-      await assert.rejects(site.type(command.replace(' g-', ' xg-')), /no such backup/);
-      await site.type(command);
-      await site.wait();
-      assert.equal(site.nodes.disk(heir).volumes.get(prefix + heir), former);
-    }
-    assert.equal(site.cluster.up('g').length, 2);
-  });
