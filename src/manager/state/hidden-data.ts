@@ -14,6 +14,7 @@ import { traitsOf } from '../../model/workload/traits.ts';
 import { type DataItem, listData } from './data-list.ts';
 import { isMountedAs } from './mount-policies.ts';
 import type { StateView } from './view.ts';
+import { hostnameOf } from './hostname.ts';
 
 export interface HiddenPart extends ContainerPath {
   readonly taskId: string;
@@ -66,14 +67,14 @@ function declaredPaths(spec: TaskSpec): ContainerPath[] {
 }
 
 /**
- * None in a cluster that takes no backups. It omits the {@link hiddenParts}, which go with the data above them.
+ * It omits the {@link hiddenParts}, which go with the data above them.
  * @param shown gives a spec as the caller may see it.
  */
 export function transientVolumes(
   view: StateView,
   shown: (spec: TaskSpec) => TaskSpec = (spec) => spec,
 ): TransientVolume[] {
-  if (view.count('backupTarget') === 0) return [];
+  const needsWarning = view.count('backupTarget') > 0;
   const dataOn = Map.groupBy(listData(view), ({ nodeId }): string => nodeId);
   const isPart = (task: Task, place: ContainerPath): boolean =>
     (dataOn.get(task.nodeId) ?? []).some(
@@ -85,14 +86,20 @@ export function transientVolumes(
     const tasks = [...view.tasksOfService(id)].filter(
       (task) => keepsRunning(task) && (!keepsAnonymousVolumes || isPod(task.spec)),
     );
-    const specs = [...new Set(tasks.map((task) => task.spec))].filter((one) => declaredPaths(one).length > 0);
-    const places = [
-      ...specs.flatMap((one) => declaredPaths(shown(one))),
-      ...tasks.flatMap(
-        (task) => task.status.container?.imageVolumes?.filter((one) => !isPart(task, one)) ?? [],
-      ),
-    ];
-    const distinct = new Map(places.map((one) => [`${one.sidecar ?? ''} ${one.path}`, one]));
-    return Array.from(distinct.values(), (one) => ({ ...one, serviceId: id, service: spec.name }));
+    const declared = new Map<TaskSpec, ContainerPath[]>();
+    const found = tasks.flatMap((task) =>
+      [
+        ...declared.getOrInsertComputed(task.spec, (one) =>
+          declaredPaths(one).length > 0 ? declaredPaths(shown(one)) : [],
+        ),
+        ...(task.status.container?.imageVolumes?.filter((one) => !isPart(task, one)) ?? []),
+      ].map((place) => ({ place, nodeId: task.nodeId })),
+    );
+    const byPlace = Map.groupBy(found, ({ place }) => `${place.sidecar ?? ''} ${place.path}`);
+    return [...byPlace.values()].flatMap((all) => {
+      const nodeIds = new Set(all.map(({ nodeId }) => nodeId));
+      const nodes = Array.from(nodeIds, (nodeId) => ({ nodeId, hostname: hostnameOf(view, nodeId) }));
+      return all[0] ? { ...all[0].place, serviceId: id, service: spec.name, nodes, needsWarning } : [];
+    });
   });
 }

@@ -16,7 +16,7 @@ export function mountAbove<T extends { readonly target: string }>(
     .sort((a, b) => b.target.length - a.target.length)[0];
 }
 
-function pathText({ path, sidecar }: ContainerPath): string {
+export function pathText({ path, sidecar }: ContainerPath): string {
   return sidecar === undefined ? path : `${path} in sidecar ${sidecar}`;
 }
 
@@ -41,6 +41,10 @@ export function mountRemedy(places: readonly ContainerPath[], task: string): str
 export interface TransientVolume extends ContainerPath {
   readonly serviceId: string;
   readonly service: string;
+  /** The nodes whose running tasks have one. */
+  readonly nodes: readonly { readonly nodeId: string; readonly hostname: string }[];
+  /** The cluster takes backups, so people may believe that they include it. */
+  readonly needsWarning: boolean;
 }
 
 export function transientWarning(

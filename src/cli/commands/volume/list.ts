@@ -24,6 +24,9 @@ import { columnsOf, type ListOptions, printInspect, printList, printError } from
 import { withListFlags } from '../service/list.ts';
 import { findVolumes, isOnNode, readVolumes, withNodeFlag } from './lookup.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
+import { pathText as containerPathText, transientWarning } from '../../../model/volumes/hidden-paths.ts';
+
+const NAMELESS = '(anonymous)';
 
 type Flags = ListOptions & { readonly filter: string[]; readonly node?: string };
 
@@ -39,20 +42,29 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     const options = command.opts<Flags>();
     const filters = parseFilters(options.filter, ['name', 'node', 'service', 'driver', 'dangling']);
     const isQuiet = options.quiet === true && options.format === undefined;
-    const [all, usersOf] = await Promise.all([readVolumes(cli, api, null, !isQuiet), readUsers(api)]);
+    const [{ all, transient }, usersOf] = await Promise.all([
+      readVolumes(cli, api, null, !isQuiet),
+      readUsers(api),
+    ]);
     const nowMs = cli.clock.nowMs();
-    const shown = all.filter(
-      (one) =>
-        matchesFilter(filters, 'name', (value) => one.volume.name.includes(value)) &&
-        matchesFilter(filters, 'node', (value) => isOnNode(one, value)) &&
-        matchesFilter(filters, 'service', (value) => usersOf(one).includes(value)) &&
-        matchesFilter(filters, 'driver', (value) => (one.volume.driver || 'local') === value) &&
-        matchesFilter(
-          filters,
-          'dangling',
-          (value) => value.toLowerCase() === String(one.volume.serviceIds.length === 0),
-        ),
-    );
+    const matches = (
+      place: Pick<NodeVolume, 'nodeId' | 'hostname'>,
+      { name, driver, serviceIds }: { name: string; driver: string; serviceIds: readonly string[] },
+      users: readonly string[],
+    ): boolean =>
+      matchesFilter(filters, 'name', (value) => name.includes(value)) &&
+      matchesFilter(filters, 'node', (value) => isOnNode(place, value)) &&
+      matchesFilter(filters, 'service', (value) => users.includes(value)) &&
+      matchesFilter(filters, 'driver', (value) => (driver || 'local') === value) &&
+      matchesFilter(filters, 'dangling', (value) => value.toLowerCase() === String(serviceIds.length === 0));
+    const shown = all.filter((one) => matches(one, one.volume, usersOf(one)));
+    // Scripts pass the names on to other commands, and these have none.
+    const nameless = (isQuiet || options.format !== undefined ? [] : transient).flatMap((one) => {
+      const volume = { name: NAMELESS, driver: '', serviceIds: [one.serviceId] };
+      return one.nodes
+        .filter((node) => matches(node, volume, [one.service]))
+        .map((node) => ({ ...one, ...node }));
+    });
     const rows = shown
       .map((one) => ({
         Name: one.volume.name,
@@ -67,6 +79,19 @@ function registerList(parent: SwarmdCommand, run: Run): void {
         Status: statusText(one),
       }))
       .filter(({ Name }, at, sorted) => !isQuiet || sorted[at - 1]?.Name !== Name);
+    for (const one of nameless)
+      rows.push({
+        Name: NAMELESS,
+        Path: containerPathText(one),
+        Node: one.hostname,
+        Storage: '',
+        Size: '',
+        UsedBy: one.service,
+        LastCopy: '',
+        LastBackup: '',
+        LastCheck: '',
+        Status: 'unprotected, ends with its task',
+      });
     const columns = columnsOf(
       'Name',
       'Node',
@@ -84,6 +109,8 @@ function registerList(parent: SwarmdCommand, run: Run): void {
       const subject = names.length === 1 ? `${names[0]} is` : `${names.length} volumes are`;
       printError(cli, escapeValue(`${subject} unprotected; ${remedy}`));
     }
+    if (nameless.some(({ needsWarning }) => needsWarning))
+      printError(cli, `to protect an anonymous volume, ${transientWarning(nameless).remedy}`);
   });
 }
 

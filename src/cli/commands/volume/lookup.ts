@@ -9,12 +9,16 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printWarnings } from '../../output/format.ts';
 import { clusterLevel } from '../stack/managers.ts';
 import { volumeNameOf } from './path-name.ts';
+import type { TransientVolume } from '../../../model/volumes/hidden-paths.ts';
 
 export function withNodeFlag(command: SwarmdCommand): SwarmdCommand {
   return command.value('--node <node>', 'host name or id of the node, if several have the volume');
 }
 
-export function isOnNode({ nodeId, hostname }: NodeVolume, node: string): boolean {
+export function isOnNode(
+  { nodeId, hostname }: Pick<NodeVolume, 'nodeId' | 'hostname'>,
+  node: string,
+): boolean {
   return node === hostname || node === nodeId;
 }
 
@@ -23,13 +27,13 @@ export async function readVolumes(
   api: ApiConnection,
   name: string | null,
   withSizes: boolean,
-): Promise<NodeVolume[]> {
+): Promise<{ all: NodeVolume[]; transient: TransientVolume[] }> {
   const isCurrent = (await clusterLevel(api)) >= LEVEL_0_3;
   const unmeasured = (error: unknown): VolumeSize[] => {
     if (!hasCode(error, 'NO_LEADER', 'UNAVAILABLE', 'TIMEOUT')) throw error;
     return [];
   };
-  const [{ volumes, total }, nodes, sizes] = await Promise.all([
+  const [{ volumes, total, transient = [] }, nodes, sizes] = await Promise.all([
     api.call('volume.list', { name, ...(isCurrent && { allNodes: true }) }),
     api.call('node.list', {}),
     withSizes && isCurrent ? api.call('volume.measure', { name }).catch(unmeasured) : [],
@@ -37,7 +41,7 @@ export async function readVolumes(
   if (total > volumes.length || volumes.some((one) => one.nodes > one.nodeIds.length))
     printWarnings(cli, ['this list is incomplete; "swarmd volume inspect" finds any volume by its name']);
   const hostnames = new Map<string, string>(nodes.map(({ id, description }) => [id, description.hostname]));
-  return nodeVolumes(volumes, (id) => hostnames.get(id), sizes);
+  return { all: nodeVolumes(volumes, (id) => hostnames.get(id), sizes), transient };
 }
 
 /** The volumes of a name, on `node` or on any. Throws NOT_FOUND if there is none. */
@@ -48,7 +52,7 @@ export async function findVolumes(
   { node, withSizes = false }: { readonly node?: string | undefined; readonly withSizes?: boolean },
 ): Promise<NodeVolume[]> {
   const name = await volumeNameOf(cli, api, given);
-  const all = await readVolumes(cli, api, name, withSizes);
+  const { all } = await readVolumes(cli, api, name, withSizes);
   if (all.length === 0) {
     const { volumes } = await api.call('volume.list', { name: null });
     throw withNearestName(

@@ -194,6 +194,7 @@ export function listVolumes(
   const mask = caller.role === 'viewer' ? maskTaskSpec : undefined;
   const transient = (only === null ? transientVolumes(view, mask) : [])
     .filter(({ serviceId }) => isOwn(view.get('service', serviceId)))
-    .slice(0, LISTED_VOLUMES_MAX);
+    .slice(0, LISTED_VOLUMES_MAX)
+    .map((one) => ({ ...one, nodes: one.nodes.slice(0, allNodes ? undefined : LISTED_HOLDERS_MAX) }));
   return { volumes, total: all.size, ...(transient.length > 0 && { transient }) };
 }

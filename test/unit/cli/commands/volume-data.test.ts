@@ -114,6 +114,17 @@ async function site(t: TestContext) {
   return { cli, store, nodeId, patch, describe, pathOf, run, mount, play, loseNode };
 }
 
+test('an anonymous volume that ends with its task is listed, but not among the names for scripts', async (t) => {
+  const { run, mount } = await site(t);
+  await mount('shop_db', ['shop_data'], ' --mount dst=/rows');
+  assert.match(
+    await run(0, 'volume ls -f service=shop_db'),
+    /^\(anonymous\) +vm +shop_db +unprotected, ends with its task +\/rows$.*mount a named volume/ms,
+  );
+  for (const flags of ['-q', '--format {{.Name}}', '-f node=far', '-f dangling=true', '-f name=shop'])
+    assert.doesNotMatch(await run(0, `volume ls ${flags}`), /anonymous/);
+});
+
 test('lists show users, ages and kept data, and no key', async (t) => {
   const { run, mount, patch } = await site(t);
   await mount('shop_db', ['shop_data']);

@@ -88,7 +88,7 @@ export function dataChecks(view: StateView, nowMs: number): Check[] {
     }),
   );
   checks.push(...unprotectedChecks(view));
-  const transient = transientVolumes(view);
+  const transient = transientVolumes(view).filter(({ needsWarning }) => needsWarning);
   if (transient.length > 0) checks.push({ id, status: 'warning', ...transientWarning(transient, NAMED_MAX) });
   if (risks.length === 0 || checks.length > 0) return checks;
   return [{ id, status: 'ok', message: 'no scheduled backup or standby copy is overdue', remedy: '' }];

@@ -26,7 +26,7 @@ function findings({ view, cluster }: VolumeRig): string[] {
   return dataChecks(view, cluster.nowMs).map(({ message, remedy }) => `${message}; ${remedy}`);
 }
 
-test('those of a spec count once, but not for jobs, scratch data, other stacks or without a target', async () => {
+test('those of a spec count once, but not for jobs, scratch data or other stacks, and warn only with a target', async () => {
   const rig = await deployed(`
 services:
   db:
@@ -46,6 +46,10 @@ services:
   assert.deepEqual([listed('shop').transient?.length, listed('other').transient], [2, undefined]);
   cluster.apply(view.all('backupTarget').map((one) => remove('backupTarget', one)));
   assert.deepEqual(findings(rig), []);
+  assert.deepEqual(
+    listed('shop').transient?.map(({ nodes }) => nodes.length),
+    [1, 1],
+  );
 });
 
 for (const combine of [podState, restartingPodState])
