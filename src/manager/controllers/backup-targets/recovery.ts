@@ -52,7 +52,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { recordedData } from '../../state/unlisted-data.ts';
 import { compact } from '../../../base/compact.ts';
-import { nodeNamedUsers } from '../../planning/volumes/node-named.ts';
+import { nodeNamedUses } from '../../planning/volumes/node-named.ts';
 import { volumesOfPattern } from '../../state/node-named.ts';
 
 export interface Origin {
@@ -162,7 +162,7 @@ function isOptedOut(view: StateView, { name }: { readonly name: string }): boole
 function markOrigins(view: StateView, own: ClusterNode, ties: Ties): Action[] {
   if (clusterLevel(view) < LEVEL_0_4) return [];
   const patterns = new Map(Array.from(view.all('node'), (node) => [node.id, namePatterns(view, node)]));
-  const users = nodeNamedUsers(view);
+  const uses = nodeNamedUses(view);
   const fixed = [...view.all('service')].filter((one) => goesToManager(one, own, ties));
   return [...view.all('managedVolume')]
     .filter(({ awaitsRecovery }) => awaitsRecovery)
@@ -173,7 +173,8 @@ function markOrigins(view: StateView, own: ClusterNode, ties: Ties): Action[] {
         ...volume.recovered,
         from: volume.nodeId,
         ...(isAnchored && { anchor: own.id }),
-        ...(pattern !== volume.name && { pattern, ...compact({ users: users.get(volume.id) }) }),
+        ...(pattern !== volume.name && { pattern }),
+        ...uses.get(volume.id),
       };
       return put('managedVolume', { ...volume, recovered });
     });

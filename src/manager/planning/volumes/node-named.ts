@@ -14,7 +14,7 @@ import { isLive } from '../../../model/task-state.ts';
 import type { ManagedVolume, SlotRef } from '../../../model/volumes/objects.ts';
 import { backupsOf, liveVolumesOn, openOperationOf } from '../../state/managed-volumes.ts';
 import { newMemo } from '../../state/memo.ts';
-import { restoredAhead, volumesOfPattern } from '../../state/node-named.ts';
+import { patternsOn, restoredAhead, volumesOfPattern } from '../../state/node-named.ts';
 import type { StateView } from '../../state/view.ts';
 import { destinationRefusal } from './destination.ts';
 import { inheritedName, templatedDrafts, volumeGroup, type VolumeGroup } from './group.ts';
@@ -37,13 +37,40 @@ function volumesOf(view: StateView, draft: Task): ManagedVolume[] {
   return volumes.filter(({ nodeId }) => nodeId === last?.nodeId);
 }
 
+/** A slot that was scaled away has no task, but its number may be in the name of its volume. */
+function stoppedSlots(view: StateView, drafts: readonly Task[]): Task[] {
+  const firsts = drafts.filter(({ slot }) => slot === 1);
+  const found = new Map<string, Task>();
+  for (const { name, nodeId } of view.all('managedVolume')) {
+    const node = view.get('node', nodeId);
+    if (node === undefined) continue;
+    for (const first of firsts.filter((one) => !nodeBoundVolumes(one, node).includes(name)))
+      for (const slot of (name.match(/[1-9]\d*/g) ?? []).map(Number))
+        if (nodeBoundVolumes({ ...first, slot }, node).includes(name))
+          found.set(`${first.serviceId} ${slot}`, { ...first, slot });
+  }
+  for (const { serviceId, slot } of drafts) found.delete(`${serviceId} ${slot}`);
+  return [...found.values()];
+}
+
+interface Use {
+  readonly pattern: string;
+  readonly users: SlotRef[];
+}
+
 /** By volume id, the slots that use a volume which is named after its node. */
-export function nodeNamedUsers(view: StateView): Map<string, SlotRef[]> {
-  const users = new Map<string, SlotRef[]>();
-  for (const draft of templatedDrafts(view))
-    for (const { id } of volumesOf(view, draft))
-      users.getOrInsert(id, []).push({ serviceId: draft.serviceId, slot: draft.slot });
-  return users;
+export function nodeNamedUses(view: StateView): Map<string, Use> {
+  const [uses, drafts] = [new Map<string, Use>(), templatedDrafts(view)];
+  for (const draft of [...drafts, ...stoppedSlots(view, drafts)])
+    for (const { id, name, nodeId } of volumesOf(view, draft)) {
+      const node = view.get('node', nodeId);
+      const pattern = (node && new Map(patternsOn(draft, node)).get(name)) ?? name;
+      if (pattern !== name)
+        uses
+          .getOrInsert(id, { pattern, users: [] })
+          .users.push({ serviceId: draft.serviceId, slot: draft.slot });
+    }
+  return uses;
 }
 
 const knownChoices = newMemo<ReadonlyMap<string, readonly ClusterNode[]>>();
@@ -59,7 +86,9 @@ function choicesOf(view: StateView, pattern: string): ReadonlyMap<string, readon
       const able = nodes.filter(({ id }) => destinationRefusal(view, group, id) === null);
       const isPerNode = volume.recovered?.users?.some(({ slot }) => slot === 0) === true;
       // A namesake may still lack a label, or be paused.
-      const namesakes = (isPerNode ? nodes : able).filter((one) => one.description.hostname === volume.hostname);
+      const namesakes = (isPerNode ? nodes : able).filter(
+        (one) => one.description.hostname === volume.hostname,
+      );
       const ahead = group.users.flatMap(({ task }) => restoredAhead(view, task, volume.nodeId));
       const begun = able.filter(({ id }) => ahead.some(({ nodeId }) => nodeId === id));
       return { id: volume.id, able, isPerNode, own: begun.length > 0 ? begun : namesakes };

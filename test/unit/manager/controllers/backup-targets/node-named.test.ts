@@ -8,6 +8,7 @@ import { nodeBoundVolumes } from '../../../../../src/model/placement/local-volum
 import { commandsIn } from '../../../../support/fixtures/remedies.ts';
 import { DAY_MS } from '../../../../support/fixtures/volumes.ts';
 import { pinnedTo, replicas, Site } from './site.ts';
+import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 
 const GLOBAL = { mode: { kind: 'global' } } as const;
 
@@ -137,6 +138,21 @@ test('a later join takes no replica from its volume', async () => {
   await site.wait();
   site.join('b');
   assert.equal(await site.starts(), '1@a:n1 2@a:n2');
+});
+
+test('the volumes of a stopped service are renamed too', async () => {
+  const site = await new NamedSite(['n1', 'n2']).fill(['g-{{.Task.Slot}}-{{.Node.ID}}'], replicas(2));
+  const scale = (count: number): void => {
+    const [service] = site.view.all('service');
+    site.cluster.apply([put('service', { ...service, spec: { ...service.spec, ...replicas(count) } })]);
+  };
+  scale(0);
+  await site.wait();
+  site.recover();
+  site.join('b');
+  assert.equal(await site.starts(), '');
+  scale(2);
+  assert.equal(await site.starts(), '1@a:n1 2@b:n2');
 });
 
 test('a volume that its replica had left is restored on request', async () => {
