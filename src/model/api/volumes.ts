@@ -4,7 +4,7 @@ import { LEVEL_0_3, LEVEL_0_4 } from '../../base/feature-level.ts';
 import type { VolumeView } from '../resource-api.ts';
 import type { InventoryQuery, StackInventory } from '../stack/project.ts';
 import type { VolumeOperationView, VolumeSize } from '../volumes/views.ts';
-import type { StackBackupView, StackRestoreChoice, UpcomingData } from '../stack/backups.ts';
+import type { OptOut, StackBackupView, StackRestoreChoice, UpcomingData } from '../stack/backups.ts';
 import { about, onLeader, onManager, type Traits } from './contract.ts';
 import type { Keyed } from './views.ts';
 
@@ -80,7 +80,12 @@ export const volumeContracts = {
     /** The caller must be allowed to start such an operation. */
     'volume.cancel': operation<unknown>('deployer'),
     /** Fails with NOT_FOUND and the reason `no-data` if there is nothing to back up. The backup gets the operation's id. */
-    'stack.backup': stackOperation<{ target?: string; upcoming?: UpcomingData[]; dryRun?: boolean }>(),
+    'stack.backup': stackOperation<{
+      target?: string;
+      upcoming?: UpcomingData[];
+      optedOut?: OptOut[];
+      dryRun?: boolean;
+    }>(),
     'stack.restore': stackOperation<StackRestoreChoice & { dryRun?: boolean }>(),
     'stack.cancel': stackOperation<unknown>(),
     /** Newest first, with the stack's last backup or restore. */

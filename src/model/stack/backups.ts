@@ -14,6 +14,15 @@ export interface UpcomingData {
   readonly exclude?: readonly string[];
 }
 
+/** Data for which the stack's next deployment has `x-backup: false`. */
+export interface OptOut {
+  /** A volume's name, or the source of its policy. */
+  readonly source: string;
+  /** Of a directory. */
+  readonly nodeId?: string;
+  readonly path?: string;
+}
+
 /** What the revision of a backup knows beside the specs. */
 export interface SavedStack {
   /** That of the operation which took it. */

@@ -189,7 +189,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
           cli,
           api,
           plan.name,
-          await (await import('./upcoming-data.ts')).findUpcoming(api, plan, isRemote(endpoint)),
+          await (await import('./upcoming-data.ts')).findUpcoming(api, plan, whole, isRemote(endpoint)),
           options.dryRun,
         )
       : null;

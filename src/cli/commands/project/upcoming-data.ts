@@ -6,10 +6,10 @@ import { hostData } from '../../../model/placement/host-paths.ts';
 import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
 import { allMounts } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import type { UpcomingData } from '../../../model/stack/backups.ts';
+import type { OptOut, UpcomingData } from '../../../model/stack/backups.ts';
 import { INVENTORY_NAMES_MAX, pinsOf, type StackInventory } from '../../../model/stack/project.ts';
 import { boundPath } from '../../../model/volumes/directories.ts';
-import { mountSource, namesOf } from '../../../model/volumes/policy-rules.ts';
+import { mountsOfVolume, mountSource, namesOf } from '../../../model/volumes/policy-rules.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 
 import type { ApiConnection } from '../../context.ts';
@@ -65,6 +65,21 @@ export function upcomingData(services: readonly ServiceSpec[], facts: Facts): Up
   return { data: [...data.values()], omitted: [...omitted] };
 }
 
+/** Of two services that disagree, the one that wants backups wins. */
+export function optOuts(services: readonly ServiceSpec[]): OptOut[] {
+  const policies = services.flatMap((spec) => (spec.volumePolicies ?? []).map((one) => ({ ...one, spec })));
+  const found = policies.flatMap(({ source, noBackup, spec }): OptOut[] => {
+    if (!noBackup || policies.some((one) => one.source === source && one.backup)) return [];
+    const directory = spec.task.placement.directories?.find(({ name }) => name === source);
+    if (directory !== undefined)
+      return [{ source, nodeId: pinsOf(spec)[0] ?? directory.home.nodeId, path: directory.path }];
+    const paths = mountsOfVolume(spec, source).map(boundPath);
+    const ofHost = hostData(spec, spec.task).flatMap(({ name, path }) => (paths.includes(path) ? name : []));
+    return [source, ...namesOf({ id: '', spec }, source), ...ofHost].map((one) => ({ source: one }));
+  });
+  return [...new Map(found.map((one) => [one.source, one])).values()];
+}
+
 /** A directory that only a container's user may read has data. */
 function isVacantHere(path: string): boolean {
   try {
@@ -75,19 +90,22 @@ function isVacantHere(path: string): boolean {
   }
 }
 
+/** The backup also takes the data of services that the command does not name, so `whole` has the opt-outs. */
 export async function findUpcoming(
   api: ApiConnection,
   { name: stack, services }: StackPlan,
+  whole: StackPlan,
   isRemote: boolean,
-): Promise<Upcoming> {
+): Promise<Upcoming & { readonly optedOut: OptOut[] }> {
   const names = services.flatMap((spec) =>
     localVolumeSources(spec.task).flatMap((source) => [...namesOf({ id: '', spec }, source)]),
   );
   const query = { stack, volumes: [...new Set(names)].slice(0, INVENTORY_NAMES_MAX), images: [] };
   const inventory = await takeInventory(api, query, await clusterLevel(api));
   const here = isRemote ? null : (await api.call('info', {})).nodeId;
-  return upcomingData(services, {
+  const upcoming = upcomingData(services, {
     ...inventory,
     isVacant: (nodeId, path) => nodeId === here && isVacantHere(path),
   });
+  return { ...upcoming, optedOut: optOuts(whole.services) };
 }

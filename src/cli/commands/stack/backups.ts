@@ -5,7 +5,7 @@ import { escapeValue } from '../../../base/control-characters.ts';
 import { SwarmdError, toSwarmdError } from '../../../base/errors.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import { formatBytes } from '../../../model/quantities.ts';
-import { stackRestoreCommand, type UpcomingData } from '../../../model/stack/backups.ts';
+import { type OptOut, stackRestoreCommand, type UpcomingData } from '../../../model/stack/backups.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import type { VolumeOperationView } from '../../../model/volumes/views.ts';
 import { humanDuration } from '../../../presentation/format.ts';
@@ -94,7 +94,11 @@ export async function backUpFirst(
   cli: CliEnv,
   api: ApiConnection,
   stack: string,
-  { data, omitted }: { readonly data: UpcomingData[]; readonly omitted: readonly string[] },
+  {
+    data,
+    omitted,
+    optedOut,
+  }: { readonly optedOut: OptOut[]; readonly data: UpcomingData[]; readonly omitted: readonly string[] },
   dryRun: boolean,
 ): Promise<Disposable | null> {
   const nameOmitted = ({ notes, volumes }: Pick<VolumeOperationView, 'notes' | 'volumes'>): void => {
@@ -103,7 +107,7 @@ export async function backUpFirst(
         printError(cli, escapeValue(`note: the files ask for no backup of ${one}`));
   };
   try {
-    const started = await startBackup(cli, api, { stack, dryRun, upcoming: data });
+    const started = await startBackup(cli, api, { stack, dryRun, upcoming: data, optedOut });
     nameOmitted(started);
     if ((await followOperation(cli, api, started, { dryRun })) !== 0)
       throw new SwarmdError('CANCELLED', 'interrupted');
@@ -113,7 +117,7 @@ export async function backUpFirst(
     const { code, message, details } = toSwarmdError(error);
     if (details['reason'] !== 'no-data')
       throw new SwarmdError(code, `nothing was deployed: ${message}`, { details });
-    nameOmitted({ notes: [], volumes: [] });
+    nameOmitted({ notes: [message], volumes: [] });
     printError(cli, escapeValue(`note: ${message}`));
     return null;
   }

@@ -33,13 +33,18 @@ function submit(
 export const stackDataHandlers = {
   'stack.backup': {
     run(context, params, signal) {
-      const { stack, target, upcoming = [] } = params;
+      const { stack, target, upcoming = [], optedOut = [] } = params;
       for (const one of upcoming) {
         requireReach(context, one.name);
         // No admitted spec has this path yet.
         admitDirectory(new ProposedState(context.view), context.caller, stack, { ...one, stack }, false);
       }
-      return submit(context, params, () => planStackBackup(context, stack, target, upcoming), signal);
+      return submit(
+        context,
+        params,
+        () => planStackBackup(context, stack, target, { upcoming, optedOut }),
+        signal,
+      );
     },
     visibility: { params: inScope, result: redactedOperation },
     repeated: 'volume.operation',

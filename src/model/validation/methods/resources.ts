@@ -73,6 +73,17 @@ function operationShapes(once: z.ZodType<string | null>) {
           .max(INVENTORY_NAMES_MAX)
           .exactOptional()
           .describe('Further data, which the next deployment will mount.'),
+        optedOut: z
+          .array(
+            z.strictObject({
+              source: z.string().describe("A volume's name, or the source of its policy."),
+              nodeId: optional("The id of a directory's node."),
+              path: optional("A directory's path."),
+            }),
+          )
+          .max(INVENTORY_NAMES_MAX)
+          .exactOptional()
+          .describe('Data to omit, because the next deployment opts it out of backups.'),
         dryRun: choice.dryRun,
         once,
       },

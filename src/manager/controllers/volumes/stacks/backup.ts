@@ -6,7 +6,7 @@ import { newId } from '../../../../model/ids.ts';
 import type { Service } from '../../../../model/objects.ts';
 import { writtenSources, writtenVolumes } from '../../../../model/placement/local-volumes.ts';
 import { isOccupied } from '../../../../model/slots/slot.ts';
-import type { SavedService, UpcomingData } from '../../../../model/stack/backups.ts';
+import type { SavedService } from '../../../../model/stack/backups.ts';
 import { isAnonymousOf } from '../../../../model/stack/project.ts';
 import { keepsRunning } from '../../../../model/task-state.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
@@ -33,22 +33,29 @@ import { hiddenParts } from '../../../state/hidden-data.ts';
 import { listData } from '../../../state/data-list.ts';
 import { isBindName } from '../../../../model/volumes/directories.ts';
 import { newVolume, presentVolume } from '../core/adoption.ts';
+import { type NextFiles, optedOutParts, optsOut } from './opt-outs.ts';
 import { type BackupData, upcomingExclusions, withUpcoming } from './upcoming.ts';
 
 export function planStackBackup(
   context: DeploymentContext,
   stack: string,
   target?: string,
-  upcoming: readonly UpcomingData[] = [],
+  next: NextFiles = { upcoming: [], optedOut: [] },
 ): PlannedWhole {
   const { view, random } = context;
   const nowMs = context.nowMs();
   requireIdle(view, stack, 'backup');
-  const all = withUpcoming(view, dataOfStack(view, stack), upcoming);
+  const [known, { upcoming }] = [dataOfStack(view, stack), next];
+  const all = withUpcoming(view, known, upcoming);
+  const taken = all.filter((one) => omission(view, stack, one, next) === null);
+  const partial = taken.map((one) => ({ name: one.name, exclude: optedOutParts(view, known, next, one) }));
   const services = deployedServices(objectsOf(view, stack));
   requireReports(view, services, all);
   const omissions = [
-    ...all.flatMap((one) => omission(view, stack, one, upcoming) ?? []),
+    ...all.flatMap((one) => omission(view, stack, one, next) ?? []),
+    ...partial.flatMap(({ name, exclude }) =>
+      exclude.map((path) => `this leaves out ${path} in ${name}, which has "x-backup: false"`),
+    ),
     ...listData(view, stack).flatMap((one) =>
       hiddenParts(view, one).map(
         ({ path }) =>
@@ -61,8 +68,7 @@ export function planStackBackup(
         isLocal ? [] : `this leaves out ${name}, which is not stored on a node`,
       ),
   ];
-  const volumes = all
-    .filter((one) => omission(view, stack, one, upcoming) === null)
+  const volumes = taken
     .map((one) => volumeOf(context, one))
     .map((one) => ({
       ...one,
@@ -70,7 +76,7 @@ export function planStackBackup(
     }));
   if (volumes.length === 0)
     throw new SwarmdError('NOT_FOUND', [`stack ${stack} has no data to back up`, ...omissions].join('; '), {
-      details: omissions.length === 0 ? { reason: 'no-data' } : {},
+      details: { reason: 'no-data' },
     });
   const id = newId(random);
   // No group tells which tasks write upcoming data, and two parts must not pause the same task.
@@ -93,7 +99,7 @@ export function planStackBackup(
       target ?? (hasTargets ? undefined : (stated ?? likelyTarget(view, stack, [...group, ...volumes])));
     return planDraft(drafting, 'backup', {
       ...backupDraft(view, group, named, true),
-      ...upcomingExclusions(group, upcoming),
+      ...upcomingExclusions(group, [...upcoming, ...partial]),
       partOf: id,
     });
   });
@@ -122,16 +128,11 @@ function volumeOf(context: DeploymentContext, { name, nodeId, directory }: Backu
   return { directory, ...volume, runtime: 'docker' };
 }
 
-function omission(
-  view: StateView,
-  stack: string,
-  data: StackData,
-  upcoming: readonly UpcomingData[],
-): string | null {
+function omission(view: StateView, stack: string, data: StackData, next: NextFiles): string | null {
   const policy = policyOf(view, data);
   const lead = `this leaves out ${data.path ?? data.name}`;
-  if (policy?.noBackup) return `${lead}, which has "x-backup: false"`;
-  if (wasOptedOut(view, data.name) && !upcoming.some(({ name }) => name === data.name))
+  if (policy?.noBackup ?? optsOut(view, next, data)) return `${lead}, which has "x-backup: false"`;
+  if (wasOptedOut(view, data.name) && !next.upcoming.some(({ name }) => name === data.name))
     return `${lead}, which had "x-backup: false"`;
   if (!data.isDefault && !policy?.backup) return `${lead}, which is a path of the host without x-backup`;
   return isBorrowed(view, stack, data) ? `${lead}, which another stack uses too` : null;

@@ -82,6 +82,8 @@ export function upcomingExclusions(
       const inside = pathInside(volume.directory.path, directory.path);
       return inside === null ? [] : exclude.map((path) => `${inside}/${path}`);
     });
+    const problem = paths.map((path) => exclusionProblem([path])).find(Boolean);
+    if (problem) throw invalidArgument(`${volume.name}: ${problem}`);
     return paths.length === 0 ? [] : [[volume.id, [...new Set(paths)]] as const];
   });
   return entries.length === 0 ? {} : { excluded: Object.fromEntries(entries) };

@@ -26,7 +26,7 @@ import { requestedSpec, serviceOf } from '../../../../../src/manager/calls/servi
 import { isBindName, isHostName, NO_HOME } from '../../../../../src/model/volumes/directories.ts';
 import { redactedOperation } from '../../../../../src/manager/api/volumes/views.ts';
 import { CallerScope } from '../../../../../src/manager/access/caller-scope.ts';
-import { upcomingData } from '../../../../../src/cli/commands/project/upcoming-data.ts';
+import { optOuts, upcomingData } from '../../../../../src/cli/commands/project/upcoming-data.ts';
 import { operationEvents } from '../../../../../src/manager/records/events/core/volumes.ts';
 import { nodeVolumes, pathText } from '../../../../../src/presentation/volumes.ts';
 import { Site } from '../backup-targets/site.ts';
@@ -406,6 +406,41 @@ test('"up --backup" omits what only the new files exclude', async () => {
   ]);
   assert.equal(await backUp([]), undefined);
   await assert.rejects(backUp(['../other']), /cannot exclude/);
+});
+
+test('"up --backup" omits a directory, or its part, that the old or the new files opt out', async () => {
+  const rig = await started();
+  const specOf = (directory: ReturnType<typeof at>, noBackup: boolean) => ({
+    ...rig.cluster.service().spec,
+    task: taskOf(directory),
+    volumePolicies: noBackup ? [{ source: directory.name, noBackup }] : [],
+  });
+  const backUp = async (...next: Parameters<typeof specOf>) => {
+    const specs = [specOf(...next)];
+    const upcoming = upcomingData(specs, { nodes: [], isVacant: () => false }).data;
+    return await rig.run(
+      (await rig.call('stack.backup', { stack: 'shop', upcoming, optedOut: optOuts(specs) })).id,
+    );
+  };
+  const nothing = { details: { reason: 'no-data' }, message: /shop\/data, which has "x-backup: false"/ };
+  const outer = { ...at(N1, '/srv/shop'), name: 'shop_bind.all' };
+  for (const directory of [at(N1), outer]) await assert.rejects(backUp(directory, true), nothing);
+  const { notes } = await backUp({ ...at(N1, '/srv/shop/data/db'), name: `${name}.db` }, true);
+  assert.match(notes.join(), /leaves out db in shop_bind.data/);
+  assert.deepEqual(rig.backups(name)[0].excluded, ['db']);
+
+  rig.cluster.apply([put('service', { ...rig.cluster.service(), spec: specOf(at(N1), true) })]);
+  await assert.rejects(backUp(at(N1), false), nothing);
+  rig.nodes.disk(N1).volumes.set(outer.name, 'one');
+  await backUp(outer, false);
+  assert.deepEqual(rig.backups(outer.name)[0].excluded, ['data']);
+});
+
+test('"up --backup" omits a volume that only the new files opt out', async () => {
+  const site = new Site(['n1']);
+  await site.add('shop_db', ['shop_cache', 'shop_data'], { labels });
+  const { id } = await site.call('stack.backup', { stack: 'shop', optedOut: [{ source: 'shop_cache' }] });
+  assert.match((await site.run(id)).notes.join(), /taking shop_data on host-n1,this leaves out shop_cache/);
 });
 
 test('its path is shown only while the data is there', async () => {
