@@ -28,9 +28,11 @@ const spec: EngineNetworkSpec = {
 async function create(
   t: TestContext,
   refusal: (body: string, commands: readonly string[]) => string | null,
+  Version = '28.0.0',
 ): Promise<{ readonly failures: number; readonly bodies: readonly string[] }> {
   const [bodies, lines]: [string[], string[]] = [[], []];
   const server = createServer((request, response) => {
+    if (request.method === 'GET') return void response.end(JSON.stringify({ Version }));
     void text(request).then((body) => {
       bodies.push(body);
       const message = refusal(body, lines);
@@ -55,8 +57,10 @@ async function create(
 
 test('an engine that does not know the gateway mode is retried without it', async (t) => {
   const isUnprotected = (body: string): boolean => body.includes('nat-unprotected');
-  const { failures, bodies } = await create(t, (body) =>
-    isUnprotected(body) ? 'unknown gateway mode nat-unprotected' : null,
+  const { failures, bodies } = await create(
+    t,
+    (body) => (isUnprotected(body) ? 'in any words' : null),
+    '27.5.1',
   );
   assert.deepEqual([failures, bodies.map(isUnprotected)], [0, [true, false]]);
 });
@@ -73,4 +77,19 @@ test('an engine whose chains were flushed gets them back', async (t) => {
 test('any other refusal is reported at once', async (t) => {
   const { failures, bodies } = await create(t, () => 'Pool overlaps with other one on this address space');
   assert.deepEqual([failures, bodies.length], [1, 1]);
+});
+
+test("after a refusal to connect or disconnect, the container's state decides", async (t) => {
+  await using server = createServer(({ method, url = '' }, response) => {
+    const Networks = { net: { EndpointID: url.includes('/member/') ? 'e' : '' } };
+    response.statusCode = method === 'POST' ? 500 : url.includes('/removed/') ? 404 : 200;
+    response.end(JSON.stringify({ message: 'no', NetworkSettings: { Networks }, State: { Running: true } }));
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const engine = dockerEngineNetworks({ host: '127.0.0.1', port: (server.address() as AddressInfo).port });
+  const connect = (container: string) => engine.connect('net', { container, address: '', mac: '' }, t.signal);
+  assert.deepEqual([await connect('member'), await connect('removed')], ['connected', 'gone']);
+  await assert.rejects(connect('other'), /could not join/);
+  for (const container of ['other', 'removed']) await engine.disconnect('net', container, t.signal);
+  await assert.rejects(engine.disconnect('net', 'member', t.signal), /could not leave/);
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LineSession } from '../../../src/network/kernel/nft/line-session.ts';
+import { nftSession } from '../../../src/network/kernel/nft/session.ts';
 
 const signal = new AbortController().signal;
 
@@ -27,4 +28,17 @@ test('a long-lived tool: errors, exit, absence, cancellation', async (t) => {
   const absent = new LineSession(['no-such-command-here']);
   await assert.rejects(absent.send(':', signal), { code: 'NOT_FOUND' });
   await absent.close();
+});
+
+test('whatever nft says is a rejection, and an exit code decides the next attempt', async (t) => {
+  const tool = String.raw`while read -r line; do [ "$line" = good ] || printf 'Oops\n%s\n^\n' "$line" >&2; done`;
+  const nft = nftSession(
+    async () => ({ exitCode: 0, stdout: '', stderr: 'Oops' }),
+    new LineSession(['sh', '-c', tool]),
+  );
+  t.after(() => nft.close());
+  await nft.apply('good', signal);
+  await nft.apply('good', signal);
+  await assert.rejects(nft.apply('odd', signal), /rejected a change: .*Oops\nodd/s);
+  await nft.apply('odd', signal);
 });

@@ -14,6 +14,7 @@ interface Running {
   readonly child: ChildProcessWithoutNullStreams;
   /** Standard error output since the current request began. */
   stderr: string;
+  isMissing?: boolean;
   /** Called with the output so far, or with null when the process exits. */
   listener: ((stderr: string | null) => void) | null;
 }
@@ -73,7 +74,7 @@ export class LineSession {
     const stderr = await promise;
     limit.removeEventListener('abort', abort);
     session.listener = null;
-    if (stderr === null) throw this.#failure(session.stderr, signal, limit);
+    if (stderr === null) throw this.#failure(session, signal, limit);
     const lines = stderr.slice(0, stderr.indexOf(sentinel)).split('\n');
     // The last line starts the error about the sentinel.
     return lines.slice(0, -1).join('\n').trim();
@@ -93,6 +94,7 @@ export class LineSession {
       running.listener?.(null);
     };
     child.once('error', (error) => {
+      running.isMissing = systemErrorCode(error) === 'ENOENT';
       running.stderr += systemErrorCode(error) ?? 'failed';
       onExit();
     });
@@ -103,9 +105,9 @@ export class LineSession {
     return running;
   }
 
-  #failure(stderr: string, signal: AbortSignal, limit: AbortSignal): SwarmdError {
+  #failure({ stderr, isMissing }: Running, signal: AbortSignal, limit: AbortSignal): SwarmdError {
     const command = this.#argv.join(' ');
-    if (stderr.includes('ENOENT')) {
+    if (isMissing) {
       return new SwarmdError('NOT_FOUND', `the command "${this.#argv[0]}" is not installed`);
     }
     if (signal.aborted) return new SwarmdError('CANCELLED', `"${command}" was cancelled`);

@@ -12,21 +12,30 @@ export interface NftSession {
 /** Longer scripts get their own `nft -f` process, because `nft -i` reads long lines slowly. */
 const LINE_BYTES_MAX = 4_096;
 
+/**
+ * `nft -i` has no status, so whatever it says counts as a rejection. That may have been a mere warning, so this
+ * many changes then get a process, and with it an exit code.
+ */
+const CHANGES_AFTER_COMPLAINT = 16;
+
 /** Opens a session; the caller must close it. */
-export function nftSession(commands: CommandRunner): NftSession {
-  const nft = new LineSession(['nft', '-i']);
+export function nftSession(commands: CommandRunner, nft = new LineSession(['nft', '-i'])): NftSession {
+  let doubtful = 0;
   return {
     async apply(script, signal) {
       if (script === '') return;
-      if (script.length > LINE_BYTES_MAX) {
+      if (script.length > LINE_BYTES_MAX || doubtful > 0) {
+        doubtful = Math.max(0, doubtful - 1);
         const { exitCode, stderr } = await commands(['nft', '-f', '-'], { signal, input: script });
         if (exitCode !== 0) throw rejection(stderr);
         return;
       }
       const stderr = await nft.send(script.trimEnd().replaceAll('\n', '; '), signal);
-      // The last error is about the session's sentinel.
-      const errors = stderr.slice(0, Math.max(0, stderr.lastIndexOf('Error: ')));
-      if (errors.includes('Error: ')) throw rejection(errors.trim());
+      // The last line is about the session's sentinel, and the first may underline the one before.
+      const said = stderr.split('\n').slice(0, -1).join('\n');
+      if (!/\w/.test(said)) return;
+      doubtful = CHANGES_AFTER_COMPLAINT;
+      throw rejection(said.trim());
     },
     async close() {
       await nft.close();

@@ -32,10 +32,12 @@ export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetwo
       try {
         const create = (one: EngineNetworkSpec): Promise<unknown> =>
           docker.createNetwork({ ...creation(one), abortSignal: signal });
-        await create(spec).catch((error: unknown) => {
+        await create(spec).catch(async (error: unknown) => {
           // Engine 27 knows the option and not this value. It drops nothing that our iptables chain accepts.
-          if (!/unknown gateway mode/.test(errorMessage(error))) throw error;
-          return create({ ...spec, unprotected: false });
+          if (!spec.unprotected || statusOf(error) === undefined) throw error;
+          const engine = await docker.version().catch(() => null);
+          if (engine?.Version?.startsWith('27.') !== true) throw error;
+          return await create({ ...spec, unprotected: false });
         });
       } catch (error) {
         throw engineError(
@@ -63,8 +65,8 @@ export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetwo
         await docker.getNetwork(network).connect(body);
         return 'connected';
       } catch (error) {
-        if (/already exists in network/.test(errorMessage(error))) return 'connected';
-        if (/no such container/i.test(errorMessage(error))) return 'gone';
+        const state = statusOf(error) && (await membership(docker, network, container, signal));
+        if (state === 'connected' || state === 'gone') return state;
         throw engineError(
           `container ${container} could not join the engine network ${network}`,
           error,
@@ -97,8 +99,9 @@ export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetwo
           .getNetwork(network)
           .disconnect({ Container: container, Force: true, abortSignal: signal });
       } catch (error) {
-        const isGone = statusOf(error) === 404 || /is not connected to/.test(errorMessage(error));
-        if (isGone) return;
+        if (statusOf(error) === 404) return;
+        const state = statusOf(error) && (await membership(docker, network, container, signal));
+        if (state === 'apart' || state === 'gone') return;
         throw engineError(
           `container ${container} could not leave the engine network ${network}`,
           error,
@@ -118,6 +121,26 @@ export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetwo
       }
     },
   };
+}
+
+/** The status of a refusal does not tell whether there was nothing to do. `network` is a name or an id. */
+async function membership(
+  docker: Docker,
+  network: string,
+  container: string,
+  abortSignal: AbortSignal,
+): Promise<'connected' | 'apart' | 'gone' | 'unknown'> {
+  try {
+    const { NetworkSettings, State } = await docker.getContainer(container).inspect({ abortSignal });
+    const [, entry] =
+      Object.entries(NetworkSettings.Networks).find(
+        ([name, { NetworkID }]) => name === network || NetworkID === network,
+      ) ?? [];
+    if (entry?.EndpointID) return 'connected';
+    return entry === undefined || State.Running ? 'apart' : 'unknown';
+  } catch (error) {
+    return statusOf(error) === 404 ? 'gone' : 'unknown';
+  }
 }
 
 function creation(spec: EngineNetworkSpec): Docker.NetworkCreateOptions {
