@@ -24,11 +24,13 @@ export interface BackupEntry {
   /** `file`, `dir`, `symlink`, or another of restic's types. */
   readonly type: string;
   readonly sizeBytes: number;
-  /** The nine bits of its permissions. */
+  /** Its permissions, with the setuid, setgid and sticky bits. */
   readonly mode: number;
   readonly uid: number;
   readonly gid: number;
   readonly modifiedAt: number;
+  /** With `backup-out`: the first of the pipes and devices below it, which the archive lacks, and their number. */
+  readonly special?: { readonly entries: readonly BackupEntry[]; readonly count: number };
 }
 
 export function readsBackup(purpose: { readonly kind: string }): purpose is BackupPurpose {

@@ -11,7 +11,7 @@ import { fullName, type Run, type SwarmdCommand, UsageError } from '../../comman
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { localTimeText } from '../../flags/time.ts';
-import { printLine } from '../../output/format.ts';
+import { printError, printLine } from '../../output/format.ts';
 import { clusterLevel } from '../stack/managers.ts';
 import { backupChoice, withBackupFlags } from './backup-choice.ts';
 import { withNodeFlag } from './lookup.ts';
@@ -90,16 +90,20 @@ export function registerBackupFiles(parent: SwarmdCommand, run: Run): void {
         'the source must be VOLUME:PATH, such as shop_data:uploads/logo.png, ./data:/ for a whole directory, or ./state.json:file for a bound file',
         fullName(copy),
       );
-    const [{ localTarget }, { saveDirectory, saveFile, printBytes }] = await Promise.all([
+    const [{ localTarget }, { saveDirectory, saveFile, printBytes, nameSpecial }] = await Promise.all([
       import('../copy.ts'),
       import('./save.ts'),
     ]);
     await using reader = new LineReader(readBackup(copy, cli, api, source, 'backup-out'));
     const entry = await nextEntry(reader);
     if (entry === null) throw new SwarmdError('INTERNAL', 'the manager sent no file');
-    if (target === '-') return await printBytes(cli, reader.rest());
+    const skip = (what: string): void => printError(cli, escapeValue(`warning: skipped ${what}`));
+    if (target === '-') {
+      nameSpecial(entry, skip);
+      return await printBytes(cli, reader.rest());
+    }
     const isFolder = entry.type === 'dir';
     const { directory, name } = await localTarget(cli, target, { name: basename(entry.path), isFolder });
-    await (isFolder ? saveDirectory : saveFile)(join(directory, name), entry, reader.rest());
+    await (isFolder ? saveDirectory : saveFile)(join(directory, name), entry, reader.rest(), skip);
   });
 }

@@ -8,12 +8,20 @@ import { EXIT_FATAL, hasExited, wordsOf } from './failures.ts';
 const ROOT = '/data';
 /** restic may append a stack trace to its complaint. */
 const WORDS_MAX = 100;
+const SPECIAL_FILES_MAX = 1_000;
+/** The types that `restic dump` writes. */
+const ARCHIVED = new Set(['file', 'dir', 'symlink']);
 
 /** The output of a command of restic. */
 type Read = (args: readonly string[]) => AsyncIterable<Uint8Array>;
 type Listed = Partial<
   Record<'path' | 'type' | 'mtime', string> & Record<'size' | 'mode' | 'uid' | 'gid', number>
 >;
+
+/** Go has setuid, setgid and sticky in bits 23, 22 and 20. */
+function unixMode(mode: number): number {
+  return (mode & 0o777) | ((mode >> 12) & 0o6000) | ((mode >> 11) & 0o1000);
+}
 
 /** `top` itself comes first. */
 async function* entriesOf(output: AsyncIterable<Uint8Array>, top: string): AsyncGenerator<BackupEntry> {
@@ -33,7 +41,7 @@ async function* entriesOf(output: AsyncIterable<Uint8Array>, top: string): Async
         path: path.slice(ROOT.length + 1),
         type,
         sizeBytes: size,
-        mode: mode & 0o777,
+        mode: unixMode(mode),
         uid,
         gid,
         modifiedAt: Date.parse(mtime) || 0,
@@ -53,22 +61,26 @@ async function* filesOf(
       `invalid path ${JSON.stringify(path)}: it must start at the top of the volume, without ".."`,
     );
   const top = join(ROOT, path, '.');
-  const depth = kind === 'backup-list' && purpose.recursive ? ['--recursive'] : [];
-  let type: string | undefined;
+  const depth = kind === 'backup-out' || purpose.recursive ? ['--recursive'] : [];
+  let first: BackupEntry | undefined;
+  const special = { entries: [] as BackupEntry[], count: 0 };
   for await (const entry of entriesOf(read(['ls', '--json', ...depth, snapshot, top]), top)) {
-    type ??= entry.type;
-    if (kind === 'backup-out' && type !== 'file' && type !== 'dir')
-      throw invalidArgument(`${path} is a ${type} in the backup; name a file or a directory`);
-    yield Buffer.from(`${JSON.stringify(entry)}\n`);
-    if (kind === 'backup-out') break;
+    first ??= entry;
+    if (kind === 'backup-list') yield Buffer.from(`${JSON.stringify(entry)}\n`);
+    else if (first.type !== 'dir') break;
+    else if (!ARCHIVED.has(entry.type) && ++special.count <= SPECIAL_FILES_MAX) special.entries.push(entry);
   }
-  if (type === undefined)
+  if (first === undefined)
     throw new SwarmdError(
       'NOT_FOUND',
       `that backup of volume ${name} has no ${path}; "swarmd volume files ${name}" lists its files`,
     );
-  if (kind === 'backup-out')
-    yield* read(type === 'dir' ? ['dump', `${snapshot}:${top}`, '/'] : ['dump', snapshot, top]);
+  if (kind === 'backup-list') return;
+  const { type } = first;
+  if (type !== 'file' && type !== 'dir')
+    throw invalidArgument(`${path} is a ${type} in the backup; name a file or a directory`);
+  yield Buffer.from(`${JSON.stringify({ ...first, ...(special.count > 0 && { special }) })}\n`);
+  yield* read(type === 'dir' ? ['dump', `${snapshot}:${top}`, '/'] : ['dump', snapshot, top]);
 }
 
 /** A reader runs beside the volume's operations, so it leaves the diagnosis and any repair to `verify`. */

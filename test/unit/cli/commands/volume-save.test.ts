@@ -27,12 +27,18 @@ test('the links of one backup lead no file of the next out of the target', async
   const names = ['file', 'dir/a', '-a b\n\u001b[2J:ü'];
   for (const name of names) writeFileSync(at(`second/${name}`), name, { mode: 0o4755 });
   const entry = { path: '', type: 'dir', sizeBytes: 0, mode: 0o770, uid: 0, gid: 0, modifiedAt: 0 };
-  await saveDirectory(at('to'), entry, pack(at('first')));
+  await saveDirectory(at('to'), entry, pack(at('first')), () => {});
   assert.equal(statSync(at('to')).mode & 0o777, 0o770);
   assert.equal(readlinkSync(at('to/dir')), at('outside'));
-  await assert.rejects(saveFile(at('to/file'), entry, []), /not a regular file/);
-  await assert.rejects(saveDirectory(at('to/dir'), entry, []), /a file or a link/);
-  await saveDirectory(at('to'), entry, pack(at('second')));
+  await assert.rejects(
+    saveFile(at('to/file'), entry, [], () => {}),
+    /not a regular file/,
+  );
+  await assert.rejects(
+    saveDirectory(at('to/dir'), entry, [], () => {}),
+    /a file or a link/,
+  );
+  await saveDirectory(at('to'), entry, pack(at('second')), () => {});
   assert.deepEqual(readdirSync(at('outside')), []);
   for (const name of names) assert.equal(readFileSync(at(`to/${name}`), 'utf8'), name);
   assert.equal(statSync(at('to/file')).mode & 0o6000, 0);
