@@ -20,6 +20,9 @@ import { localSnapshots } from '../../../src/worker/volumes/restic/restic.ts';
 import { unlinkShared } from '../../../src/worker/volumes/restic/staging.ts';
 import { startMirrors } from '../../support/fixtures/mirrors.ts';
 import { waitFor } from '../../support/wait.ts';
+import { LineReader } from '../../../src/base/line-reader.ts';
+import { saveDirectory, saveFile } from '../../../src/cli/commands/volume/save.ts';
+import { readFiles } from '../../../src/worker/volumes/restic/files.ts';
 import {
   checkCopy,
   contentsOf,
@@ -170,7 +173,7 @@ it('takes neither a wrong key nor a target that is gone for an empty target', as
   sh(root, 'mount "$PWD/disk"; mkdir disk/cluster; touch disk/cluster/config');
   t.after(() => sh(root, 'umount disk /etc/fstab'));
   await assert.rejects(restic.backup(disk, volume, creating), {
-    code: 'RUNTIME',
+    code: 'RESOURCE_EXHAUSTED',
     message: /no space/,
   });
 });
@@ -275,4 +278,33 @@ it('says so when the daemon may not make mounts', () => {
     await resticIn('.').ready(plain.signal).catch((error) => console.log(error.message));`;
   const argv = ['--bounding-set=-sys_admin', '--inh-caps=-all', process.execPath, '-e', script];
   assert.match(execFileSync('setpriv', argv, { cwd: root }).toString(), /^cannot confine restic \(unshare: /);
+});
+
+it('fetches pipes, holes and the bits of directories, and names what it skips', async () => {
+  sh(
+    root,
+    `mkdir -p odd/top/shared; cd odd/top; chmod 2770 .; chmod 3777 shared; mkfifo -m 640 shared/pipe
+    mknod device c 0 0; : >tool; chmod 2755 tool; seq 9999 >holes; truncate -s 4M holes; seq 99999 >>holes; truncate -s 9M holes`,
+  );
+  const repository = { directory: join(root, 'odd-repository'), password: 'local-password' };
+  const { snapshot } = await restic.backup(repository, join(root, 'odd'), creating);
+  const read = (args: readonly string[]) => restic.output(repository, args, plain.signal);
+  const skipped: string[] = [];
+  for (const [path, to, save] of [
+    ['top', 'got', saveDirectory],
+    ['top/holes', 'got/one', saveFile],
+    ['top/holes', 'got/one', saveFile],
+  ] as const) {
+    await using reader = new LineReader(readFiles(read, snapshot, 'odd', { kind: 'backup-out', path }));
+    await save(join(root, to), JSON.parse((await reader.line()) ?? ''), reader.rest(), (what) =>
+      skipped.push(what),
+    );
+  }
+  assert.deepEqual(skipped, ['the setgid bit of top/tool', 'the device top/device']);
+  assert.equal(
+    sh(root, 'cd got; echo $(stat -c %A . shared shared/pipe tool)'),
+    'drwxrws--- drwxrwsrwt prw-r----- -rwxr-xr-x',
+  );
+  for (const copy of ['got/holes', 'got/one'])
+    assert.ok(Number(sh(root, `cmp odd/top/holes ${copy} && stat -c %b ${copy}`)) < 2_000);
 });

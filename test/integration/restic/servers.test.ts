@@ -11,6 +11,8 @@ import { join } from 'node:path';
 import { after, it } from 'node:test';
 import { importImage } from '../../../examples/voting/lib/node-image.ts';
 import { systemClock } from '../../../src/base/clock.ts';
+import { SwarmdError } from '../../../src/base/errors.ts';
+import { withCause } from '../../../src/worker/volumes/restic/causes.ts';
 import { repositoryOf } from '../../../src/model/volumes/target.ts';
 import { Restic } from '../../../src/worker/volumes/restic/restic.ts';
 import { Engine } from '../../e2e/lib/engine.ts';
@@ -57,6 +59,19 @@ async function requireDamageFound(server: BackupServer, lose: () => unknown): Pr
   });
 }
 
+/** A probe that the server refused by mistake would blame every failure on the login. */
+async function requireNoCause(server: BackupServer): Promise<void> {
+  const error = new SwarmdError('RUNTIME', 'failed', { details: { exit: 1 } });
+  sh(root, 'mkdir -p empty');
+  const probe = {
+    ...plain,
+    repository: repositoryAt(server),
+    root: join(root, 'empty'),
+    clock: systemClock(),
+  };
+  for (const isWrite of [false, true]) assert.equal(await withCause(error, { ...probe, isWrite }), error);
+}
+
 /** A stand-in on loopback serves the role's keys. */
 async function requireRoleWorks({ url, credentials }: BackupServer): Promise<void> {
   const { AWS_ACCESS_KEY_ID: AccessKeyId, AWS_SECRET_ACCESS_KEY: SecretAccessKey } = credentials;
@@ -91,15 +106,23 @@ it('uses SFTP, but only with the pinned host key', async () => {
   const server = await startSftp(host);
   await backUpAndRestore(server, 'from-sftp');
   const SSH_KNOWN_HOSTS = `[${host.address}]:2222 ${sh(root, 'cat sftp/user.pub')}`;
-  await assert.rejects(
-    restic.exists(repositoryAt(server, { SSH_KNOWN_HOSTS }), plain),
-    /Host key verification failed.*SSH_KNOWN_HOSTS/,
-  );
+  await assert.rejects(restic.exists(repositoryAt(server, { SSH_KNOWN_HOSTS }), plain), {
+    code: 'PERMISSION_DENIED',
+    message: /Host key verification failed.*SSH_KNOWN_HOSTS/,
+  });
   const SSH_PRIVATE_KEY = sh(root, 'cat sftp/host');
-  await assert.rejects(
-    restic.exists(repositoryAt(server, { SSH_PRIVATE_KEY }), plain),
-    /Permission denied.*SSH_PRIVATE_KEY/,
-  );
+  await assert.rejects(restic.exists(repositoryAt(server, { SSH_PRIVATE_KEY }), plain), {
+    code: 'PERMISSION_DENIED',
+    message: /Permission denied.*SSH_PRIVATE_KEY/,
+  });
+  await requireNoCause(server);
+  const small = join(root, 'sftp/backups/small');
+  await host.run(['sh', '-ec', 'mkdir "$0"; mount -t tmpfs -o size=64k tmpfs "$0"', small]);
+  await assert
+    .rejects(restic.backup(repositoryAt({ ...server, url: `${server.url}/small` }), volume, creating), {
+      code: 'RESOURCE_EXHAUSTED',
+    })
+    .finally(() => host.run(['umount', '-l', small]));
   let seen: string[] | undefined;
   const onProgress = (): void => {
     seen ??= readdirSync(`/proc/${sh(root, `pgrep -P ${process.pid} -x restic`)}/root/ssh`);
@@ -130,12 +153,13 @@ it('uses SFTP, but only with the pinned host key', async () => {
 it('uses S3, and gives up on wrong credentials or a server that is gone', async () => {
   const server = await s3;
   await backUpAndRestore(server, 'from-s3');
+  await requireNoCause(server);
   await requireRoleWorks(server);
   const packs = `http://${host.address}:8888/buckets/backups/volumes/v/1/data?recursive=true`;
   await requireDamageFound(server, () => host.fetch(packs, { args: ['-X', 'DELETE'] }));
   const wrong = repositoryAt(server, { AWS_SECRET_ACCESS_KEY: 'another' });
   await assert.rejects(restic.backup(wrong, volume, creating), {
-    code: 'UNAVAILABLE',
+    code: 'PERMISSION_DENIED',
     message: /Access Denied|signature/,
   });
   await server.process.stop(0);

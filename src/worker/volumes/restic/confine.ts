@@ -27,6 +27,8 @@ export interface Needs {
   readonly env?: Readonly<Record<string, string>>;
   /** Shell commands that run first, on the host's files. A hung file system blocks them, and not the daemon. */
   readonly checks?: readonly string[];
+  /** Shell commands that run confined, if there is no program. */
+  readonly script?: string;
   /** restic prints to descriptor 3. */
   readonly hasRawOutput?: boolean;
   readonly mounts?: readonly Mount[];
@@ -115,6 +117,7 @@ export function confinedCommand(
   ];
   const at = (path: string): string => shellQuote(root + path);
   const mount = installed('mount');
+  const shell = `/bin/sh -c ${shellQuote(needs.find((one) => one.script)?.script ?? ':')}`;
   const script = [
     'umask 077',
     ...needs.flatMap((one) => one.checks ?? []),
@@ -137,7 +140,7 @@ export function confinedCommand(
     `echo ${CONFINED}`,
     ...(needs.some((one) => one.hasRawOutput) ? ['exec >&3 3>&-'] : []),
     // The variants of `chroot` disagree on whose options follow the command.
-    `exec ${installed('unshare')} --root=${at('')} --wd=/ ${program === null ? '/bin/sh -c :' : '/restic "$@"'}`,
+    `exec ${installed('unshare')} --root=${at('')} --wd=/ ${program === null ? shell : '/restic "$@"'}`,
   ].join('\n');
   const env: Record<string, string> = { PATH: TOOLS_PATH, HOME: '/tmp' };
   for (const one of needs) Object.assign(env, one.env);

@@ -40,7 +40,8 @@ export async function openRepository(
   await run(repository, { args: ['cat', 'config'], access: 'read', patience: 'none' }, options).catch(
     (error: unknown) => {
       if (!hasExited(error, EXIT_FATAL)) throw error;
-      throw new SwarmdError('UNAVAILABLE', error.message + openingAdvice(repository), {
+      const code = error.code === 'RUNTIME' ? 'UNAVAILABLE' : error.code;
+      throw new SwarmdError(code, error.message + openingAdvice(repository), {
         details: error.details,
       });
     },

@@ -17,6 +17,7 @@ import { SingleFlight } from '../../runtime/single-flight.ts';
 import { requireRoom } from '../disk.ts';
 import { cacheNeeds, Caches } from './cache.ts';
 import { authorityNeeds } from './authorities.ts';
+import { withCause } from './causes.ts';
 import { checkedWrite, newTag, tagOf } from './checked-write.ts';
 import {
   type CallOptions,
@@ -419,8 +420,16 @@ export class Restic {
           durationMs: Math.round(clock.monotonicMs() - startMs),
         }),
       );
-    if (cache === undefined && isOverNetwork(repository)) await this.#runner.withCache(repository, runWith);
-    else await runWith(cache ?? null);
+    try {
+      if (cache === undefined && isOverNetwork(repository)) await this.#runner.withCache(repository, runWith);
+      else await runWith(cache ?? null);
+    } catch (error) {
+      const isWrite = access !== 'read';
+      // After a failed check the repository is opened, which finds the cause.
+      const isCheck = !isWrite && (cache !== undefined || patience === 'full');
+      if (isCheck || 'directory' in repository) throw error;
+      throw await withCause(error, { repository, isWrite, root: run.root, clock, signal });
+    }
   }
 }
 
