@@ -4,6 +4,7 @@ import type { ObjectName } from '../kubernetes/objects.ts';
 import type { Platform } from '../objects.ts';
 import { containersOf } from '../pod.ts';
 import type { ServiceSpec } from '../spec.ts';
+import type { VolumePolicy } from '../volumes/policy.ts';
 
 /** Where a value is in its file: the line of its key, if it has one. */
 export type Lines =
@@ -69,11 +70,13 @@ export interface ManifestsOutcome {
   readonly changes: readonly ManifestChange[];
   /** The objects of the files that have a service. Its references are names. */
   readonly workloads: readonly (ObjectName & { readonly spec: ServiceSpec })[];
+  /** The next policies of existing claims, where they change. */
+  readonly claimPolicies?: readonly VolumePolicy[];
   readonly warnings: readonly ManifestWarning[];
 }
 
 /** Manifests whose services are known from a first plan. */
-export interface PlannedManifests extends Pick<ManifestsOutcome, 'workloads'> {
+export interface PlannedManifests extends Pick<ManifestsOutcome, 'workloads' | 'claimPolicies'> {
   readonly given: StackManifests;
 }
 

@@ -9,6 +9,7 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import type { OptOut, UpcomingData } from '../../../model/stack/backups.ts';
 import { INVENTORY_NAMES_MAX, pinsOf, type StackInventory } from '../../../model/stack/project.ts';
 import { boundPath } from '../../../model/volumes/directories.ts';
+import type { VolumePolicy } from '../../../model/volumes/policy.ts';
 import { mountsOfVolume, mountSource, namesOf } from '../../../model/volumes/policy-rules.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 
@@ -23,6 +24,7 @@ export interface Upcoming {
 }
 
 interface Facts extends Pick<StackInventory, 'nodes' | 'directories'> {
+  readonly claimPolicies?: readonly VolumePolicy[];
   /** Whether the path is known to be missing or empty. */
   isVacant(nodeId: string | undefined, path: string): boolean;
 }
@@ -30,6 +32,7 @@ interface Facts extends Pick<StackInventory, 'nodes' | 'directories'> {
 export function upcomingData(services: readonly ServiceSpec[], facts: Facts): Upcoming {
   const [data, omitted] = [new Map<string, UpcomingData>(), new Set<string>()];
   const policies = services.flatMap(({ volumePolicies = [] }) => volumePolicies);
+  policies.push(...(facts.claimPolicies ?? []));
   const add = (one: UpcomingData, sources: readonly string[], isDefault: boolean, shown = one.name): void => {
     const stated = policies.filter(({ source }) => sources.includes(source));
     const backup = stated.find((policy) => policy.backup)?.backup;
@@ -55,7 +58,7 @@ export function upcomingData(services: readonly ServiceSpec[], facts: Facts): Up
       const isDevice = mounts.some((one) => one.source === source && one.volume?.driverOptions?.['device']);
       for (const { nodeId, volumes } of facts.nodes.filter((one) => one.nodeId === (pin ?? one.nodeId)))
         for (const { name, isLocal } of volumes)
-          if (names.has(name)) add({ name, nodeId }, [source], isLocal && !isDevice);
+          if (names.has(name)) add({ name, nodeId }, [source, name], isLocal && !isDevice);
     }
     for (const { name, path } of hostData(spec, spec.task)) {
       const sources = mounts.filter((one) => boundPath(one) === path).map((one) => mountSource(spec, one));
@@ -103,9 +106,12 @@ export async function findUpcoming(
   const query = { stack, volumes: [...new Set(names)].slice(0, INVENTORY_NAMES_MAX), images: [] };
   const inventory = await takeInventory(api, query, await clusterLevel(api));
   const here = isRemote ? null : (await api.call('info', {})).nodeId;
+  const { claimPolicies = [] } = whole.manifests ?? {};
+  const ofClaims = claimPolicies.flatMap(({ source, noBackup }) => (noBackup ? { source } : []));
   const upcoming = upcomingData(services, {
     ...inventory,
+    claimPolicies,
     isVacant: (nodeId, path) => nodeId === here && isVacantHere(path),
   });
-  return { ...upcoming, optedOut: optOuts(whole.services) };
+  return { ...upcoming, optedOut: [...optOuts(whole.services), ...ofClaims] };
 }

@@ -59,10 +59,18 @@ export async function loadAnyFormat(
       prune: (prune ?? removeOrphans) === true,
     };
     const planned = await api.call('stack.plan', { ...target, manifests: given });
-    const { workloads, warnings } = assertDefined(planned.manifests, 'a plan of manifests has their outcome');
+    const {
+      workloads,
+      warnings,
+      claimPolicies = [],
+    } = assertDefined(planned.manifests, 'a plan of manifests has their outcome');
     const { StackBuilder } = await import('../../../stacks/formats/stack-builder.ts');
     const services = workloads.map(({ spec }) => spec);
-    return { ...new StackBuilder(name).plan(warnings), services, manifests: { given, workloads } };
+    return {
+      ...new StackBuilder(name).plan(warnings),
+      services,
+      manifests: { given, workloads, claimPolicies },
+    };
   });
 }
 

@@ -53,12 +53,13 @@ import { requireTargets, withPolicy } from './claims/policies.ts';
 import { dependentClaims, objectRelease, remainderOf, withDeletions } from './claims/removal.ts';
 import { storesClaims } from '../../state/volume-claims.ts';
 import { withRollbackMark } from './claims/rollback.ts';
-import { protectionWarnings } from './claims/warnings.ts';
+import { changedPolicies, protectionWarnings } from './claims/warnings.ts';
 
 export interface ObjectDeployment extends Deployment {
   /** Of the written objects, with their images as they name them. */
   readonly derived: Pick<ManifestsOutcome, 'workloads'> & {
     readonly warnings: readonly StackWarning[];
+    readonly claimPolicies: NonNullable<ManifestsOutcome['claimPolicies']>;
     readonly claimWarnings: readonly string[];
   };
 }
@@ -257,16 +258,13 @@ function prepareChange(
     return spec === undefined ? [] : { kind, namespace, name, spec };
   });
   const claimWarnings = objects.flatMap((one) => (written.has(one.id) && change.binder?.warnings(one)) || []);
-  claimWarnings.push(
-    ...protectionWarnings(
-      view,
-      next.filter(({ id }) => written.has(id)),
-    ),
-  );
+  const own = next.filter(({ id }) => written.has(id));
+  claimWarnings.push(...protectionWarnings(view, own));
   const derived = {
     workloads: workloads.sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1)),
     warnings,
     claimWarnings,
+    claimPolicies: changedPolicies(view, own),
   };
   return { deployment: { ...deployment, derived }, next };
 }

@@ -75,6 +75,7 @@ export function prepareManifests(
   const manifests = {
     changes: changesOf(view, stack, writes, removals, new Map(own.map((one) => [idOf(one), one.spec.name]))),
     workloads: own,
+    ...(derived.claimPolicies.length > 0 && { claimPolicies: derived.claimPolicies }),
     warnings: [...files.warnings, ...derived.warnings].sort(
       (a, b) => (order.get(a.file) ?? 0) - (order.get(b.file) ?? 0) || a.line - b.line,
     ),

@@ -447,6 +447,13 @@ describe("a claim's policy", () => {
       }
     });
 
+  test('is in the outcome of files that change it, for "up --backup"', async () => {
+    const site = new Site();
+    await site.settle(site.deployFiles('shop', [database()]));
+    const { manifests } = await site.deployFiles('shop', [database({}, backup('false'))]);
+    assert.deepEqual(manifests?.claimPolicies, [{ source: 'shop_data-db-0', noBackup: true }]);
+  });
+
   test('fences the pods if it fails over', async () => {
     const site = new Site();
     await site.settle(site.put(database()));
