@@ -157,7 +157,7 @@ const channel: JsonSchema = {
     'The request has no body. After the 101 response both sides send messages: one byte for the kind, four for the length of the body (big endian), the body.',
     'Kinds: 0 open (`ChannelRequest` as JSON; the first message of the client), 1 data, 2 data of standard error, 3 control as JSON, 4 end of this side, 5 an `Error` as JSON, which ends the channel.',
     'Control to the task: `{"kind":"resize","size":{"columns","rows"}}`, `{"kind":"signal","name"}`, `{"kind":"detach"}`. From the task: `{"kind":"file","name","isFolder"}` before an archive, `{"kind":"exit","code"}` last.',
-    'With `backup-list` and `backup-out`, `ref` is a volume. The data begins with a line of JSON about the path: `{"path","type","sizeBytes","mode","uid","gid","modifiedAt"}`. `backup-list` adds such a line for each entry below it; `backup-out` adds the bytes of a file, or a tar archive of a directory. The archive lacks pipes and devices: `special` in the first line has their `count`, and the first 1,000 as `entries`.',
+    'With `backup-list` and `backup-out`, `ref` is a volume. The data begins with a line of JSON about the path: `{"path","type","sizeBytes","mode","uid","gid","modifiedAt"}`. `backup-list` adds such a line for each entry below it; `backup-out` adds the bytes of a file, or a tar archive of a directory. The archive lacks pipes and devices, or has empty files for them: `special` in the first line has their `count`, and the first 1,000 as `entries`.',
     'The channel closes when both sides have sent 4, or one has sent 5.',
   ].join('\n\n'),
   parameters: [

@@ -283,7 +283,7 @@ it('says so when the daemon may not make mounts', () => {
 it('fetches pipes, holes and the bits of directories, and names what it skips', async () => {
   sh(
     root,
-    `mkdir -p odd/top/shared; cd odd/top; chmod 2770 .; chmod 3777 shared; mkfifo -m 640 shared/pipe
+    `mkdir -p odd/top/shared; cd odd/top; chmod 2770 .; chmod 3777 shared; mkfifo -m 640 pipe shared/pipe
     mknod device c 0 0; : >tool; chmod 2755 tool; seq 9999 >holes; truncate -s 4M holes; seq 99999 >>holes; truncate -s 9M holes`,
   );
   const repository = { directory: join(root, 'odd-repository'), password: 'local-password' };
@@ -302,7 +302,7 @@ it('fetches pipes, holes and the bits of directories, and names what it skips', 
   }
   assert.deepEqual(skipped, ['the setgid bit of top/tool', 'the device top/device']);
   assert.equal(
-    sh(root, 'cd got; echo $(stat -c %A . shared shared/pipe tool)'),
+    sh(root, 'cd got; [ -p pipe ] && [ ! -e device ] && echo $(stat -c %A . shared shared/pipe tool)'),
     'drwxrws--- drwxrwsrwt prw-r----- -rwxr-xr-x',
   );
   for (const copy of ['got/holes', 'got/one'])

@@ -108,20 +108,24 @@ export async function saveDirectory(
     nameBits(join(entry.path, header.name), header.mode & ~kept, skip);
     return header;
   };
+  const special = new Map(
+    entry.special?.entries.map((one) => [placeOf(relative(`/${entry.path}`, `/${one.path}`)), one]),
+  );
+  // restic archives those at the top as empty files.
+  const ignore = (place: string): boolean => special.has(place);
   // Links may point anywhere: tar-fs writes through none.
   const options = {
     validateSymlinks: false,
     umask: 0o6000,
     dmode: 0o700,
     map,
+    ignore,
     fs: { ...fs, createWriteStream: sparseStream },
   };
-  await pipeline(archive, extract(path, options));
+  await pipeline(archive, extract(root, options));
   for (const [place, bits] of modes)
     if ((await hasNoLink(place)) && (await lstat(place)).isDirectory()) await chmod(place, bits);
   const made: BackupEntry[] = [];
-  for (const one of entry.special?.entries ?? [])
-    if (one.type === 'fifo' && (await makePipe(placeOf(relative(`/${entry.path}`, `/${one.path}`)), one)))
-      made.push(one);
+  for (const [place, one] of special) if (one.type === 'fifo' && (await makePipe(place, one))) made.push(one);
   nameSpecial(entry, skip, made);
 }

@@ -1,9 +1,11 @@
 /** Writes files with holes in place of their blocks of zeros. */
-import { type FileHandle, open } from 'node:fs/promises';
+import { constants, type FileHandle, open } from 'node:fs/promises';
 import { Writable } from 'node:stream';
 import { callbackify } from 'node:util';
 
 const ZEROS = Buffer.alloc(4_096);
+/** A pipe from an earlier copy fails, instead of waiting for a reader. */
+const FLAGS = constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NONBLOCK;
 
 /** Returns the position after `piece`. */
 async function writeAt(file: FileHandle, piece: Uint8Array, position: number): Promise<number> {
@@ -30,7 +32,7 @@ export async function writeSparse(file: FileHandle, bytes: AsyncIterable<Uint8Ar
 
 export function sparseStream(path: string): Writable {
   let [file, size]: [FileHandle | undefined, number] = [undefined, 0];
-  const opened = async (): Promise<FileHandle> => (file ??= await open(path, 'w', 0o600));
+  const opened = async (): Promise<FileHandle> => (file ??= await open(path, FLAGS, 0o600));
   const append = callbackify(async (piece: Buffer) => {
     size = await writeAt(await opened(), piece, size);
   });
