@@ -373,6 +373,8 @@ export interface NodeSpec extends DockerEcho {
   readonly moveVolumes?: boolean;
   /** Absent if there are none. `node.update` keeps them if it is absent, and removes them if it is empty. */
   readonly taints?: readonly Taint[];
+  /** Notes of Kubernetes' clients. They are kept and removed as taints are. */
+  readonly annotations?: Labels;
 }
 
 export type NetworkDriver = 'overlay' | 'host' | 'bridge' | 'macvlan' | 'ipvlan' | 'null';

@@ -83,6 +83,8 @@ test('kubeconfig issues nothing while the API is off, and gives a deployer its o
   await output(deployer('create configmap app'));
   assert.match(await output(admin('get configmaps -n shop')), /^app /m);
   assert.match(await failure(deployer('get secrets -n default')), /Forbidden/);
+  for (const verb of ['cordon', 'drain'])
+    assert.match(await failure(deployer(`${verb} -l !missing`)), /Forbidden/);
 });
 
 test('apply, diff, scale, rollout, describe and delete change the services of a stack', async () => {
@@ -161,7 +163,57 @@ test('kubectl shows what swarmd lacks', async () => {
   const said = await failure(admin('apply -f -', objects.join('')));
   assert.match(said, /no custom resources.*\n.*no admission webhooks.*\n.*no aggregated APIs/);
   assert.match(await failure(admin('create token default')), /pods have no access to the API/);
-  assert.match((await admin('cordon -l !missing')).stderr, /swarmd node update/);
+  assert.match(await failure(admin('delete nodes --all')), /swarmd node rm/);
+});
+
+test("cordon, label, annotate, taint and apply change a node's spec, wholly or not at all", async () => {
+  const field = (path: string) => output(admin(`get nodes -o jsonpath={.items[0].metadata.${path}}`));
+  const [name, ref] = [await field('name'), await field('uid')];
+  const spec = async () => (await first.call('node.inspect', { ref })).spec;
+  const original = await spec();
+  const changeAll = (...commands: string[]) =>
+    Promise.all(commands.map((one) => output(admin(one.replace('NODE', name)))));
+  await changeAll('cordon NODE --dry-run=server');
+  assert.match(
+    await failure(admin(`label node ${name} --overwrite a=b kubernetes.io/os=plan9`)),
+    /follows from/,
+  );
+  assert.match(await failure(admin(`patch node ${name} -p {"spec":{"providerID":"a"}}`)), /only labels/);
+  assert.match(await failure(admin(`label node ${name} a=b --resource-version 1`)), /has been modified/);
+  assert.deepEqual(await spec(), original);
+  await changeAll(
+    'cordon NODE',
+    'label node NODE a=b',
+    'annotate node NODE c=d',
+    'taint node NODE e=f:NoSchedule',
+  );
+  const taints = [{ key: 'e', value: 'f', effect: 'no-schedule' }];
+  assert.deepEqual(await spec(), {
+    ...original,
+    availability: 'pause',
+    labels: { a: 'b' },
+    annotations: { c: 'd' },
+    taints,
+  });
+  await changeAll('uncordon NODE', 'label node NODE a-', 'annotate node NODE c-', 'taint node NODE e-');
+  assert.deepEqual(await spec(), original);
+  for (const labels of [{ a: 'b' }, { c: 'd' }]) {
+    await output(
+      admin(
+        'apply --server-side -f -',
+        JSON.stringify({ apiVersion: 'v1', kind: 'Node', metadata: { name, labels } }),
+      ),
+    );
+    assert.deepEqual((await spec()).labels, labels);
+  }
+});
+
+test('the account `default` can be patched, and outlasts its deletion', async () => {
+  const secrets = () => output(admin('get serviceaccount default -o jsonpath={.imagePullSecrets[*].name}'));
+  await output(admin('patch serviceaccount default -p {"imagePullSecrets":[{"name":"pull"}]}'));
+  assert.equal(await secrets(), 'pull');
+  for (const target of ['default', '--all']) await output(admin(`delete serviceaccount ${target}`));
+  assert.equal(await secrets(), '');
 });
 
 test('it works through the loss of the leader, and a demoted manager says what it is', async () => {

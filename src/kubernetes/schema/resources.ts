@@ -62,6 +62,7 @@ const ALL = new Set([
 
 const SUBRESOURCES: Readonly<Record<string, object>> = {
   scale: { group: 'autoscaling', version: 'v1', kind: 'Scale', verbs: ['get', 'patch', 'update'] },
+  eviction: { group: 'policy', version: 'v1', kind: 'Eviction', verbs: ['create'] },
   log: { kind: 'Pod', verbs: ['get'] },
   attach: { kind: 'PodAttachOptions', verbs: ['create', 'get'] },
   exec: { kind: 'PodExecOptions', verbs: ['create', 'get'] },
@@ -88,20 +89,30 @@ function resourceOf(kind: string, apiVersion: string, isNamespaced: boolean, ver
     isNamespaced,
     verbs: kind === 'Namespace' ? verbs.filter((verb) => verb !== 'deletecollection') : verbs,
     subresources:
-      kind === 'Pod' ? ['attach', 'exec', 'log', 'portforward'] : scalableKinds.has(kind) ? ['scale'] : [],
+      kind === 'Pod'
+        ? ['attach', 'eviction', 'exec', 'log', 'portforward']
+        : scalableKinds.has(kind)
+          ? ['scale']
+          : [],
   };
 }
 
 /** The stored kinds, and those that follow from the state. */
 export const resources: readonly Resource[] = [
   ...Array.from(storedKinds, ([kind, one]) => resourceOf(kind, one.apiVersion, one.isNamespaced, READ_WRITE)),
-  resourceOf('Node', 'v1', false, READ),
+  resourceOf('Node', 'v1', false, [...READ, 'patch', 'update']),
   resourceOf('Event', 'v1', true, READ),
   resourceOf('ControllerRevision', 'apps/v1', true, READ),
 ];
 
 /** The same Events under the group that k9s asks for. They differ in the names of some members. */
 export const groupedEvents: Resource = resourceOf('Event', 'events.k8s.io/v1', true, READ);
+
+/** Measurements, which have no version and so cannot be watched. */
+export const metricsResources: readonly Resource[] = ['Node', 'Pod'].map((kind) => ({
+  ...resourceOf(`${kind}Metrics`, 'metrics.k8s.io/v1beta1', kind === 'Pod', ['get', 'list']),
+  plural: `${kind.toLowerCase()}s`,
+}));
 
 /** Questions about the caller, which are posted and never stored. */
 export const reviews: readonly Resource[] = [
@@ -124,7 +135,7 @@ export function apiVersionOf({ group, version }: Pick<Resource, 'group' | 'versi
 
 /** By the path of their group and version, such as `/apis/apps/v1`. A group has one version. */
 export const resourcesByPath: ReadonlyMap<string, readonly Resource[]> = Map.groupBy(
-  [...resources, groupedEvents, ...reviews, ...absentResources],
+  [...resources, groupedEvents, ...reviews, ...absentResources, ...metricsResources],
   (one) => `${one.group === '' ? '/api' : '/apis'}/${apiVersionOf(one)}`,
 );
 

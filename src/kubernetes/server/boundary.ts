@@ -13,14 +13,13 @@ export const absentKinds: Readonly<Record<string, string>> = {
   CustomResourceDefinition: `${NO_CUSTOM_RESOURCES}; if the application works without them, leave this object out (helm: --skip-crds)`,
   MutatingWebhookConfiguration: NO_WEBHOOKS,
   ValidatingWebhookConfiguration: NO_WEBHOOKS,
-  APIService: 'swarmd has no aggregated APIs, such as that of metrics-server',
+  APIService: 'swarmd has no aggregated APIs, and serves the metrics of nodes and pods itself',
 };
 
 /** Why a subresource of Kubernetes' is not served. */
 export const absentSubresources: Readonly<Record<string, string>> = {
   token:
     'swarmd issues no tokens for service accounts, and pods have no access to the API; "swarmd kubeconfig" issues a credential',
-  eviction: 'swarmd has no evictions; use "swarmd node update --availability drain", or delete the pod',
   ephemeralcontainers: 'swarmd has no ephemeral containers; use "kubectl exec"',
   resize: "swarmd does not resize a running pod; change its workload's template",
   proxy: 'swarmd does not proxy requests; use "kubectl port-forward"',
@@ -31,7 +30,6 @@ export const absentSubresources: Readonly<Record<string, string>> = {
 
 /** What to do instead of changing an object that follows from the state. */
 export const derivedAdvice: Readonly<Record<string, string>> = {
-  Node: 'use "swarmd node update" for its labels and availability, or "swarmd node rm"',
   Event: 'only swarmd records events; "swarmd events" lists them',
   Pod: 'change its workload, or delete the pod to have it replaced',
   ReplicaSet: 'change its Deployment, or use "kubectl rollout undo"',

@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { readBounded } from '../../base/read-bounded.ts';
 import type { ApiEndpoint } from '../../http/api-routes.ts';
 import type { Caller } from '../../model/access/caller.ts';
+import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import type { ObjectQuery } from '../../model/kubernetes/api.ts';
 import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
 import { KUBERNETES_OBJECT_BYTES_MAX } from '../../model/kubernetes/objects.ts';
@@ -26,6 +27,15 @@ export interface Call {
   readonly reader: Pick<Reader, keyof Reader>;
   /** Each of its calls passes the gate. */
   readonly endpoint: ApiEndpoint;
+}
+
+/** Calls a method of swarmd's API with the caller's rights. */
+export async function callMethod<M extends ApiMethod>(
+  { endpoint, signal, caller }: Call,
+  method: M,
+  params: ApiParams<M>,
+): Promise<ApiResult<M>> {
+  return (await endpoint.call(method, params, signal, caller)) as ApiResult<M>;
 }
 
 /** As in Kubernetes: YAML and escapes make a text longer than the object. */

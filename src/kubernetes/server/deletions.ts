@@ -18,7 +18,7 @@ import { hasReason, writeStatusOf } from './failures.ts';
 import { formOf } from './forms.ts';
 import { jsonReply, listReply, type Reply } from './replies.ts';
 import { isSet } from './target.ts';
-import { commit, isDryRun, requireStored, requireUid, versionOf } from './writes.ts';
+import { commit, isDryRun, isImpliedAccount, requireStored, requireUid, versionOf } from './writes.ts';
 
 interface DeleteOptions {
   readonly dryRun: boolean;
@@ -27,9 +27,11 @@ interface DeleteOptions {
 }
 
 async function readOptions(call: Call): Promise<DeleteOptions> {
-  const { query, resource, target } = call;
   const bytes = await readBody(call, QUESTION_BYTES_MAX);
-  const body = bytes.length === 0 ? {} : decodeBody(contentTypeOf(call), bytes);
+  return deleteOptionsOf(call, bytes.length === 0 ? {} : decodeBody(contentTypeOf(call), bytes));
+}
+
+export function deleteOptionsOf({ query, resource, target }: Call, body: unknown): DeleteOptions {
   const policy = valueAt(body, 'propagationPolicy') ?? query.get('propagationPolicy') ?? 'Background';
   if (policy !== 'Background' && policy !== 'Foreground' && policy !== 'Orphan') {
     const message = 'Unsupported value: supported values: "Foreground", "Background", "Orphan"';
@@ -116,7 +118,11 @@ async function removeObject(
     }
     return [];
   }
-  requireStored(call, found);
+  // As in Kubernetes, the account is replaced at once. Clients wait for another uid.
+  if (isImpliedAccount(found))
+    return (await commit(call, { verb: 'create', name, document: object, dryRun })).warnings;
+  // The leader also deletes the Jobs of a CronJob.
+  if (resource.kind !== 'Job') requireStored(call, found);
   const current = { uid, ...(resourceVersion !== undefined && { resourceVersion }) };
   return (await commit(call, { verb: 'delete', name, document: null, ...current, dryRun })).warnings;
 }

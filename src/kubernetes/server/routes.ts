@@ -1,11 +1,21 @@
 /** The routes for resources. Each names the operation of swarmd's table of permissions that it needs. */
 import type { Operation } from '../../model/access/permissions.ts';
-import { absentResources, groupedEvents, type Resource, resources, reviews } from '../schema/resources.ts';
+import {
+  absentResources,
+  groupedEvents,
+  metricsResources,
+  type Resource,
+  resources,
+  reviews,
+} from '../schema/resources.ts';
 import { forbidden, methodNotAllowed, notFound, pathNotFound } from '../schema/status.ts';
 import { readOperation } from '../views/reader.ts';
 import { absentKinds, absentSubresources, NO_CUSTOM_RESOURCES } from './boundary.ts';
 import type { Call } from './call.ts';
 import { remove, removeAll } from './deletions.ts';
+import { evict } from './evictions.ts';
+import { nodeMetrics, podMetrics } from './metrics.ts';
+import { changeNode } from './nodes.ts';
 import { command, log, portForward } from './pod-streams.ts';
 import { get, getScale, list, watch } from './reads.ts';
 import type { Reply } from './replies.ts';
@@ -44,7 +54,9 @@ function servedRoutes(resource: Resource): Route[] {
   return [
     ...routesOf(resource, '', read, { get, list, watch }),
     ...routesOf(resource, 'status', read, { get }),
-    ...routesOf(resource, '', 'kubernetes.write', writes),
+    ...(resource.kind === 'Node'
+      ? routesOf(resource, '', 'node.update', { update: changeNode, patch: changeNode })
+      : routesOf(resource, '', 'kubernetes.write', writes)),
     ...(resource.subresources.includes('scale')
       ? [
           ...routesOf(resource, 'scale', read, { get: getScale }),
@@ -54,6 +66,7 @@ function servedRoutes(resource: Resource): Route[] {
     ...(resource.kind === 'Pod'
       ? [
           ...routesOf(resource, 'log', 'service.logs', { get: log }),
+          ...routesOf(resource, 'eviction', 'kubernetes.evict', { create: evict }),
           ...stream('exec', command),
           ...stream('attach', command),
           ...stream('portforward', portForward),
@@ -89,6 +102,11 @@ function withoutObjects({ reader }: Call): Call['reader'] {
 export const routes: readonly Route[] = [
   ...[...resources, groupedEvents].flatMap(servedRoutes),
   ...absentResources.flatMap(absentRoutes),
+  ...metricsResources.flatMap((resource) =>
+    resource.isNamespaced
+      ? routesOf(resource, '', 'task.stats', { get: podMetrics, list: podMetrics })
+      : routesOf(resource, '', 'node.usage', { get: nodeMetrics, list: nodeMetrics }),
+  ),
   ...reviews.flatMap((resource) =>
     routesOf(resource, '', 'whoami', { create: (call) => review(call, routes) }),
   ),
@@ -118,6 +136,8 @@ export function routeOf(target: Target): Route {
   if (why !== undefined) throw forbidden(resource, name, why);
   if (Object.hasOwn(absentSubresources, subresource)) throw methodNotAllowed(absentSubresources[subresource]);
   if (subresource !== '' && !all.some((one) => one.subresource === subresource)) throw pathNotFound();
+  if (resource.kind === 'Node')
+    throw methodNotAllowed('add a node with "swarmd join", and remove it with "swarmd node rm"');
   throw resource.verbs.includes('create') ? methodNotAllowed() : derivedError(resource, name);
 }
 

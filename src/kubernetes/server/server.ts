@@ -39,6 +39,11 @@ import { type Target, targetOf } from './target.ts';
 const HEALTH = /^\/(?:healthz|livez|readyz)$/;
 const UPGRADED = /\/(?:exec|attach|portforward)$/;
 const LONG = /^(?:exec|attach|portforward|log)$/;
+/**
+ * These commands go on after a refused cordon: they evict the caller's pods and report success. kubectl names
+ * its command in each request, so the first read is refused instead.
+ */
+const CORDONS = /^kubectl (?:drain|cordon|uncordon)$/;
 /** How long a client has to close a connection whose stream is over. */
 const CLOSE_MS = 30_000;
 
@@ -214,6 +219,8 @@ export class KubernetesServer {
     try {
       const name = [resource.kind, target.namespace, target.name].filter(Boolean).join('/');
       this.#gate.admit(caller, operation, undefined, { name });
+      if (CORDONS.test(String(request.headers['kubectl-command'])))
+        this.#gate.admit(caller, 'node.update', undefined, { name });
       return await serve({
         request,
         upgrade,

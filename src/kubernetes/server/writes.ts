@@ -23,7 +23,7 @@ import { jsonReply, type Reply } from './replies.ts';
 import { isSet } from './target.ts';
 
 /** How often a change that names no version is computed, while other changes overtake it. */
-const ATTEMPTS_MAX = 10;
+export const ATTEMPTS_MAX = 10;
 /** Without vowels and their look-alikes, as in Kubernetes. */
 const NAME_LETTERS = 'bcdfghjklmnpqrstvwxz2456789';
 const NAME_PREFIX_MAX = 58;
@@ -56,7 +56,7 @@ export async function commit(
   }
 }
 
-function prepare(call: Call, found: Found | null, input: Input): PreparedWrite {
+export function prepare(call: Call, found: Found | null, input: Input): PreparedWrite {
   const { request, resource, query, target } = call;
   // What the client accepts is checked before anything changes.
   formOf(call);
@@ -129,7 +129,7 @@ async function change(call: Call, input: Input): Promise<Reply> {
     const found = await findObject(call);
     const before = found?.object ?? null;
     if (before === null && (!isApply({ input }) || subresource !== '')) throw notFound(resource, name);
-    if (found !== null) requireStored(call, found);
+    if (found !== null && !isImpliedAccount(found)) requireStored(call, found);
     const prepared = prepare(call, found, input);
     const { document, stored } = prepared;
     const read = Number(before?.metadata.resourceVersion ?? 0);
@@ -146,7 +146,7 @@ async function change(call: Call, input: Input): Promise<Reply> {
       ...(typeof currentReplicas === 'number' && { currentReplicas }),
     };
     try {
-      const verb = before === null ? 'create' : 'update';
+      const verb = found === null || isImpliedAccount(found) ? 'create' : 'update';
       return await written(
         call,
         await commit(call, { verb, name, document: stored, ...current, dryRun }),
@@ -172,6 +172,11 @@ export function requireUid({ resource }: Call, { metadata }: KubernetesDocument,
   if (!uid || uid === metadata.uid) return;
   const why = `Precondition failed: UID in precondition: ${JSON.stringify(uid)}, UID in object meta: ${metadata.uid}`;
   throw conflict(resource, metadata.name, why);
+}
+
+/** Whether it is a namespace's account `default`, which nobody has changed. */
+export function isImpliedAccount({ object, given }: Found): boolean {
+  return object.kind === 'ServiceAccount' && given === undefined;
 }
 
 /** A Namespace can be changed and deleted although it exists only through its objects. */

@@ -14,8 +14,10 @@ import { nodeVerdict } from '../../manager/planning/orchestrator/global.ts';
 import type { Change } from '../../manager/state/actions.ts';
 import { kubernetesIndex } from '../../manager/state/kubernetes-index.ts';
 import type { StateView } from '../../manager/state/view.ts';
+import { defaultAccountView, withAccount } from './accounts.ts';
 import type { Catalog } from './catalog.ts';
-import { entryAddresses, nodeView, usedNamespaceView } from './cluster.ts';
+import { entryAddresses, usedNamespaceView } from './cluster.ts';
+import { nodeView } from './nodes.ts';
 import { EndpointIndex } from './endpoint-index.ts';
 import { objectEvents, podEvents } from './events.ts';
 import { objectViews, type Surroundings } from './objects.ts';
@@ -33,6 +35,8 @@ interface Due {
 }
 
 const ENDPOINT_KINDS = ['Endpoints', 'EndpointSlice'];
+
+const isBudgeted = (kind: string): boolean => kind === 'Pod' || scalableKinds.has(kind);
 
 export class ViewCache {
   readonly #view: StateView;
@@ -60,6 +64,7 @@ export class ViewCache {
       [...view.all(table)].map((after) => ({ table, id: after.id, before: null, after }) as Change),
     );
     this.#sources.set('namespace', () => [usedNamespaceView('default', 'default', this.#createdAt())]);
+    this.#sources.set('account', () => [defaultAccountView('default', 'default', this.#createdAt())]);
     this.apply(created, nowMs);
   }
 
@@ -126,7 +131,8 @@ export class ViewCache {
       }
     }
     const { stack, namespace, kind } = (after ?? before) as KubernetesObject;
-    if (scalableKinds.has(kind)) sources.changed(`scaled/${stack}/${namespace}`);
+    if (kind === 'ServiceAccount') sources.changed(`account/${id}`);
+    if (isBudgeted(kind)) sources.changed(`scaled/${stack}/${namespace}`);
     if (namespace !== '' && (before === null || after === null))
       this.#noteUse(id, stack, namespace, after !== null);
     sources.set(`object/${id}`, after && ((read) => objectViews(after, this.#surroundings(read))));
@@ -153,6 +159,10 @@ export class ViewCache {
     this.#members.set(key, id, exists);
     const isUsed = this.#members.has(key);
     this.#stacks.set(namespace, stack, isUsed);
+    this.#sources.set(
+      `account/${key}`,
+      isUsed ? () => [defaultAccountView(namespace, stack, this.#createdAt())] : null,
+    );
     this.#sources.set(
       `namespace/${key}`,
       isUsed ? () => [usedNamespaceView(namespace, stack, this.#createdAt())] : null,
@@ -211,7 +221,9 @@ export class ViewCache {
   #setPod(id: string, pod: Pod | undefined): void {
     this.#sources.set(
       `pod/${id}`,
-      pod === undefined ? null : () => [podView(pod), ...(this.#hasEvents ? podEvents(pod) : [])],
+      pod === undefined
+        ? null
+        : (read) => [withAccount(this.#view, podView(pod), read), ...(this.#hasEvents ? podEvents(pod) : [])],
     );
     for (const index of this.#endpoints.values()) index.notePod(id, pod);
   }
@@ -261,7 +273,7 @@ export class ViewCache {
       scalables: ({ stack, namespace }) => {
         read(`scaled/${stack}/${namespace}`);
         const all = view.derived(kubernetesIndex).ofStack(stack);
-        return all.filter((one) => one.namespace === namespace && scalableKinds.has(one.kind));
+        return all.filter((one) => one.namespace === namespace && isBudgeted(one.kind));
       },
       claim: ({ name, stack }) => {
         read(`claim/${name}`);

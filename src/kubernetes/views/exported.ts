@@ -9,6 +9,7 @@ import type { KubernetesObject, ObjectName } from '../../model/kubernetes/object
 import { withoutServerMetadata } from '../../stacks/formats/kubernetes/apply/file-objects.ts';
 import { inServedVersion, normalize } from '../schema/normalize.ts';
 import { updatedForm } from '../schema/stored-form.ts';
+import { withAccount } from './accounts.ts';
 import { objectViews } from './objects.ts';
 import { uidOf, type View } from './view.ts';
 
@@ -23,7 +24,14 @@ function viewOf(view: StateView, stored: KubernetesObject): KubernetesDocument {
     addresses: () => [],
     nodeCount: () => 0,
   });
-  return (own as View).document;
+  return withAccount(view, own as View, () => {}).document;
+}
+
+/** Whether an export of a Namespace or a ServiceAccount has more than swarmd shows of one that is not stored. */
+export function hasAdditions({ kind, metadata, imagePullSecrets }: KubernetesDocument): boolean {
+  if (kind !== 'Namespace' && kind !== 'ServiceAccount') return false;
+  const keys = Object.keys({ ...metadata.labels, ...metadata.annotations });
+  return imagePullSecrets !== undefined || keys.some((key) => key !== 'kubernetes.io/metadata.name');
 }
 
 /** The document that an export of `stored` stands for; null if nothing in it is edited. */
@@ -41,9 +49,10 @@ export function editedForm(
 /** Whether it only follows from these objects, as Endpoints, the claims of a StatefulSet and a namespace in use do. */
 export function followsFrom(
   objects: readonly KubernetesObject[],
-  { kind, name }: ObjectName,
+  { kind, namespace, name }: ObjectName,
   uid: string,
 ): boolean {
+  if (kind === 'ServiceAccount') return uid === uidOf(kind, namespace);
   if (kind === 'Namespace') return uid === uidOf(kind, name);
   const owner = kind === 'PersistentVolumeClaim' ? 'StatefulSet' : kind.startsWith('Endpoint') && 'Service';
   return objects.some((one) => one.kind === owner && uid === uidOf(one.uid, name));

@@ -1,6 +1,7 @@
 /** The views that follow from one stored object: its own, and such as the ReplicaSets of a Deployment. */
 import { isScaledBy, type KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
+import { defaultAccountView } from './accounts.ts';
 import { namespaceView } from './cluster.ts';
 import { cronJobViews, jobView } from './jobs.ts';
 import { podWithoutTask } from './pods.ts';
@@ -20,7 +21,7 @@ import {
 export interface Surroundings {
   service(object: KubernetesObject): Service | undefined;
   workload(object: KubernetesObject): Workload;
-  /** The workloads of its stack and namespace that have a count of replicas. */
+  /** The workloads of its stack and namespace that have a count of replicas, and its stored Pods. */
   scalables(object: KubernetesObject): readonly KubernetesObject[];
   /** The claim that is bound to a PersistentVolume. */
   claim(volume: KubernetesObject): KubernetesObject | undefined;
@@ -64,7 +65,7 @@ export function objectViews(object: KubernetesObject, around: Surroundings): Vie
     case 'PodDisruptionBudget':
       return [budgetView(object, scaled(isCoveredBy))];
     case 'Namespace':
-      return [namespaceView(object)];
+      return [namespaceView(object), defaultAccountView(object.name, object.stack, object.meta.createdAt)];
     default:
       return [storedView(object)];
   }

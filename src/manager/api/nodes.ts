@@ -1,6 +1,7 @@
 /** API methods of nodes and of the cluster. They run on the leader. */
 import { isDeepStrictEqual } from 'node:util';
 import { failedPrecondition, invalidArgument } from '../../base/errors.ts';
+import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import { authorize } from '../../model/access/permissions.ts';
 import type { ApiParams, ApiResult, ClusterView, NodeView, RemovedNode } from '../../model/api.ts';
 import { type ClusterNode, isNodeUp } from '../../model/objects.ts';
@@ -18,7 +19,7 @@ import { nodeStopWarnings } from '../planning/forecast/stop-warnings.ts';
 import { removeNodeVolumes } from '../planning/volumes/records.ts';
 import { summarizeCluster } from '../records/summary/summarize.ts';
 import type { Action } from '../state/actions.ts';
-import { levelOf } from '../state/feature-levels.ts';
+import { clusterLevel, levelOf } from '../state/feature-levels.ts';
 import { nodesToRenew } from '../cluster/membership/root-trust.ts';
 import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from '../calls/commit.ts';
@@ -64,19 +65,41 @@ export async function updateNode(
   signal: AbortSignal,
 ): Promise<ApiResult<'node.update'>> {
   const node = findNode(context.view, params.ref);
-  // Docker's API and older clients know neither taints nor the options of a drain, and must not remove them.
-  const { taints = node.spec.taints ?? [], ...rest } = withoutEndedDrain({
+  // Docker's API and older clients must not remove what they do not know, such as taints.
+  const {
+    taints = node.spec.taints ?? [],
+    annotations = node.spec.annotations ?? {},
+    ...rest
+  } = withoutEndedDrain({
     moveVolumes: node.spec.moveVolumes === true,
     forceDrain: node.spec.forceDrain === true,
     ...required(parseNodeSpec(params.spec)),
   });
-  const spec = taints.length === 0 ? rest : { ...rest, taints };
+  const spec = {
+    ...rest,
+    ...(taints.length > 0 && { taints }),
+    ...(Object.keys(annotations).length > 0 && { annotations }),
+  };
   if (spec.role !== node.spec.role) authorize(context.caller, 'node.set-role');
   if (params.version !== node.meta.version) {
     throw outOfSequence('node', node.description.hostname, params.version, node.meta.version);
   }
   const warnings = nodeStopWarnings(context.view, node, { ...node, spec }, context.nowMs());
-  return { ...(await writeSpec(context, node, spec, signal)), ...(warnings.length > 0 && { warnings }) };
+  return {
+    ...(await writeSpec(context, withTaintTime(context, node, spec), spec, signal)),
+    ...(warnings.length > 0 && { warnings }),
+  };
+}
+
+function withTaintTime(
+  context: ApiContext,
+  { taintedAt, ...node }: ClusterNode,
+  spec: NodeSpec,
+): ClusterNode {
+  const evicting = (spec.taints ?? []).filter(({ effect }) => effect === 'no-execute');
+  const hasNew = evicting.some((one) => !node.spec.taints?.some((old) => isDeepStrictEqual(old, one)));
+  if (hasNew && clusterLevel(context.view) >= LEVEL_0_4) return { ...node, taintedAt: context.nowMs() };
+  return evicting.length === 0 || taintedAt === undefined ? node : { ...node, taintedAt };
 }
 
 async function writeSpec(
@@ -88,7 +111,10 @@ async function writeSpec(
   if (spec.role === 'manager' && node.spec.role === 'worker') return promoteNode(context, node, spec, signal);
   if (spec.role === 'worker' && node.manager !== undefined) return demoteNode(context, node, spec, signal);
   const object = { ...node, spec };
-  const isOnlyDrain = isDeepStrictEqual([spec.labels, spec.taints], [node.spec.labels, node.spec.taints]);
+  const isOnlyDrain = isDeepStrictEqual(
+    [spec.labels, spec.taints, spec.annotations],
+    [node.spec.labels, node.spec.taints, node.spec.annotations],
+  );
   const asksForMoves = spec.moveVolumes === true && (node.spec.moveVolumes !== true || isOnlyDrain);
   const retries = asksForMoves ? retryMoves(context.view, node.id) : [];
   await commit(

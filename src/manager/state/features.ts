@@ -73,6 +73,18 @@ export const features: readonly Feature[] = [
       'object' in action && action.table === 'node' && action.object.spec.moveVolumes !== undefined,
   },
   {
+    name: 'an annotation of a node',
+    level: LEVEL_0_4,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'node' && action.object.spec.annotations !== undefined,
+  },
+  {
+    name: 'the time of a taint',
+    level: LEVEL_0_4,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'node' && action.object.taintedAt !== undefined,
+  },
+  {
     name: 'readmitting a node',
     level: LEVEL_0_3,
     isUsedBy: (action) =>

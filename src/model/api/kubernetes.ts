@@ -12,4 +12,13 @@ export const kubernetesContracts = about('kubernetesObject', {
     isLarge: true,
     carriesStack: true,
   }),
+  /** Fails with the reason `budget` if the pod may not stop yet. A repeated call changes nothing. */
+  'kubernetes.evict': onLeader<{ ref: string; dryRun: boolean }, Pick<WriteResult, 'warnings'>>(
+    'deployer',
+    'change',
+    {
+      locks: 'all',
+      level: [LEVEL_0_3, 'an eviction'],
+    },
+  ),
 });

@@ -69,10 +69,12 @@ export const nodeSpecSchema = object<NodeSpec>({
   forceDrain: z.boolean().optional(),
   moveVolumes: z.boolean().optional(),
   taints: list(taintSchema).optional(),
+  annotations: labels.optional(),
 });
 
 function checkNodeSpec(spec: NodeSpec, problems: Problems): void {
   checkTaints(spec.taints ?? [], 'taints', problems);
+  checkLabels(spec.annotations ?? {}, 'annotations', problems);
   checkLabels(spec.labels, 'labels', problems);
 }
 

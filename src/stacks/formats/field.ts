@@ -133,6 +133,16 @@ export class Field {
     this.note(`not applicable: ${reason}`);
   }
 
+  /** Reports a setting that does something in Kubernetes and nothing here. The application runs without it. */
+  withoutEffect(reason: string): void {
+    this.accept();
+    this.report.warnings.push({
+      ...this.#warning(`not applicable: ${reason}`),
+      isNotApplicable: true,
+      lacksEffect: true,
+    });
+  }
+
   /** Reports something that needs no action. */
   note(message: string): void {
     this.report.warnings.push({ ...this.#warning(message), isNotApplicable: true });

@@ -82,6 +82,24 @@ test('a followed log ends with its pod, which is replaced', async () => {
   assert.match(await page(), /^one /);
 });
 
+test('top measures the pod and its node, and a drain waits for the budget', async () => {
+  const file = join(one.host.directory, 'operator');
+  writeFileSync(file, await one.daemon.run('kubeconfig', '--role', 'operator'), { mode: 0o600 });
+  const operator = (line: string): Promise<string> =>
+    run('kubectl', ...line.split(' '), '--kubeconfig', file);
+  assert.match(await run('kubectl', 'top', 'pod'), /^site-\S+ +\d+m +\d+Mi/m);
+  const raw = await run('kubectl', 'get', 'pods.metrics.k8s.io', '-o', 'jsonpath={..memory}');
+  assert.match(raw, /^[1-9]\d*Ki$/);
+  assert.match(await operator('top node'), / \d+m +\d+% +[1-9]\d*Mi/);
+  await run('kubectl', 'create', 'pdb', 'all', '--selector', '!missing', '--min-available', '1');
+  const drain = 'drain -l !missing --delete-emptydir-data';
+  await assert.rejects(operator(`${drain} --timeout 3s`), /would violate the pod's disruption budget/);
+  await run('kubectl', 'delete', 'pdb', 'all');
+  assert.match(await operator(drain), /pod\/site-\S+ evicted/);
+  await operator('uncordon -l !missing');
+  assert.match(await page(), /^one /);
+});
+
 test('an upgrade and a rollback keep the generated password, and uninstall removes the service', async () => {
   const installed = await page();
   assert.match(installed, /^one \w{16}\n$/);

@@ -82,7 +82,16 @@ after(() => {
 /** The least role by subresource and verb. It repeats the docs, not the server's table. */
 const LEAST: Readonly<Record<string, Role>> = Object.fromEntries([
   ...['get', 'list', 'watch', 'status get', 'scale get', 'log get'].map((key) => [key, 'viewer']),
-  ...['create', 'update', 'patch', 'delete', 'deletecollection', 'scale update', 'scale patch']
+  ...[
+    'create',
+    'update',
+    'patch',
+    'delete',
+    'deletecollection',
+    'scale update',
+    'scale patch',
+    'eviction create',
+  ]
     .concat(['exec', 'attach', 'portforward'].flatMap((name) => [`${name} get`, `${name} create`]))
     .map((key) => [key, 'deployer']),
 ]);
@@ -91,6 +100,7 @@ function leastRole({ resource, subresource, verb }: Route): Role {
   const key = `${subresource} ${verb}`.trim();
   const least = LEAST[key] ?? assert.fail(`the route ${resource.plural} ${key} needs a rule in this test`);
   if (resource.kind.startsWith('SelfSubject')) return 'viewer';
+  if (resource.kind === 'Node' && least !== 'viewer') return 'operator';
   return resource.kind === 'Secret' ? 'deployer' : least;
 }
 
@@ -138,7 +148,7 @@ for (const name of callerNames) {
         const code = await codeOf(clients[name], sample);
         const seen = `${sample.method} ${sample.path}: ${code}`;
         assert.ok(isAllowed ? [200, 201, 400, 404, 422].includes(code) : code === 403, seen);
-        if (!['Pod', 'Secret', 'Deployment'].includes(resource.kind)) return;
+        if (!['Pod', 'Secret', 'Deployment', 'Node'].includes(resource.kind)) return;
         const asked = { group: resource.group, resource: resource.plural, subresource, verb, namespace: OWN };
         assert.equal(await mayDo(name, asked), isAllowed, seen);
       };
@@ -225,6 +235,10 @@ test("bad input gets Kubernetes' status and reason, and changes nothing", async 
     ['POST', '/api/v1/namespaces/bank/configmaps', named({}), 403, 'Forbidden'],
     ['GET', '/api/v1/namespaces/bank/pods?watch=1&resourceVersion=1', undefined, 403, 'Forbidden'],
     ['DELETE', `${DEPLOYMENTS}/web`, { propagationPolicy: 'Orphan' }, 403, 'Forbidden'],
+    ['POST', '/api/v1/namespaces/bank/pods/new/eviction', named({}), 403, 'Forbidden'],
+    ['POST', `${CORE}/pods/other/eviction`, named({}), 400, 'BadRequest'],
+    ['POST', `${CORE}/pods/new/eviction`, named({}), 404, 'NotFound'],
+    ['GET', '/apis/metrics.k8s.io/v1beta1/namespaces/bank/pods', undefined, 403, 'Forbidden'],
     ['PUT', `${DEPLOYMENTS}/web/status`, {}, 405, 'MethodNotAllowed'],
     ['GET', `${maps}?labelSelector=a%20in`, undefined, 400, 'BadRequest'],
     ['GET', `${maps}/%zz`, undefined, 400, 'BadRequest'],

@@ -80,6 +80,7 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
   'no planner reads it': [
     'service.dockerEcho',
     'node.dockerEcho',
+    'node.annotations',
     ...below('cluster', 'dockerEcho labels auditMaxAgeMs auditMaxBytes historyMaxAgeMs historyMaxBytes'),
   ],
 };

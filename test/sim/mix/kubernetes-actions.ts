@@ -71,7 +71,9 @@ export async function removeTask(ledger: Ledger, call: Call, name: string, calle
   const task = ledger.world.dice.pick(tasks);
   if (task === undefined) return;
   ledger.removedTasks.add(task.id);
-  await call('task.remove', { ref: task.id }, caller);
+  const isEviction = name.startsWith(`${NAMESPACE}_`) && task.slot % 2 === 0;
+  if (isEviction) await call('kubernetes.evict', { ref: task.id, dryRun: false }, caller);
+  else await call('task.remove', { ref: task.id }, caller);
 }
 
 /** `stack deploy` of some of the files. */

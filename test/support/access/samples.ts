@@ -161,6 +161,7 @@ function methodParams({
     'task.control': { ref: taskId, action: { kind: 'pause' } },
     'task.processes': { ref: taskId },
     'task.image': { ref: taskId },
+    'kubernetes.evict': { ref: taskId, dryRun: true },
     'task.remove': { ref: taskId },
     'task.stats': { service: null },
     'samples.usage': { scope: { kind: 'stack', name: stack }, members: 5 },

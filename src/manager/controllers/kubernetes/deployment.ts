@@ -46,6 +46,7 @@ import {
 import { formerKeysAfter, type ObjectChanges, objectsAfter } from './drafts.ts';
 import { networkWarnings } from './network-warnings.ts';
 import { hasRun, withFormerTasks, withHookOrder, withPins } from './files/specs.ts';
+import { checkPodSecurity } from './pod-security.ts';
 import { pullCredentials, pullSecretsOf } from './pull-secrets.ts';
 import { podSpecOf, sharedObjects, surroundingsOf, templateOf } from './surroundings.ts';
 import { ClaimBinder } from './claims/binding.ts';
@@ -217,7 +218,12 @@ function prepareChange(
     requireTargets(view, one);
     const { file = STORED, line = 1 } = marks.get(one.id) ?? {};
     warnings.push(
-      ...warningsOf(one).map((message) => ({ file, line, key: `${one.kind}/${one.name}`, message })),
+      ...[...checkPodSecurity(view, writer, one, next), ...warningsOf(one)].map((message) => ({
+        file,
+        line,
+        key: `${one.kind}/${one.name}`,
+        message,
+      })),
     );
   }
   const index = view.derived(kubernetesIndex);

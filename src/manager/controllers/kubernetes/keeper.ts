@@ -1,6 +1,6 @@
 /**
  * Keeps each stack's services in step with what its objects use outside it, removes the objects whose services other
- * commands have removed, maintains claims, and collects unused secrets and configs.
+ * commands have removed, maintains claims, ends timed tolerations, and collects unused secrets and configs.
  * A new leader examines all stacks once.
  */
 import { setImmediate } from 'node:timers/promises';
@@ -9,7 +9,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { DERIVED_LABEL, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
-import { STACK_LABEL } from '../../../model/objects.ts';
+import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { fileKinds, type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
 import { withAdmission } from '../../admission/admission.ts';
 import type { StackContext } from '../../calls/context.ts';
@@ -23,6 +23,8 @@ import { Rounds } from '../rounds.ts';
 import { stackAction } from '../stacks/deployment.ts';
 import { commitPrepared, commitWhole } from '../stacks/staging.ts';
 import { formerKeysAfter } from './drafts.ts';
+import { deletePod } from './eviction.ts';
+import { tolerationDeadlines } from './tolerations.ts';
 import { loadDerivation } from './load.ts';
 import { peerTraits } from './surroundings.ts';
 import { CLAIM, usesClaim } from '../../../model/kubernetes/claims.ts';
@@ -30,6 +32,8 @@ import { dependentClaims, withDeletions } from './claims/removal.ts';
 
 /** Changes within this time are examined together. */
 const DEBOUNCE_MS = 100;
+/** A pod's successor may get the same node, so a toleration of 0 seconds would otherwise be a busy loop. */
+const TOLERATIONS_MS = 1_000;
 const RETRY_MS = 5_000;
 /** Long enough for `docker stack rm`, which removes the same secrets and configs itself. */
 const COLLECT_AFTER_MS = 30_000;
@@ -56,6 +60,7 @@ export class KubernetesKeeper {
   readonly #rounds: Rounds;
   readonly #collections: Rounds;
   readonly #claimRounds: Rounds;
+  readonly #tolerations: Rounds;
   /** @see ClaimPlan.isWaiting */
   #isClaimWaiting = false;
   /** A stack is derived again if one of these holds for one of its objects. */
@@ -71,9 +76,11 @@ export class KubernetesKeeper {
     this.#rounds = new Rounds(clock, () => this.#round());
     this.#collections = new Rounds(clock, () => this.#collect());
     this.#claimRounds = new Rounds(clock, () => this.#keepClaims());
+    this.#tolerations = new Rounds(clock, () => this.#endTolerations());
     if (mayHaveClaims(context.view)) this.#claimRounds.runWithin(0);
     if (context.view.count('kubernetesObject') === 0) return;
     this.#rounds.runWithin(0);
+    this.#tolerations.runWithin(0);
     this.#collections.runWithin(COLLECT_AFTER_MS);
   }
 
@@ -89,6 +96,8 @@ export class KubernetesKeeper {
         if (view.count('stack') > 0) this.#collections.runWithin(COLLECT_AFTER_MS);
       }
       if (!hasObjects) continue;
+      const node = table === 'task' ? view.get('node', after?.nodeId ?? '') : table === 'node' ? after : null;
+      if (node?.taintedAt !== undefined) this.#tolerations.runWithin(TOLERATIONS_MS);
       // Files that change in place begin no update.
       if (table === 'service' && after?.specVersion !== before?.specVersion)
         this.#collections.runWithin(COLLECT_AFTER_MS);
@@ -105,7 +114,12 @@ export class KubernetesKeeper {
 
   async stop(): Promise<void> {
     this.#abort.abort(new SwarmdError('CANCELLED', 'no longer the leader'));
-    await Promise.all([this.#rounds.stop(), this.#collections.stop(), this.#claimRounds.stop()]);
+    await Promise.all([
+      this.#rounds.stop(),
+      this.#collections.stop(),
+      this.#claimRounds.stop(),
+      this.#tolerations.stop(),
+    ]);
   }
 
   #examine(dependence: Dependence): void {
@@ -115,6 +129,8 @@ export class KubernetesKeeper {
 
   #objectChanged(before: KubernetesObject | null, after: KubernetesObject | null): void {
     const object = (after ?? before) as KubernetesObject;
+    if (after?.service !== undefined && after.json.includes('"tolerationSeconds"'))
+      this.#tolerations.runWithin(TOLERATIONS_MS);
     if (object.kind === CLAIM) {
       this.#examine(isPending);
       const isSame =
@@ -126,6 +142,8 @@ export class KubernetesKeeper {
       return;
     const { kind, namespace, name, stack, service } = object;
     if (stack === '') this.#examine(isPending);
+    if (kind === 'ServiceAccount' && [before, after].some((one) => one?.json.includes('"imagePullSecrets"')))
+      this.#examine((one) => one.namespace === namespace && one.stack !== stack);
     const isPeer = kind === 'Namespace' || (service !== undefined && kind !== 'Service');
     if (kind === 'Secret' || kind === 'ConfigMap') this.#changed.add(`${kind}/${namespace}/${name}`);
     else if (isPeer && !deepEqual(before && peerTraits(before), after && peerTraits(after)))
@@ -182,6 +200,20 @@ export class KubernetesKeeper {
         context.withoutPlanning(() => commitWhole(context, plan(), this.#abort.signal)),
       );
     });
+  }
+
+  async #endTolerations(): Promise<void> {
+    const context = this.#context;
+    const due = (): Task[] =>
+      tolerationDeadlines(context.view).flatMap(({ task, atMs }) => (atMs <= context.nowMs() ? task : []));
+    if (due().length > 0)
+      await context.withLocks('all', async () => {
+        for (const task of due()) await this.#attempt('', () => deletePod(context, task, this.#abort.signal));
+      });
+    const [next] = tolerationDeadlines(context.view);
+    // A timer cannot be as long as a toleration.
+    if (next !== undefined)
+      this.#tolerations.runWithin(Math.min(60_000, Math.max(TOLERATIONS_MS, next.atMs - context.nowMs())));
   }
 
   async #collect(): Promise<void> {

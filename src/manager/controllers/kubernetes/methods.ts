@@ -1,10 +1,12 @@
-/** The handler of `kubernetes.write`. */
+/** The handlers of `kubernetes.write` and `kubernetes.evict`. */
 import type { ObjectWrite, WriteResult } from '../../../model/kubernetes/api.ts';
 import { storedKinds } from '../../../model/kubernetes/kinds.ts';
 import { documentOf } from '../../../model/kubernetes/objects.ts';
+import { ownTask } from '../../access/visibility.ts';
 import type { StackContext } from '../../calls/context.ts';
 import type { Outcome } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
+import { evictPod } from './eviction.ts';
 import { loadDerivation } from './load.ts';
 
 function repeated(view: StateView, { objectId }: Outcome): WriteResult {
@@ -26,4 +28,5 @@ export const kubernetesHandlers = {
     visibility: {},
     repeated,
   },
+  'kubernetes.evict': { run: evictPod, visibility: { params: ownTask } },
 };

@@ -1,5 +1,5 @@
 /**
- * Warns where written objects expect what stops at the border of a stack: a Service's name, or a NetworkPolicy (ADR 118).
+ * Warns where written objects expect what stops at the border of a stack: a Service's name, a policy or a budget (ADR 118).
  * Invariant: no warning depends on an object that the writer can neither see nor resolve.
  */
 import { Buffer } from 'node:buffer';
@@ -30,6 +30,10 @@ export interface Viewpoint {
 const WARNINGS_MAX = 5;
 /** Each object of a namespace is compared with the others, and each name in a value is looked up. */
 const TEXT_LENGTH_MAX = 65_536;
+const POLICY_SELECTORS = new Map([
+  ['NetworkPolicy', 'podSelector'],
+  ['PodDisruptionBudget', 'selector'],
+]);
 const HOST = /[a-z\d][\w.-]*/gi;
 const SERVICE_DOMAIN = /\.svc(?:\.cluster\.local)?\.?$/;
 
@@ -139,7 +143,7 @@ function unreached(
 }
 
 function selects(policy: KubernetesObject, workload: KubernetesObject): boolean {
-  const selector = valueAt(documentOf(policy), 'spec', 'podSelector') ?? {};
+  const selector = valueAt(documentOf(policy), 'spec', POLICY_SELECTORS.get(policy.kind) ?? '') ?? {};
   const labels = valueAt(templateOf(workload), 'metadata', 'labels');
   const read = tryLabelSelector(selector);
   return read !== undefined && matchesLabels(read, (isObject(labels) ? labels : {}) as Labels);
@@ -147,7 +151,7 @@ function selects(policy: KubernetesObject, workload: KubernetesObject): boolean 
 
 /** A policy applies to the pods of its own stack, so a namespace that several stacks share needs it in each. */
 function uncovered({ view, stack, objects, writer }: Viewpoint, object: KubernetesObject): string[] {
-  const isPolicy = object.kind === 'NetworkPolicy';
+  const isPolicy = POLICY_SELECTORS.has(object.kind);
   if (!isPolicy && !runsPods(object)) return [];
   const index = view.derived(kubernetesIndex);
   const others = index
@@ -166,9 +170,9 @@ function uncovered({ view, stack, objects, writer }: Viewpoint, object: Kubernet
           `it does not apply to the pods that stack ${one.stack} has in namespace ${one.namespace}; deploy it with that stack too`,
       );
   return others
-    .filter((one) => one.kind === 'NetworkPolicy' && selects(one, object) && lacks(objects, one))
+    .filter((one) => POLICY_SELECTORS.has(one.kind) && selects(one, object) && lacks(objects, one))
     .map(
       (one) =>
-        `NetworkPolicy ${one.name} of stack ${one.stack} does not apply to its pods; deploy that with stack ${stack} too`,
+        `${one.kind} ${one.name} of stack ${one.stack} does not apply to its pods; deploy that with stack ${stack} too`,
     );
 }

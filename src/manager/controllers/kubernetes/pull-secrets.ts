@@ -1,8 +1,9 @@
-/** A pod's `imagePullSecrets` as the registry credentials of its service. */
+/** The `imagePullSecrets` of a pod, or else of its account, as the registry credentials of its service. */
 import { Buffer } from 'node:buffer';
 import { isObject } from '../../../base/is-object.ts';
 import { tryParseJson } from '../../../base/json.ts';
 import { registryOf } from '../../../model/image-reference.ts';
+import { pullAccountOf } from '../../../model/kubernetes/accounts.ts';
 import { listAt, valueAt } from '../../../model/kubernetes/document.ts';
 import { documentOf, type KubernetesObject, objectId } from '../../../model/kubernetes/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -11,8 +12,6 @@ import type { DerivationInput } from '../../../stacks/formats/kubernetes/derive.
 import { idOf } from '../../../stacks/formats/kubernetes/manifests.ts';
 import { podSpecOf } from './surroundings.ts';
 
-const KEY = '.dockerconfigjson';
-
 /** Those that exist, among the stack's `objects` by id or in another stack, and the `uses` of those that the stack lacks. */
 export function pullSecretsOf(
   workload: KubernetesObject,
@@ -20,7 +19,13 @@ export function pullSecretsOf(
   borrow: DerivationInput['borrow'],
 ): { readonly secrets: KubernetesObject[]; readonly uses: string[] } {
   const uses: string[] = [];
-  const secrets = listAt(podSpecOf(workload), 'imagePullSecrets').flatMap((entry) => {
+  const spec = podSpecOf(workload);
+  const named = pullAccountOf(workload.namespace, spec);
+  const account = named && (objects.get(objectId(workload.stack, named)) ?? borrow(named, workload));
+  const secrets = listAt(
+    typeof account === 'object' ? documentOf(account) : spec,
+    'imagePullSecrets',
+  ).flatMap((entry) => {
     const name = valueAt(entry, 'name');
     if (typeof name !== 'string') return [];
     const wanted = { kind: 'Secret', namespace: workload.namespace, name };
@@ -39,8 +44,9 @@ export function pullCredentials(
 ): string | undefined {
   const registry = registryOf(task.container.image);
   for (const secret of secrets) {
-    const config = decoded(valueAt(withoutStringData(documentOf(secret)), 'data', KEY));
-    const auths = valueAt(tryParseJson(config), 'auths');
+    const file = (key: string): unknown =>
+      tryParseJson(decoded(valueAt(withoutStringData(documentOf(secret)), 'data', key)));
+    const auths = valueAt(file('.dockerconfigjson'), 'auths') ?? file('.dockercfg');
     for (const [address, login] of Object.entries(isObject(auths) ? auths : {})) {
       const [host] = address.replace(/^https?:\/\//, '').split('/');
       if (registryOf(`${host}/image`) !== registry) continue;

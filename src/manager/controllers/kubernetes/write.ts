@@ -14,6 +14,7 @@ import {
 import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
 import type { Service } from '../../../model/objects.ts';
 import { STORED } from '../../../stacks/formats/kubernetes/derive.ts';
+import { whyInert } from '../../../stacks/formats/kubernetes/kinds.ts';
 import { admit } from '../../admission/admission.ts';
 import { delegationOf } from '../../admission/confinement.ts';
 import type { StackContext } from '../../calls/context.ts';
@@ -28,6 +29,7 @@ import { derive, prepareObjects } from './deployment.ts';
 import { checkObjectName, type ObjectChanges, objectsAfter } from './drafts.ts';
 import { requireNoFormer } from './files/checks.ts';
 import { stackFor } from './home.ts';
+import { runRemoval } from './run-removal.ts';
 import { SHARED_KINDS } from './surroundings.ts';
 import { CLAIM } from '../../../model/kubernetes/claims.ts';
 import { storesClaims } from '../../state/volume-claims.ts';
@@ -86,6 +88,8 @@ function planWrite(
   const { view, caller } = context;
   const { verb, kind, namespace, name, document } = write;
   const found = view.derived(kubernetesIndex).find(write, caller);
+  const ofRun = found === undefined ? runRemoval(context, write) : undefined;
+  if (ofRun !== undefined) return { id: '', before: undefined, actions: ofRun, warnings: [] };
   // A deployer's object in a foreign namespace does not keep that namespace's users from the name.
   const isSquatter = found?.isPrivate === true && caller.stacks === null;
   const before = verb === 'create' && isSquatter ? undefined : found;
@@ -223,28 +227,34 @@ function planChanges(context: StackContext, stack: string, changes: ObjectChange
     };
   }
   // Objects outside stacks are only checked here. The stacks that use them follow.
-  if (derives) derive({ view, stack, objects: written, writes, removals, held: new Map() });
+  const outcomes = derives
+    ? [...derive({ view, stack, objects: written, writes, removals, held: new Map() }).outcomes.values()]
+    : [];
   const report = new Report();
   const checked = written.map((one) => withPolicy(one, report));
   report.throwErrors();
   for (const one of checked) requireTargets(view, one);
   const stored = checked.flatMap((one) => objectWrite(view, one, new Map(), context.nowMs()));
-  const limits = written.filter(({ kind }) => kind === 'LimitRange' || kind === 'ResourceQuota');
   return {
     actions: [...removals.map(objectRemoval), ...stored],
     warnings: [
-      ...textsOf(report.warnings),
+      ...textsOf([...report.warnings, ...outcomes.flatMap((one) => one.warnings)]),
       ...protectionWarnings(view, checked),
-      ...limits.map(
-        ({ kind }) => `a ${kind} is stored, but not enforced; limit a stack with \`swarmd quota\``,
-      ),
+      ...written.flatMap(inertWarnings),
     ],
   };
 }
 
+function inertWarnings({ kind }: KubernetesObject): string[] {
+  if (kind === 'LimitRange' || kind === 'ResourceQuota')
+    return [`a ${kind} is stored, but not enforced; limit a stack with \`swarmd quota\``];
+  const why = whyInert(kind);
+  return why === undefined ? [] : [`the ${kind} is stored without effect: ${why}`];
+}
+
 function textsOf(warnings: readonly StackWarning[]): string[] {
   return warnings
-    .filter((one) => one.isNotApplicable !== true)
+    .filter((one) => one.isNotApplicable !== true || one.lacksEffect)
     .map(({ key, message }) => `${key}: ${message}`);
 }
 
@@ -252,6 +262,10 @@ function textsOf(warnings: readonly StackWarning[]): string[] {
 function lingers(view: StateView, object: KubernetesObject): boolean {
   if (object.kind !== CLAIM || !storesClaims(view)) return false;
   return object.deletedAt !== undefined || remainderOf(view, object) !== undefined || isInUse(view, object);
+}
+
+export function deletionActions(context: StackContext, object: KubernetesObject): readonly Action[] {
+  return planDeletion(context, object.stack, [object]).actions;
 }
 
 function planDeletion(context: StackContext, stack: string, objects: readonly KubernetesObject[]): Planned {

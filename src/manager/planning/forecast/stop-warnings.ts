@@ -147,6 +147,22 @@ export function nodeStopWarnings(
   ];
 }
 
+/** For a pod that is about to be evicted. */
+export function evictionWarnings(view: StateView, task: Task, nowMs: number): string[] {
+  const node = view.get('node', task.nodeId);
+  if (node === undefined || !isAvailable(view, task)) return [];
+  if (withoutRoom(view, [task], nowMs).length === 0)
+    return node.spec.availability === 'active' ? [] : leavingWarnings([task], node);
+  const { hostname } = node.description;
+  const advice =
+    writtenSources(task.spec).length > 0
+      ? `; to move local volumes: swarmd node update --availability drain --move-volumes ${hostname}`
+      : '';
+  return [
+    `no node can take the pods of ${task.serviceAnnotations.name} from ${hostname} now, so they stay pending${advice}`,
+  ];
+}
+
 function withoutRoom(view: StateView, evicted: readonly Task[], nowMs: number): Task[] {
   const usage = view.derived(clusterUsage);
   const undecided = new Set(evicted);

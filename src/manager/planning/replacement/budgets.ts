@@ -18,6 +18,11 @@ import { type Rule, rules, type StopCause } from './rules.ts';
 import type { Wait } from './wait.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
 
+/** A task that was removed or evicted runs until the next plan, but protects nothing. */
+function counts(view: StateView, task: Task): boolean {
+  return task.removedAt === undefined && isAvailable(view, task);
+}
+
 function readySlots(
   ledger: BudgetLedger,
   view: StateView,
@@ -25,7 +30,7 @@ function readySlots(
 ): ReadonlyMap<number, readonly Task[]> {
   return ledger.ready.getOrInsertComputed(id, () =>
     Map.groupBy(
-      [...view.tasksOfService(id)].filter((task) => isAvailable(view, task)),
+      [...view.tasksOfService(id)].filter((task) => counts(view, task)),
       ({ slot }) => slot,
     ),
   );
@@ -63,7 +68,7 @@ function charges(ledger: BudgetLedger, view: StateView, tasks: readonly Task[]):
     const service = view.get('service', task.serviceId);
     const budget = service?.spec.disruptionBudget;
     if (service === undefined || budget === undefined) return [];
-    if (ledger.stopped.has(task.id) || !isAvailable(view, task)) return [];
+    if (ledger.stopped.has(task.id) || !counts(view, task)) return [];
     leaving.add(task.id);
     const slot = readySlots(ledger, view, service.id).get(task.slot) ?? [];
     const isCovered = slot.some(({ id }) => !leaving.has(id) && !ledger.stopped.has(id));

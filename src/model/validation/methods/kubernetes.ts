@@ -24,4 +24,11 @@ export const kubernetesShapes = (once: z.ZodType<string | null>) => ({
       once,
     },
   },
+  'kubernetes.evict': {
+    summary: 'Deletes a pod of Kubernetes, if its disruption budget allows that.',
+    parameters: {
+      ref: z.string().describe("The pod's task."),
+      dryRun: z.boolean().default(false).describe('Only checks the budget.'),
+    },
+  },
 });

@@ -27,6 +27,8 @@ export interface StackWarning {
   readonly unsetVariable?: string;
   /** Only a note, which `--strict` accepts: nothing that the setting promises is missing. */
   readonly isNotApplicable?: true;
+  /** Of a note: the setting has an effect in Kubernetes. Clients of that API get no notes, so they are warned. */
+  readonly lacksEffect?: true;
   /** It is of managers that are not upgraded yet. `--strict` accepts it, as their release accepted the files. */
   readonly isTransitional?: true;
 }

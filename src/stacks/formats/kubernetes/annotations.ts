@@ -14,6 +14,14 @@ const BOOKKEEPING =
 const CHANGES_POD =
   /^(?:sidecar\.istio\.io\/inject|linkerd\.io\/inject|consul\.hashicorp\.com\/connect-inject|dapr\.io\/enabled|vault\.hashicorp\.com\/agent-inject|pod\.(?:alpha|beta)\.kubernetes\.io\/init-containers)$/;
 
+/** Annotations on which Kubernetes itself, or a common add-on, acts. Others are notes there too. */
+const ACTED_ON =
+  /^(?!(?:app|config|batch|cronjob|endpoints|volume\.beta)\.)(?:[\w.-]+\.)?(?:kubernetes\.io|cert-manager\.io|velero\.io|stakater\.com|cni\.cncf\.io|metallb\.[\w.]+)\//;
+
+/** Labels for which a service mesh would take over the traffic of pods. */
+const JOINS_MESH =
+  /^(?:istio-injection|istio\.io\/(?:rev|dataplane-mode)|sidecar\.istio\.io\/inject|kuma\.io\/sidecar-injection)$/;
+
 /** A policy that is misspelt, or on another kind of object, would leave data unprotected. */
 const LIKE_POLICY = /^(?:swarmd\b.*|x-)(?:backup|copies|capture)/;
 
@@ -28,9 +36,13 @@ export function passOverAnnotation(key: string, field: Field): void {
   else if (LIKE_POLICY.test(key))
     field.ignore(`swarmd reads ${[...POLICY_ANNOTATIONS.keys()].join(', ')} on a claim or a claim template`);
   else if (BOOKKEEPING.test(key)) field.accept();
+  else if (ACTED_ON.test(key)) field.withoutEffect('nothing in swarmd reads this annotation');
   else field.notApplicable('nothing in swarmd reads this annotation');
 }
 
 export function passOverAnnotations(object: { readonly field: Field }): void {
   for (const [key, field] of annotationsOf(object)) passOverAnnotation(key, field);
+  for (const [key, field] of object.field.get('metadata', 'labels')?.entries() ?? [])
+    if (JOINS_MESH.test(key) && !['false', 'disabled', 'none'].includes(field.text()))
+      field.withoutEffect('swarmd has no service mesh');
 }

@@ -131,5 +131,5 @@ function relateWorkloads(
   readPodAffinities(workloads, index, manifests, stack);
   keepWithClaims(workloads, stack);
   orderHooks(workloads, stack);
-  warnOfApiClients(manifests, workloads);
+  warnOfApiClients(manifests, workloads, stack.isStored);
 }

@@ -70,6 +70,11 @@ const NOT_APPLICABLE = reasons({
   ResourceQuota: 'limit a stack with `swarmd quota`',
 });
 
+/** Why objects of a built-in kind have no effect. */
+export function whyInert(kind: string): string | undefined {
+  return NOT_APPLICABLE.get(kind);
+}
+
 /** Custom resources that only configure an add-on, by the end of their group. The workloads run without it. */
 const ADD_ONS = reasons({
   'monitoring.coreos.com monitoring.googleapis.com operator.victoriametrics.com azmonitoring.coreos.com':

@@ -214,7 +214,9 @@ function readEntries({ kind, field }: Manifest): Map<string, Entry> {
   read(kind === 'Secret' ? 'stringData' : 'data', plain);
   // Every version of a secret or config is immutable, and a Secret's type only names the keys that it must have.
   field.get('immutable')?.accept();
-  if (kind === 'Secret') field.get('type')?.accept();
+  const type = kind === 'Secret' ? field.get('type') : undefined;
+  if (/kubernetes\.io\/(?:service-account-)?token$/.test(type?.text() ?? ''))
+    type?.withoutEffect('swarmd neither issues nor accepts such tokens');
   return entries;
 }
 

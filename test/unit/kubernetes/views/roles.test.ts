@@ -132,6 +132,7 @@ test("a scoped caller gets its stacks' objects, and no foreign namespace", async
   assert.deepEqual(seen.flat(), [
     'ConfigMap own',
     'Namespace blog',
+    'ServiceAccount default',
     `Node ${cluster.store.all('node')[0]?.description.hostname}`,
   ]);
   assert.deepEqual(await take(), []);

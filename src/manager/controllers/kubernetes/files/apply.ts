@@ -51,7 +51,8 @@ export function prepareManifests(
     if (choices.get(idOf(one))?.isSkipped === true || existing.has(one)) return [];
     if (exports === undefined || one.uid === undefined) return one;
     const before = view.get('kubernetesObject', objectId(stack, one));
-    if (before === undefined) return exports.followsFrom(stored, one, one.uid) ? [] : one;
+    if (before === undefined)
+      return exports.followsFrom(stored, one, one.uid) && !exports.hasAdditions(one.document) ? [] : one;
     const document = exports.editedForm(view, before, one.document);
     return document === null ? [] : { ...one, document };
   });

@@ -30,7 +30,7 @@ export function readGateway(manifest: Manifest, pods: Pods, secrets: RouteSecret
   const gatewayClass = spec.get('gatewayClassName');
   if (gatewayClass !== undefined) readIngressClass(gatewayClass);
   spec.get('addresses')?.ignore('the router listens at the addresses of the nodes');
-  spec.get('infrastructure')?.notApplicable('the router is part of swarmd');
+  spec.get('infrastructure')?.withoutEffect('the router is part of swarmd');
   return spec.list('listeners').flatMap((field): Listener | [] => {
     const protocol = field.required('protocol').text();
     const tls = field.get('tls');

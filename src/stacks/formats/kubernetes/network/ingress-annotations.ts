@@ -141,7 +141,7 @@ export function readIngressAnnotations(manifest: Manifest, secrets: RouteSecrets
     else if (ISSUER_ANNOTATION.test(key)) result.hasIssuer ||= field.text() !== 'false';
     else if (CLOUD_CERTIFICATE.test(key)) result.forcesHttps = true;
     else if (key === 'kubernetes.io/ingress.class') readIngressClass(field);
-    else if (TUNING.test(name)) field.notApplicable('the router has no such setting');
+    else if (TUNING.test(name)) field.withoutEffect('the router has no such setting');
     else if (restricts(key, field.text()))
       result.options = {
         ...result.options,

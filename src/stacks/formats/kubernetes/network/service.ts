@@ -177,10 +177,10 @@ function reportTrafficSettings(spec: Field): void {
       "every node accepts connections, and tasks do not see the client's address; a hostPort keeps it",
     );
   if (internal?.text() === 'Local') internal.ignore('connections go to the tasks of all nodes');
-  spec.get('trafficDistribution')?.notApplicable('connections go to the tasks of all nodes');
+  spec.get('trafficDistribution')?.withoutEffect('connections go to the tasks of all nodes');
   const timeout = spec.get('sessionAffinityConfig', 'clientIP', 'timeoutSeconds');
   if (timeout !== undefined && timeout.integer() !== AFFINITY_SECONDS)
-    timeout.notApplicable('a client keeps its task for as long as that runs');
+    timeout.withoutEffect('a client keeps its task for as long as that runs');
   const [families, policy] = [spec.get('ipFamilies'), spec.get('ipFamilyPolicy')];
   if (families?.texts()[0] === 'IPv6') families.ignore("the stack's network has IPv4 only");
   else if (policy?.text() === 'RequireDualStack') policy.ignore("the stack's network has IPv4 only");
@@ -190,8 +190,9 @@ function reportTrafficSettings(spec: Field): void {
   const address = spec.get('loadBalancerIP');
   if (address !== undefined && address.text() !== '')
     address.ignore('the ports are published at the addresses of the nodes');
-  for (const key of ['loadBalancerClass', 'allocateLoadBalancerNodePorts', 'healthCheckNodePort'])
-    spec.get(key)?.notApplicable('the nodes balance the load themselves');
+  spec.get('allocateLoadBalancerNodePorts')?.notApplicable('the nodes balance the load themselves');
+  for (const key of ['loadBalancerClass', 'healthCheckNodePort'])
+    spec.get(key)?.withoutEffect('the nodes balance the load themselves');
 }
 
 export function selectorService(service: Service, name: string, stack: StackBuilder): ServiceSpec {

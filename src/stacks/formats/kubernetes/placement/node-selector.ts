@@ -24,6 +24,11 @@ const ROLES = new Map([
   ['node-role.kubernetes.io/worker', 'worker'],
 ]);
 
+/** Whether selectors read this label from the node itself, and not from its labels. */
+export function isNodeProperty(label: string): boolean {
+  return PROPERTIES.has(label) || ROLES.has(label);
+}
+
 /** The key of constraints that stands for a label of Kubernetes nodes. */
 export function nodeKey(label: string, origin: Field): string {
   if (!isLabelKey(label)) throw origin.error(`invalid label "${label}"`);

@@ -9,6 +9,11 @@ const UNLIMITED_MS = 365 * 24 * 3_600_000;
 const TAINTS = ['node.kubernetes.io/unreachable', 'node.alpha.kubernetes.io/unreachable'];
 const INTERCHANGEABLE = ['Deployment', 'ReplicaSet', 'ReplicationController'];
 
+/** Whether Kubernetes sets a taint with this key for a node's condition. */
+export function isConditionTaint(key: string): boolean {
+  return /^node\.(?:alpha\.)?kubernetes\.io\//.test(key);
+}
+
 /** Whether the toleration names the taint with which Kubernetes evicts the pods of an unreachable node. */
 export function toleratesOutage(toleration: Field): boolean {
   const textOf = (key: string): string => toleration.get(key)?.text() ?? '';

@@ -13,7 +13,7 @@ import {
   readNodeTerm,
   readNodeTerms,
 } from './node-selector.ts';
-import { toleratesOutage } from './outages.ts';
+import { isConditionTaint, toleratesOutage } from './outages.ts';
 import { compact } from '../../../../base/compact.ts';
 
 export const EVERY_NODE = 'a DaemonSet runs on every node that fits';
@@ -35,6 +35,7 @@ export function readPlacement(
   labels: Labels,
   isGlobal: boolean,
   ofVolumes: readonly NodeTerms[],
+  isStored: boolean,
 ): Placement {
   const constraints = (spec.get('nodeSelector')?.entries() ?? []).flatMap(([label, value]) =>
     constraintsOf(label, 'In', [value.text()], value),
@@ -69,18 +70,16 @@ export function readPlacement(
     ...compact({
       anyOf: anyOf.some(({ length }) => length === 0) ? undefined : anyOf,
       preferredConstraints: nonEmpty(preferred),
-      tolerations: nonEmpty(spec.list('tolerations').flatMap(readToleration)),
+      tolerations: nonEmpty(spec.list('tolerations').flatMap((one) => readToleration(one, isStored))),
     }),
   };
 }
 
-function readToleration(field: Field): Toleration[] {
+function readToleration(field: Field, isStored: boolean): Toleration[] {
   const key = field.get('key')?.text() || undefined;
-  if (
-    key?.startsWith('node.kubernetes.io/') === true ||
-    key?.startsWith('node.alpha.kubernetes.io/') === true
-  ) {
+  if (key !== undefined && isConditionTaint(key)) {
     if (toleratesOutage(field)) field.accept();
+    else if (key.endsWith('/unschedulable')) field.withoutEffect('a cordoned node gets no new pods');
     else field.notApplicable("a node's conditions are not taints");
     return [];
   }
@@ -88,7 +87,9 @@ function readToleration(field: Field): Toleration[] {
     field.ignore("a taint's value is not compared as a number; use Equal or Exists");
     return [];
   }
-  field.get('tolerationSeconds')?.ignore('the taint is tolerated without a time limit');
+  const seconds = field.get('tolerationSeconds');
+  if (isStored) seconds?.integer(-Infinity);
+  else seconds?.ignore('the taint is tolerated without a time limit');
   const value = field.get('value')?.text() ?? '';
   const isAny = field.get('operator')?.choice(['', 'Equal', 'Exists']) === 'Exists' || key === undefined;
   const effect =
@@ -114,7 +115,7 @@ function readSpread(
       const maxSkew = field.required('maxSkew').integer(1);
       const minDomains = field.get('minDomains')?.integer(1);
       for (const name of ['matchLabelKeys', 'nodeAffinityPolicy', 'nodeTaintsPolicy'])
-        field.get(name)?.notApplicable("the service's tasks are counted on the nodes that they may run on");
+        field.get(name)?.withoutEffect("the service's tasks are counted on the nodes that they may run on");
       if (
         field.get('whenUnsatisfiable')?.choiceIfSet(['DoNotSchedule', 'ScheduleAnyway']) !== 'ScheduleAnyway'
       )

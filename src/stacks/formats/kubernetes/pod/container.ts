@@ -80,7 +80,7 @@ function reportInapplicable(container: Field): void {
     const field = container.get(key);
     if (field?.text() !== value) field?.notApplicable("a task's error and logs say why it ended");
   }
-  container.get('resizePolicy')?.notApplicable('a change of resources replaces the task');
+  container.get('resizePolicy')?.withoutEffect('a change of resources replaces the task');
   const once = container.get('stdinOnce');
   // Without a terminal, as after `kubectl run -i`, the program may wait for the end of its input.
   if (once?.boolean() === true && container.get('tty')?.boolean() !== true)

@@ -38,7 +38,7 @@ export function readMounts(
   const kept = new Map<string, string>();
   const read = (field: Field): void => {
     const target = absolutePath(field.required('mountPath').text());
-    if (TOKEN_DIRECTORY.test(target)) return field.notApplicable(NO_API);
+    if (TOKEN_DIRECTORY.test(target)) return field.withoutEffect(NO_API);
     if (targets.has(target))
       throw field.error(`another volume is mounted at ${target}; change one mountPath`);
     targets.add(target);

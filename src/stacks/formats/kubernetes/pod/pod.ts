@@ -140,18 +140,18 @@ function reportInapplicable({ spec }: PodContext): void {
     return field?.text() === usual || field?.text() === '' ? undefined : field;
   };
   for (const key of ['serviceAccountName', 'serviceAccount']) unless(key, 'default')?.notApplicable(NO_API);
-  unless('automountServiceAccountToken', 'false')?.notApplicable(NO_API);
-  unless('schedulerName', 'default-scheduler')?.notApplicable("swarmd's scheduler places all tasks");
+  unless('automountServiceAccountToken', 'false')?.withoutEffect(NO_API);
+  unless('schedulerName', 'default-scheduler')?.withoutEffect("swarmd's scheduler places all tasks");
   unless('hostUsers', 'true')?.ignore("user namespaces are a setting of the node's engine");
   unless('hostnameOverride', '')?.ignore('use `hostname`');
   for (const key of ['workloadRef', 'schedulingGroup']) spec.get(key)?.ignore('tasks are placed one by one');
   spec.get('os')?.notApplicable("tasks run where their image's platform fits");
   const nonEmpty = (key: string): Field | undefined =>
     spec.list(key).length > 0 ? spec.get(key) : undefined;
-  nonEmpty('readinessGates')?.notApplicable('the probes alone decide whether a task is ready');
+  nonEmpty('readinessGates')?.withoutEffect('the probes alone decide whether a task is ready');
   nonEmpty('schedulingGates')?.ignore('the tasks are placed at once');
   nonEmpty('resourceClaims')?.ignore('swarmd allocates no devices by claims');
-  nonEmpty('ephemeralContainers')?.notApplicable('debug a task with `swarmd exec`');
+  nonEmpty('ephemeralContainers')?.withoutEffect('debug a task with `swarmd exec`');
 }
 
 /** The managers store a login for one registry of a service, which is that of its main container. */

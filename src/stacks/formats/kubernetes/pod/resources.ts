@@ -31,7 +31,7 @@ export function readAmounts(field: Field | undefined): Amounts {
     if (value.text() === '') continue;
     if (name === 'cpu') amounts.set(name, readNanoCpus(value));
     else if (name === 'memory') amounts.set(name, readMemory(value));
-    else if (name === 'ephemeral-storage') value.notApplicable('disk space is neither reserved nor limited');
+    else if (name === 'ephemeral-storage') value.withoutEffect('disk space is neither reserved nor limited');
     else if (name.includes('/')) amounts.set(genericKind(name), readQuantity(value));
     else value.ignore('swarmd knows cpu, memory and extended resources such as nvidia.com/gpu');
   }

@@ -29,7 +29,7 @@ export function readPodSecurity(context: Field | undefined): PodSecurity {
   const sysctls = context
     .list('sysctls')
     .map((one) => [one.required('name').text(), one.required('value').text()] as const);
-  context.get('seLinuxChangePolicy')?.notApplicable('volumes are not relabelled');
+  context.get('seLinuxChangePolicy')?.withoutEffect('volumes are not relabelled');
   const policy = context.get('supplementalGroupsPolicy');
   if (policy?.choiceIfSet(['Merge', 'Strict']) === 'Strict')
     policy.ignore("the user keeps its groups from the image's /etc/group");

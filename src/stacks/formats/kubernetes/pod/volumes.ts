@@ -153,7 +153,7 @@ export class PodVolumes {
   #taskVolume(name: string, emptyDir: Field | undefined): Storage {
     const limit = emptyDir?.get('sizeLimit');
     const isInMemory = (emptyDir?.get('medium')?.text() ?? '') !== '';
-    if (!isInMemory) limit?.notApplicable('disk space is neither reserved nor limited');
+    if (!isInMemory) limit?.withoutEffect('disk space is neither reserved nor limited');
     const sizeBytes = isInMemory && limit !== undefined ? readQuantity(limit) : 0;
     const storage = emptyVolume(name);
     const gid = this.#fsGroup;
@@ -211,7 +211,7 @@ export class PodVolumes {
     const name = (origin.get('secretName') ?? origin.required('name')).text();
     const isOptional = origin.get('optional')?.boolean() ?? false;
     if (name === 'kube-root-ca.crt') {
-      origin.notApplicable(NO_API);
+      origin.withoutEffect(NO_API);
       return { files: () => new Map() };
     }
     const reference = { kind, namespace: manifest.namespace, name, isOptional, origin };

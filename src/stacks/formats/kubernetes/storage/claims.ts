@@ -13,6 +13,8 @@ import { CLAIM, volumeAt } from '../../../../model/kubernetes/claims.ts';
 import { readClaimPolicy } from './policy.ts';
 import { STACK_LABEL } from '../../../../model/meta.ts';
 
+const PLAIN_VOLUME = "the volume is a directory on a node's disk, without a class or a size";
+
 export interface Claim {
   readonly storage: Storage;
   /** Its PersistentVolume is `local`, which unlike a `hostPath` gets a pod's `fsGroup`. */
@@ -212,8 +214,9 @@ function readClaimSpec(spec: Field, isBound: boolean): boolean {
   refuseBlockMode(spec);
   for (const key of ['resources', 'storageClassName', 'selector', 'volumeAttributesClassName']) {
     if (isBound) spec.get(key)?.accept();
-    else
-      spec.get(key)?.notApplicable("the volume is a directory on a node's disk, without a class or a size");
+    // Every claim must state a size, so a warning could not be acted on.
+    else if (key === 'resources') spec.get(key)?.notApplicable(PLAIN_VOLUME);
+    else spec.get(key)?.withoutEffect(PLAIN_VOLUME);
   }
   const volumeName = spec.get('volumeName');
   if (!isBound && volumeName !== undefined && volumeName.text() !== '')
@@ -234,7 +237,8 @@ function readPersistentVolume(manifest: Manifest, stack: StackBuilder): Persiste
   const spec = manifest.field.required('spec');
   refuseBlockMode(spec);
   spec.get('accessModes')?.accept();
-  spec.get('persistentVolumeReclaimPolicy')?.notApplicable('swarmd never deletes the data');
+  const reclaim = spec.get('persistentVolumeReclaimPolicy');
+  if (reclaim?.text() !== 'Retain') reclaim?.withoutEffect('swarmd never deletes the data');
   const local = spec.get('local');
   local?.get('fsType')?.notApplicable('the path must be mounted on the node');
   const storage: Storage =

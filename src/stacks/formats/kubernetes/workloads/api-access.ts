@@ -1,4 +1,5 @@
 /** Service accounts and role bindings. They grant nothing here, but show which programs expect to call Kubernetes' API. */
+import { annotationsOf } from '../annotations.ts';
 import { NO_RIGHTS } from '../kinds.ts';
 import { idOf } from '../manifests.ts';
 import type { Manifest } from '../objects.ts';
@@ -11,14 +12,24 @@ export const accessKinds: ReadonlySet<string> = new Set([
   'ClusterRoleBinding',
 ]);
 
-export function warnOfApiClients(manifests: readonly Manifest[], workloads: readonly PodWorkload[]): void {
+const CLOUD_IDENTITY = /^(?:eks\.amazonaws\.com|iam\.gke\.io|azure\.workload\.identity)\//;
+
+export function warnOfApiClients(
+  manifests: readonly Manifest[],
+  workloads: readonly PodWorkload[],
+  isStored: boolean,
+): void {
   const roles = new Map<string, string>();
   const withoutToken = new Set<string>();
   for (const manifest of manifests) {
     const { kind, field } = manifest;
     if (!accessKinds.has(kind)) continue;
-    field.notApplicable(NO_RIGHTS);
     field.report.attempt(() => {
+      if (kind !== 'ServiceAccount') field.withoutEffect(NO_RIGHTS);
+      else if (isStored && field.list('imagePullSecrets').length > 0) field.accept();
+      else field.notApplicable(NO_RIGHTS);
+      for (const [key, one] of annotationsOf(manifest))
+        if (CLOUD_IDENTITY.test(key)) one.withoutEffect('pods get no token, and so no identity in a cloud');
       if (field.get('automountServiceAccountToken')?.boolean() === false) withoutToken.add(idOf(manifest));
       for (const subject of field.list('subjects')) {
         const namespace = subject.get('namespace')?.text() || manifest.namespace;

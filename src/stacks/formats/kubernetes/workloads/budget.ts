@@ -15,8 +15,10 @@ export function readBudget(manifest: Manifest, index: WorkloadIndex<Workload>): 
   });
   if (minAvailable !== undefined && maxUnavailable !== undefined)
     throw spec.error('has both minAvailable and maxUnavailable; remove one');
-  if ((minAvailable ?? maxUnavailable) === undefined) return field.notApplicable('it sets no limit');
-  spec.get('unhealthyPodEvictionPolicy')?.notApplicable('a budget counts the tasks that are ready');
+  if ((minAvailable ?? maxUnavailable) === undefined) return field.withoutEffect('it sets no limit');
+  const policy = spec.get('unhealthyPodEvictionPolicy');
+  if (policy?.text() !== 'AlwaysAllow')
+    policy?.withoutEffect('a pod that is not ready may always be evicted');
   const stated = spec.get('selector');
   const selector = stated === undefined ? [] : readLabelSelector(stated);
   // An empty selector selects all pods only since policy/v1.
@@ -27,7 +29,9 @@ export function readBudget(manifest: Manifest, index: WorkloadIndex<Workload>): 
   if (selected.length === 0)
     return field.ignore(`its selector ${selectorText(selector)} selects no pod in the files`);
   const members = selected.filter((one) => one.spec.mode.kind === 'replicated');
-  if (members.length === 0) return field.notApplicable('a budget protects neither jobs nor DaemonSets');
+  if (members.length < selected.length)
+    (members.length === 0 ? field : stated).withoutEffect('a budget protects neither jobs nor DaemonSets');
+  if (members.length === 0) return;
   const covered = members.find((one) => one.spec.disruptionBudget !== undefined);
   if (covered !== undefined)
     return field.ignore(`another budget covers ${covered.manifest.field.path}, and a service has only one`);

@@ -123,13 +123,14 @@ function checkSelector(field: Field | undefined, kind: string, labels: Labels): 
     );
 }
 
-function placementOf({ manifest, spec, labels }: PodContext, { task, claims, ports }: Pod): Placement {
+function placementOf({ manifest, spec, labels, stack }: PodContext, { task, claims, ports }: Pod): Placement {
   const isGlobal = manifest.kind === 'DaemonSet';
   const placement = readPlacement(
     spec,
     labels,
     isGlobal,
     [...claims].flatMap(({ nodes }) => (nodes === undefined ? [] : [nodes])),
+    stack.isStored,
   );
   if (isGlobal) return placement;
   return {

@@ -181,9 +181,9 @@ it('masks every field that a table does not list, with the keys inside it', () =
  * canary-stacks.test.ts has the promotion, and ../frameworks/access.test.ts the calls of frameworks.
  * project-data.test.ts deletes volumes, and integration/backup-targets.test.ts has the targets. `task.remove` and
  * `kubernetes.write` are below, and e2e/stacks/application.test.ts has `task.control`.
- * volumes/stacks.test.ts has the backups of stacks. */
+ * volumes/stacks.test.ts has the backups of stacks, and kubernetes/evictions.test.ts the evictions. */
 const ELSEWHERE =
-  /^stack\.(backup|restore|cancel)$|^(?:task\.(?:remove|control)|kubernetes\.write|source\.|backup-target\.|framework\.|image\.|oidc\.|trust\.|network\.(?:dis)?connect$|volume\.(?!abandon)|webhook\.test$|service\.promote$|certificate\.retry$)/;
+  /^stack\.(backup|restore|cancel)$|^(?:task\.(?:remove|control)|kubernetes\.(?:write|evict)|source\.|backup-target\.|framework\.|image\.|oidc\.|trust\.|network\.(?:dis)?connect$|volume\.(?!abandon)|webhook\.test$|service\.promote$|certificate\.retry$)/;
 
 it('records the removal of a task, once', async () => {
   const cluster = new StackCluster(8);

@@ -1,0 +1,92 @@
+/**
+ * Applies the Pod Security labels of namespaces to the objects that a change writes (ADR 151).
+ * Invariant: a label stops nothing that runs. A workload is refused only if its pod is new or changes.
+ */
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import { type Caller, isInScope } from '../../../model/access/caller.ts';
+import { documentOf, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import {
+  SECURITY_PREFIX,
+  securityLabelProblem,
+  type SecurityMode,
+  standardOf,
+  violationsOf,
+} from '../../../model/kubernetes/pod-security.ts';
+import type { Labels } from '../../../model/spec.ts';
+import { workloadKinds } from '../../../stacks/formats/kubernetes/kinds.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
+import type { StateView } from '../../state/view.ts';
+import { podSpecOf, templateOf } from './surroundings.ts';
+
+function labelsOf(namespace: KubernetesObject | undefined): Labels {
+  return (namespace && documentOf(namespace).metadata.labels) ?? {};
+}
+
+function verdictOn(workload: KubernetesObject, namespace: KubernetesObject, mode: SecurityMode): string[] {
+  const standard = standardOf(labelsOf(namespace), mode);
+  const found = violationsOf(templateOf(workload), standard);
+  return found.length === 0 ? [] : [`PodSecurity "${standard.name}": ${found.join(', ')}`];
+}
+
+/**
+ * Throws if `written` is refused, and otherwise returns its warnings.
+ * @param objects those of its stack after the change.
+ */
+export function checkPodSecurity(
+  view: StateView,
+  writer: Caller,
+  written: KubernetesObject,
+  objects: readonly KubernetesObject[],
+): string[] {
+  const { id, stack, kind, name, namespace } = written;
+  if (kind === 'Namespace') return checkNamespace(view, writer, written);
+  if (!workloadKinds.has(kind)) return [];
+  // The labels that clients see apply, and also those that the stack's own files have.
+  const [shown] = view
+    .derived(kubernetesIndex)
+    .namesakes({ kind: 'Namespace', namespace: '', name: namespace });
+  const namespaces = objects.filter((one) => one.kind === 'Namespace' && one.name === namespace);
+  if (shown !== undefined && shown.stack !== stack && shown.isPrivate !== true) namespaces.push(shown);
+  const verdicts = (mode: SecurityMode, workload = written): string[] =>
+    namespaces.flatMap((one) => verdictOn(workload, one, mode));
+  const [refusal] = verdicts('enforce');
+  if (refusal === undefined)
+    return [...verdicts('warn'), ...verdicts('audit')].slice(0, 1).map((text) => `would violate ${text}`);
+  const before = view.get('kubernetesObject', id);
+  if (
+    before &&
+    deepEqual(podSpecOf(before), podSpecOf(written)) &&
+    verdicts('enforce', before)[0] === refusal
+  )
+    return [`violates ${refusal}`];
+  throw new SwarmdError('PERMISSION_DENIED', `${kind} ${name} violates ${refusal}`);
+}
+
+function checkNamespace(view: StateView, writer: Caller, namespace: KubernetesObject): string[] {
+  const { id, name } = namespace;
+  const [before, after] = [labelsOf(view.get('kubernetesObject', id)), labelsOf(namespace)];
+  for (const [key, value] of Object.entries(after)) {
+    const problem = before[key] === value ? null : securityLabelProblem(key, value);
+    if (problem !== null)
+      throw new SwarmdError('INVALID_ARGUMENT', `Namespace ${name}: ${problem}`, {
+        details: { field: 'metadata.labels' },
+      });
+  }
+  const [old, next] = [standardOf(before, 'enforce'), standardOf(after, 'enforce')];
+  if (old.name === next.name) return [];
+  if (writer.stacks !== null && old.level > 0 && (next.level < old.level || next.minor < old.minor))
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `${writer.name} (${writer.role}) may not lower ${SECURITY_PREFIX}enforce of namespace ${name}; ask an admin`,
+    );
+  return view
+    .derived(kubernetesIndex)
+    .ofNamespace(name)
+    .filter(({ kind, stack }) => workloadKinds.has(kind) && isInScope(writer, stack))
+    .flatMap((one) =>
+      verdictOn(one, namespace, 'enforce').map(
+        (text) => `the existing ${one.kind} ${one.name} keeps running, but violates ${text}`,
+      ),
+    );
+}

@@ -1,0 +1,103 @@
+/** Evictions within disruption budgets and at the end of a toleration, and the deletion of a CronJob's run. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LEVEL_0_4 } from '../../../src/base/feature-level.ts';
+import { LOCAL_ADMIN } from '../../../src/model/access/caller.ts';
+import type { Task } from '../../../src/model/objects.ts';
+import type { NodeSpec } from '../../../src/model/spec.ts';
+import { keepsRunning } from '../../../src/model/task-state.ts';
+import { object, podSpec, workload } from '../../support/fixtures/kubernetes.ts';
+import { deployerOf } from '../../support/fixtures/kubernetes-cluster.ts';
+import { at, ReadCluster } from '../../support/fixtures/kubernetes-reader.ts';
+
+const budget = object('PodDisruptionBudget', 'web', {
+  apiVersion: 'policy/v1',
+  spec: { minAvailable: 2, selector: { matchLabels: { tier: 'all' } } },
+});
+const pod = (name: string, more: object = {}) =>
+  object('Pod', name, { spec: podSpec({}, more) }, { labels: { tier: 'all' } });
+
+async function start(...objects: object[]) {
+  const cluster = new ReadCluster(LEVEL_0_4);
+  for (const one of objects) await cluster.put(one);
+  await cluster.run(10);
+  return {
+    cluster,
+    tasks: [...cluster.store.all('task')].filter(keepsRunning) as [Task, ...Task[]],
+    evict: ({ id }: Task, caller = deployerOf('shop'), dryRun = false) =>
+      cluster.as(caller, 'kubernetes.evict', { ref: id, dryRun }),
+    async changeNodes(change: Partial<NodeSpec>): Promise<void> {
+      for (const { id, meta, spec } of cluster.store.all('node'))
+        await cluster.as(LOCAL_ADMIN, 'node.update', {
+          ref: id,
+          version: meta.version,
+          spec: { ...spec, ...change },
+        });
+    },
+  };
+}
+
+for (const [name, objects] of Object.entries({
+  'a Deployment': [workload('Deployment', 'web', { replicas: 3 })],
+  'two workloads': [workload('Deployment', 'web', { replicas: 2 }), workload('StatefulSet', 'db')],
+  'bare Pods': ['a', 'b', 'c'].map((one) => pod(one)),
+}))
+  test(`of simultaneous evictions, the budget of ${name} allows one`, async () => {
+    const { cluster, tasks, evict } = await start(budget, ...objects);
+    const allowed = async () =>
+      at(await cluster.get('PodDisruptionBudget', 'web'), 'status.disruptionsAllowed');
+    for (const task of tasks) await evict(task, undefined, true);
+    assert.equal(await allowed(), 1);
+    const outcomes = await Promise.allSettled(tasks.map((task) => evict(task)));
+    assert.deepEqual(
+      outcomes.map((one) => at(one, 'reason.details.reason') ?? one.status),
+      ['fulfilled', 'budget', 'budget'],
+    );
+    assert.equal(await allowed(), 0);
+    const { index } = cluster.store;
+    await evict(tasks[0], LOCAL_ADMIN);
+    assert.equal(cluster.store.index, index);
+    assert.match(JSON.stringify(await cluster.as(LOCAL_ADMIN, 'audit.list', {})), /kubernetes\.evict/);
+    await cluster.run(60);
+    assert.equal(await allowed(), name === 'bare Pods' ? 0 : 1);
+  });
+
+test('a deployer evicts no neighbour, and learns when no node can take its own pod', async () => {
+  const { tasks, evict, changeNodes } = await start(workload('Deployment', 'web'));
+  await assert.rejects(evict(tasks[0], deployerOf('blog')), /not found|may not/);
+  assert.deepEqual(await evict(tasks[0], undefined, true), { warnings: [] });
+  await changeNodes({ availability: 'pause' });
+  assert.match(JSON.stringify(await evict(tasks[0])), /no node can take the pods of shop_web/);
+});
+
+test('tolerationSeconds count from the taint, and its removal cancels the eviction', async () => {
+  const staying = (name: string, tolerationSeconds?: number) =>
+    pod(name, { tolerations: [{ key: 'leave', value: 'soon', effect: 'NoExecute', tolerationSeconds }] });
+  const { cluster, changeNodes } = await start(staying('a', 100), staying('b', 300), staying('c'));
+  const after = async (seconds: number): Promise<string> => {
+    await cluster.run(seconds);
+    await cluster.keep(seconds);
+    return ['a', 'b', 'c'].filter((name) => cluster.stored(pod(name))).join('');
+  };
+  await after(400);
+  await changeNodes({ taints: [{ key: 'leave', value: 'soon', effect: 'no-execute' }] });
+  assert.equal(await after(80), 'abc');
+  await changeNodes({ labels: { zone: 'a' } });
+  assert.equal(await after(80), 'bc');
+  await changeNodes({ taints: [] });
+  assert.equal(await after(400), 'bc');
+});
+
+test("a CronJob's Job is deleted with its pod, and the schedule goes on", async () => {
+  const jobTemplate = { spec: { template: { spec: podSpec({}, { restartPolicy: 'Never' }) } } };
+  const spec = { schedule: '*/5 * * * *', concurrencyPolicy: 'Forbid', jobTemplate };
+  const { cluster } = await start(object('CronJob', 'report', { apiVersion: 'batch/v1', spec }));
+  for (const name of ['report-1', 'report-2']) {
+    for (let step = 0; step < 40 && (await cluster.names('Pod')).length === 0; step++) await cluster.run(10);
+    assert.deepEqual(await cluster.names('Job'), [name]);
+    await assert.rejects(cluster.delete(object('Job', name), deployerOf('blog')), /may not/);
+    await cluster.delete(object('Job', name), deployerOf('shop'));
+    await cluster.run(40);
+    assert.deepEqual([await cluster.names('Job'), await cluster.names('Pod')], [[], []]);
+  }
+});
