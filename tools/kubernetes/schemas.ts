@@ -11,49 +11,62 @@
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliCompressSync } from 'node:zlib';
-import type { Definition, Encoding, Presence, Published } from '../../src/kubernetes/schema/published.ts';
-import { apiVersionOf, resources, reviews } from '../../src/kubernetes/schema/resources.ts';
+import {
+  type Definition,
+  definitionOf,
+  type Encoding,
+  type KindName,
+  type Presence,
+  type Published,
+} from '../../src/kubernetes/schema/published.ts';
+import { apiVersionOf, groupedEvents, resources, reviews } from '../../src/kubernetes/schema/resources.ts';
 
 const [openApiDirectory, sources] = process.argv.slice(2);
 if (openApiDirectory === undefined || sources === undefined)
   throw new Error('usage: schemas.ts OPENAPI SOURCES');
 
-const all = new Map<string, Definition>();
+const all: Record<string, Definition> = {};
 for (const file of globSync(join(openApiDirectory, '*.json')).toSorted()) {
   const document = JSON.parse(readFileSync(file, 'utf8')) as {
     components: { schemas: Record<string, Definition> };
   };
-  for (const [name, definition] of Object.entries(document.components.schemas)) all.set(name, definition);
+  Object.assign(all, document.components.schemas);
 }
 
 const definitions = new Map<string, Definition>();
 
 function keep(name: string): void {
   if (definitions.has(name)) return;
-  const definition = all.get(name) as Definition;
+  const definition = all[name] as Definition;
   definitions.set(name, definition);
   for (const [, other] of JSON.stringify(definition).matchAll(/"#\/components\/schemas\/([^"]+)"/g))
     keep(other as string);
 }
 
+/** Returns the name of its definition. */
+function keepKind(type: KindName): string {
+  const name = definitionOf(type, all);
+  if (name === undefined) throw new Error(`no document has ${type.kind} of ${apiVersionOf(type)}`);
+  keep(name);
+  return name;
+}
+
+const builtIn = resources.filter(({ group }) => group !== 'gateway.networking.k8s.io');
 const kinds: Record<string, string> = {};
 for (const one of [
-  ...resources.filter(({ group }) => group !== 'gateway.networking.k8s.io'),
+  ...builtIn,
   ...reviews,
   { kind: 'Scale', group: 'autoscaling', version: 'v1' },
+  { kind: 'Eviction', group: 'policy', version: 'v1' },
   { kind: 'DeleteOptions', group: '', version: 'v1' },
-]) {
-  const found = all
-    .entries()
-    .find(([, definition]) =>
-      definition['x-kubernetes-group-version-kind']?.some(
-        (other) => other.kind === one.kind && apiVersionOf(other) === apiVersionOf(one),
-      ),
-    );
-  if (found === undefined) throw new Error(`no document has ${one.kind} of ${apiVersionOf(one)}`);
-  kinds[one.kind] = found[0];
-  keep(found[0]);
-}
+])
+  kinds[one.kind] = keepKind(one);
+
+const otherVersions = [
+  groupedEvents,
+  { kind: 'HorizontalPodAutoscaler', group: 'autoscaling', version: 'v1' },
+];
+for (const one of otherVersions) keepKind(one);
 
 const FIELD = /^\t(\w+)(?: +(\S+))? +`.*?json:"([^"]*)".*?protobuf:"\w+,(\d+)/gm;
 
@@ -83,6 +96,12 @@ for (const [name, { properties }] of definitions) {
   if (missing.length > 0) throw new Error(`${name} has no tags for ${missing.join(', ')}`);
   encodings[name] = fields;
 }
+
+// Only responses have these, so they need no encodings.
+for (const one of [...builtIn, ...otherVersions]) keepKind({ ...one, kind: `${one.kind}List` });
+for (const kind of ['Status', 'WatchEvent', 'APIVersions', 'APIGroupList', 'APIResourceList'])
+  keepKind({ kind, group: '', version: 'v1' });
+keep('io.k8s.apimachinery.pkg.version.Info');
 
 const published: Published = { kinds, definitions: Object.fromEntries(definitions), encodings };
 const target = new URL('../../schemas/kubernetes.json.br', import.meta.url);

@@ -2,21 +2,20 @@
  * The OpenAPI documents, with what clients read of them.
  * - Version 3 has the definitions, for `kubectl explain` and the patches of `kubectl apply`, and each resource's PATCH
  *   operation, whose parameter `fieldValidation` tells a client to leave validation to the server.
- * - Version 2 has these operations alone. Clients fall back to it for a `List` and for a kind that version 3 lacks.
+ * - Version 2 in protobuf has these operations alone. kubectl falls back to it for a `List` and for a kind
+ *   that version 3 lacks.
+ * - Version 2 in JSON also has the definitions, from which OpenTofu takes the types of a manifest.
  */
 import { hash } from 'node:crypto';
 import { encodeProtobuf, type Fields } from './protobuf.ts';
-import { type Definition, published } from './published.ts';
+import { type Definition, definitionOf, type KindName, published } from './published.ts';
 
 export interface OpenApiDocument {
   readonly contentType: string;
   readonly body: Buffer;
 }
 
-interface Served {
-  readonly kind: string;
-  readonly group: string;
-  readonly version: string;
+interface Served extends KindName {
   readonly plural: string;
   readonly isNamespaced: boolean;
 }
@@ -46,7 +45,7 @@ function pathOf(prefix: string, { plural, isNamespaced }: Served): string {
   return `${prefix}${isNamespaced ? '/namespaces/{namespace}' : ''}/${plural}/{name}`;
 }
 
-function gvkOf({ group, version, kind }: Served): Pick<Served, 'group' | 'version' | 'kind'> {
+function gvkOf({ group, version, kind }: Served): KindName {
   return { group, version, kind };
 }
 
@@ -58,18 +57,21 @@ function openDefinition(resource: Served): Definition {
   const { kinds, definitions } = published();
   const open = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true };
   const { apiVersion, kind, metadata } = definitions[kinds.Namespace as string]?.properties ?? {};
-  const members = resource.kind === 'Event' ? {} : { spec: open, status: open };
-  const properties = { apiVersion, kind, metadata, ...members } as NonNullable<Definition['properties']>;
+  const properties = { apiVersion, kind, metadata, spec: open, status: open } as NonNullable<
+    Definition['properties']
+  >;
   return { ...open, properties, [GVK]: [gvkOf(resource)] };
 }
 
+function nameOf(resource: Served): string {
+  return definitionOf(resource) ?? `${resource.group}.${resource.version}.${resource.kind}`;
+}
+
 function version3(prefix: string, members: readonly Served[]): OpenApiDocument {
-  const { kinds, definitions } = published();
+  const { definitions } = published();
   const schemas = new Map<string, Definition>();
   const paths = members.map((resource) => {
-    const stated = kinds[resource.kind] ?? '';
-    const isDefined = definitions[stated]?.[GVK]?.some(({ group }) => group === resource.group) === true;
-    const name = isDefined ? stated : `${resource.group}.${resource.version}.${resource.kind}`;
+    const name = nameOf(resource);
     schemas.set(name, definitions[name] ?? openDefinition(resource));
     const schema = { $ref: `#/components/schemas/${name}` };
     const patch = {
@@ -87,6 +89,43 @@ function version3(prefix: string, members: readonly Served[]): OpenApiDocument {
   }
   const components = { schemas: Object.fromEntries(schemas) };
   return json({ openapi: '3.0.0', info: INFO, paths: Object.fromEntries(paths), components });
+}
+
+/** As in Kubernetes, version 2 has plain references, no defaults, and a string for a choice of types. */
+function inVersion2(definition: Definition): Definition {
+  const { allOf, oneOf, default: _default, ...rest } = definition;
+  const { $ref = allOf?.[0]?.$ref, properties, items, additionalProperties } = rest;
+  return {
+    ...rest,
+    ...($ref !== undefined && { $ref: $ref.replace('components/schemas', 'definitions') }),
+    ...(oneOf && { type: 'string' }),
+    ...(properties && { properties: allInVersion2(properties) }),
+    ...(items && { items: inVersion2(items) }),
+    ...(additionalProperties && { additionalProperties: inVersion2(additionalProperties) }),
+  };
+}
+
+function allInVersion2(definitions: Readonly<Record<string, Definition>>): Record<string, Definition> {
+  return Object.fromEntries(Object.entries(definitions).map(([name, one]) => [name, inVersion2(one)]));
+}
+
+export function version2Json(groups: Groups): OpenApiDocument {
+  const definitions = { ...published().definitions };
+  const paths: Record<string, object> = {};
+  for (const [prefix, members] of groups) {
+    for (const resource of members) {
+      const name = nameOf(resource);
+      definitions[name] ??= openDefinition(resource);
+      const patch = {
+        consumes: patchTypesOf(resource.kind),
+        parameters: PARAMETERS.map((one) => ({ name: one, in: 'query', type: 'string' })),
+        responses: { 200: { description: 'OK', schema: { $ref: `#/definitions/${name}` } } },
+        [GVK]: gvkOf(resource),
+      };
+      paths[pathOf(prefix, resource)] = { patch };
+    }
+  }
+  return json({ swagger: '2.0', info: INFO, paths, definitions: allInVersion2(definitions) });
 }
 
 /** The message at the end of a chain of messages with one field each. */
@@ -129,7 +168,7 @@ function version2Protobuf(paths: readonly (readonly [string, Served])[]): OpenAp
   return { contentType: V2_PROTOBUF, body };
 }
 
-/** By path. */
+/** By path. That of version 2 is the one in protobuf. */
 export function openApiDocuments(groups: Groups): Map<string, OpenApiDocument> {
   const documents = new Map<string, OpenApiDocument>();
   const index = Array.from(groups, ([prefix, members]) => {

@@ -2,10 +2,17 @@
 import { brotliDecompressSync } from 'node:zlib';
 import { readProgramBytes } from '../../system/program.ts';
 
+export interface KindName {
+  readonly group: string;
+  readonly version: string;
+  readonly kind: string;
+}
+
 /** A schema of OpenAPI v3, as far as Kubernetes uses it. */
 export interface Definition {
   readonly $ref?: string;
   readonly allOf?: readonly Definition[];
+  readonly oneOf?: readonly Definition[];
   readonly description?: string;
   readonly type?: string;
   readonly format?: string;
@@ -15,7 +22,7 @@ export interface Definition {
   readonly properties?: Readonly<Record<string, Definition>>;
   readonly additionalProperties?: Definition;
   readonly items?: Definition;
-  readonly 'x-kubernetes-group-version-kind'?: readonly { group: string; version: string; kind: string }[];
+  readonly 'x-kubernetes-group-version-kind'?: readonly KindName[];
   readonly 'x-kubernetes-list-type'?: string;
   readonly 'x-kubernetes-list-map-keys'?: readonly string[];
   readonly 'x-kubernetes-map-type'?: string;
@@ -45,4 +52,16 @@ export function published(): Published {
     brotliDecompressSync(readProgramBytes('schemas/kubernetes.json.br')).toString(),
   ) as Published;
   return loaded;
+}
+
+/** The name of a kind's definition in this very version, if it has one. */
+export function definitionOf(
+  { group, version, kind }: KindName,
+  definitions: Published['definitions'] = published().definitions,
+): string | undefined {
+  return Object.keys(definitions).find((name) =>
+    definitions[name]?.['x-kubernetes-group-version-kind']?.some(
+      (one) => one.kind === kind && one.group === group && one.version === version,
+    ),
+  );
 }

@@ -1,6 +1,6 @@
 /** The resources that the API serves, and the discovery documents that list them. */
 import { scalableKinds, storedKinds } from '../../model/kubernetes/kinds.ts';
-import { type OpenApiDocument, openApiDocuments } from './open-api.ts';
+import { type OpenApiDocument, openApiDocuments, version2Json } from './open-api.ts';
 
 export interface Resource {
   readonly kind: string;
@@ -186,10 +186,12 @@ export function discovery(path: string): object | null {
 }
 
 let described: ReadonlyMap<string, OpenApiDocument> | undefined;
+let version2: OpenApiDocument | undefined;
 
-/** The document at `/openapi/v2`, which is only in protobuf, at `/openapi/v3` or below it; null for another path. */
+/** The document at `/openapi/v2`, at `/openapi/v3` or below it; null for another path. */
 export function openApi(path: string, accept: string | undefined): OpenApiDocument | null {
+  if (path === '/openapi/v2' && accept?.includes('protobuf') !== true)
+    return (version2 ??= version2Json(resourcesByPath));
   described ??= openApiDocuments(resourcesByPath);
-  if (path === '/openapi/v2' && accept?.includes('protobuf') !== true) return null;
   return described.get(path.replace(/\/$/, '')) ?? null;
 }
