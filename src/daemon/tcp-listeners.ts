@@ -68,7 +68,8 @@ export class TcpListeners {
     const { Reader } = await import('../kubernetes/views/reader.ts');
     const { http, clock, audit, manager } = this.#dependencies;
     if (tls.hasOwnCa) this.#ownCaPem = tls.credentials.caPem;
-    const server = new KubernetesServer(http, tls, new Reader({ clock, log: http.log, audit, manager }));
+    const reader = new Reader({ clock, log: http.log, port: tls.port, audit, manager });
+    const server = new KubernetesServer(http, tls, reader);
     await server.listen().catch(async (cause: unknown) => {
       throw await listenError("Kubernetes' API", '--kube-api-addr', tls, cause);
     });

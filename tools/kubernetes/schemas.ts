@@ -19,7 +19,7 @@ import {
   type Presence,
   type Published,
 } from '../../src/kubernetes/schema/published.ts';
-import { apiVersionOf, groupedEvents, resources, reviews } from '../../src/kubernetes/schema/resources.ts';
+import { apiVersionOf, otherVersions, resources, reviews } from '../../src/kubernetes/schema/resources.ts';
 
 const [openApiDirectory, sources] = process.argv.slice(2);
 if (openApiDirectory === undefined || sources === undefined)
@@ -62,10 +62,6 @@ for (const one of [
 ])
   kinds[one.kind] = keepKind(one);
 
-const otherVersions = [
-  groupedEvents,
-  { kind: 'HorizontalPodAutoscaler', group: 'autoscaling', version: 'v1' },
-];
 for (const one of otherVersions) keepKind(one);
 
 const FIELD = /^\t(\w+)(?: +(\S+))? +`.*?json:"([^"]*)".*?protobuf:"\w+,(\d+)/gm;

@@ -11,7 +11,7 @@ import {
   valueAt,
 } from '../../model/kubernetes/document.ts';
 import { withoutStringData } from '../../stacks/formats/kubernetes/apply/merge.ts';
-import { conform } from './conform.ts';
+import { conform, zeroOf } from './conform.ts';
 import type { Shape, StructShape } from './shapes.ts';
 
 /** A struct of a private copy. Its keys are the schema's. */
@@ -33,6 +33,7 @@ const CONSTANTS: Readonly<Record<string, Members>> = {
   Container: { terminationMessagePath: '/dev/termination-log', terminationMessagePolicy: 'File' },
   Probe: { timeoutSeconds: 1, periodSeconds: 10, successThreshold: 1, failureThreshold: 3 },
   HTTPGetAction: { path: '/', scheme: 'HTTP' },
+  SleepAction: { seconds: 0 },
   GRPCAction: { service: '' },
   ObjectFieldSelector: { apiVersion: 'v1' },
   ResourceFieldSelector: { divisor: '0' },
@@ -227,8 +228,23 @@ function applyDefaults(value: unknown, shape: Shape): void {
   }
 }
 
+/**
+ * Generated clients fail on a whole list if one object lacks a required field. Go writes such a text or list
+ * even if it is empty, and validation takes an empty one for a missing one.
+ */
+function addRequired(value: unknown, shape: Shape): void {
+  if (shape.kind === 'list') for (const item of listAt(value)) addRequired(item, shape.item);
+  if (shape.kind !== 'struct' || !isObject(value)) return;
+  for (const [key, { isRequired, shape: own }] of shape.members) {
+    if (isRequired && (own.kind === 'string' || own.kind === 'list')) (value as Draft)[key] ??= zeroOf(own);
+    addRequired(value[key], own);
+  }
+}
+
 /** @param conformed a result of {@link conform} that nothing else refers to; it is changed. */
 export function withDefaults(conformed: Members, shape: StructShape): Members {
   applyDefaults(conformed, shape);
-  return conform(conformed, shape, 'object').value;
+  const { value } = conform(conformed, shape, 'object');
+  addRequired(value, shape);
+  return value;
 }

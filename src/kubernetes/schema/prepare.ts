@@ -9,7 +9,9 @@ import {
   SERVER_METADATA,
   valueAt,
 } from '../../model/kubernetes/document.ts';
+import { storedKinds } from '../../model/kubernetes/kinds.ts';
 import { serverSideApply } from './apply.ts';
+import { autoscalerInV1, autoscalerOfV1 } from './autoscaler-v1.ts';
 import { forbiddenField, invalidValue, required, tooLong, unsupported } from './causes.ts';
 import { conform, type Reading } from './conform.ts';
 import { decodeBody, mediaTypeOf } from './decode.ts';
@@ -19,9 +21,9 @@ import { jsonPatch, mergePatch } from './json-patch.ts';
 import { MANAGED_FIELDS, trackUpdate, type Writer } from './managers.ts';
 import { normalize } from './normalize.ts';
 import { PATCH_TYPES, patchTypesOf } from './open-api.ts';
-import { apiVersionOf, type Resource } from './resources.ts';
+import { apiVersionOf, autoscalersV1, type Resource } from './resources.ts';
 import { SCALE, scaleOf } from './scale.ts';
-import { shapeOfKind } from './shapes.ts';
+import { shapeOfBody, shapeOfKind } from './shapes.ts';
 import {
   badRequest,
   invalid,
@@ -104,7 +106,8 @@ function bounded<T>(value: T): T {
 }
 
 /** The object that the input asks for, or an apply patch itself. */
-function requested(input: WriteInput, current: Members, { kind }: Target): Members {
+function requested(input: WriteInput, current: Members, target: Target): Members {
+  const { kind } = target;
   const type = input.kind === 'patch' ? mediaTypeOf(input.contentType) : null;
   if (type !== null && !patchTypesOf(kind).includes(type)) throw unsupportedMediaType(patchTypesOf(kind));
   const body = bounded(input.kind === 'patch' ? decodeBody(type ?? '', input.body) : input.document);
@@ -112,7 +115,7 @@ function requested(input: WriteInput, current: Members, { kind }: Target): Membe
   if (type === PATCH_TYPES.json) result = jsonPatch(current, body);
   if (type === PATCH_TYPES.merge) result = mergePatch(current, body);
   if (type === PATCH_TYPES.strategic && isObject(body))
-    result = strategicPatch(current, body, shapeOfKind(kind));
+    result = strategicPatch(current, body, shapeOfBody(apiVersionOf(target), kind));
   if (!isObject(result)) throw badRequest(`the body of the request must describe a ${kind}, as an object`);
   return bounded(result);
 }
@@ -136,7 +139,7 @@ function readInput(request: WriteRequest, current: Members, target: Target): Rea
       throw badRequest(`the ${key} in the data does not match the expected ${key} (${expected})`);
   }
   const typed = { ...without(given, 'status'), ...type };
-  const { value, unknown, mistyped } = conform(typed, shapeOfKind(target.kind), reading);
+  const { value, unknown, mistyped } = conform(typed, shapeOfBody(type.apiVersion, type.kind), reading);
   const refuse = (why: string): Error => {
     if (input.kind === 'replace')
       return badRequest(
@@ -159,6 +162,13 @@ function readInput(request: WriteRequest, current: Members, target: Target): Rea
     value: clears ? withValue(value, MANAGED_FIELDS, [{}]) : value,
     warnings: fieldValidation === 'Ignore' ? [] : findings,
   };
+}
+
+function readAutoscalerV1(request: WriteRequest): Read {
+  const { before } = request;
+  const read = readInput(request, before === null ? {} : autoscalerInV1(before), autoscalersV1);
+  const value = autoscalerOfV1(read.value, before, isApply(request));
+  return { ...read, given: value, value };
 }
 
 function nameOf(document: Members): string {
@@ -211,11 +221,14 @@ export function prepareWrite(request: WriteRequest): PreparedWrite {
   const view = request.before === null ? null : without(request.before, 'status');
   const before = view === null ? null : completed(view, view, resource);
   const current = request.before !== null && isScale ? scaleOf(request.before) : (request.before ?? {});
-  const { given, value, warnings } = readInput(request, current, isScale ? SCALE : resource);
+  const { given, value, warnings } =
+    resource === autoscalersV1
+      ? readAutoscalerV1(request)
+      : readInput(request, current, isScale ? SCALE : resource);
   const wanted = isScale ? ofScale(value, before ?? {}, isApply(request)) : value;
   const writer: Writer = {
     manager: request.fieldManager,
-    apiVersion: apiVersionOf(resource),
+    apiVersion: storedKinds.get(resource.kind)?.apiVersion ?? apiVersionOf(resource),
     subresource: isScale ? 'scale' : '',
     time: utcText(request.nowMs),
   };

@@ -7,7 +7,7 @@ import { utcText } from '../../model/cron.ts';
 import type { Members } from '../../model/kubernetes/document.ts';
 import { zeroOf } from './conform.ts';
 import { VALUES_MAX } from './json.ts';
-import { type Member, type Shape, shapeOfKind, type StructShape } from './shapes.ts';
+import { type Member, type Shape, shapeOfBody, type StructShape } from './shapes.ts';
 import { tooLarge } from './status.ts';
 
 /** The values of each field number: a varint, or the bytes of a string or message. */
@@ -118,11 +118,11 @@ export function decodeProtobuf(bytes: Buffer): Members {
   const count = { fields: 0 };
   const envelope = readMessage(bytes.subarray(MAGIC.length), count);
   const type = readMessage(last(envelope, 1), count);
-  const kind = textAt(type, 2);
+  const [apiVersion, kind] = [textAt(type, 1), textAt(type, 2)];
   return {
-    apiVersion: textAt(type, 1),
+    apiVersion,
     kind,
-    ...decodeStruct(readMessage(last(envelope, 2), count), shapeOfKind(kind), count),
+    ...decodeStruct(readMessage(last(envelope, 2), count), shapeOfBody(apiVersion, kind), count),
   };
 }
 

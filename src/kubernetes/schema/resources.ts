@@ -108,6 +108,17 @@ export const resources: readonly Resource[] = [
 /** The same Events under the group that k9s asks for. They differ in the names of some members. */
 export const groupedEvents: Resource = resourceOf('Event', 'events.k8s.io/v1', true, READ);
 
+/** The same autoscalers in their first version. */
+export const autoscalersV1: Resource = resourceOf(
+  'HorizontalPodAutoscaler',
+  'autoscaling/v1',
+  true,
+  READ_WRITE,
+);
+
+/** They are converted from and to those of `resources`. */
+export const otherVersions: readonly Resource[] = [groupedEvents, autoscalersV1];
+
 /** Measurements, which have no version and so cannot be watched. */
 export const metricsResources: readonly Resource[] = ['Node', 'Pod'].map((kind) => ({
   ...resourceOf(`${kind}Metrics`, 'metrics.k8s.io/v1beta1', kind === 'Pod', ['get', 'list']),
@@ -133,9 +144,9 @@ export function apiVersionOf({ group, version }: Pick<Resource, 'group' | 'versi
   return group === '' ? version : `${group}/${version}`;
 }
 
-/** By the path of their group and version, such as `/apis/apps/v1`. A group has one version. */
+/** By the path of their group and version, such as `/apis/apps/v1`. A group's first is preferred. */
 export const resourcesByPath: ReadonlyMap<string, readonly Resource[]> = Map.groupBy(
-  [...resources, groupedEvents, ...reviews, ...absentResources, ...metricsResources],
+  [...resources, ...otherVersions, ...reviews, ...absentResources, ...metricsResources],
   (one) => `${one.group === '' ? '/api' : '/apis'}/${apiVersionOf(one)}`,
 );
 
@@ -162,18 +173,22 @@ function entriesOf(resource: Resource): object[] {
 
 function discoveryDocuments(): Map<string, object> {
   const documents = new Map<string, object>();
-  const groups: object[] = [];
+  const versionsByGroup = new Map<string, object[]>();
   for (const [path, members] of resourcesByPath) {
     const first = members[0] as Resource;
     const groupVersion = apiVersionOf(first);
     const list = members.toSorted((a, b) => (a.plural < b.plural ? -1 : 1)).flatMap(entriesOf);
     documents.set(path, { kind: 'APIResourceList', apiVersion: 'v1', groupVersion, resources: list });
     if (first.group === '') continue;
-    const preferredVersion = { groupVersion, version: first.version };
-    const group = { name: first.group, versions: [preferredVersion], preferredVersion };
-    documents.set(`/apis/${first.group}`, { kind: 'APIGroup', apiVersion: 'v1', ...group });
-    groups.push(group);
+    versionsByGroup.getOrInsert(first.group, []).push({ groupVersion, version: first.version });
   }
+  const groups = Array.from(versionsByGroup, ([name, versions]) => ({
+    name,
+    versions,
+    preferredVersion: versions[0],
+  }));
+  for (const group of groups)
+    documents.set(`/apis/${group.name}`, { kind: 'APIGroup', apiVersion: 'v1', ...group });
   documents.set('/api', { kind: 'APIVersions', versions: ['v1'], serverAddressByClientCIDRs: [] });
   return documents.set('/apis', { kind: 'APIGroupList', apiVersion: 'v1', groups });
 }

@@ -1,5 +1,5 @@
 /** The published definitions in the form that the rest of this directory walks: references resolved, extensions read. */
-import { type Definition, type Presence, published } from './published.ts';
+import { type Definition, definitionOf, type Presence, published } from './published.ts';
 
 export interface ScalarShape {
   readonly kind: 'string' | 'bytes' | 'time' | 'quantity' | 'int-or-string' | 'int32' | 'int64' | 'bool';
@@ -113,6 +113,13 @@ export function shapeOfKind(kind: string): StructShape {
     key === 'spec' || key === 'status' ? { ...member, shape: ANY } : member,
   ]);
   return { ...model, name: '', members: new Map(members) };
+}
+
+/** The shape of a request's body, which may be in another version than the one that is stored. */
+export function shapeOfBody(apiVersion: string, kind: string): StructShape {
+  const name =
+    apiVersion === 'autoscaling/v1' ? definitionOf({ group: 'autoscaling', version: 'v1', kind }) : undefined;
+  return name === undefined ? shapeOfKind(kind) : (shapeNamed(name) as StructShape);
 }
 
 /** The shape of an object's member; undefined if a struct has no such member. */

@@ -27,7 +27,6 @@ const MAY_BE_EMPTY = new Set([
   'Sysctl.value',
   'LimitRangeSpec.limits',
   'EndpointSlice.endpoints',
-  'SleepAction.seconds',
 ]);
 
 const DATA_KEY: Syntax = {

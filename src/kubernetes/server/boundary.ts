@@ -32,6 +32,7 @@ export const absentSubresources: Readonly<Record<string, string>> = {
 export const derivedAdvice: Readonly<Record<string, string>> = {
   Event: 'only swarmd records events; "swarmd events" lists them',
   Pod: 'change its workload, or delete the pod to have it replaced',
+  Service: 'it lists the managers that serve this API',
   ReplicaSet: 'change its Deployment, or use "kubectl rollout undo"',
   ControllerRevision: 'change its workload, or use "kubectl rollout undo"',
   PersistentVolumeClaim:

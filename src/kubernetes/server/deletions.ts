@@ -54,6 +54,11 @@ export function deleteOptionsOf({ query, resource, target }: Call, body: unknown
   };
 }
 
+/** Kubernetes creates these again too. A refusal would make `kubectl delete all --all` fail. */
+function returnsAtOnce({ object, given }: Found): boolean {
+  return given === undefined && ['Service', 'Endpoints', 'EndpointSlice'].includes(object.kind);
+}
+
 export async function remove(call: Call): Promise<Reply> {
   const { resource } = call;
   const options = await readOptions(call);
@@ -69,7 +74,8 @@ export async function remove(call: Call): Promise<Reply> {
     name,
     ...(resource.group !== '' && { group: resource.group }),
     kind: resource.plural,
-    uid,
+    // kubectl waits for as long as an object has the uid that is named here.
+    ...(!returnsAtOnce(found) && { uid }),
   };
   return jsonReply(
     { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success', details },
@@ -118,6 +124,8 @@ async function removeObject(
     }
     return [];
   }
+  if (returnsAtOnce(found))
+    return [`${resource.kind} ${name} follows from swarmd's state, and is back at once`];
   // As in Kubernetes, the account is replaced at once. Clients wait for another uid.
   if (isImpliedAccount(found))
     return (await commit(call, { verb: 'create', name, document: object, dryRun })).warnings;

@@ -1,6 +1,7 @@
 /** The form in which a client accepts objects: whole, as a table, or only their metadata. Each is JSON. */
 import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
-import { apiVersionOf, groupedEvents } from '../schema/resources.ts';
+import { autoscalerInV1 } from '../schema/autoscaler-v1.ts';
+import { apiVersionOf, autoscalersV1, groupedEvents, type Resource } from '../schema/resources.ts';
 import { badRequest, notAcceptable } from '../schema/status.ts';
 import { META, partialObject, toTable } from '../tables/table.ts';
 import { groupedEvent } from '../views/events.ts';
@@ -8,6 +9,10 @@ import type { Call } from './call.ts';
 import type { List } from './replies.ts';
 
 const INCLUSIONS = ['None', 'Metadata', 'Object'] as const;
+const CONVERSIONS = new Map<Resource, Form['one']>([
+  [groupedEvents, groupedEvent],
+  [autoscalersV1, autoscalerInV1],
+]);
 
 export interface Form {
   one(object: KubernetesDocument): object;
@@ -30,7 +35,7 @@ function acceptedKind(accept: string): string {
 
 export function formOf({ request, resource, query }: Call): Form {
   const accepted = acceptedKind(request.headers.accept ?? '');
-  const whole: Form['one'] = resource === groupedEvents ? groupedEvent : (object) => object;
+  const whole: Form['one'] = CONVERSIONS.get(resource) ?? ((object) => object);
   if (accepted === '') return plainForm(resource.kind, apiVersionOf(resource), whole);
   if (accepted !== 'Table') return plainForm('PartialObjectMetadata', META, partialObject);
   const includeObject = INCLUSIONS.find((one) => one === (query.get('includeObject') || 'Metadata'));

@@ -1,4 +1,4 @@
-/** The verbs get, list and watch. A list is never split into pages, which `limit` allows. */
+/** The verbs get, list and watch. */
 import { timeLimit } from '../../base/abort.ts';
 import { systemClock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
@@ -6,12 +6,11 @@ import { jsonOnce } from '../../http/json-once.ts';
 import type { ApiResult } from '../../model/api.ts';
 import type { ObjectList } from '../../model/kubernetes/api.ts';
 import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
-import { scaleOf } from '../schema/scale.ts';
-import { badRequest, expired } from '../schema/status.ts';
-import { withCurrentMetrics } from '../views/policies.ts';
+import { scaleView, withCurrentMetrics } from '../views/policies.ts';
 import { type Call, objectQueryOf, requireObject } from './call.ts';
 import { statusOf } from './failures.ts';
 import { type Form, formOf } from './forms.ts';
+import { listMetadata, pageOf } from './pages.ts';
 import { JSON_TYPE, jsonReply, listReply, type Reply } from './replies.ts';
 import { countOf, isSet } from './target.ts';
 
@@ -43,18 +42,19 @@ export async function get(call: Call): Promise<Reply> {
 }
 
 export async function getScale(call: Call): Promise<Reply> {
-  return jsonReply(scaleOf((await requireObject(call)).object));
+  return jsonReply(scaleView((await requireObject(call)).object));
 }
 
 export async function list(call: Call): Promise<Reply> {
   const { query, reader, signal, caller } = call;
   const form = formOf(call);
-  const asked = countOf(query, 'resourceVersion');
-  if (query.get('continue')) throw badRequest('invalid continue token: every list is returned at once');
-  const { items, resourceVersion } = await reader.list(objectQueryOf(call), signal, caller);
-  if (query.get('resourceVersionMatch') === 'Exact' && asked !== resourceVersion)
-    throw expired('The resourceVersion for the provided list is too old.');
-  return listReply(form.list(items.map(await measurer(call)), resourceVersion));
+  const page = pageOf(query);
+  const found = await reader.list({ ...objectQueryOf(call), page }, signal, caller);
+  const shown = {
+    ...form.list(found.items.map(await measurer(call)), found.resourceVersion),
+    metadata: listMetadata(page, found),
+  };
+  return listReply(shown);
 }
 
 export async function watch(call: Call): Promise<Reply> {

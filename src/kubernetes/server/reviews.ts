@@ -21,9 +21,10 @@ export async function review(call: Call, rules: readonly Rule[]): Promise<Reply>
   const { resource, caller } = call;
   const spec = valueAt(decodeBody(contentTypeOf(call), await readBody(call, QUESTION_BYTES_MAX)), 'spec');
   // The question is not repeated: clients do not read it, and aliases can make it large.
+  const question = resource.kind !== 'SelfSubjectReview' && { spec: {} };
   const answer = (status: object): Reply =>
     jsonReply(
-      { kind: resource.kind, apiVersion: apiVersionOf(resource), metadata: {}, spec: spec && {}, status },
+      { kind: resource.kind, apiVersion: apiVersionOf(resource), metadata: {}, ...question, status },
       201,
     );
   if (resource.kind === 'SelfSubjectAccessReview') return answer(accessStatus(call, rules, spec));

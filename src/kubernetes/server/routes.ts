@@ -2,8 +2,8 @@
 import type { Operation } from '../../model/access/permissions.ts';
 import {
   absentResources,
-  groupedEvents,
   metricsResources,
+  otherVersions,
   type Resource,
   resources,
   reviews,
@@ -100,7 +100,7 @@ function withoutObjects({ reader }: Call): Call['reader'] {
 }
 
 export const routes: readonly Route[] = [
-  ...[...resources, groupedEvents].flatMap(servedRoutes),
+  ...[...resources, ...otherVersions].flatMap(servedRoutes),
   ...absentResources.flatMap(absentRoutes),
   ...metricsResources.flatMap((resource) =>
     resource.isNamespaced

@@ -6,7 +6,6 @@ import { type KubernetesDocument, valueAt } from '../../model/kubernetes/documen
 import { decodeBody } from '../schema/decode.ts';
 import { isApply, type PreparedWrite, prepareWrite, type WriteInput as Input } from '../schema/prepare.ts';
 import type { Resource } from '../schema/resources.ts';
-import { scaleOf } from '../schema/scale.ts';
 import {
   alreadyExists,
   badRequest,
@@ -15,6 +14,9 @@ import {
   notFound,
   type StatusError,
 } from '../schema/status.ts';
+import { scaleView } from '../views/policies.ts';
+import { withFormerRevision } from '../views/revisions.ts';
+import { untilAllocated } from './allocations.ts';
 import { derivedAdvice } from './boundary.ts';
 import { type Call, contentTypeOf, findObject, type Found, readBody } from './call.ts';
 import { hasReason, writeStatusOf } from './failures.ts';
@@ -195,6 +197,7 @@ async function written(
   const stored = result.document;
   const { name, uid } = stored.metadata;
   const isDry = isDryRun(call.query.getAll('dryRun'));
+  if (!isDry) await untilAllocated(call, name);
   // A Secret has no status, and its read would be audited. A failed read must not make a change look failed.
   const read =
     isDry || call.resource.kind === 'Secret' ? null : await findObject(call, name).catch(() => null);
@@ -210,7 +213,8 @@ async function written(
     resourceVersion,
   };
   const predicted = { ...prepared.document, metadata, status: before?.['status'] } as KubernetesDocument;
-  const object = read !== null && read.object.metadata.uid === uid ? read.object : predicted;
-  const shown = call.target.subresource === 'scale' ? scaleOf(object) : formOf(call).one(object);
+  const object =
+    read !== null && read.object.metadata.uid === uid ? withFormerRevision(read.object, before) : predicted;
+  const shown = call.target.subresource === 'scale' ? scaleView(object) : formOf(call).one(object);
   return jsonReply(shown, before === null ? 201 : 200, [...prepared.warnings, ...result.warnings]);
 }

@@ -8,13 +8,14 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import { SetMap } from '../../base/set-map.ts';
 import { type Authority, isInScope } from '../../model/access/caller.ts';
 import { scalableKinds } from '../../model/kubernetes/kinds.ts';
-import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
+import { type KubernetesObject, objectId } from '../../model/kubernetes/objects.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
 import { nodeVerdict } from '../../manager/planning/orchestrator/global.ts';
 import type { Change } from '../../manager/state/actions.ts';
 import { kubernetesIndex } from '../../manager/state/kubernetes-index.ts';
 import type { StateView } from '../../manager/state/view.ts';
 import { defaultAccountView, withAccount } from './accounts.ts';
+import { apiServiceViews } from './api-service.ts';
 import type { Catalog } from './catalog.ts';
 import { entryAddresses, usedNamespaceView } from './cluster.ts';
 import { nodeView } from './nodes.ts';
@@ -56,7 +57,7 @@ export class ViewCache {
   readonly #endpoints = new Map<string, EndpointIndex>();
   #hasEvents = false;
 
-  constructor(view: StateView, nowMs: number, onFailure: OnFailure) {
+  constructor(view: StateView, port: number, nowMs: number, onFailure: OnFailure) {
     this.#view = view;
     this.#sources = new Sources(view.index, onFailure);
     const tables = ['node', 'kubernetesObject', 'volume'] as const;
@@ -65,6 +66,10 @@ export class ViewCache {
     );
     this.#sources.set('namespace', () => [usedNamespaceView('default', 'default', this.#createdAt())]);
     this.#sources.set('account', () => [defaultAccountView('default', 'default', this.#createdAt())]);
+    this.#sources.set('api', (read) => {
+      read('nodes');
+      return apiServiceViews(view.all('node'), port, this.#createdAt());
+    });
     this.apply(created, nowMs);
   }
 
@@ -135,6 +140,7 @@ export class ViewCache {
     if (isBudgeted(kind)) sources.changed(`scaled/${stack}/${namespace}`);
     if (namespace !== '' && (before === null || after === null))
       this.#noteUse(id, stack, namespace, after !== null);
+    sources.changed(`object/${id}`);
     sources.set(`object/${id}`, after && ((read) => objectViews(after, this.#surroundings(read))));
     if (this.#hasEvents) this.#setEvents(id, after);
   }
@@ -274,6 +280,11 @@ export class ViewCache {
         read(`scaled/${stack}/${namespace}`);
         const all = view.derived(kubernetesIndex).ofStack(stack);
         return all.filter((one) => one.namespace === namespace && isBudgeted(one.kind));
+      },
+      namesake: (endpoints) => {
+        const id = objectId(endpoints.stack, { ...endpoints, kind: 'Service' });
+        read(`object/${id}`);
+        return view.get('kubernetesObject', id);
       },
       claim: ({ name, stack }) => {
         read(`claim/${name}`);

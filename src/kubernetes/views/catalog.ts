@@ -28,7 +28,14 @@ export interface NameChange {
   readonly weight: number;
 }
 
+/** By namespace and name. */
+type Names = Map<string, Map<string, readonly Entry[]>>;
+
 const NONE: readonly Entry[] = [];
+
+function sortedKeys(...maps: readonly (ReadonlyMap<string, unknown> | undefined)[]): string[] {
+  return [...new Set(maps.flatMap((map) => [...(map?.keys() ?? [])]))].sort();
+}
 
 export function withVersion(document: KubernetesDocument, version: number): KubernetesDocument {
   return { ...document, metadata: { ...document.metadata, resourceVersion: String(version) } };
@@ -38,7 +45,7 @@ export class Catalog {
   floor: number;
   /** Each is called after a log entry that changed something here. */
   readonly listeners = new Set<() => void>();
-  readonly #names = new Map<string, Map<string, readonly Entry[]>>();
+  readonly #names: Names = new Map();
   /** The namesakes before the current log entry, by `NAMESPACE/NAME`. */
   readonly #touched = new Map<string, Pick<NameChange, 'namespace' | 'name' | 'before'>>();
   #history: NameChange[] = [];
@@ -54,11 +61,21 @@ export class Catalog {
     return this.#names.get(namespace)?.get(name) ?? NONE;
   }
 
-  /** The namesakes of each name, by namespace and name. */
-  *select(namespace: string | null, name: string | undefined): Generator<readonly Entry[]> {
-    for (const one of namespace === null ? [...this.#names.keys()].sort() : [namespace])
-      for (const own of name === undefined ? [...(this.#names.get(one)?.keys() ?? [])].sort() : [name])
-        yield this.namesakes(one, own);
+  /** The namesakes of each name, by namespace and name, as they were at a version from `floor` on. */
+  *select(
+    namespace: string | null,
+    name: string | undefined,
+    version = Infinity,
+  ): Generator<readonly Entry[]> {
+    const former: Names = new Map();
+    for (let at = this.#history.length - 1; at >= this.#first; at--) {
+      const change = this.#history[at] as NameChange;
+      if (change.version <= version) break;
+      former.getOrInsertComputed(change.namespace, () => new Map()).set(change.name, change.before);
+    }
+    for (const one of namespace === null ? sortedKeys(this.#names, former) : [namespace])
+      for (const own of name === undefined ? sortedKeys(this.#names.get(one), former.get(one)) : [name])
+        yield former.get(one)?.get(own) ?? this.namesakes(one, own);
   }
 
   /** Replaces an entry by one of the same name. */

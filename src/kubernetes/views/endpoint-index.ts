@@ -2,14 +2,18 @@
 import { isExternal } from '../../model/network/selector.ts';
 import type { Service } from '../../model/objects.ts';
 import { kubernetesIndex } from '../../manager/state/kubernetes-index.ts';
+import { exposedPortsOf } from '../../manager/state/selected-ports.ts';
 import { selectedTasks, selectorsOfTask } from '../../manager/state/selector-index.ts';
 import type { StateView } from '../../manager/state/view.ts';
 import type { Pod } from './pod-set.ts';
-import { endpointsView, isEndpoint, sliceOf, sliceView } from './services.ts';
+import { type Endpoint, endpointOf, endpointsView, isEndpoint, sliceView } from './endpoints.ts';
 import type { Sources } from './sources.ts';
 
-/** Pods by slice and task. */
-type Slices = Map<string, Map<string, Pod>>;
+/** By slice and task. */
+type Slices = Map<string, Map<string, Endpoint>>;
+
+/** As in Kubernetes, a Service without pods has one empty slice. */
+const EMPTY = '';
 
 export class EndpointIndex {
   /** A client that reads only slices does not pay for the list of all of a Service's pods. */
@@ -19,8 +23,8 @@ export class EndpointIndex {
   readonly #podOf: (serviceId: string, taskId: string) => Pod | undefined;
   /** By the id of the selector service. */
   readonly #selections = new Map<string, Slices>();
-  /** The selector services and the slice that list each task. */
-  readonly #listings = new Map<string, { readonly ids: Set<string>; readonly slice: string }>();
+  /** The slices that list each task, by selector service. */
+  readonly #listings = new Map<string, Map<string, string>>();
 
   constructor(
     kind: string,
@@ -38,7 +42,8 @@ export class EndpointIndex {
   noteService(id: string): void {
     const before = this.#selections.get(id);
     if (this.#isSliced)
-      for (const slice of before?.keys() ?? []) this.#sources.set(`slice/${id}/${slice}`, null);
+      for (const slice of before === undefined ? [] : [EMPTY, ...before.keys()])
+        this.#sources.set(`slice/${id}/${slice}`, null);
     else if (before !== undefined) this.#sources.set(`endpoints/${id}`, null);
     this.#selections.delete(id);
     const service = this.#view.get('service', id);
@@ -46,7 +51,7 @@ export class EndpointIndex {
     if (service === undefined || selector === undefined || service.pendingDelete || isExternal(selector))
       return;
     this.#selections.set(id, new Map());
-    this.#publish(service, undefined);
+    this.#publish(service, EMPTY);
     for (const task of selectedTasks(this.#view, service.spec)) {
       const pod = this.#podOf(task.serviceId, task.id);
       if (pod !== undefined && isEndpoint(pod)) this.#add(service, pod);
@@ -54,9 +59,9 @@ export class EndpointIndex {
   }
 
   notePod(taskId: string, pod: Pod | undefined): void {
-    const { ids = [], slice = '' } = this.#listings.get(taskId) ?? {};
+    const listings = this.#listings.get(taskId) ?? [];
     this.#listings.delete(taskId);
-    for (const id of ids) {
+    for (const [id, slice] of listings) {
       const service = this.#view.get('service', id);
       if (this.#selections.get(id)?.get(slice)?.delete(taskId) === true && service)
         this.#publish(service, slice);
@@ -66,33 +71,34 @@ export class EndpointIndex {
   }
 
   #add(service: Service, pod: Pod): void {
-    const slice = sliceOf(pod);
+    const endpoint = endpointOf(service, pod, exposedPortsOf(this.#view, pod.task));
+    const { slice } = endpoint;
     this.#selections
       .get(service.id)
       ?.getOrInsertComputed(slice, () => new Map())
-      .set(pod.task.id, pod);
-    this.#listings.getOrInsertComputed(pod.task.id, () => ({ ids: new Set(), slice })).ids.add(service.id);
+      .set(pod.task.id, endpoint);
+    this.#listings.getOrInsertComputed(pod.task.id, () => new Map()).set(service.id, slice);
     this.#publish(service, slice);
   }
 
-  #publish(service: Service, slice: string | undefined): void {
+  #publish(service: Service, slice: string): void {
     const slices = this.#selections.get(service.id);
     const object = this.#view.derived(kubernetesIndex).ownerOf(service.spec.name);
     if (slices === undefined || object?.kind !== 'Service') return;
-    const all = (): IteratorObject<Pod> =>
+    const all = (): IteratorObject<Endpoint> =>
       [...slices.keys()]
         .sort()
         .values()
         .flatMap((key) => slices.get(key)?.values() ?? []);
+    if (slices.get(slice)?.size === 0) slices.delete(slice);
     if (!this.#isSliced)
-      this.#sources.set(`endpoints/${service.id}`, () => [endpointsView(object, service, all())]);
-    if (slice === undefined) return;
-    const pods = slices.get(slice);
-    if (pods?.size === 0) slices.delete(slice);
-    if (!this.#isSliced) return;
-    this.#sources.set(
-      `slice/${service.id}/${slice}`,
-      pods?.size ? () => [sliceView(object, service, slice, pods.values())] : null,
-    );
+      return this.#sources.set(`endpoints/${service.id}`, () => [endpointsView(object, service, all())]);
+    for (const key of [slice, EMPTY]) {
+      const exists = key === EMPTY ? slices.size === 0 : slices.has(key);
+      this.#sources.set(
+        `slice/${service.id}/${key}`,
+        exists ? () => [sliceView(object, service, slices.get(key)?.values() ?? [])] : null,
+      );
+    }
   }
 }

@@ -6,6 +6,7 @@ import { findCondition } from '../../model/status/conditions.ts';
 import { exitsOf } from '../../model/status/restarts.ts';
 import { isHeldBack } from '../../model/task-state.ts';
 import { creationProblem } from './containers.ts';
+import { textAt } from './fields.ts';
 import type { Pod } from './pod-set.ts';
 import { podReference, schedulingProblem } from './pods.ts';
 import { derivedView, type Reference, referenceTo, servedDocument, uidOf, type View } from './view.ts';
@@ -65,7 +66,9 @@ const GROUPED_NAMES: Readonly<Record<string, string>> = {
 
 export function groupedEvent(event: object): object {
   const members = Object.entries(event).map(([key, value]) => [GROUPED_NAMES[key] ?? key, value]);
-  return { ...Object.fromEntries(members), apiVersion: 'events.k8s.io/v1', eventTime: null };
+  // It is required, and Go's clients demand the microseconds.
+  const eventTime = textAt(event, 'firstTimestamp').replace('Z', '.000000Z');
+  return { ...Object.fromEntries(members), apiVersion: 'events.k8s.io/v1', eventTime };
 }
 
 /** A field selector of that group, with the names of the views. */

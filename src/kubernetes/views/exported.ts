@@ -20,6 +20,7 @@ function viewOf(view: StateView, stored: KubernetesObject): KubernetesDocument {
     service: () => service,
     workload: () => ({ object: stored, service, pods: undefined }),
     scalables: () => [],
+    namesake: () => undefined,
     claim: ({ name }) => [...view.all('kubernetesObject')].find(({ boundTo }) => boundTo === name),
     addresses: () => [],
     nodeCount: () => 0,
@@ -53,7 +54,8 @@ export function followsFrom(
   uid: string,
 ): boolean {
   if (kind === 'ServiceAccount') return uid === uidOf(kind, namespace);
-  if (kind === 'Namespace') return uid === uidOf(kind, name);
-  const owner = kind === 'PersistentVolumeClaim' ? 'StatefulSet' : kind.startsWith('Endpoint') && 'Service';
-  return objects.some((one) => one.kind === owner && uid === uidOf(one.uid, name));
+  // A namespace in use and the Service `default/kubernetes` have no owner.
+  if (uid === uidOf(kind, name)) return true;
+  const owners = kind === 'PersistentVolumeClaim' ? ['StatefulSet'] : ['Service', 'Endpoints'];
+  return objects.some((one) => owners.includes(one.kind) && uid === uidOf(one.uid, name));
 }

@@ -3,6 +3,7 @@ import { isScaledBy, type KubernetesObject } from '../../model/kubernetes/object
 import type { Service } from '../../model/objects.ts';
 import { defaultAccountView } from './accounts.ts';
 import { namespaceView } from './cluster.ts';
+import { mirroredSlices } from './endpoints.ts';
 import { cronJobViews, jobView } from './jobs.ts';
 import { podWithoutTask } from './pods.ts';
 import { autoscalerView, budgetView, isCoveredBy } from './policies.ts';
@@ -23,6 +24,8 @@ export interface Surroundings {
   workload(object: KubernetesObject): Workload;
   /** The workloads of its stack and namespace that have a count of replicas, and its stored Pods. */
   scalables(object: KubernetesObject): readonly KubernetesObject[];
+  /** The Service with the name of these Endpoints. */
+  namesake(endpoints: KubernetesObject): KubernetesObject | undefined;
   /** The claim that is bound to a PersistentVolume. */
   claim(volume: KubernetesObject): KubernetesObject | undefined;
   addresses(): readonly string[];
@@ -54,6 +57,8 @@ export function objectViews(object: KubernetesObject, around: Surroundings): Vie
       return [podWithoutTask(object)];
     case 'Service':
       return [serviceView(object, around.service(object), around.addresses())];
+    case 'Endpoints':
+      return [storedView(object), ...mirroredSlices(object, around.namesake(object))];
     case 'Ingress':
       return [ingressView(object, around.addresses())];
     case 'PersistentVolumeClaim':

@@ -13,7 +13,9 @@ import {
   matchesLabels,
   type Requirement,
   selectorOfLabels,
+  selectorText,
 } from '../../stacks/formats/kubernetes/label-selector.ts';
+import { scaleOf } from '../schema/scale.ts';
 import { labelsAt, textAt } from './fields.ts';
 import { templatesOf } from './templates.ts';
 import { condition, pendingConditions, servedDocument, storedView, type View } from './view.ts';
@@ -27,6 +29,15 @@ export function selectorAt(value: unknown, ...keys: readonly string[]): LabelSel
     values: listAt(one, 'values') as readonly string[],
   }));
   return [...selectorOfLabels(labelsAt(selector, 'matchLabels')), ...expressions];
+}
+
+/** The subresource `scale`, with the selector by which clients find the pods. */
+export function scaleView(workload: KubernetesDocument): KubernetesDocument {
+  const selector =
+    workload.kind === 'ReplicationController'
+      ? selectorOfLabels(labelsAt(workload, 'spec', 'selector'))
+      : selectorAt(workload, 'spec', 'selector');
+  return scaleOf(workload, selectorText(selector));
 }
 
 /** It has no current metrics: only the leader measures, and measurements have no version. */
@@ -94,7 +105,7 @@ export function budgetView(object: KubernetesObject, covered: readonly Workload[
   const disruptionsAllowed = Math.max(0, currentHealthy - desiredHealthy);
   const reason = disruptionsAllowed > 0 ? 'SufficientPods' : 'InsufficientPods';
   const conditions = [
-    condition('DisruptionAllowed', disruptionsAllowed > 0, object.meta.createdAt, reason),
+    { ...condition('DisruptionAllowed', disruptionsAllowed > 0, object.meta.createdAt, reason), message: '' },
     ...pendingConditions(object),
   ];
   const counts = { disruptionsAllowed, currentHealthy, desiredHealthy, expectedPods };

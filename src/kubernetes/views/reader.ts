@@ -39,6 +39,8 @@ export interface Replica {
 export interface ReaderDependencies {
   readonly clock: Clock;
   readonly log: Logger;
+  /** The port at which this manager serves the API. */
+  readonly port: number;
   /** Throws if the node is no manager. */
   readonly manager: () => Replica;
   /** The daemon's auditor. The reader records its own reveals and denials. */
@@ -106,16 +108,22 @@ export class Reader {
     const selection = new Selection(query, caller);
     const { replica, catalog } = await this.#begin(selection, signal);
     const { store } = replica.stateMachine;
-    const entries = [...catalog.select(query.namespace, query.name)].flatMap(
+    const { offset = 0, limit = Infinity } = query.page ?? {};
+    const version = query.page?.version ?? store.index;
+    if (version < catalog.floor || version > store.index)
+      throw expired(`this manager does not have the list of resource version ${version}`);
+    const selected = [...catalog.select(query.namespace, query.name, version)].flatMap(
       (all) => selection.pick(all) ?? [],
     );
-    if (query.name === undefined) this.#lists.add(listKey(selection, store.index));
+    const entries = selected.slice(offset, offset + limit);
+    const remaining = Math.max(0, selected.length - offset - limit);
+    if (query.name === undefined) this.#lists.add(listKey(selection, version));
     for (const key of this.#lists.values().take(Math.max(0, this.#lists.size - LISTS_MAX)))
       this.#lists.delete(key);
     const owner = query.name === undefined ? undefined : entries[0]?.owner;
     const given = owner?.kind === query.kind && { given: documentOf(owner) };
     const items = entries.map(selection.shower(store));
-    return { items, resourceVersion: store.index, ...given, isPrivate: owner?.isPrivate === true };
+    return { items, resourceVersion: version, remaining, ...given, isPrivate: owner?.isPrivate === true };
   }
 
   /** Undefined if the caller sees no such pod. */
@@ -232,8 +240,8 @@ export class Reader {
 
   #sessionOf(replica: Replica): Session {
     return this.#sessions.getOrInsertComputed(replica, () => {
-      const { clock, log } = this.#dependencies;
-      const cache = new ViewCache(replica.stateMachine.store, clock.monotonicMs(), (source, error) =>
+      const { clock, log, port } = this.#dependencies;
+      const cache = new ViewCache(replica.stateMachine.store, port, clock.monotonicMs(), (source, error) =>
         log.error("Kubernetes' API cannot show an object", { source, error: errorMessage(error) }),
       );
       const ended = new AbortController();

@@ -8,6 +8,7 @@ import {
   membersAt,
 } from '../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
+import { withValue } from '../schema/json.ts';
 import { labelsAt } from './fields.ts';
 import type { Tally } from './pod-set.ts';
 import type { Template } from './templates.ts';
@@ -18,6 +19,19 @@ export const CHANGE_CAUSE = 'kubernetes.io/change-cause';
 
 const replicaSets = new WeakMap<Template, Reference>();
 
+/**
+ * A Deployment as the response to its update. Kubernetes raises the revision only afterwards, and OpenTofu
+ * fails if the response has a change that it did not plan.
+ */
+export function withFormerRevision(
+  after: KubernetesDocument,
+  before: KubernetesDocument | null,
+): KubernetesDocument {
+  if (before?.kind !== 'Deployment') return after;
+  const revision = before.metadata.annotations?.[REVISION_ANNOTATION];
+  return withValue(after, ['metadata', 'annotations', REVISION_ANNOTATION], revision) as KubernetesDocument;
+}
+
 export function revisionName({ name }: KubernetesObject, { hash }: Template): string {
   return `${name}-${hash}`;
 }
@@ -27,7 +41,7 @@ export function replicaSetOf(owner: KubernetesObject, template: Template): Refer
     apiVersion: 'apps/v1',
     kind: 'ReplicaSet',
     name: revisionName(owner, template),
-    uid: uidOf(owner.uid, template.revision),
+    uid: uidOf(owner.uid, template.firstRevision ?? template.revision),
   }));
 }
 
@@ -35,7 +49,7 @@ function metadataOf(owner: KubernetesObject, template: Template, hashLabel: stri
   return {
     name: revisionName(owner, template),
     namespace: owner.namespace,
-    uid: uidOf(owner.uid, template.revision),
+    uid: uidOf(owner.uid, template.firstRevision ?? template.revision),
     creationTimestamp: utcText(template.createdAt),
     labels: { ...labelsAt(template.template, 'metadata', 'labels'), [hashLabel]: template.hash },
     ownerReferences: controlledBy(referenceTo(servedDocument(owner))),

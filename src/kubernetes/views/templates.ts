@@ -18,13 +18,18 @@ export function templatesOf(object: KubernetesObject): readonly Template[] {
   return known.getOrInsertComputed(object, () => {
     const document = servedDocument(object);
     const { apiVersion, kind, metadata } = document;
-    const only = { revision: 1, json: '', createdAt: object.meta.createdAt, specVersion: 0 };
+    const only: TemplateRevision = {
+      revision: 1,
+      json: '',
+      createdAt: object.meta.createdAt,
+      specVersion: 0,
+    };
     const revisions = object.templates?.length ? object.templates : [only];
     const former = (json: string): KubernetesDocument =>
       normalize({ apiVersion, kind, metadata, spec: { template: JSON.parse(json) as unknown } });
     return revisions.map(({ json, ...revision }, index) => ({
       ...revision,
-      hash: digestOf(`${revision.revision}/${object.uid}`),
+      hash: digestOf(`${revision.firstRevision ?? revision.revision}/${object.uid}`),
       template: podTemplateOf(index === revisions.length - 1 ? document : former(json)),
     }));
   });

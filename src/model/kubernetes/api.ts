@@ -22,6 +22,14 @@ export interface WriteResult {
   readonly warnings: readonly string[];
 }
 
+/** A part of a list as it was at one version. */
+export interface Page {
+  /** Null: the current one. */
+  readonly version: number | null;
+  readonly offset: number;
+  readonly limit: number;
+}
+
 export interface ObjectQuery {
   readonly kind: string;
   /** Null: all that the caller may see. */
@@ -30,12 +38,15 @@ export interface ObjectQuery {
   /** In the syntax of Kubernetes' query parameters. */
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
+  readonly page?: Page;
 }
 
 export interface ObjectList {
   /** With their status, by namespace and name. An unchanged object is the same value in every list and event. */
   readonly items: readonly KubernetesDocument[];
   readonly resourceVersion: number;
+  /** How many items follow this page. */
+  readonly remaining?: number;
   /** Of a query by name: the stored document behind the first item, unmasked, and so never for a response. */
   readonly given?: KubernetesDocument;
   /** Of a query by name: the first item is or follows from a private object. */

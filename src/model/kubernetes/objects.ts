@@ -29,6 +29,8 @@ export interface ObjectName {
 /** A pod template that a workload has or had. */
 export interface TemplateRevision {
   readonly revision: number;
+  /** Set if the workload has returned to it. It keeps the name that it got then. */
+  readonly firstRevision?: number;
   /** The JSON text of `spec.template`. */
   readonly json: string;
   readonly createdAt: number;

@@ -5,6 +5,7 @@
 import { compact } from '../../../base/compact.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { helmReleaseOf, valueAt } from '../../../model/kubernetes/document.ts';
 import {
   documentOf,
@@ -19,6 +20,7 @@ import { NEW_META } from '../../../model/meta.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ObjectPart } from '../../../model/stack/objects.ts';
 import type { Action } from '../../state/actions.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { BACKUP_ANNOTATION, CLAIM } from '../../../model/kubernetes/claims.ts';
@@ -166,6 +168,11 @@ function templatesOf(
         returns - FORMER_TEMPLATES,
       ),
     }),
+    ...(same &&
+      clusterLevel(view) >= LEVEL_0_4 && {
+        firstRevision: same.firstRevision ?? same.revision,
+        createdAt: same.createdAt,
+      }),
     ...cause,
     ...(isPaused && known.length > 0 && same === undefined && { isDraft: true as const }),
   };

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decodeBody } from '../../../../src/kubernetes/schema/decode.ts';
 import { encodeProtobuf, type Fields } from '../../../../src/kubernetes/schema/protobuf.ts';
+import { definitionOf, type Published } from '../../../../src/kubernetes/schema/published.ts';
 import {
   apiVersionOf,
   discovery,
@@ -90,6 +91,20 @@ test('discovery leads to every resource', () => {
   const plurals = new Set(resources.map(({ plural }) => plural));
   for (const one of ['endpoints', 'ingresses', 'networkpolicies', 'gateways']) assert.ok(plurals.has(one));
   assert.equal(discovery('/apis/apps/v2'), null);
+});
+
+test('OpenAPI v2 in JSON defines every kind, with the plain references and types that OpenTofu reads', () => {
+  const text = openApi('/openapi/v2', 'application/json, */*')?.body.toString() ?? '';
+  const { definitions } = JSON.parse(text) as Published;
+  for (const resource of [...resourcesByPath.values()].flat())
+    assert.ok(definitionOf(resource, definitions), resource.kind);
+  for (const [, target = ''] of text.matchAll(/"\$ref":"([^"]+)"/g))
+    assert.ok(target.replace('#/definitions/', '') in definitions, target);
+  assert.doesNotMatch(text, /"(?:allOf|oneOf)"/);
+  assert.partialDeepStrictEqual(definitions['io.k8s.apimachinery.pkg.util.intstr.IntOrString'], {
+    type: 'string',
+    format: 'int-or-string',
+  });
 });
 
 test('each OpenAPI document is complete, and says that the server validates fields', () => {

@@ -372,7 +372,8 @@ test('Services have their addresses, ports and endpoints, and budgets and autosc
     await cluster.put(one);
   await cluster.run(20);
   const address = cluster.store.all('node')[0]?.status.address;
-  const [balanced, headless, port] = await cluster.rows('Service', 'Cluster-IP', 'External-IP', 'Port(s)');
+  // The first rows are those of default/kubernetes.
+  const [, balanced, headless, port] = await cluster.rows('Service', 'Cluster-IP', 'External-IP', 'Port(s)');
   assert.equal(balanced?.replace(/^10[\d.]+/, 'IP'), `IP ${address} 81/TCP`);
   assert.equal(headless, 'None <none> 81/TCP');
   assert.match(
@@ -382,8 +383,8 @@ test('Services have their addresses, ports and endpoints, and budgets and autosc
     ),
   );
   const ips = await cluster.rows('Pod', 'IP');
-  assert.equal((await cluster.rows('Endpoints', 'Endpoints'))[0], ips.map((ip) => `${ip}:8080`).join(','));
-  assert.equal((await cluster.rows('EndpointSlice', 'Ports', 'Endpoints'))[0], `8080 ${ips.join(',')}`);
+  assert.equal((await cluster.rows('Endpoints', 'Endpoints'))[1], ips.map((ip) => `${ip}:8080`).join(','));
+  assert.equal((await cluster.rows('EndpointSlice', 'Ports', 'Endpoints'))[1], `8080 ${ips.join(',')}`);
   assert.deepEqual(await cluster.rows('PodDisruptionBudget', 'Allowed Disruptions'), ['1']);
   assert.deepEqual(await cluster.rows('HorizontalPodAutoscaler', 'Reference', 'Replicas'), [
     'Deployment/web 3',
