@@ -10,6 +10,7 @@ import { loadManifests } from '../../../../src/stacks/formats/load.ts';
 import { publicUnits } from '../../../support/fixtures/public-units.ts';
 import { readData } from '../../../support/shared-data.ts';
 import { anObject, at, aWorkload, patch, replace, WEB } from '../../../support/fixtures/kubernetes-writes.ts';
+import { violations } from '../../../support/fixtures/kubernetes-schemas.ts';
 
 test("a workload is served with Kubernetes' defaults, in its served version and with the schema's types", () => {
   const container = {
@@ -191,6 +192,8 @@ test('public manifests give the same services through the API as from files, als
       );
     if (documents.length === 0) continue;
     const written = documents.map((document) => {
+      if (!document.apiVersion.startsWith('gateway'))
+        assert.deepEqual(violations(normalize(document)), [], unit);
       const isServed = normalize(document).apiVersion === document.apiVersion;
       const given = isServed ? replace(document, { fieldValidation: 'Ignore' }).stored : document;
       return patch(normalize(given), 'merge', { metadata: { annotations: { note: 'a' } } }, { given }).stored;
