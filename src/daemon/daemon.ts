@@ -292,6 +292,7 @@ class Daemon implements RunningNode {
       socketPath: this.#options.socketPath,
       engineHost: this.#options.engineHost,
       nodeLogin: askHelper,
+      networks: () => this.#member?.networks,
       projects: {
         containers: () => this.#member?.projectContainers() ?? [],
         isLocal: ({ nodeId }) => nodeId === this.nodeId,

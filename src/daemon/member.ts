@@ -68,6 +68,7 @@ import { clockWarnings, keepSteadyTime, type SteadyClock } from './steady-clock.
 import { resticOf } from './restic.ts';
 import { containersIn } from '../manager/state/project-containers.ts';
 import { type ProjectContainer, projectContainers } from '../model/stack/compose-names.ts';
+import type { NodeNetworks } from '../model/network/node-networks.ts';
 
 const random = systemRandom();
 
@@ -360,6 +361,10 @@ export class Member {
       .tasks()
       .flatMap(({ task, status }) => (task === null ? [] : { ...task, status }));
     return projectContainers(own ?? [], () => undefined);
+  }
+
+  get networks(): NodeNetworks | undefined {
+    return this.#worker?.networks;
   }
 
   async #startManager(start: Membership['start']): Promise<void> {

@@ -68,6 +68,7 @@ import { hostMetrics } from '../worker/core/host-metrics.ts';
 import { isLoopback } from '../model/network/ip-address.ts';
 import { type ReadSyncs, SlownessMonitor } from '../worker/slowness-monitor.ts';
 import { parseTarget, socketAddressOf } from '../http/target.ts';
+import type { NodeNetworks } from '../model/network/node-networks.ts';
 
 export interface WorkerAssemblyDependencies {
   readonly clock: Clock;
@@ -423,6 +424,10 @@ export class WorkerAssembly {
       routerPorts: this.#dataPlane.status.routerPorts,
       hasRoutes: this.#routing.services.values().some(({ draining }) => draining !== undefined),
     };
+  }
+
+  get networks(): NodeNetworks {
+    return this.#networks.known;
   }
 
   #builtOverlays(): AssignedNetwork[] {

@@ -5,7 +5,7 @@ import { type InspectedContainer, networksOf } from '../model/attached-container
 import { unsupportedPart } from '../model/unsupported.ts';
 
 /** Longest wait for a node to connect or disconnect a container, milliseconds. The node keeps trying afterwards. */
-export const CHANGE_WAIT_MS = 10_000;
+const CHANGE_WAIT_MS = 10_000;
 const POLL_MS = 50;
 
 type ConnectParams = ApiParams<'network.connect'>;

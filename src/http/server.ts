@@ -51,6 +51,7 @@ import {
 } from './web/front.ts';
 import type { AskHelper } from '../model/image-origin.ts';
 import { ContainerRouter, type ProjectSource } from './docker/projects/container-router.ts';
+import { NO_NETWORKS, type NodeNetworks } from '../model/network/node-networks.ts';
 
 /**
  * The idle timeout. It is longer than a stall of the daemon, during which a request may be waiting on an idle
@@ -93,6 +94,7 @@ export interface HttpServerOptions {
   readonly engineHost: string | null;
   readonly nodeLogin?: AskHelper;
   readonly projects?: ProjectSource;
+  readonly networks?: () => NodeNetworks | undefined;
   /** The source of cluster events. */
   readonly events: EventFeed;
   readonly log: Logger;
@@ -191,6 +193,7 @@ export class HttpServer {
       gate,
       engine,
       containers,
+      networks: () => options.networks?.() ?? NO_NETWORKS,
       events,
       log,
       signalOf,

@@ -1,4 +1,5 @@
 /** What swarmd reads from the engine's inspect output of a standalone container on an attachable network. */
+import type { NetworkSpec } from './spec.ts';
 
 /** Holds the `ndots` option of a container, which the engine must not see (`engineDnsOptions`). */
 export const NDOTS_LABEL = 'swarmd.dns.ndots';
@@ -7,13 +8,26 @@ export interface InspectedContainer {
   readonly Id: string;
   readonly Name?: string;
   readonly Config?: { readonly Hostname?: string } | null;
+  readonly State?: { readonly Running?: boolean };
   readonly NetworkSettings?: { readonly Networks?: object | null };
 }
 
 /** The container's DNS names: its name, then its host name and aliases. Skips host names that are invalid in DNS. */
 export function containerNames(container: InspectedContainer, aliases: readonly string[]): string[] {
-  const names = [container.Name?.replace(/^\//, '') ?? '', container.Config?.Hostname ?? '', ...aliases];
-  return [...new Set(names)].filter((name) => /^[!-~]{1,253}$/.test(name));
+  const own = new Set([container.Name?.replace(/^\//, '') ?? '', container.Config?.Hostname ?? '']);
+  return [...own, ...new Set(aliases)].filter((name) => /^[!-~]{1,253}$/.test(name));
+}
+
+/** The aliases in a result of `containerNames`. */
+export function aliasesIn([name, ...others]: readonly string[], hostname: string | undefined): string[] {
+  return name !== hostname && others[0] === hostname ? others.slice(1) : others;
+}
+
+/** Why only tasks can join the network; null if any container can. */
+export function attachRefusal({ name, attachable, driver }: NetworkSpec): string | null {
+  if (attachable && driver === 'overlay') return null;
+  const flags = driver === 'overlay' ? '--attachable' : '--driver overlay --attachable';
+  return `network ${name} not manually attachable; create it with ${flags} for containers that are not tasks`;
 }
 
 /** The engine's names of the container's networks. */

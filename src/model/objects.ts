@@ -66,6 +66,8 @@ export interface Cluster {
   readonly id: ClusterId;
   readonly meta: Meta;
   readonly spec: ClusterSpec;
+  /** The ingress network with which the cluster began was removed. */
+  readonly mayLackIngress?: true;
   /** Root certificate and key (PEM). The key is replicated so that any manager can sign. */
   readonly rootCertificatePem: string;
   readonly rootKeyPem: string;

@@ -398,6 +398,10 @@ export interface NetworkSpec extends Annotations, DockerEcho {
   readonly subnet6?: string;
   /** Traffic between nodes is encrypted. */
   readonly encrypted?: boolean;
+  /** A config-only network of each node's engine, which has the addresses and driver options for that node. */
+  readonly configFrom?: string;
+  /** It stands for the network `bridge` that every engine has. */
+  readonly defaultBridge?: true;
 }
 
 /** Payloads are base64 in the state. */

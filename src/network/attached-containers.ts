@@ -49,6 +49,10 @@ export class AttachedContainers {
     return [...this.#failures.values()];
   }
 
+  failureOf(container: string): string | undefined {
+    return this.#failures.entries().find(([key]) => key.includes(` ${container} `))?.[1];
+  }
+
   /**
    * Applies the attachments of `networks`, which must all exist. With `check`, existing attachments are connected
    * again.

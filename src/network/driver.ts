@@ -45,6 +45,8 @@ import { syncTunnel } from './tunnel.ts';
 import type { OverlayDependencies, OverlayOptions } from './overlay-options.ts';
 import { Announcements } from './announcements.ts';
 import { traitsOf } from '../model/workload/traits.ts';
+import type { NodeNetworks } from '../model/network/node-networks.ts';
+import { withCarried } from './carried-networks.ts';
 
 /** State of one network on the node. */
 export interface NetworkStatus {
@@ -100,6 +102,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   #applied: NetworkInputs | null = null;
   /** The networks for which the tunnel was last configured. */
   #tunnelled: readonly AssignedNetwork[] = [];
+  #carried: NodeNetworks['carried'] = new Map();
   #keepsAdvertisements = false;
   #tunnelError = '';
   #running: Promise<void> | null = null;
@@ -150,6 +153,13 @@ export class OverlayNetworks implements TaskNetworkProvider {
   /** Whether virtual IPs work on this node. */
   get virtualIps(): boolean {
     return this.#services?.working ?? false;
+  }
+
+  get known(): NodeNetworks {
+    const { nodeId, address } = this.#options;
+    const failure: NodeNetworks['failure'] = (networkId, container) =>
+      this.#outcomes.get(networkId)?.message ?? this.containers?.failureOf(container);
+    return { ...this.#routing, nodeId, address, carried: this.#carried, failure };
   }
 
   get hasTunnelFailed(): boolean {
@@ -396,6 +406,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   ): Promise<boolean> {
     const { view, logger } = this.#deps;
     const signal = this.#closing.signal;
+    this.#carried = withCarried(this.#carried, networks);
     const desired = desiredNetworks(networks, endpoints.values(), this.#settings);
     try {
       const observed = await observeNetworks(desired, listing, view, signal);

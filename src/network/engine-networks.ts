@@ -33,6 +33,8 @@ export interface EngineNetworkSpec {
    */
   readonly driver?: string;
   readonly options?: Readonly<Record<string, string>>;
+  /** A config-only network of the engine, which replaces the addresses and options. Not reported back. */
+  readonly configFrom?: string;
 }
 
 /** A network as the engine reports it. */

@@ -13,6 +13,7 @@ import type { AssignedNetwork, ServiceRecord } from '../model/session/messages.t
 import type { IngressLink, TaskNamespace, TaskNetworking } from '../worker/types.ts';
 import { engineNetworkName } from './plan/networks.ts';
 import { bareAddress, bridgeName, taskMac } from './plan/family.ts';
+import { builtinEngineName } from '../model/network/predefined-networks.ts';
 
 type Attachment = TaskNetworking['attachments'][number];
 
@@ -67,7 +68,9 @@ export function taskNetworking(
         : { mac: taskMac(bareAddress(attachment.address)) }),
       // The engine resolves aliases before it queries swarmd's server, and knows only its own containers.
       aliases:
-        builtin(network) || (facts.gatewayDns && network.driver === undefined) || network.ingress
+        builtinEngineName(network) !== null ||
+        (facts.gatewayDns && network.driver === undefined) ||
+        network.ingress
           ? []
           : engineAliases(task, attachment.aliases),
       ...(network.ingress ? hiddenNames(task, facts) : {}),
@@ -162,11 +165,6 @@ function hiddenNames(task: Task, { services }: AttachmentFacts): Pick<Attachment
 function driverOptions(task: Task, networkId: string): Pick<Attachment, 'driverOptions'> {
   const options = task.spec.networks.find(({ target }) => target === networkId)?.driverOptions;
   return options === undefined ? {} : { driverOptions: options };
-}
-
-/** Whether this is the engine's `host` or `none` network, where a container has no aliases. */
-function builtin({ driver }: AssignedNetwork): boolean {
-  return driver === 'host' || driver === 'null';
 }
 
 /** Aliases for the engine's own DNS, used if swarmd's is unreachable. They resolve only to tasks on this node. */

@@ -50,7 +50,6 @@ const otherExit: Readonly<Record<string, string>> = {
   'gpu=a': 'a bad value of a flag exits with 125',
   '--label-rm nope': 'a label that is not there is as good as removed',
   '--availability bogus': CHECKED_HERE,
-  '--config-from': 'a network is the same on every node',
   '--max-snapshots': 'managers decide when to take snapshots',
   'swarm ca --rotate': 'the life of certificates is a setting of its own, --cert-expiry of `swarm update`',
 };

@@ -131,6 +131,11 @@ async function containersMeet(): Promise<void> {
     });
     await waitFor('the other container', () => docker(node, 'exec', 'tool', 'ping', '-c1', '-W2', address));
   }
+  for (const node of nodes) {
+    const members = ['network', 'inspect', '--format', '{{range .Containers}}{{.Name}}{{end}}', 'shared'];
+    assert.equal(await docker(node, ...members), 'tool');
+    assert.equal(await docker(node, 'ps', '--filter', 'network=shared', '--format', '{{.Names}}'), 'tool');
+  }
   // Compose compares these two ids, and recreates the container if they differ.
   assert.equal(
     await docker(nodes[0], 'inspect', '--format', '{{.NetworkSettings.Networks.shared.NetworkID}}', 'tool'),

@@ -315,6 +315,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     ...(seed % 27 === 6 && { tasksPerIteration: 2 }),
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     ...(seed % 40 === 18 && { theme: keptTheme }),
+    ...(seed % 80 === 70 && { theme: ['replaceIngress', 'port', 'reconfigure', 'rollback', 'drain'] }),
     ...(seed % 40 === 23 && { theme: portsTheme }),
     ...(seed % 40 === 26 && { theme: [...controlTheme, 'backup', 'backUp', 'restore'] }),
     ...(seed % 40 === 6 && { theme: stackTheme, workloadEveryMs: 2_500 }),

@@ -25,6 +25,7 @@ import type { RpcConnection } from '../../src/rpc/types.ts';
 import { aNode } from './fixtures/builders.ts';
 import { apiContext, MemoryLog } from './fixtures/manager.ts';
 import type { ProjectSource } from '../../src/http/docker/projects/container-router.ts';
+import type { NodeNetworks } from '../../src/model/network/node-networks.ts';
 
 export interface HttpAnswer {
   readonly status: number;
@@ -60,6 +61,7 @@ export async function startApiNode(
     readonly engineHost?: string | null;
     readonly isWorker?: boolean;
     readonly projects?: ProjectSource;
+    readonly networks?: () => NodeNetworks;
   } = {},
 ): Promise<ApiNode> {
   const random = seededRandom(7);
@@ -130,6 +132,7 @@ export async function startApiNode(
     socketPath,
     engineHost: options.engineHost ?? null,
     ...(options.projects && { projects: options.projects }),
+    ...(options.networks && { networks: options.networks }),
     events,
     log: silentLogger,
     callerOf: () => api.caller,

@@ -18,7 +18,7 @@ const SUBJECTS: Subjects = {
   Images: [51, 129],
   'Nodes and their failures': [14, 16, 27, 34, 35, 103, 105, 106, 107, 108, 136],
   'Large clusters': [25, 81, 82, 83, 95, 126, 128, 132],
-  'Networks and DNS': [5, 8, 11, 12, 31, 36, 37, 38, 42, 71, 72, 104, 111],
+  'Networks and DNS': [5, 8, 11, 12, 31, 36, 37, 38, 42, 71, 72, 104, 111, 154],
   'The HTTP router': [63, 64, 65, 66, 67, 110, 112, 113, 114, 115],
   'Stacks and packages': [23, 24, 45, 46, 52, 70, 88],
   'Compose and Docker': [39, 49, 50, 96, 97, 98, 139, 140, 141, 99, 100, 142, 143],

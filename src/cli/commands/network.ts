@@ -35,11 +35,12 @@ function registerCreate(parent: SwarmdCommand, run: Run): void {
   const command = parent
     .sub('create', 'create a network')
     .argument('<name>', 'name')
-    .value('-d, --driver <driver>', drivers.join(', '), 'overlay')
+    .value('-d, --driver <driver>', `${drivers.join(', ')} (default: overlay; bridge with --config-from)`)
     .list('--subnet <cidr>', 'subnet such as 10.5.0.0/24 (default: from the pool), one per IP version')
     .value('--subnet-size <bits>', "prefix length of the subnet from the pool (default: the cluster's)")
     .value('--gateway <address>', 'gateway address in the IPv4 subnet')
     .value('--ip-range <cidr>', 'allocate task addresses from this part of the IPv4 subnet')
+    .value('--config-from <network>', 'take addresses and options from this config-only network of each node')
     .flag('--ipv6', 'also assign IPv6 addresses')
     .flag('--attachable', 'allow standalone containers to attach')
     .flag('--internal', 'block external traffic')
@@ -51,8 +52,7 @@ function registerCreate(parent: SwarmdCommand, run: Run): void {
     .refuses(
       {
         '--aux-address <name=address>': 'the managers allocate addresses; reserve some with --ip-range',
-        '--config-only': 'networks have no per-node configuration',
-        '--config-from <network>': 'networks have no per-node configuration',
+        '--config-only': 'create it on each node with docker network create',
         '--ipam-driver <driver>': 'the managers allocate addresses',
         '--ipam-opt <name=value>': 'the managers allocate addresses',
       },
@@ -82,7 +82,7 @@ function networkSpecOf(name: string, flags: FlagReader): NetworkSpec {
   return {
     name,
     labels: keyValues('label', flags.list('label')),
-    driver: flags.oneOf('driver', drivers) ?? 'overlay',
+    driver: flags.oneOf('driver', drivers) ?? (flags.has('config-from') ? 'bridge' : 'overlay'),
     internal: flags.bool('internal') ?? false,
     attachable: flags.bool('attachable') ?? false,
     ingress: flags.bool('ingress') ?? false,
@@ -92,6 +92,7 @@ function networkSpecOf(name: string, flags: FlagReader): NetworkSpec {
       subnet6,
       subnetSize: flags.count('subnet-size'),
       gateway: flags.text('gateway'),
+      configFrom: flags.text('config-from'),
       ipRange: flags.text('ip-range'),
       ipv6: subnet6 === undefined ? flags.bool('ipv6') : true,
     }),

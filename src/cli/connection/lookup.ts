@@ -2,7 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import { didYouMean } from '../../base/nearest-name.ts';
 import type { NodeView } from '../../model/api.ts';
-import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
+import { builtinNetwork } from '../../model/network/predefined-networks.ts';
 import type { Config, Network, Secret } from '../../model/objects.ts';
 import type { IdsByName } from '../../stacks/plan/resolve.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
@@ -44,7 +44,7 @@ export async function fetchIds(api: ApiConnection, used: readonly string[] = [])
   ]);
   const created: Network[] = [];
   for (const name of new Set(used)) {
-    const spec = predefinedNetwork(name);
+    const spec = builtinNetwork(name);
     if (spec === null || networks.some((network) => network.spec.name === name)) continue;
     created.push(await api.call('network.create', { spec }));
   }

@@ -72,6 +72,7 @@ export const routeOperations: Readonly<Record<string, Operation>> = {
   'GET /networks': 'network.list',
   'GET /networks/:id': 'network.inspect',
   'POST /networks/create': 'network.create',
+  'POST /networks/prune': 'engine.change',
   'DELETE /networks/:id': 'network.remove',
   'POST /networks/:id/connect': 'network.connect',
   'POST /networks/:id/disconnect': 'network.disconnect',

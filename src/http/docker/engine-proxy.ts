@@ -155,6 +155,13 @@ export class EngineProxy {
     }
   }
 
+  /** Like `json`, but a slow engine is awaited, and an unreachable one throws: null means that it refused. */
+  async find<T>(path: string, version: number, signal: AbortSignal): Promise<T | null> {
+    const response = await this.stream(path, version, signal);
+    const text = await readText(response);
+    return response.statusCode === 200 ? (JSON.parse(text) as T) : null;
+  }
+
   /**
    * POSTs JSON and returns the response, whatever its status. Throws {@link DockerError} if the engine is unreachable.
    */
@@ -176,12 +183,14 @@ export class EngineProxy {
     };
   }
 
-  /** Sends a best-effort DELETE; errors are ignored. */
-  async remove(path: string, version: number, signal: AbortSignal): Promise<void> {
+  /** Sends a best-effort DELETE, and returns whether it succeeded. */
+  async remove(path: string, version: number, signal: AbortSignal): Promise<boolean> {
     try {
-      await readText(await this.#send('DELETE', await this.#versioned(path, version), { signal }));
+      const response = await this.#send('DELETE', await this.#versioned(path, version), { signal });
+      await readText(response);
+      return response.statusCode === 204;
     } catch {
-      // Best effort.
+      return false;
     }
   }
 

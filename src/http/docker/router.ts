@@ -15,14 +15,16 @@ import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import type { Gate } from '../access/gate.ts';
 import { ENGINE_ROUTE, enginePath } from '../access/operations.ts';
 import { isAccessLost } from '../active-requests.ts';
-import { createOnClusterNetworks } from './routes/attached-create.ts';
+import { createOnClusterNetworks } from './networks/create-container.ts';
 import { describesContainers, withoutConcealed } from './routes/concealed-values.ts';
-import { disconnectAfterRemoval, withClusterNetworks } from './routes/container-networks.ts';
+import { changeConnection, disconnectAfterRemoval } from './networks/connect.ts';
+import { withCarrierFilter, withClusterNetworks } from './networks/descriptions.ts';
+import type { NetworkContext } from './networks/lookup.ts';
+import { pruneNetworks } from './networks/prune.ts';
 import { type EngineProxy, NO_ENGINE, type ResponseHook } from './engine-proxy.ts';
 import { DockerError, toDockerError } from './errors.ts';
 import type { EventFeed } from './event-feed.ts';
 import { followEvents } from './routes/events.ts';
-import { decodeBody } from './go-json.ts';
 import { jsonList, jsonStream } from './json-list.ts';
 import {
   errorFrame,
@@ -33,19 +35,8 @@ import {
   noticeFrame,
   RAW,
 } from './routes/logs.ts';
-import {
-  clusterNetworkRef,
-  connectContainer,
-  createNetwork,
-  findNetwork,
-  hostNetworkForServices,
-  isClusterNetwork,
-  listNetworks,
-  networkNotFound,
-  removeNetwork,
-} from './routes/networks.ts';
+import { createNetwork, inspectNetwork, listNetworks, removeNetwork } from './routes/networks.ts';
 import { inspectNode, listNodes, removeNode, updateNode } from './routes/nodes.ts';
-import { networkToDocker } from './convert/objects.ts';
 import {
   createPayload,
   inspectPayload,
@@ -56,7 +47,6 @@ import {
   updatePayload,
 } from './routes/secrets-configs.ts';
 import { type DockerResponse, type DockerRequest, type Query, type SwarmCalls } from './request.ts';
-import { networkCreate } from './schema.ts';
 import {
   createService,
   inspectService,
@@ -70,12 +60,14 @@ import { info, pingHeaders, serverHeaders, version } from './routes/system.ts';
 import { inspectTask, listTasks } from './routes/tasks.ts';
 import { pathOf, versionOf } from './url.ts';
 import type { ContainerRouter } from './projects/container-router.ts';
+import type { NodeNetworks } from '../../model/network/node-networks.ts';
 
 /** The dependencies of the routes. */
 export interface DockerRoutesOptions {
   readonly engine: EngineProxy | null;
   /** Null without an engine. */
   readonly containers: ContainerRouter | null;
+  readonly networks: () => NodeNetworks;
   readonly gate: Gate;
   readonly log: Logger;
   readonly events: EventFeed;
@@ -193,7 +185,12 @@ function addSystemRoutes(app: FastifyInstance, options: DockerRoutesOptions, rea
     },
   });
   app.get('/events', async (request, reply) => {
-    const stream = await followEvents(options.events, engineFor(options, request), read(request, reply));
+    const stream = await followEvents(
+      options.events,
+      engineFor(options, request),
+      read(request, reply),
+      options.networks,
+    );
     return flushHeadersEarly(reply).headers(serverHeaders).header('Content-Type', JSON_TYPE).send(stream);
   });
   app.get('/version', async (request, reply) =>
@@ -212,83 +209,55 @@ function flushHeadersEarly(reply: FastifyReply): FastifyReply {
 
 function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: Read): void {
   const { swarmOf, engine, containers } = options;
+  const contextOf = (request: FastifyRequest, reply: FastifyReply): NetworkContext => ({
+    swarm: swarmOf(request.raw),
+    engine: engineFor(options, request),
+    request: read(request, reply),
+    node: options.networks,
+  });
+  /** A request for which `serve` returns null goes to the engine. */
+  const shared =
+    (serve: (context: NetworkContext, url: string) => Promise<DockerResponse | null>) =>
+    async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> => {
+      const response = await serve(contextOf(request, reply), request.url);
+      if (response !== null) return send(reply, response);
+      if (engine === null) throw new DockerError(503, NO_ENGINE);
+      return await proxyToEngine(options, engine, request, reply);
+    };
   app.get('/networks', async (request, reply) =>
-    sendList(
-      reply,
-      await listNetworks(swarmOf(request.raw), engineFor(options, request), read(request, reply)),
-    ),
+    sendList(reply, await listNetworks(contextOf(request, reply))),
   );
-  app.get<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
-    const parsed = read(request, reply);
-    const network = await findNetwork(swarmOf(request.raw), parsed);
-    if (network !== null) return send(reply, { status: 200, body: networkToDocker(network) });
-    if (engine === null) throw networkNotFound(request.params.id);
-    const host = await hostNetworkForServices(engineFor(options, request), parsed);
-    if (host !== null) return send(reply, { status: 200, body: host });
-    if (engineFor(options, request) === null) throw networkNotFound(request.params.id);
-    return await proxyToEngine(options, engine, request, reply);
-  });
-  app.delete<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
-    const { signal, params } = read(request, reply);
-    const network = await findNetwork(swarmOf(request.raw), { signal, params });
-    if (network !== null) return send(reply, await removeNetwork(swarmOf(request.raw), network, signal));
-    if (engine === null || engineFor(options, request) === null) throw networkNotFound(request.params.id);
-    return await proxyToEngine(options, engine, request, reply);
-  });
-  app.post('/networks/create', async (request, reply) => {
-    const parsed = read(request, reply);
-    if (engine === null || isClusterNetwork(decodeBody(networkCreate, parsed.body))) {
-      return send(reply, await createNetwork(swarmOf(request.raw), parsed));
-    }
-    const { Name: id = '' } = decodeBody(networkCreate, parsed.body);
-    if (
-      (await findNetwork(swarmOf(request.raw), { params: { id }, signal: parsed.signal }))?.spec.name === id
-    ) {
-      throw new DockerError(409, `network with name ${id} already exists`);
-    }
-    return await proxyToEngine(options, engine, request, reply);
-  });
+  app.get('/networks/:id', shared(inspectNetwork));
+  app.delete('/networks/:id', shared(removeNetwork));
+  app.post(
+    '/networks/create',
+    shared((context) => createNetwork(context, engine !== null)),
+  );
+  app.post('/networks/prune', shared(pruneNetworks));
   if (engine === null || containers === null) return;
-  for (const verb of ['connect', 'disconnect'] as const) {
-    app.post(`/networks/:id/${verb}`, async (request, reply) => {
-      const parsed = read(request, reply);
-      const ref = await clusterNetworkRef(swarmOf(request.raw), engine, parsed);
-      if (ref === null) return await proxyToEngine(options, engine, request, reply);
-      return send(
-        reply,
-        await connectContainer(swarmOf(request.raw), engine, parsed, ref, verb === 'connect'),
-      );
-    });
-  }
-  app.post('/containers/create', async (request, reply) => {
-    const response = await createOnClusterNetworks(
-      swarmOf(request.raw),
-      engine,
-      read(request, reply),
-      request.url,
+  for (const verb of ['connect', 'disconnect'] as const)
+    app.post(
+      `/networks/:id/${verb}`,
+      shared((context) => changeConnection({ ...context, engine }, verb)),
     );
-    return response === null ? await proxyToEngine(options, engine, request, reply) : send(reply, response);
-  });
+  app.post(
+    '/containers/create',
+    shared((context, url) => createOnClusterNetworks({ ...context, engine }, url)),
+  );
   for (const url of ['/containers/json', '/containers/:container/json']) {
     app.get(url, async (request, reply) => {
       const parsed = read(request, reply);
-      return await proxyToEngine(options, engine, request, reply, async (body, from) => {
-        const json = await withClusterNetworks(from, parsed, body);
-        return 'container' in parsed.params
+      return await proxyToEngine(options, engine, request, reply, async (json) =>
+        'container' in parsed.params
           ? containers.inspected(parsed, json)
-          : await containers.listed(parsed, json);
-      });
+          : await containers.listed(parsed, json),
+      );
     });
   }
-  app.delete('/containers/:container', async (request, reply) =>
-    proxyToEngine(
-      options,
-      engine,
-      request,
-      reply,
-      await disconnectAfterRemoval(swarmOf(request.raw), engine, read(request, reply)),
-    ),
-  );
+  app.delete('/containers/:container', async (request, reply) => {
+    const hook = await disconnectAfterRemoval({ ...contextOf(request, reply), engine });
+    return await proxyToEngine(options, engine, request, reply, hook);
+  });
 }
 
 function addLogRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: Read): void {
@@ -369,25 +338,30 @@ export function isEnginePath(path: string): boolean {
 }
 
 async function proxyToEngine(
-  { gate, containers, callerOf, signalOf }: DockerRoutesOptions,
+  { gate, containers, networks, callerOf, signalOf }: DockerRoutesOptions,
   local: EngineProxy,
   request: FastifyRequest,
   reply: FastifyReply,
-  rewrite?: (body: string, from: EngineProxy) => Promise<string>,
+  rewrite?: ResponseHook,
 ): Promise<FastifyReply> {
   await gate.admitToEngine(request.raw);
   const version = versionOf(request.originalUrl);
   const body = Buffer.isBuffer(request.body) ? request.body : request.raw;
-  const route = await containers?.route(request.raw, request.url, callerOf(request.raw), signalOf(reply));
+  const signal = signalOf(reply);
+  const route = await containers?.route(request.raw, request.url, callerOf(request.raw), signal);
   const { engine = local, url = request.url } = route ?? {};
-  const hook: ResponseHook | undefined =
-    rewrite === undefined ? route?.hook : (text) => rewrite(text, engine);
+  const hook = rewrite ?? route?.hook;
   // By the path as the engine reads it, since other spellings reach the catch-all route.
-  const conceals = request.method === 'GET' && describesContainers(enginePath(request.url));
-  const concealing: ResponseHook = async (text) => withoutConcealed((await hook?.(text)) ?? text);
+  const describes = request.method === 'GET' && describesContainers(enginePath(request.url));
+  const context = { engine, request: { version, signal }, node: networks };
+  const presenting: ResponseHook = async (text) => {
+    const json = await withClusterNetworks(context, text);
+    return withoutConcealed((await hook?.(json)) ?? json);
+  };
+  const target = describes ? await withCarrierFilter(context, url) : url;
   reply.hijack();
   try {
-    await engine.forward(request.raw, body, url, reply.raw, version, conceals ? concealing : hook);
+    await engine.forward(request.raw, body, target, reply.raw, version, describes ? presenting : hook);
   } catch (error) {
     writeError(reply.raw, toDockerError(error));
   }

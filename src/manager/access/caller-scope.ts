@@ -2,7 +2,7 @@
 import { hasCode, SwarmdError } from '../../base/errors.ts';
 import { type Caller, includesRole, isInScope, matchesPattern } from '../../model/access/caller.ts';
 import { patternsOverlap } from '../../model/access/quota.ts';
-import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
+import { isBuiltinNetwork } from '../../model/network/predefined-networks.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { configIdsOf, neededSecretIdsOf } from '../../model/file-references.ts';
 import {
@@ -68,7 +68,7 @@ export class CallerScope {
   /** Whether the caller needs to resolve an object that is not its own: its services use it, or may. */
   shares(table: SharedTable, { id, spec }: Network | Secret | Config): boolean {
     // Clients look up `host` and `none` before they create them.
-    if ('ingress' in spec && (spec.ingress || predefinedNetwork(spec.name) !== null)) return true;
+    if ('ingress' in spec && (spec.ingress || isBuiltinNetwork(spec))) return true;
     if ((this.#used ??= this.#usedIds()).has(id)) return true;
     const isHost = 'driver' in spec && spec.driver === 'host';
     const [kind, name] = isHost ? ['host-namespace=', 'network'] : [`${table}=`, spec.name];

@@ -8,7 +8,7 @@ import { type Caller, isInScope } from '../../model/access/caller.ts';
 import { parseGitUrl } from '../../model/follow/git-names.ts';
 import type { FollowedSource, SourceSpec } from '../../model/follow/source.ts';
 import { DEFAULT_ROLE } from '../../model/frameworks/api.ts';
-import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
+import { builtinNetwork } from '../../model/network/predefined-networks.ts';
 import { type Service, STACK_LABEL, type Task } from '../../model/objects.ts';
 import type { Annotations, NetworkSpec } from '../../model/spec.ts';
 import type { StackTarget } from '../../model/stack/api.ts';
@@ -132,7 +132,7 @@ function isStackObject(change: Change): change is StackObjectChange {
 function objectFindings(judge: Judge, change: StackObjectChange): Finding[] {
   const { caller, state } = judge;
   const spec = (change.after ?? change.before)?.spec;
-  // `host` and `none` belong to nobody and are created on first use. It is their use that is checked.
+  // Built-in networks belong to nobody and are created on first use. It is their use that is checked.
   if (
     spec === undefined ||
     (change.before === null && change.table === 'network' && isPredefined(change.after?.spec))
@@ -161,7 +161,7 @@ function objectFindings(judge: Judge, change: StackObjectChange): Finding[] {
 }
 
 function isPredefined(spec: NetworkSpec | undefined): boolean {
-  return spec !== undefined && deepEqual(spec, predefinedNetwork(spec.name));
+  return spec !== undefined && deepEqual(spec, builtinNetwork(spec.name));
 }
 
 /** They hold the server's host key, and so decide whose commits are deployed with an admin's rights. */

@@ -32,6 +32,7 @@ import { limitSettings, placementSettings } from '../../model/settings/placement
 import { endpointSettings, serviceSettings } from '../../model/settings/service.ts';
 import { restartSettings, taskSettings } from '../../model/settings/task.ts';
 import { updateSettings } from '../../model/settings/update.ts';
+import { DEFAULT_BRIDGE } from '../../model/network/predefined-networks.ts';
 
 /** Every container has these, so adding one back after `cap_drop: [ALL]` gains nothing. */
 const DEFAULT_CAPABILITIES = new Set(
@@ -206,7 +207,6 @@ const serviceRules: Rules<ServiceSpec, IsReserved> = settingRules(serviceSetting
 
 const driverNeeds: Readonly<Record<NetworkDriver, Need[]>> = {
   overlay: [],
-  // A bridge of its own, never the engine's default one.
   bridge: [],
   null: [],
   host: [need('host-namespace', 'network')],
@@ -238,6 +238,9 @@ const networkRules: Rules<NetworkSpec, null> = {
   ipRange: 'safe',
   ipv6: 'safe',
   encrypted: 'safe',
+  configFrom: () => [need('network-options')],
+  // Containers that belong to no stack are on it.
+  defaultBridge: () => [need('network', DEFAULT_BRIDGE)],
 };
 
 const fileRules: Rules<SecretSpec & ConfigSpec, null> = {

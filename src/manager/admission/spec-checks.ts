@@ -17,11 +17,13 @@ import { cycleWith, takenPort } from './service-conflicts.ts';
 import { refuseUnstartable } from './startable.ts';
 import { checkVolumePolicies } from './volume-policies.ts';
 import { checkDirectories } from './directories.ts';
+import { checkIngress } from './ingress.ts';
 
 /** Those that do not depend on the caller. */
 export const specChecks: readonly AdmissionCheck[] = [
   refuseUnstartable,
   checkNetworkPolicies,
+  checkIngress,
   checkVolumePolicies,
   checkDirectories,
   quotaRefusal,

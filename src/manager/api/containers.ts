@@ -9,6 +9,8 @@ import { commitLatest } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import { findNetwork, findNode } from '../calls/lookup.ts';
 import type { Handlers } from './handler.ts';
+import { buildPools } from '../planning/allocator/network-pools.ts';
+import { attachRefusal } from '../../model/attached-container.ts';
 
 /** Limit on manual attachments per node. */
 const CONTAINERS_MAX = 1_000;
@@ -31,12 +33,9 @@ function connection(
 ): Action {
   const network = findNetwork(context.view, ref);
   const node = findNode(context.view, nodeRef);
-  const { name, attachable, driver } = network.spec;
-  if (!attachable || driver !== 'overlay') {
-    throw failedPrecondition(
-      `network ${name} not manually attachable; create it with --attachable for containers that are not tasks`,
-    );
-  }
+  const { name } = network.spec;
+  const refusal = attachRefusal(network.spec);
+  if (refusal !== null) throw failedPrecondition(refusal);
   if (!/^[0-9a-f]{1,64}$/.test(container)) {
     throw invalidArgument(`invalid container id '${container}': must be 1 to 64 hexadecimal digits`);
   }
@@ -60,6 +59,15 @@ function connection(
       `node ${node.description.hostname} has ${CONTAINERS_MAX} containers on networks already; disconnect some`,
     );
   }
+  // Its client waits for the connection, so it must not be left to wait for an address.
+  const pools = buildPools(context.view, new Map([[network.id, network]]), new Set([network.id]));
+  const trial = pools.get(network.id)?.allocateForContainer(address ?? undefined);
+  if (trial?.ok === false)
+    throw failedPrecondition(
+      address === null
+        ? trial.reason
+        : `the address ${address} is in use on network ${name}; a container keeps its address until it is disconnected or removed`,
+    );
   const asked = address === null ? {} : { asked: address };
   const added = {
     container,

@@ -237,7 +237,7 @@ async function updateCluster(
   return { ...inspectCluster(context.view), ...(warnings.length > 0 && { addressWarnings: warnings }) };
 }
 
-/** Users cannot create the ingress network again themselves. The allocator gives the new one its subnet. */
+/** Replaces an unused ingress network in one step. The allocator gives the new one its subnet. */
 function renewIngress({ view, random }: ApiContext, spec: ClusterSpec): Action[] {
   const old = movableIngress(view, spec);
   if (old === undefined) return [];

@@ -16,6 +16,7 @@ import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { required } from '../calls/required.ts';
 import type { Handlers } from './handler.ts';
 import { listReferences } from './references.ts';
+import { ingressRemoval } from '../admission/ingress.ts';
 
 type Labelled = { readonly spec: { readonly labels: Readonly<Record<string, string>> } };
 
@@ -44,11 +45,9 @@ export async function removeNetwork(
   signal: AbortSignal,
 ): Promise<null> {
   const network = findNetwork(context.view, params.ref);
-  if (network.spec.ingress) {
-    throw failedPrecondition(
-      `ingress network cannot be removed: ${network.spec.name} carries the published ports`,
-    );
-  }
+  if (network.spec.ingress && context.caller.role !== 'admin')
+    throw new SwarmdError('PERMISSION_DENIED', 'only an admin may remove the ingress network');
+  const others = network.spec.ingress ? ingressRemoval(context.view, network) : [];
   rejectIfInUse('network', network.spec.name, context.view, (service) =>
     taskSpecsInUse(service).some(({ networks }) => networks.some(({ target }) => target === network.id)),
   );
@@ -62,7 +61,7 @@ export async function removeNetwork(
   }
   await commit(
     context,
-    [{ kind: 'delete', table: 'network', id: network.id, expect: network.meta.version }],
+    [{ kind: 'delete', table: 'network', id: network.id, expect: network.meta.version }, ...others],
     signal,
   );
   return null;

@@ -13,6 +13,7 @@ import { serviceUses, type Use, isNewerTemplate } from '../../model/settings/lev
 import { startsNoTask } from '../../model/stack/stopped.ts';
 import type { Action } from './actions.ts';
 import { NAME_LENGTH_MAX } from '../../model/validation/names.ts';
+import { isConfiguredByEngine } from '../../model/network/predefined-networks.ts';
 
 /** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */
 export interface Feature {
@@ -37,6 +38,18 @@ export const features: readonly Feature[] = [
     level: WORKLOADS_LEVEL,
     isUsedBy: (action) =>
       'object' in action && action.table === 'network' && action.object.spec.subnetSize !== undefined,
+  },
+  {
+    name: "a network that the nodes' engines configure",
+    level: LEVEL_0_4,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'network' && isConfiguredByEngine(action.object.spec),
+  },
+  {
+    name: 'removing the ingress network',
+    level: LEVEL_0_4,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'cluster' && action.object.mayLackIngress === true,
   },
   {
     name: 'a taint',

@@ -5,7 +5,7 @@ import { isTunnelled } from './overlay-report.ts';
 
 /** The standalone containers that have an address on network `id`. */
 export function containersOn(id: string, containers: readonly AttachedContainer[] = []): ContainerRecord[] {
-  return containers.flatMap(({ networkId, asked: _asked, ...record }) =>
+  return containers.flatMap(({ networkId, ...record }) =>
     networkId === id && record.address !== '' ? [record] : [],
   );
 }

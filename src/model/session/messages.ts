@@ -63,7 +63,7 @@ export interface ManagerPeer {
 }
 
 /** A standalone container on one network. */
-export type ContainerRecord = Omit<AttachedContainer, 'networkId' | 'asked'>;
+export type ContainerRecord = Omit<AttachedContainer, 'networkId'>;
 
 /** A network as one node sees it. */
 export interface AssignedNetwork {
@@ -77,6 +77,10 @@ export interface AssignedNetwork {
   readonly vni: number;
   readonly internal: boolean;
   readonly ingress: boolean;
+  /** As in the network's spec. */
+  readonly attachable?: true;
+  readonly configFrom?: string;
+  readonly defaultBridge?: true;
   /** It belongs to a Compose project. */
   readonly project?: true;
   /** Set for the network of a Kubernetes stack. */

@@ -30,13 +30,14 @@ import { acmeSchema, routerSchema } from './routes/schema.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains, prefixStart } from '../network/ip-address.ts';
 import { checkDnsName, checkFileObjectName, checkLabels, limitedName } from './names.ts';
 import { parseConstraint } from '../placement/constraint.ts';
-import { predefinedNetwork } from '../network/predefined-networks.ts';
+import { builtinNetwork, predefinedNetwork } from '../network/predefined-networks.ts';
 import { logDriver, placementStrategy } from './service-schema.ts';
 import type { ClusterSpec, ConfigSpec, NetworkSpec, NodeSpec, SecretSpec } from '../spec.ts';
 import { payloadTemplateProblem } from '../task-template.ts';
 import { AUDIT_AGE_MS, AUDIT_BYTES } from '../audit/record.ts';
 import { checkRouterSettings } from './routes/rules.ts';
 import { checkTaints } from './workload/placement.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
 
 /** Prefix lengths a network's own subnet may have. */
 const SUBNET_PREFIX_MIN = 8;
@@ -98,6 +99,8 @@ export const networkSpecSchema = object<NetworkSpec>({
   ipv6: z.boolean().optional(),
   subnet6: text.optional(),
   encrypted: z.boolean().optional(),
+  configFrom: text.optional(),
+  defaultBridge: z.literal(true).optional(),
   dockerEcho: text.optional(),
 });
 
@@ -155,6 +158,20 @@ function checkOverlayOptions(options: NetworkSpec['driverOptions'], problems: Pr
   }
 }
 
+function checkEngineConfiguration(spec: NetworkSpec, problems: Problems): void {
+  if (spec.defaultBridge === true && !deepEqual(spec, builtinNetwork(spec.name)))
+    problems.push('defaultBridge: it needs the name and the driver bridge, and no other setting');
+  if (spec.configFrom === undefined) return;
+  if (!/^\w[\w.-]{0,254}$/.test(spec.configFrom))
+    problems.push(`configFrom: invalid network name '${spec.configFrom}'`);
+  if (!['bridge', 'macvlan', 'ipvlan'].includes(spec.driver))
+    problems.push(
+      `configFrom: needs driver bridge, macvlan or ipvlan; driver ${spec.driver} is the same on every node`,
+    );
+  if (spec.subnet !== undefined || spec.ipv6 === true || Object.keys(spec.driverOptions).length > 0)
+    problems.push('configFrom: set the addresses and driver options in the config-only network instead');
+}
+
 function checkNetworkSpec(spec: NetworkSpec, problems: Problems): void {
   checkDnsName(limitedName(spec), 'name', problems);
   checkLabels(spec.labels, 'labels', problems);
@@ -169,9 +186,13 @@ function checkNetworkSpec(spec: NetworkSpec, problems: Problems): void {
   if (spec.subnetSize !== undefined && (spec.subnet !== undefined || spec.driver !== 'overlay'))
     problems.push('subnetSize: only an overlay network without a subnet takes one from the pool');
   checkAddressing(spec, problems);
+  checkEngineConfiguration(spec, problems);
   if (spec.driver === 'overlay') checkOverlayOptions(spec.driverOptions, problems);
   else if (spec.encrypted === true) problems.push('encrypted: only overlay networks can be encrypted');
-  if (spec.subnet === undefined && (spec.driver === 'macvlan' || spec.driver === 'ipvlan')) {
+  if (
+    (spec.subnet ?? spec.configFrom) === undefined &&
+    (spec.driver === 'macvlan' || spec.driver === 'ipvlan')
+  ) {
     problems.push(`subnet: driver ${spec.driver} needs the subnet of the network that its tasks join`);
   }
   if (

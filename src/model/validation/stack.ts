@@ -2,7 +2,7 @@
 import * as z from 'zod';
 import { isObject } from '../../base/is-object.ts';
 import { ok, refuse } from '../../base/result.ts';
-import { predefinedNetwork } from '../network/predefined-networks.ts';
+import { isBuiltinNetwork } from '../network/predefined-networks.ts';
 import { STACK_LABEL } from '../objects.ts';
 import type { Annotations } from '../spec.ts';
 import {
@@ -115,7 +115,7 @@ function parseAll<T extends Annotations>(
     const { [STACK_LABEL]: owner = stack } = spec.labels;
     if (owner !== stack) return refuse(`${place}: its label ${STACK_LABEL} names another stack`);
     if (specs.has(spec.name)) return refuse(`${place}: two ${kind}s have this name`);
-    const isShared = kind === 'network' && predefinedNetwork(spec.name) !== null;
+    const isShared = kind === 'network' && isBuiltinNetwork(spec);
     specs.set(spec.name, isShared ? spec : { ...spec, labels: { ...spec.labels, [STACK_LABEL]: stack } });
   }
   return ok([...specs.values()]);

@@ -25,11 +25,12 @@ import type { FdbEntry, KernelOperation } from './operations.ts';
 import { sameItems } from './memo.ts';
 import { subnetConflict, bridgeConflict } from './subnet.ts';
 import { vxlanOverheadBytes, vxlanSource } from './underlay.ts';
+import { builtinEngineName } from '../../model/network/predefined-networks.ts';
 
 /** Name of a network on the engine. */
 export function engineNetworkName(network: AssignedNetwork): string {
-  if (network.driver === 'host') return 'host';
-  if (network.driver === 'null') return 'none';
+  const builtin = builtinEngineName(network);
+  if (builtin !== null) return builtin;
   const name = network.name.replaceAll(/[^a-zA-Z0-9_.-]/g, '-');
   return `${network.ingress ? INGRESS_ENGINE_PREFIX : 'sw-'}${name}-${network.id.slice(0, 8)}`;
 }
@@ -104,10 +105,10 @@ export function networkMtu(
   );
 }
 
-/** The engine network to create; empty for the built-in `host` and `none` networks. */
+/** The engine network to create; empty for a built-in network. */
 function engineNetwork(network: AssignedNetwork, settings: OverlaySettings): EngineNetworkSpec[] {
   const { driver, gateway6 } = network;
-  if (driver === 'host' || driver === 'null') return [];
+  if (builtinEngineName(network) !== null) return [];
   return [
     {
       name: engineNetworkName(network),
@@ -122,6 +123,7 @@ function engineNetwork(network: AssignedNetwork, settings: OverlaySettings): Eng
       ...(network.subnet6 === undefined ? {} : { subnet6: network.subnet6 }),
       ...(gateway6 === undefined ? {} : { gateway6: bareAddress(gateway6) }),
       ...(driver === undefined ? {} : { driver, options: network.options ?? {} }),
+      ...(network.configFrom === undefined ? {} : { configFrom: network.configFrom }),
     },
   ];
 }

@@ -15,7 +15,7 @@ import type {
   StackObjectKind,
 } from '../../model/stack/definition.ts';
 import { SwarmdError } from '../../base/errors.ts';
-import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
+import { builtinNetwork } from '../../model/network/predefined-networks.ts';
 import { containersOf } from '../../model/pod.ts';
 import { parseConfigSpec, parseNetworkSpec, parseSecretSpec } from '../../model/validation/objects.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
@@ -183,7 +183,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   if (!networks.has('default')) specs.push(fallback);
   // Predefined node-local networks are referenced as external or through `network_mode`.
   const ofNodes = [...used].flatMap((name) =>
-    specs.some((spec) => spec.name === name) ? [] : (predefinedNetwork(name) ?? []),
+    specs.some((spec) => spec.name === name) ? [] : (builtinNetwork(name) ?? []),
   );
   const builds = readBuilds(root, context, services);
   warnOfUnread(root, warnings);
@@ -200,9 +200,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
     secrets: ownPayloads(secrets),
     configs: ownPayloads(configs),
     external: {
-      networks: externalNames(networks).filter(
-        (name) => joined.has(name) && predefinedNetwork(name) === null,
-      ),
+      networks: externalNames(networks).filter((name) => joined.has(name) && builtinNetwork(name) === null),
       secrets: externalNames(secrets),
       configs: externalNames(configs),
     },

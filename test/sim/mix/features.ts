@@ -19,6 +19,7 @@ const themeActions: readonly ActionName[] = [
   'pauseTask',
   'sicken',
   'upOne',
+  'replaceIngress',
   'stackRestore',
   'setDefault',
   'moveTarget',
@@ -67,6 +68,7 @@ const actionNames = [
   'shareImage',
   'evacuate',
   'pin',
+  'replaceIngress',
   ...dataActionNames,
 ] as const;
 export type ActionName = (typeof actionNames)[number];

@@ -215,6 +215,12 @@ export class Operator {
         await this.#call('source.follow', { stack: STACK, spec: SOURCE, dryRun: false });
     },
     quota: () => this.#setQuota(),
+    replaceIngress: async () => {
+      await this.#call('network.remove', { ref: 'ingress' }).catch(ignoreRefusal);
+      // Otherwise the next actions meet a cluster without one.
+      if (this.#dice.chance(700))
+        await this.#call('network.create', { spec: { name: 'ingress', ingress: true } });
+    },
     rotateFile: (name) => this.#rotate(name),
     label: async () => await this.#setNode(await this.#anyNode(), nodeSettings.label(this.#dice)),
     taint: () => this.#setNodeForAWhile(nodeSettings.taint(this.#dice), { taints: [] }),

@@ -233,7 +233,7 @@ export const engineSamples: readonly Sample[] = [
   { operation: 'engine.read', method: 'GET', path: '/volumes' },
   { operation: 'engine.read', method: 'GET', path: '/containers/c/logs?stdout=1' },
   { operation: 'engine.change', method: 'POST', path: '/build', body: {} },
-  { operation: 'engine.change', method: 'POST', path: '/networks/prune' },
+  { operation: 'engine.change', method: 'POST', path: '/volumes/prune' },
   { operation: 'engine.change', method: 'PUT', path: '/containers/c/archive?path=/', body: {} },
   { operation: 'engine.change', method: 'POST', path: '/session', upgrade: 'h2c' },
   { operation: 'engine.change', method: 'POST', path: '/auth', upgrade: 'tcp' },

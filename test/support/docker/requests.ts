@@ -255,5 +255,6 @@ export function networkOfRequest(body: Json): NetworkSpec {
     ingress: false,
     driverOptions: body.Options ?? {},
     subnet: body.IPAM?.Config?.[0]?.Subnet,
+    configFrom: body.ConfigFrom?.Network,
   }) as NetworkSpec;
 }

@@ -178,8 +178,10 @@ function convertNetworks(swarm: Swarm, notes: Notes): NetworkSpec[] {
       notes.changes.push(
         `network ${network.Name}: it gets a new subnet instead of ${ranges.map(({ Subnet }) => Subnet).join(', ')}`,
       );
-    return ifSupported(`network ${network.Name}`, notes, () =>
-      networkFromDocker({ ...network, Options, IPAM: { ...network.IPAM, Config } }),
-    );
+    // What comes from a config-only network is true of the node that answered, and of no other.
+    const own = network.ConfigFrom?.Network
+      ? { Options: {}, IPAM: {}, EnableIPv6: false }
+      : { Options, IPAM: { ...network.IPAM, Config } };
+    return ifSupported(`network ${network.Name}`, notes, () => networkFromDocker({ ...network, ...own }));
   });
 }

@@ -152,6 +152,7 @@ function networkCommand(spec: NetworkSpec): string {
     ...option('--subnet', spec.subnet),
     ...option('--subnet', spec.subnet6),
     ...option('--gateway', spec.gateway),
+    ...option('--config-from', spec.configFrom),
     ...option('--ip-range', spec.ipRange),
     ...pairs('--opt', { ...spec.driverOptions, ...(spec.encrypted === true && { encrypted: 'true' }) }),
     ...pairs('--label', spec.labels),

@@ -28,6 +28,8 @@ export function networkFromDocker(body: DockerNetworkCreate): NetworkSpec {
     ipv6: omitZero(body.EnableIPv6),
     subnet6: omitZero(six[0]?.Subnet),
     encrypted: encrypted === undefined ? undefined : encrypted !== 'false',
+    configFrom: omitZero(body.ConfigFrom?.Network),
+    defaultBridge: undefined,
     dockerEcho: undefined,
   });
 }
@@ -43,12 +45,8 @@ function rejectUnsupported(body: DockerNetworkCreate, fours: number, sixes: numb
   const { IPAM: ipam = {} } = body;
   if (fours > 1 || sixes > 1)
     throw new DockerError(400, 'a network of swarmd has one subnet of each IP version');
-  if (body.ConfigOnly === true || omitZero(body.ConfigFrom?.Network) !== undefined) {
-    throw new DockerError(
-      400,
-      'config-only networks and ConfigFrom are not supported by swarmd; give the options',
-    );
-  }
+  if (body.ConfigOnly === true)
+    throw new DockerError(400, 'a config-only network needs a container engine on this node');
   if ((omitZero(ipam.Driver) ?? 'default') !== 'default') {
     throw new DockerError(
       400,

@@ -157,7 +157,7 @@ export function networkToDocker(network: Network): object {
     Internal: spec.internal,
     Attachable: spec.attachable,
     Ingress: spec.ingress,
-    ConfigFrom: { Network: '' },
+    ConfigFrom: { Network: spec.configFrom ?? '' },
     ConfigOnly: false,
     Containers: null,
     Options: networkOptions(network),

@@ -15,10 +15,11 @@ import { EngineProxy, type ResponseHook } from '../engine-proxy.ts';
 import { parseExactly } from '../exact-json.ts';
 import { parseFilters } from '../filters.ts';
 import { type DockerRequest, param, VERSION_MAX } from '../request.ts';
-import { withClusterNetworks } from '../routes/container-networks.ts';
+import { withCarrierFilter, withClusterNetworks } from '../networks/descriptions.ts';
 import { pathOf } from '../url.ts';
 import { channelStream } from './channel-stream.ts';
 import { type Description, engineFilters, selectContainers, withComposeNames } from './descriptions.ts';
+import { NO_NETWORKS } from '../../../model/network/node-networks.ts';
 
 /** What a daemon knows of projects without asking another. */
 export interface ProjectSource {
@@ -39,6 +40,9 @@ export interface EngineRoute {
 
 /** How many commands on other nodes are remembered. A client asks for the exit code after the command's end. */
 const EXECS_MAX = 10_000;
+
+/** How long a list waits for the networks of another node's engine. */
+const LIST_WAIT_MS = 10_000;
 
 const OBJECT_URL = /^\/(containers|exec)\/([\w.-]+)([/?].*)?$/;
 
@@ -110,12 +114,18 @@ export class ContainerRouter {
         Object.keys(query).map((name): [string, string] => [name, param(query, name) ?? '']),
       );
       search.set('filters', engineFilters(containers, filters));
-      const found = await engine.json(`/containers/json?${search.toString()}`, version, signal);
       const ids = new Set(containers.map(({ id }) => id));
+      const context = {
+        engine,
+        request: { version, signal: AbortSignal.any([signal, AbortSignal.timeout(LIST_WAIT_MS)]) },
+        node: () => NO_NETWORKS,
+      };
+      const url = await withCarrierFilter(context, `/containers/json?${search.toString()}`);
+      const found = await engine.json(url, version, signal);
       const list = ((found ?? []) as Description[]).filter(({ Id }) => ids.has(Id));
-      return JSON.parse(await withClusterNetworks(engine, request, JSON.stringify(list))) as Description[];
+      return JSON.parse(await withClusterNetworks(context, JSON.stringify(list))) as Description[];
     });
-    return (await Promise.all(lists)).flat();
+    return (await Promise.all(lists.map((list) => list.catch(() => [])))).flat();
   }
 
   /** A node reports its containers' ids, and they become part of a path. */

@@ -11,6 +11,8 @@ import type { EventFeed, SerializedEvent } from '../event-feed.ts';
 import { type Filters, matchesLabels, matchesOne, parseFilters } from '../filters.ts';
 import { timeOf } from './logs.ts';
 import { type DockerRequest, param, type Query } from '../request.ts';
+import type { NodeNetworks } from '../../../model/network/node-networks.ts';
+import { withClusterEvents } from '../networks/events.ts';
 
 const swarmKinds = ['config', 'network', 'node', 'secret', 'service'] as const;
 const engineKinds = ['builder', 'container', 'daemon', 'image', 'plugin', 'volume'] as const;
@@ -25,6 +27,7 @@ export async function followEvents(
   feed: EventFeed,
   engine: EngineProxy | null,
   request: DockerRequest,
+  networks: () => NodeNetworks,
 ): Promise<Readable> {
   const { query, signal, caller } = request;
   const filters = parseFilters(param(query, 'filters'), filterKeys);
@@ -45,7 +48,10 @@ export async function followEvents(
   };
   const sources = [clusterEvents(feed, { sinceMs, untilMs, signal, write })];
   if (engine !== null && includesEngineEvents(filters)) {
-    sources.push(engineEvents(engine, request, push));
+    const { network, ...others } = Object.fromEntries(filters);
+    const asked = network === undefined ? query : { ...query, filters: JSON.stringify(others) };
+    const show = (lines: Buffer): void => push(withClusterEvents(lines, filters, networks()));
+    sources.push(engineEvents(engine, { ...request, query: asked }, show));
   }
   // Not awaited: the client must get the headers and past events without waiting for new ones.
   void Promise.all(sources).then(() => {

@@ -52,11 +52,11 @@ function tailOf(text: string): number | null {
 }
 
 /** Parses Unix seconds or a date to milliseconds; null if the parameter is unset or 0. */
-export function timeOf(text: string | undefined): number | null {
+export function timeOf(text: string | undefined, name = 'since'): number | null {
   if (text === undefined || text === '' || text === '0') return null;
   const ms = /^-?\d+(?:\.\d+)?$/.test(text) ? Number(text) * 1000 : Date.parse(text);
   if (Number.isNaN(ms))
-    throw new DockerError(400, `invalid value for "since": ${JSON.stringify(text)} is not a timestamp`);
+    throw new DockerError(400, `invalid value for "${name}": ${JSON.stringify(text)} is not a timestamp`);
   return Math.max(0, ms);
 }
 

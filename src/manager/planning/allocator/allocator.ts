@@ -16,7 +16,7 @@ import type { Arrivals, Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
 import { joinsNetworks, namesOnlyProblem } from '../../../model/network/names-only.ts';
-import { connectedServices, isInMesh } from './connected-services.ts';
+import { connectedServices } from './connected-services.ts';
 import { findLatePods, lateArrivals, latePortActions } from './late-ports.ts';
 import { isAllocated, isManaged, planNetworks, type NetworkPlan } from './network-allocation.ts';
 import { buildPools, type NetworkPool } from './network-pools.ts';
@@ -28,6 +28,7 @@ import { overlayIndex } from '../../state/overlay-index.ts';
 import { availableAddresses } from './lasting-addresses.ts';
 import { keeperFor } from '../../state/kept-containers.ts';
 import { publishedPortsFor } from '../../state/task-entrances.ts';
+import { isInMesh } from '../../../model/network/ingress-use.ts';
 
 /** Status message of a task that waits for the scheduler. */
 export const PENDING_MESSAGE = 'pending task scheduling';

@@ -5,35 +5,13 @@
  */
 import { SetMap } from '../../../base/set-map.ts';
 import type { Network, Service } from '../../../model/objects.ts';
-import type { PortConfig, ServiceSpec } from '../../../model/spec.ts';
 import type { Change } from '../../state/actions.ts';
 import type { Follower, StateView } from '../../state/view.ts';
-import { joinsNetworks } from '../../../model/network/names-only.ts';
-import { targetPortsOf } from '../../../model/routes/route.ts';
-import { unpublishedPorts } from '../../../model/routes/task-ports.ts';
-
-/** Whether any of the ports is published on every node. */
-export function publishesIngress(ports: readonly PortConfig[]): boolean {
-  return ports.some((port) => port.publishMode === 'ingress');
-}
-
-/** Whether the routing mesh reaches the service's tasks on the ingress network. */
-export function isInMesh(service: Service): boolean {
-  return joinsNetworks(service.spec.task) && publishesIngress(service.endpoint.ports);
-}
-
-/** Whether the service's tasks join the ingress network: containers behind an ingress port or a route. */
-export function usesIngressNetwork(service: Service): boolean {
-  return isInMesh(service) || (joinsNetworks(service.spec.task) && isRouted(service.spec));
-}
+import { isRouted, usesIngressNetwork } from '../../../model/network/ingress-use.ts';
 
 function isConnected({ spec, endpoint }: Service): boolean {
   const requested = spec.task.networks.length + spec.endpoint.ports.length;
   return requested + endpoint.ports.length + endpoint.virtualIps.length > 0 || isRouted(spec);
-}
-
-function isRouted(spec: ServiceSpec): boolean {
-  return targetPortsOf(spec.routes).length > 0 || unpublishedPorts(spec.endpoint).length > 0;
 }
 
 /** Obtain with `view.derived(connectedServices)`. */

@@ -54,6 +54,7 @@ export function isOverlay(network: Network): boolean {
 
 /** Whether the managers allocate the network's addresses, because it spans nodes. Other networks are node-local. */
 export function isManaged(network: Network): boolean {
+  if (network.spec.configFrom !== undefined) return false;
   return isOverlay(network) || network.spec.driver === 'macvlan' || network.spec.driver === 'ipvlan';
 }
 

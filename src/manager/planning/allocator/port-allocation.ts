@@ -10,8 +10,9 @@ import type { Service } from '../../../model/objects.ts';
 import type { PortConfig, PortProtocol } from '../../../model/spec.ts';
 import type { StateView } from '../../state/view.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
-import { connectedServices, usesIngressNetwork } from './connected-services.ts';
+import { connectedServices } from './connected-services.ts';
 import { routerDefaults } from '../../../model/routes/settings.ts';
+import { usesIngressNetwork } from '../../../model/network/ingress-use.ts';
 
 /** The dirty services after this plan: each with its ports, or with the reason why it has none. */
 export interface PortPlan {

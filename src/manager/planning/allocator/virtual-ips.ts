@@ -6,13 +6,13 @@
  */
 import type { Network, NetworkAttachment, Service } from '../../../model/objects.ts';
 import { isNamesOnly } from '../../../model/network/names-only.ts';
-import { isInMesh } from './connected-services.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
 import type { NetworkPool } from './network-pools.ts';
 import { isExternal } from '../../../model/network/selector.ts';
 import { parseBlock } from './ipv4.ts';
 import { hasStaticAddress } from '../../../model/workload/exclusivity.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
+import { isInMesh } from '../../../model/network/ingress-use.ts';
 
 /** The VIPs that a service keeps, and the networks on which it needs a new one. */
 export interface VirtualIpNeed {

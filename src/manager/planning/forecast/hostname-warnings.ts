@@ -10,7 +10,7 @@ import { isTemplate } from '../../../model/task-template.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import type { StateView } from '../../state/view.ts';
-import { publishesIngress, usesIngressNetwork } from '../allocator/connected-services.ts';
+import { publishesIngress, usesIngressNetwork } from '../../../model/network/ingress-use.ts';
 
 function isOnIngress(service: Service): boolean {
   const { task, endpoint } = service.spec;

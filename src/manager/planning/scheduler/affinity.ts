@@ -26,13 +26,19 @@ export interface SchedulingContext {
   /** Must be iterable more than once. */
   readonly services: Iterable<Service>;
   service(id: ServiceId): Service | undefined;
-  /** Names an object that the task depends on, and that a worker below level 6 cannot handle. */
-  newerObjectOf(task: Task): string | undefined;
+  /** Of the objects that the task depends on, the one that needs the newest worker. */
+  newerObjectOf(task: Task): NewerObject | undefined;
   overlayNeedsOf(task: Task): OverlayNeeds | undefined;
   /** Whether a paused or drained node takes the task, because its volumes have not moved. */
   mayReturn(task: Task, info: NodeInfo): boolean;
   /** Services with a required anti-affinity. */
   readonly repellers: ReadonlyMap<ServiceId, Service>;
+}
+
+/** An object that a worker below `level` cannot handle. */
+export interface NewerObject {
+  readonly name: string;
+  readonly level: number;
 }
 
 /** An affinity term, prepared for one group of tasks. */

@@ -9,7 +9,6 @@ import {
   SHARING_LEVEL,
   CLUSTER_IMAGES_LEVEL,
   ROUTES_LEVEL,
-  WORKLOADS_LEVEL,
   reportedLevel,
 } from '../../../base/feature-level.ts';
 import { type Constraint, constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
@@ -35,6 +34,7 @@ import { barringTaint, matchesExclusive, type Taint, taintText } from '../../../
 import { type OverlayNeeds, overlayProblem } from './overlay.ts';
 import { homeOfFiles, withCopiesMounted } from '../../../model/stack/file-copies.ts';
 import { isHome } from '../../../model/volumes/directories.ts';
+import type { NewerObject } from './affinity.ts';
 
 /** Whether a node passes a filter, for the task that the check was prepared for. */
 export type NodeCheck = (info: NodeInfo) => boolean;
@@ -50,7 +50,7 @@ export interface FilterInputs {
   /** That of the task's service, as it is now. */
   readonly policy?: NetworkPolicy | undefined;
   /** @see SchedulingContext.newerObjectOf */
-  readonly newerObject?: string | undefined;
+  readonly newerObject?: NewerObject | undefined;
   readonly overlay?: OverlayNeeds | undefined;
   /** The distinct taints of all nodes. */
   readonly taints?: readonly Taint[];
@@ -132,14 +132,14 @@ const settingsFilter: Filter = {
   describe: (_info, { spec, endpointPorts }) => tooOldFor(newerTaskSetting(spec, endpointPorts)?.name),
 };
 
-/** An older worker would not resolve the selector service's names, or fail to expand the template. */
+/** An older worker would miss the selector service's names, fail at the template, or build another network. */
 const newerObjectFilter: Filter = {
   name: 'settings',
   prepare: (_task, { newerObject } = {}) =>
-    newerObject === undefined ? null : ({ node }) => reportedLevel(node) >= WORKLOADS_LEVEL,
-  explain: (count, _task, { newerObject = 'a setting' } = {}) =>
-    `${newerObject} ${phrases.settings} on ${nodesText(count)}`,
-  describe: (_info, _task, { newerObject }) => tooOldFor(newerObject),
+    newerObject === undefined ? null : ({ node }) => reportedLevel(node) >= newerObject.level,
+  explain: (count, _task, { newerObject } = {}) =>
+    `${newerObject?.name ?? 'a setting'} ${phrases.settings} on ${nodesText(count)}`,
+  describe: (_info, _task, { newerObject }) => tooOldFor(newerObject?.name),
 };
 
 /** A task returns to its data all the same: it can run nowhere else, and its node's own clients still reach it. */

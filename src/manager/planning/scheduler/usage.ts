@@ -29,6 +29,9 @@ import { mayCallSelector } from '../../state/selector-index.ts';
 import { taintIndex } from '../../state/taint-index.ts';
 import { mayReturnTo } from '../../state/volume-holds.ts';
 import { type OverlayNeeds, overlayNeeds } from './overlay.ts';
+import { LEVEL_0_4, WORKLOADS_LEVEL } from '../../../base/feature-level.ts';
+import { isConfiguredByEngine } from '../../../model/network/predefined-networks.ts';
+import type { NewerObject } from './affinity.ts';
 
 /** Whether a change leaves the task's usage the same, as a status report does. */
 function hasSameUsage(before: Task, after: Task): boolean {
@@ -144,15 +147,20 @@ export class ClusterUsage implements Follower {
     return this.#view.derived(taintIndex).taints;
   }
 
-  newerObjectOf(task: Task): string | undefined {
+  newerObjectOf(task: Task): NewerObject | undefined {
     const view = this.#view;
-    if (mayCallSelector(view, task)) return 'a selector service of its stack';
+    for (const { target } of task.spec.networks) {
+      const spec = view.get('network', target)?.spec;
+      if (spec && isConfiguredByEngine(spec)) return { name: `the network ${spec.name}`, level: LEVEL_0_4 };
+    }
+    if (mayCallSelector(view, task))
+      return { name: 'a selector service of its stack', level: WORKLOADS_LEVEL };
     const files = containersOf(task.spec).flatMap(({ secrets, configs }) => [
       ...secrets.map(({ id }) => view.get('secret', id)),
       ...configs.map(({ id }) => view.get('config', id)),
     ]);
     const isNewer = files.some((file) => file !== undefined && isNewerTemplate(file.spec));
-    return isNewer ? 'the placeholder .Task.Ordinal' : undefined;
+    return isNewer ? { name: 'the placeholder .Task.Ordinal', level: WORKLOADS_LEVEL } : undefined;
   }
 
   overlayNeedsOf(task: Task): OverlayNeeds | undefined {

@@ -2,7 +2,7 @@
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { predefinedNetwork } from '../../../model/network/predefined-networks.ts';
+import { isBuiltinNetwork } from '../../../model/network/predefined-networks.ts';
 import { type Config, type Service, STACK_LABEL, type Tables } from '../../../model/objects.ts';
 import type { NetworkSpec, ServiceSpec } from '../../../model/spec.ts';
 import type { StackDefinition, StackObjectKind, StackPackage } from '../../../model/stack/definition.ts';
@@ -107,7 +107,7 @@ export function takeSnapshot(view: StateView, declared: Declarations): StackSnap
     for (const name of used[kind].difference(external)) {
       const object = view.byName(kind, name);
       if (object === undefined) continue;
-      const isShared = kind === 'network' && predefinedNetwork(name) !== null;
+      const isShared = kind === 'network' && isBuiltinNetwork(object.spec);
       if (isShared || object.spec.labels[STACK_LABEL] === stack) own.push(object);
       else external.add(name);
     }

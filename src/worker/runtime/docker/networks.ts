@@ -8,9 +8,9 @@ import { NDOTS_LABEL } from '../../../model/attached-container.ts';
 import type { EngineNetwork, EngineNetworks, EngineNetworkSpec } from '../../../network/engine-networks.ts';
 import { engineText } from './errors.ts';
 import { engineClient } from './dockerode.ts';
+import { NETWORK_LABEL } from '../../../model/network/engine-names.ts';
 
-/** Labels on every engine network that swarmd creates: the network's id in the cluster, and the owning node. */
-const NETWORK_LABEL = 'swarmd.network';
+/** The node that owns an engine network. */
 const NODE_LABEL = 'swarmd.node';
 const BRIDGE_OPTION = 'com.docker.network.bridge.name';
 const MTU_OPTION = 'com.docker.network.driver.mtu';
@@ -29,9 +29,11 @@ export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetwo
   let rootDirectory: string | undefined;
   return {
     async create(spec, signal) {
+      const config =
+        spec.configFrom === undefined ? {} : await configuration(docker, spec.configFrom, signal);
       try {
         const create = (one: EngineNetworkSpec): Promise<unknown> =>
-          docker.createNetwork({ ...creation(one), abortSignal: signal });
+          docker.createNetwork({ ...creation(one), ...config, abortSignal: signal });
         await create(spec).catch(async (error: unknown) => {
           // Engine 27 knows the option and not this value. It drops nothing that our iptables chain accepts.
           if (!spec.unprotected || statusOf(error) === undefined) throw error;
@@ -143,6 +145,19 @@ async function membership(
   }
 }
 
+/** The settings of a config-only network. They are copied, because the engine's `ConfigFrom` allows no labels. */
+async function configuration(docker: Docker, name: string, signal: AbortSignal): Promise<object> {
+  const all = await docker.listNetworks({ abortSignal: signal }).catch((error: unknown) => {
+    throw engineError(`the configuration network ${name} could not be read`, error, signal);
+  });
+  const found = all.find(({ Name, ConfigOnly }) => Name === name && ConfigOnly);
+  if (found !== undefined) return { IPAM: found.IPAM, Options: found.Options, EnableIPv6: found.EnableIPv6 };
+  throw new SwarmdError(
+    'RUNTIME',
+    `configuration network "${name}" does not exist on this node; create it there with "docker network create --config-only"`,
+  );
+}
+
 function creation(spec: EngineNetworkSpec): Docker.NetworkCreateOptions {
   const { subnet, gateway, subnet6, gateway6, driver, options } = spec;
   const given = {
@@ -177,7 +192,8 @@ function parseNetwork(info: Docker.NetworkInspectInfo): EngineNetwork[] {
   const config6 = configs.find(({ Subnet: subnet }) => subnet?.includes(':') === true);
   const networkId = info.Labels?.[NETWORK_LABEL];
   if (networkId === undefined) return [];
-  const bridge = info.Options?.[BRIDGE_OPTION];
+  // A device that the user named in the driver's options is not swarmd's to repair or delete.
+  const bridge = /^sw\d+$/.exec(info.Options?.[BRIDGE_OPTION] ?? '')?.[0];
   return [
     {
       engineId: info.Id,

@@ -10,6 +10,8 @@ import { afterEach, beforeEach, describe, it } from 'node:test';
 import { type ApiNode, startApiNode } from '../../../support/api-node.ts';
 import { aNetwork } from '../../../support/fixtures/builders.ts';
 import { waitFor } from '../../../support/wait.ts';
+import { NO_NETWORKS, type NodeNetworks } from '../../../../src/model/network/node-networks.ts';
+import type { AssignedNetwork } from '../../../../src/model/session/messages.ts';
 
 /** The requests that the engine received. */
 interface Asked {
@@ -27,6 +29,20 @@ let sharedId = 'n1';
 /** A container on the network `shared`, with a label and a number that must arrive unchanged. */
 const JOINED = String.raw`{"Id":"c0ffee","Memory":9223372036854775807,"Labels":{"a":"\"NetworkID\":\"e1\""},"NetworkSettings":{"Networks":{"bridge":{"NetworkID":"e0"},"sw-shared-0a1b2c3d":{"NetworkID":"e1"}}}}`;
 const sockets = new Set<Socket>();
+
+const attached = () => [...node.log.store.all('node')].flatMap(({ containers = [] }) => containers);
+
+/** The node is on `shared` as soon as that exists. */
+function networks(): NodeNetworks {
+  const id = node.log.store.byName('network', 'shared')?.id;
+  if (id === undefined) return NO_NETWORKS;
+  const shared = { id, name: 'shared', gateway: '10.9.0.254/24' } as AssignedNetwork;
+  return {
+    ...NO_NETWORKS,
+    networks: new Map([[id, shared]]),
+    carried: new Map([['sw-x', { ...shared, driver: 'overlay' }]]),
+  };
+}
 
 /** An engine of API 1.41 that reports its requests, and echoes on upgraded connections until they end. */
 function fakeEngine(): Server {
@@ -52,8 +68,9 @@ function fakeEngine(): Server {
         to.writeHead(200).end('{"Name":"host","Id":"f00d","Scope":"local"}');
         return;
       }
-      if (from.url?.endsWith('/containers/mine/json') === true) {
-        to.writeHead(200).end('{"Id":"c0ffee"}');
+      if (/\/containers\/(mine|c0ffee)\/json$/.test(from.url ?? '')) {
+        const Networks = attached().length > 0 ? { 'sw-x': {} } : {};
+        to.writeHead(200).end(JSON.stringify({ Id: 'c0ffee', NetworkSettings: { Networks } }));
         return;
       }
       if (from.url?.endsWith('/containers/create?name=new') === true) {
@@ -61,7 +78,10 @@ function fakeEngine(): Server {
         return;
       }
       if (from.url?.endsWith('/containers/beef/json') === true) {
-        to.writeHead(200).end('{"NetworkSettings":{"Networks":{"bridge":{},"sw-x":{}}}}');
+        const creation = asked.findLast(({ url }) => url.includes('/containers/create'));
+        const { HostConfig, ...Config } = JSON.parse(String(creation?.body)) as { HostConfig: object };
+        const NetworkSettings = { Networks: { bridge: {}, 'sw-x': {} } };
+        to.writeHead(200).end(JSON.stringify({ Id: 'beef', Config, HostConfig, NetworkSettings }));
         return;
       }
       if (/\/containers\/(json\?all=1|joined\/json)$/.test(from.url ?? '')) {
@@ -112,7 +132,7 @@ beforeEach(async () => {
   const path = join(directory, 'engine.sock');
   engine = fakeEngine().listen(path);
   await once(engine, 'listening');
-  node = await startApiNode({ engineHost: `unix://${path}` });
+  node = await startApiNode({ engineHost: `unix://${path}`, networks });
 });
 afterEach(async () => {
   await node.close();
@@ -173,7 +193,10 @@ describe('Docker API: the engine proxy', () => {
       (await node.send('POST', '/networks/create', '{"Name":"b","Driver":"overlay"}')).status,
       201,
     );
-    assert.deepEqual(asked, []);
+    assert.deepEqual(
+      asked.map(({ method, url }) => `${method} ${url}`),
+      ['GET /v1.41/networks/b'],
+    );
   });
 
   it('puts containers on networks of the cluster', async () => {
@@ -244,7 +267,6 @@ describe('Docker API: the engine proxy', () => {
     };
     const calls = () =>
       asked.filter(({ method }) => method !== 'GET').map(({ method, url }) => `${method} ${url}`);
-    const attached = () => [...node.log.store.all('node')].flatMap(({ containers = [] }) => containers);
 
     const made = await create('shared');
     assert.deepEqual([made.status, made.body], [201, { Id: 'beef', Warnings: [] }]);
@@ -262,7 +284,11 @@ describe('Docker API: the engine proxy', () => {
         Dns: ['10.9.0.254', '192.0.2.53'],
         DnsOptions: ['rotate'],
       },
-      Labels: { 'swarmd.dns.ndots': '2' },
+      Labels: {
+        'swarmd.dns.ndots': '2',
+        'swarmd.requested':
+          '{"gateway":"10.9.0.254","NetworkMode":"shared","DnsOptions":["ndots:2","rotate"]}',
+      },
       NetworkingConfig: { EndpointsConfig: {} },
     });
     assert.deepEqual(
@@ -293,7 +319,11 @@ describe('Docker API: the engine proxy', () => {
 
   it('a worker has the managers put its containers on networks that its engine does not know', async () => {
     await node.close();
-    node = await startApiNode({ engineHost: `unix://${join(directory, 'engine.sock')}`, isWorker: true });
+    node = await startApiNode({
+      engineHost: `unix://${join(directory, 'engine.sock')}`,
+      isWorker: true,
+      networks,
+    });
     const { spec, ...network } = aNetwork('shared');
     node.log.apply([
       { kind: 'create', table: 'network', object: { ...network, spec: { ...spec, attachable: true } } },

@@ -5,11 +5,11 @@ import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
 import { withOlderRoutes } from '../../../../src/compat/dispatcher/routes.ts';
 import { routedServiceOf } from '../../../../src/manager/cluster/dispatcher/core/router-records.ts';
 import { frontScopes } from '../../../../src/manager/cluster/dispatcher/core/scopes.ts';
-import { usesIngressNetwork } from '../../../../src/manager/planning/allocator/connected-services.ts';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';
 import { RoutedCluster } from '../../../support/fixtures/routed-cluster.ts';
 import { DEPLOYER, labelsOf, OPERATOR, suggestedGrants } from '../../../support/fixtures/ways-out.ts';
+import { usesIngressNetwork } from '../../../../src/model/network/ingress-use.ts';
 
 const guardedBy = (url: string): string[] => [`http://shop.test=80,forward-auth=${url}`];
 

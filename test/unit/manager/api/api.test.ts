@@ -608,33 +608,6 @@ describe('API: secrets', () => {
     await assert.rejects(makers.secret(api, 'more'), refusal);
     await assert.rejects(makers.config(api, 'more'), refusal);
   });
-
-  it('keeps the ingress network', async () => {
-    const api = setUp();
-    const spec = {
-      name: 'ingress',
-      labels: {},
-      driver: 'overlay',
-      internal: false,
-      attachable: false,
-      ingress: true,
-      driverOptions: {},
-    } as const;
-    api.log.apply([
-      {
-        kind: 'create',
-        table: 'network',
-        object: {
-          id: 'net' as never,
-          meta: { version: 0, createdAt: 0, updatedAt: 0 },
-          spec,
-          subnet: '',
-          vni: 0,
-        },
-      },
-    ]);
-    await assert.rejects(api.call('network.remove', { ref: 'ingress' }), { code: 'FAILED_PRECONDITION' });
-  });
 });
 
 describe('API: nodes', () => {

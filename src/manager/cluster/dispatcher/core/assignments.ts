@@ -245,7 +245,7 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
   const network = view.get('network', id);
   const own = node.attachments.find((attachment) => attachment.networkId === id);
   if (network === undefined || own === undefined) return null;
-  const { driver, driverOptions } = network.spec;
+  const { driver, driverOptions, attachable, configFrom, defaultBridge } = network.spec;
   const encrypted = isEncrypted(network.spec);
   if (driver === 'overlay' && network.subnet === '') return null;
   const containers = containersOn(id, node.containers);
@@ -257,6 +257,9 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
     vni: network.vni,
     internal: network.spec.internal,
     ingress: network.spec.ingress,
+    ...(attachable && { attachable }),
+    ...(configFrom !== undefined && { configFrom }),
+    ...(defaultBridge && { defaultBridge }),
     ...(traitsOf(network.spec).actsAsBridge && { project: true as const }),
     ...(reach && { reach }),
     ...(encrypted ? { encrypted: true as const } : {}),
