@@ -6,7 +6,13 @@ import type { ChannelPurpose, TaskChannel } from '../../model/task-io.ts';
 import { readChannelParams } from '../../model/validation/task-io-schema.ts';
 import { badRequest, notFound } from '../schema/status.ts';
 import { logText } from '../streams/logs.ts';
-import { FORWARD_PROTOCOLS, serveForwarding } from '../streams/port-forward.ts';
+import {
+  FORWARD_PROTOCOLS,
+  serveForwarding,
+  CHANNELS_PROTOCOL,
+  parsePorts,
+  serveChannels,
+} from '../streams/port-forward.ts';
 import { COMMAND_PROTOCOLS, serveCommand } from '../streams/remote-command.ts';
 import { accept, negotiate } from '../streams/upgrade.ts';
 import { textAt } from '../views/fields.ts';
@@ -161,5 +167,8 @@ export async function portForward(call: Call): Promise<Reply> {
   const { taskId } = await requirePod(call);
   const handshake = negotiate(call.upgrade, FORWARD_PROTOCOLS);
   const dial = (port: number): Promise<TaskChannel> => openChannel(call, taskId, { kind: 'dial', port });
-  return { serve: async () => await serveForwarding(await accept(handshake), dial) };
+  if (handshake.subprotocol !== CHANNELS_PROTOCOL)
+    return { serve: async () => await serveForwarding(await accept(handshake), dial) };
+  const ports = parsePorts(call.query.getAll('ports'));
+  return { serve: async () => await serveChannels(await accept(handshake), ports, dial) };
 }

@@ -41,7 +41,7 @@ const STALL_MS = 10 * 60_000;
 const COMMON_HEADERS = { 'Cache-Control': 'no-cache, private', 'X-Content-Type-Options': 'nosniff' } as const;
 
 export function jsonReply(value: unknown, status = 200, warnings: readonly string[] = []): WholeReply {
-  return { status, contentType: JSON_TYPE, body: JSON.stringify(value), warnings };
+  return { status, contentType: JSON_TYPE, body: `${JSON.stringify(value)}\n`, warnings };
 }
 
 /** The JSON text of a list or table, an item at a time. */

@@ -1,13 +1,22 @@
-/** Kubernetes' port forwarding: for each connection, a client opens a stream for errors and then one for data. */
+/**
+ * Kubernetes' two protocols of port forwarding. With SPDY, a client opens a stream for errors and one for
+ * data for each connection. With channels, the request names its ports, and each port gets one connection.
+ */
 import type { Duplex } from 'node:stream';
 import { errorMessage, invalidArgument } from '../../base/errors.ts';
 import type { TaskChannel } from '../../model/task-io.ts';
 import { serveSpdy } from './spdy.ts';
 import { send, type Subprotocols } from './upgrade.ts';
 
-/** Over WebSocket, the messages carry the bytes of SPDY. */
+export const CHANNELS_PROTOCOL = 'v4.channel.k8s.io';
+/** A port has two channels, and one byte names a channel. */
+const PORTS_MAX = 128;
+/** How long a task has to close a connection whose client has left. */
+const LINGER_MS = 5_000;
+
+/** With the first, the messages of a WebSocket carry the bytes of SPDY. */
 export const FORWARD_PROTOCOLS: Subprotocols = {
-  websocket: ['SPDY/3.1+portforward.k8s.io'],
+  websocket: ['SPDY/3.1+portforward.k8s.io', CHANNELS_PROTOCOL],
   'spdy/3.1': ['portforward.k8s.io'],
 };
 
@@ -34,18 +43,66 @@ export async function serveForwarding(connection: Duplex, dial: Dial): Promise<v
   });
 }
 
-async function forward(data: Duplex, port: number, dial: Dial): Promise<void> {
-  const opening = Promise.try(() => {
-    if (!Number.isInteger(port) || port < 1 || port > 65_535) throw invalidArgument('invalid port');
-    return dial(port);
+const isPort = (port: number): boolean => Number.isInteger(port) && port >= 1 && port <= 65_535;
+
+/** Reads the values of the parameter `ports`. Throws INVALID_ARGUMENT. */
+export function parsePorts(values: readonly string[]): number[] {
+  const ports = values.flatMap((value) => value.split(',')).map(Number);
+  if (ports.length > 0 && ports.length <= PORTS_MAX && ports.every(isPort)) return ports;
+  throw invalidArgument(`invalid ports: must be 1 to ${PORTS_MAX} port numbers, such as ports=80,443`);
+}
+
+/** The port at index N has channel 2N for its data, and the next for its error. Resolves when all end. */
+export async function serveChannels(connection: Duplex, ports: readonly number[], dial: Dial): Promise<void> {
+  const write = (channel: number, bytes: Uint8Array): Promise<void> =>
+    send(connection, Buffer.concat([Buffer.of(channel), bytes]));
+  // Each channel begins with its port, the low byte first.
+  for (const [channel, port] of ports.flatMap((one) => [one, one]).entries())
+    await write(channel, Buffer.of(port & 0xff, port >> 8));
+  const openings = ports.map((port) => Promise.try(dial, port));
+  const channels = openings.map((opening) => opening.catch(() => null));
+  const outputs = openings.map(async (opening, index) => {
+    try {
+      await forwardOutput(await opening, (bytes) => write(2 * index, bytes));
+    } catch (error) {
+      await write(2 * index + 1, Buffer.from(errorMessage(error))).catch(() => {});
+    }
   });
-  void forwardInput(data, opening);
-  const channel = await opening;
+  const ended = Promise.all(outputs).then(() => connection.end());
+  const closeAll = (): void => channels.forEach((channel) => void channel.then((one) => one?.destroy()));
   try {
-    for await (const frame of channel) if (frame.kind === 'data') await send(data, frame.bytes);
+    for await (const chunk of connection as AsyncIterable<Buffer | string>) {
+      const message = typeof chunk === 'string' ? Buffer.from(chunk) : chunk;
+      const channel = await channels[(message[0] ?? -1) / 2];
+      await channel?.write({ kind: 'data', bytes: message.subarray(1) }).catch(() => {});
+    }
+    // The protocol has no half-close, so a client that only sends closes with its last bytes in flight.
+    for (const channel of channels) (await channel)?.end();
+    using _limit = setTimeout(closeAll, LINGER_MS);
+    await ended;
+  } finally {
+    closeAll();
+  }
+}
+
+async function forwardOutput(
+  channel: TaskChannel,
+  write: (bytes: Uint8Array) => Promise<void>,
+): Promise<void> {
+  try {
+    for await (const frame of channel) if (frame.kind === 'data') await write(frame.bytes);
   } finally {
     channel.destroy();
   }
+}
+
+async function forward(data: Duplex, port: number, dial: Dial): Promise<void> {
+  const opening = Promise.try(() => {
+    if (!isPort(port)) throw invalidArgument('invalid port');
+    return dial(port);
+  });
+  void forwardInput(data, opening);
+  await forwardOutput(await opening, (bytes) => send(data, bytes));
 }
 
 /** Reads to the end whatever becomes of the channel, because unread data would stop the other connections. */
