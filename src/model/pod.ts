@@ -28,6 +28,10 @@ export function containersOf(spec: TaskSpec): readonly ContainerSpec[] {
   return [spec.container, ...podContainers(spec).map(({ container }) => container)];
 }
 
+export function containerNamed(spec: TaskSpec, name: string): ContainerSpec | undefined {
+  return name === '' ? spec.container : podContainers(spec).find((one) => one.name === name)?.container;
+}
+
 export function allMounts(spec: TaskSpec): Mount[] {
   return containersOf(spec).flatMap(({ mounts }) => mounts);
 }
@@ -76,6 +80,8 @@ export interface MemberRun {
   readonly finishedAt?: number;
   readonly exitCode?: number;
   readonly isOutOfMemory?: true;
+  /** Kubernetes' termination message. */
+  readonly message?: string;
 }
 
 /** A container of a task, as its node reports it. */
@@ -94,6 +100,8 @@ export interface MemberStatus {
   readonly delayMs?: number;
   /** The restarts that count against the restart policy. */
   readonly attempts?: number;
+  /** Set once the container has got another image in place. */
+  readonly image?: string;
   /** The current or last run, and the one before it. */
   readonly run?: MemberRun;
   readonly previousRun?: MemberRun;

@@ -101,8 +101,8 @@ export type ChannelPurpose =
       /** Start the command without waiting for it. */
       readonly detach: boolean;
     }
-  /** Attaches to the task's own input and output, without replaying earlier output. */
-  | { readonly kind: 'attach'; readonly stdin: boolean }
+  /** Attaches to a container's own input and output. Only `STDIN_ONCE_LABEL` replays earlier output. */
+  | { readonly kind: 'attach'; readonly stdin: boolean; readonly container?: string }
   /** Sends a file or directory as a tar archive whose top entry is its base name. */
   | { readonly kind: 'copy-out'; readonly path: string }
   /** Unpacks a tar archive into a directory of the task. */

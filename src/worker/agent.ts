@@ -26,7 +26,13 @@ import {
   ROUTING_KINDS,
   routingOf,
 } from './core/assignments.ts';
-import { type LocalTask, runState, type WorkerEffect, type WorkerEvent } from './core/local-task.ts';
+import {
+  type LocalTask,
+  runState,
+  type WorkerEffect,
+  type WorkerEvent,
+  type Observation,
+} from './core/local-task.ts';
 import { acknowledge, forget, isUrgent, nextReport, type StatusQueue, post } from './core/status-queue.ts';
 import { forgottenTasks, initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
 import { concealedEvent, concealedHookFailure } from './core/variables/messages.ts';
@@ -116,8 +122,7 @@ export class Agent {
       platform: () => this.#description?.platform ?? { os: '', architecture: '' },
       assignments: () => this.#assignments.tables,
       localTasks: () => this.#state.tasks.values(),
-      applyProbes: (runtime, taskId, seen) =>
-        this.#ports.apply(taskId, this.#probes.apply(runtime, taskId, seen)),
+      applyProbes: (...args) => this.#checked(...args),
       dispatch: (event) => this.#dispatch(event),
     });
     this.#prepulls = new Prepulls({
@@ -493,13 +498,18 @@ export class Agent {
     this.#link?.reportSoon({ isUrgent: isUrgent(this.#state, taskId, status) });
   }
 
+  #checked(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {
+    const probed = this.#ports.apply(taskId, this.#probes.apply(runtime, taskId, seen));
+    return this.#operations.images.apply(runtime, taskId, probed);
+  }
+
   #watchRuntime(runtime: Runtime): Promise<void> {
     return watchRuntime(runtime, {
       dependencies: this.#dependencies,
       signal: this.#abort.signal,
       state: () => this.#state,
       networks: () => this.#assignments.tables.network,
-      applyProbes: (taskId, seen) => this.#ports.apply(taskId, this.#probes.apply(runtime, taskId, seen)),
+      applyProbes: (taskId, seen) => this.#checked(runtime, taskId, seen),
       dispatch: (event) => this.#dispatch(event),
     });
   }

@@ -48,6 +48,7 @@ import { stopTimeoutMs } from '../model/stack/stop-timeout.ts';
 import { LiveFiles } from './tasks/live-files.ts';
 import { groupVolumes } from './tasks/volume-groups.ts';
 import { containerIdOf, type TaskWithContainer } from '../model/slots/kept-container.ts';
+import { ImageChanges } from './tasks/image-changes.ts';
 
 export interface OperationDependencies {
   readonly runtimes: readonly Runtime[];
@@ -102,6 +103,7 @@ export const operationConcurrencyMax: Readonly<Record<Operation, number>> = {
 /** Runs operations with concurrency limits and timeouts. */
 export class OperationRunner {
   readonly files: LiveFiles;
+  readonly images: ImageChanges;
   readonly #dependencies: OperationDependencies;
   readonly #running = new Map<TaskId, { abort: AbortController; operation: Operation }>();
   readonly #networking = new Map<TaskId, TaskNetworking>();
@@ -114,6 +116,12 @@ export class OperationRunner {
     this.#ports = new NodePorts(dependencies.random, () => dependencies.assignments().task.values());
     this.#stopHooks = new StopHooks(dependencies);
     this.files = new LiveFiles(dependencies);
+    this.images = new ImageChanges({
+      clock: dependencies.clock,
+      taskOf: (taskId) => dependencies.assignments().task.get(taskId),
+      pull: (task, signal) => this.pull(task, signal, () => {}),
+      changed: (taskId) => dependencies.dispatch({ kind: 'changed', taskId }),
+    });
     this.#dependencies = dependencies;
   }
 
@@ -136,6 +144,7 @@ export class OperationRunner {
   /** Call it when the assignment of a task has changed, or has arrived. `before` is the one that the node had. */
   refresh(task: Task, before: Task | null | undefined, signal: AbortSignal): void {
     this.files.refresh(task);
+    if (before) this.images.refresh(task, before);
     if (task.networks.length <= (before?.networks.length ?? Infinity)) return;
     // The pod has joined the ingress network. After a failure, the next listing of tasks links it.
     const work = Promise.try(async () => {
@@ -182,6 +191,7 @@ export class OperationRunner {
         if (operations.includes(operation)) abort.abort(reason);
       }
     };
+    this.images.stop();
     // The next worker process repeats an aborted stop.
     abortAll(['prepare', 'listen', 'stop', 'inspect']);
     using _listener = onAbort(signal, () => abortAll(['create', 'start', 'remove']));
@@ -288,6 +298,10 @@ export class OperationRunner {
           applyProbes(runtime, taskId, null);
           await this.#forContainers(runtime, task, signal, 'revive');
         }
+        if (task?.spec.pod !== undefined)
+          await this.images.beforeStart(taskId, (latest) =>
+            this.#forContainers(runtime, latest, signal, 'changeImage'),
+          );
         await groupVolumes(this.#dependencies, runtime, required(task), signal);
         await this.#ports.start(runtime, required(task), signal);
         break;
@@ -303,6 +317,7 @@ export class OperationRunner {
         await runtime.remove(taskId, signal);
         this.#networking.delete(taskId);
         this.#ports.release(taskId);
+        this.images.forget(taskId);
         this.#stopHooks.forget(taskId);
         return null;
       case 'inspect':
@@ -351,12 +366,13 @@ export class OperationRunner {
     runtime: Runtime,
     task: Task,
     signal: AbortSignal,
-    step: 'create' | 'restoreFiles' | 'revive',
+    step: 'create' | 'changeImage' | 'restoreFiles' | 'revive',
   ): Promise<void> {
     const { nodeAddress, hostname, assignments, platform } = this.#dependencies;
     const data = taskTemplateData(task, { hostname, platform: platform() });
     // A container that exists has its variables.
-    const services = step === 'create' ? discoveredServices(task, assignments()) : [];
+    const services =
+      step === 'create' || step === 'changeImage' ? discoveredServices(task, assignments()) : [];
     const {
       networking: joined,
       mounts = [],

@@ -71,8 +71,10 @@ export interface PodPlace {
   readonly name: string;
   /** For a main container that is not the holder: the paths of the volumes it shares with the holder. */
   readonly sharedPaths?: readonly string[];
-  /** For a container that replaces one that was removed. */
+  /** For a container that replaces one that was removed, or that has another image. */
   readonly history?: RunHistory;
+  /** Where the container writes its termination message. */
+  readonly messagePath?: string;
 }
 
 /** A task's state as reported by its runtime. */
@@ -111,6 +113,12 @@ export interface RuntimeTaskState
   readonly exposedPorts?: readonly string[];
   /** Only for a container of a pod whose shape has `restart`. */
   readonly history?: RunHistory;
+  /** Its image, if it was created for a change in place. */
+  readonly image?: string;
+  /** The worker has stopped it for such a change, so it runs again whatever the pod's policy. */
+  readonly isOutdated?: true;
+  /** Its termination message, once it has exited. */
+  readonly message?: string;
   /** Why the worker stopped its previous run. */
   readonly previousError?: string;
   /** For such a pod: the wall-clock time at which its state changes without an event. */
@@ -134,6 +142,7 @@ export interface Interruption {
   readonly name: string;
   readonly restarts: number;
   readonly reason: string;
+  readonly isOutdated?: true;
 }
 
 /** Files and networking a task gets from the node. */
@@ -198,6 +207,8 @@ export interface Runtime {
   restoreFiles?(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void>;
   /** Prepares one container that has exited for another start. Until then its phase is `created`. */
   revive?(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void>;
+  /** Creates one container of a pod again, if it is down, is to run, and has another image than `task`. */
+  changeImage?(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void>;
   /** Gives the volumes of a task's containers to the groups that their mounts name, unless it has done so. */
   groupVolumes?(taskId: TaskId, members: readonly Task[], signal: AbortSignal): Promise<void>;
   /** Connects a running task to the networks in `names`. Idempotent. */

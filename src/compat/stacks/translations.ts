@@ -21,6 +21,7 @@ import type { ContainerSpec, Probe, Probes, ServiceSpec } from '../../model/spec
 import { ANNOTATIONS_LABEL } from '../../model/workload/rollout.ts';
 import { normalForm } from '../../stacks/plan/equivalent.ts';
 import { mapServiceFiles } from '../../stacks/plan/resolve.ts';
+import { withoutRunLabels } from '../../model/workload/run-labels.ts';
 
 /** A spec that lacks something must never run without it. */
 const isAdded = ({ since, path }: Entry): boolean =>
@@ -55,7 +56,7 @@ export function withoutAdditions(spec: ServiceSpec): ServiceSpec {
     identity && rollout?.strategy === 'on-delete' && mode.kind === 'replicated' && mode.replicas > 0;
   const former = {
     ...spec,
-    task: mapContainers(spec.task, formerContainer),
+    task: mapContainers(withoutRunLabels(spec.task), formerContainer),
     ...(isHeld === true && { identity: { ...identity, partition: mode.replicas } }),
     ...(job?.suspended === true &&
       mode.kind === 'replicated-job' && { mode: { ...mode, totalCompletions: 0 } }),
@@ -112,7 +113,7 @@ function withVariablesExpanded({ expandVariables, ...container }: ContainerSpec)
 
 /** With the contents in place of the names, which differ between versions. */
 function comparable(spec: ServiceSpec, contentOf: ContentOf): ServiceSpec {
-  const task = { ...mapContainers(spec.task, withVariablesExpanded), forceUpdate: 0 };
+  const task = { ...mapContainers(withoutRunLabels(spec.task), withVariablesExpanded), forceUpdate: 0 };
   const plain = normalForm({ ...spec, task, dependsOn: [] });
   return mapServiceFiles(plain, (kind, { name }) => ({ id: '', name: contentOf(kind, name) ?? name }));
 }

@@ -60,7 +60,7 @@ function purposeText(purpose: ChannelPurpose): string {
       return detailOf(isHidden ? `${head}:${program} (arguments hidden)` : `${head}: ${words.join(' ')}`);
     }
     case 'attach':
-      return 'attach';
+      return purpose.container === undefined ? 'attach' : detailOf(`attach to ${purpose.container}`);
     case 'copy-in':
     case 'copy-out':
       return clip(`${purpose.kind}: ${purpose.path}`, AUDIT_TEXT_MAX);

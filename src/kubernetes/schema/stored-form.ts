@@ -7,11 +7,19 @@
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { isObject } from '../../base/is-object.ts';
-import { type KubernetesDocument, listAt, type Members, valueAt } from '../../model/kubernetes/document.ts';
+import {
+  type KubernetesDocument,
+  listAt,
+  type Members,
+  valueAt,
+  membersAt,
+} from '../../model/kubernetes/document.ts';
 import { stepOf } from './field-set.ts';
 import { without, withValue } from './json.ts';
 import { inServedVersion, normalize } from './normalize.ts';
 import { ANY, type Shape, shapeAt, shapeOfKind } from './shapes.ts';
+import { POD_CHANGES } from './updates.ts';
+import { compact } from '../../base/compact.ts';
 
 /** The current count and version are meant as they are seen. */
 const AS_SEEN = [
@@ -83,10 +91,24 @@ export function updatedForm(
   if (deepEqual(contentOf(target), contentOf(served))) return { ...given, metadata: target.metadata };
   // A default that depends on another field is kept when that field changes, so then it must be spelled out.
   const result = createdForm({ after: target, stated: against(stated, inServedVersion(given)) });
+  if (given.kind === 'Pod') return { ...result, spec: changedPodSpec(given['spec'], result['spec']) };
   return TEMPLATES.filter((keys) => deepEqual(valueAt(target, ...keys), valueAt(served, ...keys))).reduce(
     (one, keys) => withValue(one, keys, valueAt(given, ...keys)) as KubernetesDocument,
     result,
   );
+}
+
+/** Takes only what may change: any other default that is spelled out would replace the Pod's task. */
+function changedPodSpec(given: unknown, result: unknown): Members {
+  const taken = (into: unknown, from: unknown, keys: readonly string[]): Members =>
+    compact({ ...membersAt(into), ...Object.fromEntries(keys.map((key) => [key, valueAt(from, key)])) });
+  const lists = ['containers', 'initContainers']
+    .filter((key) => listAt(given, key).length > 0)
+    .map((key): [string, unknown] => [
+      key,
+      listAt(given, key).map((one, at) => taken(one, listAt(result, key)[at], ['image', 'imagePullPolicy'])),
+    ]);
+  return { ...taken(given, result, POD_CHANGES), ...Object.fromEntries(lists) };
 }
 
 function contentOf(document: Members): Members {

@@ -48,9 +48,12 @@ const statefulSet = fixedSpec(
     .replace(/, (?=[^,]*$)/, ' and ')} are forbidden`,
 );
 
+/** What may change in the spec of a Pod, besides its images. */
+export const POD_CHANGES: readonly string[] = ['activeDeadlineSeconds', 'tolerations', 'schedulingGates'];
+
 const pod = fixedSpec(
   (spec) => ({
-    ...without(spec, 'activeDeadlineSeconds', 'tolerations', 'schedulingGates'),
+    ...without(spec, ...POD_CHANGES),
     containers: listAt(spec.containers).map((one) => without(membersAt(one), 'image')),
     initContainers: listAt(spec.initContainers).map((one) => without(membersAt(one), 'image')),
   }),

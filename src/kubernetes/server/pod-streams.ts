@@ -18,7 +18,7 @@ import { accept, negotiate } from '../streams/upgrade.ts';
 import { textAt } from '../views/fields.ts';
 import type { FoundPod } from '../views/pods.ts';
 import type { Call } from './call.ts';
-import type { Reply } from './replies.ts';
+import { type Reply, textReply } from './replies.ts';
 import { countOf, isSet } from './target.ts';
 
 interface Container {
@@ -55,6 +55,19 @@ function statusOf(pod: KubernetesDocument, name: string): unknown {
   return all.find((status) => textAt(status, 'name') === name);
 }
 
+/** Whether it is a container of `kubectl run -i` that has started. */
+function awaitsFirstClient(pod: KubernetesDocument, name: string): boolean {
+  const container = listAt(pod, 'spec', 'containers').find((one) => textAt(one, 'name') === name);
+  return valueAt(container, 'stdinOnce') === true && textAt(pod, 'status', 'phase') !== 'Pending';
+}
+
+/** Since 1.36, `kubectl run` prints the log before it attaches. The attachment has that output too. */
+function precedesAttach({ request: { headers }, query }: Call, { pod, name }: Container): boolean {
+  const minor = Number(/^kubectl[^/]*\/v1\.(\d+)/.exec(headers['user-agent'] ?? '')?.[1]);
+  const isFirstRead = minor >= 36 && headers['kubectl-command'] === 'kubectl run' && !query.has('sinceTime');
+  return isFirstRead && awaitsFirstClient(pod, name) && textAt(pod, 'status', 'phase') === 'Running';
+}
+
 export async function log(call: Call): Promise<Reply> {
   const { query, endpoint, caller, signal } = call;
   const [tail, seconds, limitBytes] = ['tailLines', 'sinceSeconds', 'limitBytes'].map((key) =>
@@ -69,6 +82,7 @@ export async function log(call: Call): Promise<Reply> {
   if (Number.isNaN(sinceMs))
     throw badRequest('invalid sinceTime: must be a time such as 2027-01-31T12:00:00Z');
   const container = await requireContainer(call);
+  if (precedesAttach(call, container)) return textReply('');
   const status = statusOf(container.pod, container.name);
   const title = `container "${container.name}" in pod "${call.target.name}"`;
   const previous = isSet(query, 'previous');
@@ -146,20 +160,23 @@ export async function command(call: Call): Promise<Reply> {
   const stderr = isSet(query, 'stderr') && !tty;
   if (!stdin && !stdout && !stderr) throw badRequest('you must specify at least 1 of stdin, stdout, stderr');
   const handshake = negotiate(upgrade, COMMAND_PROTOCOLS);
-  if (valueAt(statusOf(pod, name), 'state', 'running') === undefined)
+  const isAttach = target.subresource === 'attach';
+  // The node keeps the output of a run that has ended before its client came.
+  const isKept = isAttach && awaitsFirstClient(pod, name);
+  if (!isKept && valueAt(statusOf(pod, name), 'state', 'running') === undefined)
     throw badRequest(`container "${name}" in pod "${target.name}" is not running`);
-  if (target.subresource === 'attach' && member.container !== undefined)
-    throw badRequest(
-      `swarmd attaches only to a pod's first container; use "kubectl logs -f" or "kubectl exec"`,
-    );
-  const purpose: ChannelPurpose =
-    target.subresource === 'attach'
-      ? { kind: 'attach', stdin }
-      : { kind: 'exec', command: query.getAll('command'), env: [], tty, stdin, detach: false, ...member };
+  const purpose: ChannelPurpose = isAttach
+    ? { kind: 'attach', stdin, ...member }
+    : { kind: 'exec', command: query.getAll('command'), env: [], tty, stdin, detach: false, ...member };
   const channel = await openChannel(call, taskId, purpose);
   return {
     serve: async () =>
-      await serveCommand(await accept(handshake), handshake, { stdin, stdout, stderr, tty }, channel),
+      await serveCommand(
+        await accept(handshake),
+        handshake,
+        { stdin, stdout, stderr, tty, isAttach },
+        channel,
+      ),
   };
 }
 

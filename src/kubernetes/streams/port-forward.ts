@@ -71,7 +71,9 @@ export async function serveChannels(connection: Duplex, ports: readonly number[]
   const ended = Promise.all(outputs).then(() => connection.end());
   const closeAll = (): void => channels.forEach((channel) => void channel.then((one) => one?.destroy()));
   try {
-    for await (const chunk of connection as AsyncIterable<Buffer | string>) {
+    for await (const chunk of connection.iterator({ destroyOnReturn: false }) as AsyncIterable<
+      Buffer | string
+    >) {
       const message = typeof chunk === 'string' ? Buffer.from(chunk) : chunk;
       const channel = await channels[(message[0] ?? -1) / 2];
       await channel?.write({ kind: 'data', bytes: message.subarray(1) }).catch(() => {});

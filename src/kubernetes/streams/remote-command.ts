@@ -18,6 +18,8 @@ export interface CommandOptions {
   readonly stdout: boolean;
   readonly stderr: boolean;
   readonly tty: boolean;
+  /** An attachment has no exit code: `kubectl run` would take one for a failure, and print the log again. */
+  readonly isAttach: boolean;
 }
 
 /** Over WebSocket, the first byte of a message is an index of this list. */
@@ -79,7 +81,7 @@ function statusOf(exitCode: number): object {
 /** Resolves with the exit code. */
 async function forwardOutput(channel: TaskChannel, options: CommandOptions, client: Client): Promise<number> {
   for await (const frame of channel) {
-    if (frame.kind === 'exit') return frame.code;
+    if (frame.kind === 'exit') return options.isAttach ? 0 : frame.code;
     if (frame.kind !== 'data' || frame.bytes.length === 0) continue;
     const stream = options.tty ? 'stdout' : (frame.stream ?? 'stdout');
     if (options[stream]) await client.send(stream, frame.bytes);

@@ -1,9 +1,9 @@
 /** The statuses of a pod's containers. A task without `members` says the same of all of them. */
 import { compact } from '../../base/compact.ts';
 import { utcText } from '../../model/cron.ts';
-import { listAt, type Members } from '../../model/kubernetes/document.ts';
+import { listAt, type Members, valueAt } from '../../model/kubernetes/document.ts';
 import type { Task } from '../../model/objects.ts';
-import { type MemberRun, type MemberStatus, podContainers } from '../../model/pod.ts';
+import { type MemberRun, type MemberStatus, podContainers, containerNamed } from '../../model/pod.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { lastExitOf } from '../../model/status/restarts.ts';
 import {
@@ -16,12 +16,14 @@ import {
 import { compareTaskStates, hasEnded, isHeldBack } from '../../model/task-state.ts';
 import { textAt } from './fields.ts';
 import type { Pod } from './pod-set.ts';
+import { actualImage } from '../../model/workload/run-labels.ts';
 
 export interface Containers {
   readonly init: readonly Members[];
   readonly others: readonly Members[];
-  readonly isInitialized: boolean;
-  /** Whether a container other than the init containers has ever started. */
+  /** The names of the init containers for which the others wait. */
+  readonly incomplete: readonly string[];
+  /** Whether all containers other than the init containers have started at least once. */
   readonly hasStarted: boolean;
 }
 
@@ -56,7 +58,8 @@ function memberOfTask(task: Task, name: string, runsToEnd: boolean): MemberStatu
   const common = { name, restarts, isReady: false, ...previous };
   if (status.state === 'rejected' && task.eviction === undefined) return { ...common, state: 'waiting' };
   const run = { startedAt: status.at };
-  const hasRun = status.state === 'running' || status.container !== undefined;
+  // A task that is starting has a container, which has no process until the node has started it.
+  const hasRun = status.state === 'running' || (status.container?.pid ?? 0) > 0;
   if (hasEnded(task) || (runsToEnd && hasRun && compareTaskStates(status.state, 'starting') >= 0)) {
     const isBlamed =
       hasEnded(task) && status.state !== 'complete' && (failedMemberIn(status.error) ?? '') === name;
@@ -73,10 +76,16 @@ function memberOfTask(task: Task, name: string, runsToEnd: boolean): MemberStatu
   return { ...common, state: isCulprit && isHeldBack(task) ? 'backoff' : 'waiting' };
 }
 
-function terminated({ startedAt, finishedAt = startedAt, exitCode = 0, isOutOfMemory }: MemberRun): Members {
+function terminated({
+  startedAt,
+  finishedAt = startedAt,
+  exitCode = 0,
+  isOutOfMemory,
+  message,
+}: MemberRun): Members {
   const reason = isOutOfMemory === true ? 'OOMKilled' : exitCode === 0 ? 'Completed' : 'Error';
   const times = { startedAt: utcText(startedAt), finishedAt: utcText(finishedAt) };
-  return { terminated: { exitCode, reason, ...times } };
+  return { terminated: { exitCode, reason, ...compact({ message }), ...times } };
 }
 
 function stateOf(task: Task, { state, run }: MemberStatus, hasInit: boolean): Members {
@@ -88,6 +97,13 @@ function stateOf(task: Task, { state, run }: MemberStatus, hasInit: boolean): Me
   if (state === 'backoff')
     return { waiting: { reason: 'CrashLoopBackOff', message: 'back-off restarting failed container' } };
   return { waiting: creationProblem(task) ?? { reason: hasInit ? 'PodInitializing' : 'ContainerCreating' } };
+}
+
+/** A node reports the end of a start hook, but that of a startup probe only by the container's readiness. */
+function isPastStartup(container: unknown, { isReady, reached }: MemberStatus): boolean {
+  if (isReady || reached === 'ready') return true;
+  if (valueAt(container, 'startupProbe') !== undefined) return false;
+  return reached === 'probing' || valueAt(container, 'lifecycle', 'postStart') === undefined;
 }
 
 export function containersOfPod(pod: Pod): Containers {
@@ -105,8 +121,9 @@ export function containersOfPod(pod: Pod): Containers {
     const isRunning = member.state === 'running' && !hasEnded(task);
     const last = lastExitOf(member) ?? member.previousRun;
     const id = own === '' ? task.status.container?.containerId : undefined;
-    const { image } =
-      podContainers(task.spec).find((one) => one.name === own)?.container ?? task.spec.container;
+    const image = actualImage(containerNamed(task.spec, own) ?? task.spec.container, member);
+    const hasStarted = member.state !== 'waiting' || member.restarts > 0;
+    const started = isRunning && isPastStartup(container, member);
     const status = compact({
       name,
       state: stateOf(task, member, inits.length > 0),
@@ -114,12 +131,11 @@ export function containersOfPod(pod: Pod): Containers {
       ready: runsToEnd ? isDone : isRunning && (isReady || (member.isReady && isCurrent)),
       restartCount: member.restarts,
       image: image.replace(/(?<=:[\w.-]+)@.*/, ''),
-      imageID: image.includes('@') ? image : '',
-      containerID: id ? `docker://${id}` : undefined,
-      started: isRunning,
+      imageID: hasStarted && image.includes('@') ? image : '',
+      containerID: id && hasStarted ? `docker://${id}` : undefined,
+      started,
     });
-    const hasStarted = member.state !== 'waiting' || member.restarts > 0;
-    return { status, hasStarted, isPassed: runsToEnd ? isDone : isRunning };
+    return { name, status, hasStarted, isPassed: runsToEnd ? isDone : started };
   };
   const init = inits.map((container) => read(container, true));
   const others = listAt(template, 'spec', 'containers').map((container) => read(container, false));
@@ -127,7 +143,7 @@ export function containersOfPod(pod: Pod): Containers {
   return {
     init: init.map(({ status }) => status),
     others: others.map(({ status }) => status),
-    isInitialized: hasStarted || init.every(({ isPassed }) => isPassed),
-    hasStarted,
+    incomplete: init.flatMap(({ name, isPassed }) => (hasStarted || isPassed ? [] : name)),
+    hasStarted: others.every((one) => one.hasStarted),
   };
 }

@@ -11,6 +11,7 @@ import type { Pod } from './pod-set.ts';
 import { podReference, schedulingProblem } from './pods.ts';
 import { derivedView, type Reference, referenceTo, servedDocument, uidOf, type View } from './view.ts';
 import { stallOf } from './workloads.ts';
+import { isImageChangeError } from '../../model/status/texts.ts';
 
 interface Note {
   readonly type: 'Normal' | 'Warning';
@@ -137,7 +138,8 @@ export function podEvents(pod: Pod): View[] {
   if (task.status.state === 'running') note('Normal', 'Started', 'Started the containers');
   const own = task.spec.waitsFor === undefined ? creationProblem(task)?.message : undefined;
   const inherited = task.origin?.kind === 'ended' && !pod.isReady ? task.origin.error : undefined;
-  note('Warning', 'Failed', findCondition(task, 'Failed')?.message ?? own ?? inherited);
+  const unchanged = isImageChangeError(task.status.error) ? task.status.error : undefined;
+  note('Warning', 'Failed', findCondition(task, 'Failed')?.message ?? unchanged ?? own ?? inherited);
   const blocked = findCondition(task, 'Blocked');
   note(
     'Warning',

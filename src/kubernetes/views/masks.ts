@@ -59,6 +59,7 @@ const HEADER_VALUES = ['set', 'add'].map((verb) => `filters.*.requestHeaderModif
 
 const HIDDEN_BY_KIND: Readonly<Record<string, readonly string[]>> = {
   ConfigMap: ['data.*'],
+  Pod: ['containerStatuses', 'initContainerStatuses'].map((list) => `status.${list}.*.*.terminated.message`),
   PersistentVolume: HIDDEN_IN_VOLUME.map((path) => `spec.${path}`),
   StorageClass: ['parameters.*', 'mountOptions.*'],
   HTTPRoute: HEADER_VALUES.flatMap((path) => [`spec.rules.*.${path}`, `spec.rules.*.backendRefs.*.${path}`]),

@@ -19,6 +19,7 @@ import type { StateView } from '../../manager/state/view.ts';
 import { podNameStem } from '../../stacks/formats/kubernetes/names.ts';
 import { type Template, templateAt, templatesOf } from './templates.ts';
 import { servedDocument } from './view.ts';
+import { isUpToDate } from '../../model/task-currency.ts';
 
 export interface Pod {
   readonly name: string;
@@ -38,6 +39,8 @@ export interface Pod {
   readonly isUnknown: boolean;
   /** It has the newest template, and no update will replace it. */
   readonly isUpdated: boolean;
+  /** Only for a stored Pod: its task has got the Pod's last change. */
+  readonly hasLatestSpec: boolean;
 }
 
 /** The last three count active pods. A DaemonSet's pod that waits for its node counts only as misscheduled. */
@@ -168,6 +171,7 @@ export class PodSet {
       state,
       isReady: state === 'active' && readiness === 'ready' && !isCutOff,
       isUnknown: readiness === 'unknown',
+      hasLatestSpec: owner.kind === 'Pod' && isUpToDate(service, task),
       isUpdated: template === newest && !this.#isDirty(task),
     };
   }

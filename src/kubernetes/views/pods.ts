@@ -12,7 +12,7 @@ import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Task } from '../../model/objects.ts';
 import { waitingFor } from '../../model/status/conditions.ts';
 import { pendingCause } from '../../model/status/task-origin.ts';
-import { exceededDeadline, TASK_DEADLINE_ERROR } from '../../model/status/texts.ts';
+import { exceededDeadline, TASK_DEADLINE_ERROR, isImageChangeError } from '../../model/status/texts.ts';
 import { foundNoNode, hasEnded, hasFailed } from '../../model/task-state.ts';
 import { isLost } from '../../manager/planning/orchestrator/node-fit.ts';
 import type { StateView } from '../../manager/state/view.ts';
@@ -32,6 +32,7 @@ import {
   storedView,
   type View,
 } from './view.ts';
+import { outdatedMembers } from '../../model/workload/run-labels.ts';
 
 /** Of the pods of one name, a StatefulSet's next one appears once the last has stopped. */
 const ORDER = { terminating: 1, active: 2, succeeded: 3, failed: 4 } as const;
@@ -170,11 +171,24 @@ function interruption({ task, node, state }: Pod): { reason: string; message: st
   return { reason: 'Terminated', message: 'it was stopped because its node was drained or down' };
 }
 
+function initialized(incomplete: readonly string[], atMs: number): Members {
+  if (incomplete.length === 0) return condition('Initialized', true, atMs);
+  const message = `containers with incomplete status: [${incomplete.join(' ')}]`;
+  return condition('Initialized', false, atMs, 'ContainersNotInitialized', message);
+}
+
+/** Only a stored Pod has generations. Its last one counts once its containers have it. */
+function observedGeneration({ owner, task, hasLatestSpec }: Pod): number | undefined {
+  if (owner.kind !== 'Pod') return undefined;
+  const isApplied = hasLatestSpec && outdatedMembers(task.spec, task.status).length === 0;
+  return owner.generation - (isApplied ? 0 : 1) || undefined;
+}
+
 function statusOf(pod: Pod): Members {
   const { task, node, state, isReady, owner } = pod;
   const { at, error } = task.status;
   const { createdAt } = task.meta;
-  const { init, others, isInitialized, hasStarted } = containersOfPod(pod);
+  const { init, others, incomplete, hasStarted } = containersOfPod(pod);
   const [podIP, hostIP] = [podAddress(pod), node?.status.address];
   const unready = isReady
     ? ''
@@ -188,10 +202,11 @@ function statusOf(pod: Pod): Members {
   const phases = { succeeded: 'Succeeded', failed: 'Failed' };
   return compact({
     phase: state === 'succeeded' || state === 'failed' ? phases[state] : hasStarted ? 'Running' : 'Pending',
-    message: hasEnded(task) ? error || undefined : undefined,
+    observedGeneration: observedGeneration(pod),
+    message: hasEnded(task) || isImageChangeError(error) ? error || undefined : undefined,
     ...interruption(pod),
     conditions: [
-      condition('Initialized', isInitialized, createdAt, isInitialized ? '' : 'ContainersNotInitialized'),
+      initialized(incomplete, createdAt),
       condition('Ready', isReady, at, unready, isReady || unscheduled ? '' : error),
       condition('ContainersReady', isReady, at, unready),
       condition(

@@ -13,6 +13,7 @@ import type { StackChanges, StackView } from '../../model/stack/api.ts';
 import type { TaskView } from '../../model/status/conditions.ts';
 import { type CallerScope, HIDDEN_NAME } from './caller-scope.ts';
 import type { RouteView } from '../../model/routes/api.ts';
+import { mapMessages } from '../../model/status/termination-messages.ts';
 
 export function shownService(scope: CallerScope, service: ServiceView): ServiceView {
   const { conditions, dependencyStatus: status, updateStatus, launch } = service;
@@ -54,7 +55,8 @@ export function shownTask(scope: CallerScope, task: TaskView): TaskView {
         }),
       }
     : task;
-  return scope.seesValues ? shown : { ...shown, spec: maskTaskSpec(task.spec) };
+  if (scope.seesValues) return shown;
+  return { ...shown, spec: maskTaskSpec(task.spec), status: mapMessages(shown.status, () => MASK) };
 }
 
 /** A shared network has its name, kind and addresses, which is enough to attach a service to it. */

@@ -33,6 +33,7 @@ import { endpointSettings, serviceSettings } from '../../model/settings/service.
 import { restartSettings, taskSettings } from '../../model/settings/task.ts';
 import { updateSettings } from '../../model/settings/update.ts';
 import { DEFAULT_BRIDGE } from '../../model/network/predefined-networks.ts';
+import { RUN_LABELS } from '../../model/workload/run-labels.ts';
 
 /** Every container has these, so adding one back after `cap_drop: [ALL]` gains nothing. */
 const DEFAULT_CAPABILITIES = new Set(
@@ -75,7 +76,9 @@ const privilegeRules: Rules<Privileges, null> = {
 
 const containerRules: Rules<ContainerSpec, Annotations> = settingRules(containerSettings, {
   labels: (labels) =>
-    Object.keys(labels).flatMap((key) => when(RESERVED_LABEL.test(key), need('label', key))),
+    Object.keys(labels).flatMap((key) =>
+      when(RESERVED_LABEL.test(key) && !RUN_LABELS.includes(key), need('label', key)),
+    ),
   mounts: (mounts, container, service) => {
     const context = { service, files: filePaths(container) };
     return each(mounts, (mount) => mountNeeds(mount, context));

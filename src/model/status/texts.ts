@@ -414,3 +414,10 @@ const CHECK_OUTPUT = new RegExp(
 export function checkOutputIn(text: string): string {
   return CHECK_OUTPUT.exec(text)?.[1] ?? '';
 }
+
+/** Begins the error of a pod that cannot get a new image, and keeps the old one. */
+export const IMAGE_CHANGE_FAILED = 'cannot change the image';
+
+export function isImageChangeError(error: string): boolean {
+  return error.startsWith(IMAGE_CHANGE_FAILED);
+}

@@ -76,7 +76,7 @@ const taskPurposes = {
     size: size.optional(),
     detach: z.boolean().default(false),
   },
-  attach: { stdin: z.boolean().default(false) },
+  attach: { stdin: z.boolean().default(false), container: nonEmptyText.optional() },
   'copy-out': { path: nonEmptyText },
   'copy-in': { path: nonEmptyText },
   dial: { port: portNumber },

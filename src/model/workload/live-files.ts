@@ -1,9 +1,10 @@
 /** The changes of secrets and configs that replace no task (ADR 121). */
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { ConfigId, SecretId } from '../ids.ts';
-import { containersOf, mapContainers, podContainers } from '../pod.ts';
+import { containerNamed, containersOf, mapContainers } from '../pod.ts';
 import type { ContainerSpec, FileReference, Mount, TaskSpec } from '../spec.ts';
 import { withoutCopies } from '../stack/file-copies.ts';
+import { withoutRunLabels } from './run-labels.ts';
 
 type Reference = FileReference<SecretId | ConfigId>;
 
@@ -42,10 +43,10 @@ const lastingParts = new WeakMap<TaskSpec, TaskSpec>();
 
 /** For comparisons only: the spec without what can change under a task. */
 export function lastingPart(spec: TaskSpec): TaskSpec {
-  if (!outlivesFiles(spec)) return withoutCopies(spec);
+  if (!outlivesFiles(spec)) return withoutRunLabels(withoutCopies(spec));
   return lastingParts.getOrInsertComputed(spec, () => {
     // A task that runs has its files already, and one that waits gets them when they come.
-    const { waitsFor: _missing, ...rest } = withoutCopies(spec);
+    const { waitsFor: _missing, ...rest } = withoutRunLabels(withoutCopies(spec));
     return mapContainers(rest, (container) => {
       const lasts = (one: Reference): boolean => !isLiveFile(container, one) && !isKept(one);
       return {
@@ -133,8 +134,4 @@ export function withKeptFiles(spec: TaskSpec, latest: TaskSpec): TaskSpec {
 
 function keptFiles({ secrets, configs }: ContainerSpec): Pick<ContainerSpec, 'secrets' | 'configs'> {
   return { secrets: secrets.filter(isKept), configs: configs.filter(isKept) };
-}
-
-function containerNamed(spec: TaskSpec, name: string): ContainerSpec | undefined {
-  return name === '' ? spec.container : podContainers(spec).find((one) => one.name === name)?.container;
 }

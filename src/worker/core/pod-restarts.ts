@@ -12,6 +12,7 @@ import type { PodShape, RunHistory, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
 import { hasSucceeded, holderOf, type MemberStates, memberTitle, withSidecarVolumes } from './pod.ts';
 import { PAUSE } from '../../model/workload/member-id.ts';
+import { withMessage } from '../../model/status/termination-messages.ts';
 
 /** The kubelet's back-off. */
 export const RESTART_DELAY_MS = 10_000;
@@ -39,7 +40,7 @@ export function isLasting({ hasPause, restart }: PodShape): boolean {
 /** Whether the container has exited and is to run again. */
 export function isRestarting(shape: PodShape, name: string, state: RuntimeTaskState | undefined): boolean {
   if (state?.phase !== 'exited' || shape.restart === 'whole-task') return false;
-  if (isHelper(shape, name)) return true;
+  if (isHelper(shape, name) || state.isOutdated) return true;
   if (shape.restart === 'never') return false;
   return !hasSucceeded(state) || (shape.restart === 'always' && !isInit(shape, name));
 }
@@ -85,7 +86,7 @@ export function historyAfter(last: MemberStatus | undefined): RunHistory | undef
   if (last === undefined || (last.state === 'waiting' && last.restarts === 0)) return undefined;
   const { state, restarts, exitsInRow: streak = 0, run: previous = last.previousRun } = last;
   const next = state === 'waiting' ? { restarts, beginsAnew: true as const } : { restarts: restarts + 1 };
-  return { ...next, streak, ...(previous && { previous }) };
+  return { ...next, streak, ...(previous && { previous: withMessage(previous, '') }) };
 }
 
 const awaitsTurn = (state: RuntimeTaskState | undefined): boolean =>
@@ -178,8 +179,9 @@ export function memberStatus(shape: PodShape, states: MemberStates, name: string
     isReady,
     restarts,
     ...(exitsInRow > 0 && { exitsInRow }),
-    ...(run && { run }),
+    ...(run && { run: withMessage(run, found?.message) }),
     ...(previous && { previousRun: previous }),
+    ...(found?.image !== undefined && { image: found.image }),
   };
 }
 

@@ -19,6 +19,8 @@ import { memberId, PAUSE } from '../../model/workload/member-id.ts';
 import { withVolumeSettings } from '../../model/workload/volumes.ts';
 import type { PodPlace, PodShape, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
+import { DEFAULT_MESSAGE_PATH, MESSAGE_PATH_LABEL } from '../../model/workload/run-labels.ts';
+import { NAMESPACE_LABEL } from '../../model/network/reach.ts';
 
 /** No registry has this name; the runtime makes the image. */
 export const PAUSE_IMAGE = 'swarmd.invalid/pause:1';
@@ -113,7 +115,10 @@ export function splitPod(task: Task): readonly PodMember[] {
         resources,
       },
     },
-    pod,
+    pod:
+      shape.hasPause && pod.name !== PAUSE && NAMESPACE_LABEL in main.labels
+        ? { ...pod, messagePath: container.labels[MESSAGE_PATH_LABEL] ?? DEFAULT_MESSAGE_PATH }
+        : pod,
   });
   const other = ({ name, container, limits = {} }: PodContainer): PodMember =>
     member({ shape, name }, withSharedMounts(container, main, name === holderOf(shape)), { limits });

@@ -10,6 +10,10 @@ import type { TaskStatus } from '../../model/objects.ts';
 import { announcesVolumes } from '../../model/task-state.ts';
 import type { WorkerState } from './local-task.ts';
 import { updatesSafely } from '../../model/workload/safe-update.ts';
+import { messagesLength } from '../../model/status/termination-messages.ts';
+
+/** A report ends once its termination messages have this many characters. */
+const REPORT_MESSAGES_LENGTH = 100_000;
 
 export type StatusQueue = ReadonlyMap<TaskId, TaskStatus>;
 export type StatusUpdates = StatusReport['updates'];
@@ -48,8 +52,10 @@ export function forget(queue: StatusQueue, taskId: TaskId): StatusQueue {
 /** The next report: the oldest entries, at most `limit`. */
 export function nextReport(queue: StatusQueue, limit: number): StatusUpdates {
   const updates: { taskId: TaskId; status: TaskStatus }[] = [];
+  let messagesLeft = REPORT_MESSAGES_LENGTH;
   for (const [taskId, status] of queue) {
-    if (updates.length >= limit) break;
+    if (updates.length >= limit || messagesLeft <= 0) break;
+    messagesLeft -= messagesLength(status);
     updates.push({ taskId, status });
   }
   return updates;

@@ -45,6 +45,7 @@ import { isFenced } from '../../model/workload/exclusivity.ts';
 import { updatesSafely, mustListen } from '../../model/workload/safe-update.ts';
 import { portProblem } from '../../model/status/port-wait.ts';
 import { lastExitOf } from '../../model/status/restarts.ts';
+import { withPreviousMessages } from '../../model/status/termination-messages.ts';
 
 type Change = Extract<Advance, { kind: 'status' | 'record' }>;
 
@@ -347,7 +348,11 @@ function fail(local: LocalTask, context: StepContext, error: string): Change {
   return withStatus(local, context, state, { message: state, error });
 }
 
-function withFacts({ task }: LocalTask, observed: Observation, state: TaskState): Partial<TaskStatus> {
+function withFacts(
+  { task, status }: LocalTask,
+  observed: Observation,
+  state: TaskState,
+): Partial<TaskStatus> {
   const { container, ports, health, members, startedAtMs, exposedPorts } = observed;
   // Only `compose ps` shows the last two, so they cause no report of their own.
   const isListed = task !== null && traitsOf(task.serviceAnnotations).hasComposeNames;
@@ -357,7 +362,7 @@ function withFacts({ task }: LocalTask, observed: Observation, state: TaskState)
   const healthy = health === 'healthy' || (health === 'starting' && state === 'running');
   return {
     container: keepsName ? container : unnamed,
-    ...(members && { members }),
+    ...(members && { members: withPreviousMessages(members, status.members) }),
     ...(ports.length > 0 ? { ports } : {}),
     ...(health === undefined ? {} : { healthy }),
     ...(isListed && startedAtMs !== undefined && { startedAt: startedAtMs }),

@@ -26,6 +26,7 @@ import type {
   GraceOf,
   Interruption,
   Needs,
+  PodPlace,
   PodShape,
   Runtime,
   RuntimeTaskState,
@@ -36,6 +37,7 @@ import { isLasting, removedMembers } from '../core/pod-restarts.ts';
 import { namespaceOf } from '../core/sharing.ts';
 import { type Containers, onMember } from './pod-members.ts';
 import { noPreviousRun, RestartingPods } from './restarting-pods.ts';
+import { actualImage } from '../../model/workload/run-labels.ts';
 
 /** Time for an engine to notice that a container has exited. */
 const EXIT_NOTICE_MS = 1_000;
@@ -85,9 +87,26 @@ export class PodRuntime implements Runtime {
   /** Creates one container. Those of a pod must come in the order of `splitPod`. */
   async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     if (setup.pod === undefined) return await this.#containers.create(task, setup, signal);
-    const { shape, name, sharedPaths = [] } = setup.pod;
+    const { shape, name } = setup.pod;
     this.#register(shape);
     if (isLasting(shape) && (await this.#isNeedless(shape, name, signal))) return;
+    await this.#createMember(task, { ...setup, pod: setup.pod }, signal);
+  }
+
+  async changeImage(task: Task, { pod, ...setup }: TaskSetup, signal: AbortSignal): Promise<void> {
+    const { container } = task.spec;
+    const state = await this.#containers.inspect(task.id, signal);
+    if (pod === undefined || state === null || actualImage(container, state) === container.image) return;
+    const history = this.#restarting.successorOf(pod.shape, pod.name, state);
+    if (history !== null) await this.#createMember(task, { ...setup, pod: { ...pod, history } }, signal);
+  }
+
+  async #createMember(
+    task: Task,
+    setup: TaskSetup & { readonly pod: PodPlace },
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { shape, name, sharedPaths = [] } = setup.pod;
     using _image = name === PAUSE ? await this.#containers.pauseImage?.use(signal) : undefined;
     // The processes of a pod share its namespace by name, and have no anonymous volumes.
     if (name === holderOf(shape) || this.kind === 'process')
@@ -224,7 +243,7 @@ export class PodRuntime implements Runtime {
   }
 
   async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
-    const id = this.#named(taskId, purpose.kind === 'exec' ? purpose.container : undefined);
+    const id = this.#named(taskId, 'container' in purpose ? purpose.container : undefined);
     return await this.#containers.open(id, purpose, signal);
   }
 

@@ -13,6 +13,7 @@ import {
   dueToBegin,
   dueToBeginAnew,
   dueToRestart,
+  FIRST_RUN,
   isLasting,
   isRestarting,
   nextHistory,
@@ -89,6 +90,14 @@ export class RestartingPods {
         }
       });
     }
+  }
+
+  /** The history of its successor with a new image. Null unless the container waits to run. */
+  successorOf(shape: PodShape, name: string, found: RuntimeTaskState): RunHistory | null {
+    if (found.phase === 'created')
+      return { ...(found.history ?? FIRST_RUN), replaces: found.container.containerId };
+    const state = this.#withReasons(shape, new Map([[name, found]])).get(name);
+    return isRestarting(shape, name, state) ? { ...nextHistory(found), streak: 0 } : null;
   }
 
   /** Whether the pod's state shows why a container did not start: a failed run, or a loss that the pod outlasts. */
@@ -203,10 +212,10 @@ export class RestartingPods {
 
   #withReasons({ taskId }: PodShape, states: MemberStates): MemberStates {
     const result = new Map(states);
-    for (const { name, restarts, reason } of this.#interrupted.get(taskId)?.values() ?? []) {
+    for (const { name, restarts, reason, isOutdated } of this.#interrupted.get(taskId)?.values() ?? []) {
       const state = states.get(name);
       if (state?.phase === 'exited' && restartsOf(state) === restarts)
-        result.set(name, { ...state, error: reason });
+        result.set(name, { ...state, error: reason, ...(isOutdated && { isOutdated }) });
       else if (state !== undefined && restartsOf(state) === restarts + 1)
         result.set(name, { ...state, previousError: reason });
     }

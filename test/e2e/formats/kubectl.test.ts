@@ -10,7 +10,7 @@ import { after, before, test } from 'node:test';
 import { waitFor } from '../../support/wait.ts';
 import { BUSYBOX_IMAGE } from '../lib/images.ts';
 import { type OneHost, startOneHost } from '../lib/one-host.ts';
-import { podSpec, workload } from '../../support/fixtures/kubernetes.ts';
+import { object, podSpec, workload } from '../../support/fixtures/kubernetes.ts';
 
 const CHART = join(import.meta.dirname, 'chart');
 let one: OneHost;
@@ -129,5 +129,41 @@ test("a deleted claim's data is kept under another name, and its replica starts 
   await waitFor('an empty volume', () => run('kubectl', 'exec', 'db-0', '--', 'mkdir', '-v', '/data/rows'));
   await waitFor('the kept data', async () =>
     (await one.daemon.run('volume', 'ls')).includes('shop_data-db-0.kept-'),
+  );
+});
+
+test('a piped run ends with its input, and has all its output once, its exit code and its message', async () => {
+  const script = 'printf early-; cat; echo why >/dev/termination-log; exit 3';
+  const flags = ['-qi', '--rm', '--restart=Never', '--image', BUSYBOX_IMAGE, '--command'];
+  const argv = ['kubectl', 'run', 'piped', ...flags, '--', 'sh', '-c', script];
+  const { code, stdout, stderr } = await one.host.exec(argv, { env, input: 'in', timeoutMs: 60_000 });
+  assert.deepEqual([code, stdout, stderr], [3, 'early-in', 'pod shop/piped terminated (Error)\nwhy\n']);
+});
+
+test("a new image keeps a bare Pod's emptyDir, and the end of the log can be its message", async () => {
+  const container = {
+    image: BUSYBOX_IMAGE,
+    command: ['sh', '-c', 'echo last words; sleep 900'],
+    terminationMessagePolicy: 'FallbackToLogsOnError',
+    volumeMounts: [{ name: 'data', mountPath: '/data' }],
+  };
+  const spec = podSpec(container, {
+    terminationGracePeriodSeconds: 0,
+    volumes: [{ name: 'data', emptyDir: {} }],
+  });
+  await one.host.run(['kubectl', 'apply', '-f', '-'], {
+    env,
+    input: JSON.stringify(object('Pod', 'bare', { spec })),
+  });
+  const until = (goal: string) =>
+    run('kubectl', 'wait', 'pod/bare', `--for=jsonpath=${goal}`, '--timeout=50s');
+  await until('{.status.phase}=Running');
+  await run('kubectl', 'exec', 'bare', '--', 'touch', '/data/kept');
+  await run('kubectl', 'set', 'image', 'pod/bare', `*=docker.io/${BUSYBOX_IMAGE}`);
+  await until('{.status.observedGeneration}=2');
+  assert.equal(await run('kubectl', 'exec', 'bare', '--', 'ls', '/data'), 'kept\n');
+  assert.equal(
+    await run('kubectl', 'get', 'pod/bare', '-o', 'jsonpath={..lastState.terminated.message}'),
+    'last words\n',
   );
 });

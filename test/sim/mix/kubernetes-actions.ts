@@ -134,11 +134,25 @@ async function deleteClaim(ledger: Ledger, call: Call, caller?: Caller): Promise
   await removeTask(ledger, call, `${NAMESPACE}_db`, caller);
 }
 
+/** `kubectl set image` of a bare Pod, which changes its task in place. */
+async function setImage(ledger: Ledger, call: Call, caller?: Caller): Promise<void> {
+  const write = { kind: 'Pod', namespace: NAMESPACE, name: 'bare', dryRun: false };
+  for (const image of ['app:1', 'app:2']) {
+    const spec = podSpec({ image, command: ['run'] }, { terminationGracePeriodSeconds: 3 });
+    const document = object(write.kind, write.name, { spec }) as KubernetesDocument;
+    const stored = ledger.store?.get('kubernetesObject', `${NAMESPACE}/${NAMESPACE}/Pod/${write.name}`);
+    await call('kubernetes.write', { ...write, verb: stored ? 'update' : 'create', document }, caller);
+    await ledger.world.time.sleep(3_000, null, 'client');
+  }
+  ledger.count('action.object.setImage');
+}
+
 export async function changeObject(ledger: Ledger, call: Call): Promise<void> {
   const { dice } = ledger.world;
   if (dice.chance(150)) return changeReach(ledger, call, NAMESPACE);
   if (dice.chance(30)) return stallRollout(ledger, call);
   const caller = dice.chance(300) ? DEPLOYER : undefined;
+  if (dice.chance(60)) return setImage(ledger, call, caller);
   if (dice.chance(250)) return deployFiles(ledger, call, caller);
   if (ledger.store && claimOfVolume(ledger.store, `${NAMESPACE}_data-db-0`) && dice.chance(200))
     return deleteClaim(ledger, call, caller);

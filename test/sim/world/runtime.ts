@@ -322,7 +322,10 @@ export class Engine {
     await this.fake.create(member, setup, signal);
     if (this.fake.starts(member.id) > 0) return;
     const { pod } = setup;
-    const mayRestart = this.#containers.get(member.id)?.mayRestart === true;
+    const before = this.#containers.get(member.id);
+    const hasNewImage =
+      before !== undefined && before.member.spec.container.image !== member.spec.container.image;
+    const mayRestart = before?.mayRestart === true || hasNewImage;
     const container = { taskId: pod?.shape.taskId ?? member.id, member, pod, isHealthy: false, mayRestart };
     this.#containers.set(member.id, container);
     for (const { source, volume } of namedVolumes(container)) {

@@ -30,6 +30,7 @@ import type {
   TaskPurpose,
   TaskSetup,
 } from '../../../src/worker/types.ts';
+import { FIRST_IMAGE_LABEL } from '../../../src/model/workload/run-labels.ts';
 
 export type FakeCall =
   | 'prepare'
@@ -182,7 +183,7 @@ export class FakeRuntime implements Runtime {
 
   async create(task: TaskWithContainer, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     await this.#enter('create', task.id, signal);
-    if (this.#tasks.has(task.id)) return;
+    if (this.#tasks.has(task.id) && setup.pod?.history?.replaces === undefined) return;
     // Of a pod, it takes over only the member that the managers name.
     const kept =
       task.inherits &&
@@ -379,6 +380,7 @@ function stateOf(taskId: TaskId, held: FakeTask): RuntimeTaskState {
     error,
     ...(held.starts === 0 && held.containerId !== `fake-${taskId}` && { isInherited: true }),
     ...held.run,
+    ...(FIRST_IMAGE_LABEL in held.task.spec.container.labels && { image: held.task.spec.container.image }),
     ...(health === undefined || phase !== 'running' ? {} : { health }),
   };
 }

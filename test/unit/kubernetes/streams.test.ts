@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { validateHeaderValue } from 'node:http';
-import { type Duplex, duplexPair } from 'node:stream';
+import { type Duplex, duplexPair, PassThrough } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { constants, deflateSync } from 'node:zlib';
@@ -12,6 +12,9 @@ import { logText } from '../../../src/kubernetes/streams/logs.ts';
 import { serveSpdy, type SpdyStream } from '../../../src/kubernetes/streams/spdy.ts';
 import { DICTIONARY } from '../../../src/kubernetes/streams/spdy-headers.ts';
 import type { ServiceLogBatch } from '../../../src/model/api.ts';
+import { parsePorts, serveChannels } from '../../../src/kubernetes/streams/port-forward.ts';
+import { FrameChannel } from '../../../src/worker/runtime/frame-channel.ts';
+import type { ChannelFrame } from '../../../src/model/task-io.ts';
 
 const hex = (digits: string): Buffer => Buffer.from(digits.replaceAll(' ', ''), 'hex');
 
@@ -115,4 +118,24 @@ test('a warning stays one quoted line of UTF-8, and many are counted', () => {
     warningHeaders(Array.from({ length: 40 }, (_, i) => `w${i}`)).at(-1),
     '299 - "and 10 more warnings"',
   );
+});
+
+test('each port has a channel for data and one for its error, and both begin with the port', async () => {
+  for (const bad of [[], [''], ['0'], ['80,http'], ['65536'], Array<string>(129).fill('80')])
+    assert.throws(() => parsePorts(bad), { code: 'INVALID_ARGUMENT' });
+  const [client, server] = duplexPair({ objectMode: true });
+  const echo = new PassThrough({ objectMode: true });
+  const served = serveChannels(server, parsePorts(['81,443']), async (port) => {
+    if (port === 81) throw new Error('no');
+    return new FrameChannel({
+      frames: () => echo as AsyncIterable<ChannelFrame>,
+      write: async (frame) => void echo.write(frame),
+      end: () => echo.end(),
+      release() {},
+    });
+  });
+  for (const message of ['00 aa', '03 bb', 'fe cc', '02 dd']) client.write(hex(message));
+  const received = (await client.end().toArray()) as Buffer[];
+  assert.deepEqual(received, ['00 5100', '01 5100', '02 bb01', '03 bb01', '01 6e6f', '02 dd'].map(hex));
+  await served;
 });

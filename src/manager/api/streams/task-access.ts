@@ -150,7 +150,7 @@ export class TaskAccess {
     const requestLink = async (isNew: boolean) => {
       const { taskId, nodeId } = await this.#link({ ref, isNew, caller }, signal);
       const task = stateMachine.store.get('task', taskId);
-      if (purpose.kind === 'exec' && purpose.container !== undefined && task !== undefined)
+      if ('container' in purpose && purpose.container !== undefined && task !== undefined)
         requireContainer([task], ref, purpose.container);
       if (recorded !== taskId) await record(taskId, task);
       recorded = taskId;

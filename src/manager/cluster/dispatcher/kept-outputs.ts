@@ -1,5 +1,5 @@
 /**
- * Decides which outputs of failed tasks go into the log, and masks them (ADR 106).
+ * Decides which outputs of failed tasks go into the log, and masks them and termination messages (ADR 106).
  * Invariants: an output that cannot be masked is dropped. The first failure after a quiet window always keeps its output.
  */
 import { stripVTControlCharacters } from 'node:util';
@@ -16,6 +16,7 @@ import { secretsOf } from '../../access/task-secrets.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import type { TaskReport } from './requests.ts';
+import { mapMessages, messagesLength } from '../../../model/status/termination-messages.ts';
 
 export class KeptOutputs {
   readonly #view: StateView;
@@ -30,18 +31,28 @@ export class KeptOutputs {
   }
 
   /** The report as it may be proposed. Never rejects. */
-  async admit({ output, ...report }: TaskReport): Promise<TaskReport> {
-    const task = this.#view.get('task', report.id);
+  async admit({ output, ...given }: TaskReport): Promise<TaskReport> {
+    const task = this.#view.get('task', given.id);
+    const report = messagesLength(given.status) === 0 ? given : await this.#withMaskedMessages(given, task);
     if (output === undefined || task === undefined || hasEnded(task)) return report;
     if (report.status.state !== 'failed' && newlyExited(task.status, report.status).length === 0)
       return report;
     if (clusterLevel(this.#view) < LEVEL_0_3 || !this.#hasRoom(task, report)) return report;
-    const secrets = await secretsOf(this.#view, task.id).catch(() => null);
-    if (secrets === null) return report;
-    const masker = new LogMasker([...secrets, specCredentials(task.spec)], stripVTControlCharacters);
-    const masked = masker.push(output.map((line) => ({ stream: 'stdout', atMs: 0, line })));
-    const lines = outputTail(masked.map(({ line }) => line));
+    const lines = outputTail((await this.#maskOf(task))(output));
     return lines.length === 0 ? report : { ...report, output: lines };
+  }
+
+  async #withMaskedMessages(report: TaskReport, task: Task | undefined): Promise<TaskReport> {
+    const mask = await this.#maskOf(task);
+    return { ...report, status: mapMessages(report.status, (text) => mask(text.split('\n')).join('\n')) };
+  }
+
+  async #maskOf(task: Task | undefined): Promise<(lines: readonly string[]) => string[]> {
+    const secrets = task && (await secretsOf(this.#view, task.id).catch(() => undefined));
+    if (task === undefined || secrets === undefined) return () => [];
+    const masker = new LogMasker([...secrets, specCredentials(task.spec)], stripVTControlCharacters);
+    return (lines) =>
+      masker.push(lines.map((line) => ({ stream: 'stdout', atMs: 0, line }))).map(({ line }) => line);
   }
 
   #hasRoom({ id, serviceId, specVersion }: Task, { status }: TaskReport): boolean {

@@ -33,6 +33,7 @@ import { storedStatus } from '../../../model/status/texts.ts';
 import { SLOWNESS_KINDS } from '../../../model/status/slowness.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { IMAGE_VOLUMES_MAX } from '../../../model/volumes/hidden-paths.ts';
+import { mapMessages, MESSAGE_BYTES_MAX } from '../../../model/status/termination-messages.ts';
 
 /** Characters kept of a status message or error; the task's logs have the rest. */
 const STATUS_TEXT_MAX = 1_024;
@@ -186,6 +187,7 @@ const memberRun = openObject<MemberRun>({
   finishedAt: ifValid(z.number()),
   exitCode: ifValid(z.int()),
   isOutOfMemory: ifValid(z.literal(true)),
+  message: ifValid(truncated(MESSAGE_BYTES_MAX)),
 }).overwrite(compact);
 
 const memberStatus = openObject<MemberStatus>({
@@ -199,6 +201,7 @@ const memberStatus = openObject<MemberStatus>({
   attempts: ifValid(z.int()),
   run: ifValid(memberRun),
   previousRun: ifValid(memberRun),
+  image: ifValid(truncated(STATUS_TEXT_MAX)),
 }).overwrite(compact);
 
 const status = openObject<Omit<TaskStatus, 'nominatedNodeId'>>({
@@ -259,7 +262,7 @@ export function parseSessionRequest(params: unknown): SessionRequest {
 /** The status without what a cluster of that feature level does not store. */
 export function statusAtLevel(reported: TaskStatus, level: number): TaskStatus {
   if (level >= LEVEL_0_4) return reported;
-  const { startedAt: _at, exposedPorts: _ports, ...known } = reported;
+  const { startedAt: _at, exposedPorts: _ports, ...known } = mapMessages(reported, () => '');
   if (known.container === undefined) return known;
   // The host name and the image's volumes stay: the managers need them as soon as the level rises, and may
   // get no further report.

@@ -65,6 +65,7 @@ import {
 } from './requests.ts';
 import { requirePeer } from '../../access/peers.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
+import { messagesLength } from '../../../model/status/termination-messages.ts';
 
 export interface DispatcherDependencies {
   readonly store: Store;
@@ -410,7 +411,9 @@ export class DispatcherServer {
         status: cleanStatus(store, task, statusAtLevel(report.status, clusterLevel(store))),
       };
     });
-    const hasOutput = actions.some(({ output }) => output !== undefined);
+    const hasOutput = actions.some(
+      ({ output, status }) => output !== undefined || messagesLength(status) > 0,
+    );
     const admitted = hasOutput ? await Promise.all(actions.map((one) => this.#outputs.admit(one))) : actions;
     if (admitted.length > 0) await this.#reports.commit(admitted);
     return statusResponse(store, reports);

@@ -38,6 +38,7 @@ import { planFormerAddresses } from '../allocator/former-addresses.ts';
 import { planAdoptedKeys } from '../update/adopted-keys.ts';
 import { planEntrances } from '../update/entrances.ts';
 import { planDirectories } from '../volumes/directories.ts';
+import { planPodUpdates } from '../update/pod-updates.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -64,6 +65,7 @@ const place: Planner = (view, context) => {
 export const planners: readonly NamedPlanner[] = [
   // Before all that ask whether a task is up to date.
   { name: 'adopted-keys', plan: planAdoptedKeys },
+  { name: 'pod-updates', plan: planPodUpdates },
   // Before any task gets a successor.
   { name: 'former-hostnames', plan: planFormerHostnames },
   // Before all that ask whether a task is up.

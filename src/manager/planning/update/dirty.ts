@@ -22,6 +22,7 @@ import { lastingPart } from '../../../model/workload/live-files.ts';
 import { isSpared, updatePolicy } from '../../../model/workload/update-policy.ts';
 import { missesNewFiles } from './live-files.ts';
 import { isMoveUndone } from '../../state/anonymous-records.ts';
+import { specInPlace } from './pod-updates.ts';
 
 type SpecDifference = 'none' | 'placement' | 'more';
 
@@ -69,7 +70,7 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
     const hasPorts = reachesRoutedPorts(task.endpointSpec ?? service.spec.endpoint, routed);
     if (!hasPorts && !keepsForNewPorts(view, task)) return true;
     if (missesNewFiles(view, taskSpecOf(service.spec), task)) return true;
-    const difference = specDifference(task.spec, taskSpecOf(service.spec));
+    const difference = specDifference(specInPlace(view, service, task), taskSpecOf(service.spec));
     if (difference !== 'placement') return difference === 'more';
     const node = task.nodeId === '' ? undefined : view.get('node', task.nodeId);
     if (node !== undefined) return !fits(node) || isMoveUndone(view, service, task);

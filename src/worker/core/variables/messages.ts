@@ -8,6 +8,7 @@ import type { TaskSpec } from '../../../model/spec.ts';
 import { indexValues, MASK, withoutValues } from '../../../model/access/value-search.ts';
 import type { AssignmentTables } from '../assignments.ts';
 import type { Observation, WorkerEvent, WorkerState } from '../local-task.ts';
+import { mapMessages } from '../../../model/status/termination-messages.ts';
 
 function concealedText(
   text: string,
@@ -52,15 +53,17 @@ export function concealedEvent(
 ): WorkerEvent {
   const conceal = (taskId: TaskId, text: string): string =>
     concealedText(text, text === '' ? undefined : tasks.get(taskId)?.task?.spec, tables);
-  const observation = (seen: Observation): Observation => {
+  // The separator marks all of it as a quotation.
+  const quoted = (taskId: TaskId, text: string): string => conceal(taskId, `: ${text}`).replace(/^: /, '');
+  const observation = (found: Observation): Observation => {
+    const seen = mapMessages(found, (message) => quoted(found.taskId, message));
     const { taskId, error, reason, checkOutput } = seen;
     if (error === '' && reason === undefined && checkOutput === undefined) return seen;
     return {
       ...seen,
       error: conceal(taskId, error),
       ...(reason && { reason: conceal(taskId, reason) }),
-      // The separator marks all of it as a quotation.
-      ...(checkOutput && { checkOutput: conceal(taskId, `: ${checkOutput}`).replace(/^: /, '') }),
+      ...(checkOutput && { checkOutput: quoted(taskId, checkOutput) }),
     };
   };
   if (event.kind === 'listed') return { ...event, tasks: event.tasks.map(observation) };

@@ -28,6 +28,10 @@ import { FrameChannel, unexpectedFrame, writeBytes } from '../frame-channel.ts';
 import { sendSignal } from '../process/shim.ts';
 import { signalName } from '../signal-name.ts';
 import type { TaskAddress, TaskPurpose } from '../../types.ts';
+import { EarlyOutputs } from './early-output.ts';
+import { STDIN_ONCE_LABEL } from '../../../model/workload/run-labels.ts';
+import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
+import { RUN_LABEL } from './runs.ts';
 
 type Purpose<K extends ChannelPurpose['kind']> = Extract<ChannelPurpose, { readonly kind: K }>;
 
@@ -49,10 +53,27 @@ export function awaitsClient({ Config, State }: Dockerode.ContainerInspectInfo):
 export class DockerChannels {
   readonly #engine: DockerEngine;
   readonly #clock: Clock;
+  readonly #early: EarlyOutputs;
 
   constructor(engine: DockerEngine, clock: Clock) {
     this.#engine = engine;
     this.#clock = clock;
+    this.#early = new EarlyOutputs(clock);
+  }
+
+  /** Attaches to a container whose first client is to get all of its output. */
+  async beforeStart(
+    { Id, Config, State }: Dockerode.ContainerInspectInfo,
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (!Config.StdinOnce || !(STDIN_ONCE_LABEL in Config.Labels) || State.Status !== 'created') return;
+    // Without a terminal, the engine ends the container's input with the first connection that has it.
+    const socket = await this.#attachTo(Id, { stdin: Config.Tty, output: true }, signal);
+    this.#early.keep(Config.Labels[TASK_LABEL] ?? '', Id, socket);
+  }
+
+  close(): void {
+    this.#early.close();
   }
 
   /** `onAbandoned` is called before a one-off is stopped for the loss of its client. */
@@ -139,10 +160,18 @@ export class DockerChannels {
         'the task has no input to attach to: its service does not keep it open; attach without it',
       );
     }
-    const path = `/containers/${info.Id}`;
-    const query = { stream: true, stdout: true, stderr: true, stdin };
-    // Without a body, the request would not be flushed until the first input.
-    const socket = await this.#hijack(`${path}/attach`, query, { stream: true }, signal);
+    const early = this.#early.take(info.Config.Labels?.[TASK_LABEL] ?? '');
+    const id = early?.containerId ?? info.Id;
+    const path = `/containers/${id}`;
+    const socket = early?.socket ?? (await this.#attachTo(id, { stdin, output: true }, signal));
+    let input = early === undefined || stdin ? socket : null;
+    try {
+      if (early === undefined) await this.#requireRunning(info, signal);
+      else if (stdin && !tty) input = await this.#attachTo(id, { stdin, output: false }, signal);
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    }
     const controls: SocketControls = {
       exitCode: async () => {
         const { State } = await this.#get<Dockerode.ContainerInspectInfo>(`${path}/json`);
@@ -157,7 +186,26 @@ export class DockerChannels {
       socket,
       tty,
       awaitsClient(info) ? this.#ownerControls(path, controls, onAbandoned) : controls,
+      { input, output: early?.output ?? socket },
     );
+  }
+
+  async #attachTo(
+    id: string,
+    { stdin, output }: { readonly stdin: boolean; readonly output: boolean },
+    signal: AbortSignal,
+  ): Promise<Duplex> {
+    const query = { stream: true, stdout: output, stderr: output, stdin };
+    // Without a body, the request would not be flushed until the first input.
+    const socket = await this.#hijack(`/containers/${id}/attach`, query, { stream: true }, signal);
+    return socket.on('error', () => {});
+  }
+
+  /** The engine lets a client wait for the next start of a container that has exited. A pod's has none. */
+  async #requireRunning({ Id, Config }: Dockerode.ContainerInspectInfo, signal: AbortSignal): Promise<void> {
+    if (Config.Labels?.[RUN_LABEL] === undefined || isOneOff({ labels: Config.Labels })) return;
+    const now = await this.#get<Dockerode.ContainerInspectInfo>(`/containers/${Id}/json`, signal);
+    if (now.State.Status === 'exited') throw execRefusal(now, undefined);
   }
 
   /** The owner of a one-off always learns how it ended, and stops it by leaving. */
@@ -340,27 +388,38 @@ interface SocketControls {
   abandon(): void;
 }
 
+interface SocketEnds {
+  readonly input: Duplex | null;
+  readonly output: AsyncIterable<Buffer>;
+}
+
 /** A channel over a hijacked engine connection. */
-function socketChannel(socket: Duplex, tty: boolean, controls: SocketControls): TaskChannel {
+function socketChannel(
+  socket: Duplex,
+  tty: boolean,
+  controls: SocketControls,
+  { input, output }: SocketEnds = { input: socket, output: socket },
+): TaskChannel {
   let detached = false;
   socket.on('error', () => {});
   return new FrameChannel({
     frames: async function* (): AsyncGenerator<ChannelFrame> {
-      yield* tty ? terminalFrames(socket) : outputFrames(socket);
+      yield* tty ? terminalFrames(output) : outputFrames(output);
       const code = await controls.exitCode();
       if (code !== null) yield { kind: 'exit', code };
     },
     write: async (frame) => {
       if (frame.kind === 'data') {
-        if (socket.writable) await writeBytes(socket, frame.bytes).catch(() => {});
+        if (input?.writable) await writeBytes(input, frame.bytes).catch(() => {});
       } else if (frame.kind === 'resize') await controls.resize(frame.size);
       else if (frame.kind === 'signal') await controls.kill(signalName(frame.name));
       else if (frame.kind === 'detach') detached = true;
       else throw unexpectedFrame(frame, 'a container');
     },
-    end: () => socket.end(),
+    end: () => input?.end(),
     release: (finished) => {
       socket.destroy();
+      input?.destroy();
       if (!finished && !detached) controls.abandon();
     },
   });

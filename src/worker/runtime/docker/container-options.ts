@@ -24,7 +24,7 @@ import { taskName } from '../../../model/task-template.ts';
 import { type ArchiveFile, configPath, secretPath } from './files.ts';
 import { mountSettings, shortBind, shortTmpfs } from './mounts.ts';
 import { resolvConfFiles } from './resolv-conf.ts';
-import { RUN_LABEL } from './runs.ts';
+import { RUN_LABEL, IMAGE_LABEL } from './runs.ts';
 import { isolationSettings } from './security.ts';
 import { withDirectories } from './storage/directories.ts';
 import { CONCEALED_LABEL } from '../../../model/variables/concealed.ts';
@@ -37,6 +37,7 @@ import { INGRESS_ENGINE_PREFIX } from '../../../model/network/engine-names.ts';
 import { exposedPorts } from '../../../model/network/expose.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
+import { FIRST_IMAGE_LABEL, STDIN_ONCE_LABEL } from '../../../model/workload/run-labels.ts';
 
 /** Labels that identify swarmd's containers. */
 export const CLUSTER_LABEL = 'swarmd.cluster';
@@ -102,6 +103,7 @@ export function containerCreateOptions(
       ...containerLabels(whole, identity, pod?.name === PAUSE),
       ...podLabels,
       ...(pod?.shape.hasPause && { [RUN_LABEL]: pod.history ? JSON.stringify(pod.history) : '' }),
+      ...(FIRST_IMAGE_LABEL in container.labels && { [IMAGE_LABEL]: container.image }),
       ...origin,
       ...(hasClient && { [ONE_OFF_LABEL]: '' }),
       ...setupLabels(setup),
@@ -116,7 +118,7 @@ export function containerCreateOptions(
     ...(container.dir === undefined ? {} : { WorkingDir: container.dir }),
     ...(container.tty === undefined ? {} : { Tty: container.tty }),
     ...(container.openStdin === undefined ? {} : { OpenStdin: container.openStdin }),
-    ...(hasClient ? { StdinOnce: true } : {}),
+    ...(hasClient || STDIN_ONCE_LABEL in container.labels ? { StdinOnce: true } : {}),
     ...(container.stopSignal === undefined ? {} : { StopSignal: container.stopSignal }),
     ...(container.healthCheck === undefined ? {} : { Healthcheck: healthConfig(container.healthCheck) }),
     HostConfig: {
@@ -130,7 +132,12 @@ export function containerCreateOptions(
       : { NetworkingConfig: { EndpointsConfig: { [first.network]: first.endpoint } } }),
   };
   const name = pod === undefined || pod.name === '' ? taskName(task) : `${taskName(whole)}_${pod.name}`;
-  return { name: pod?.history ? `${name}.${pod.history.restarts}` : name, body, furtherNetworks, files };
+  return {
+    name: pod?.history?.restarts ? `${name}.${pod.history.restarts}` : name,
+    body,
+    furtherNetworks,
+    files,
+  };
 }
 
 /** Scripts find a service's containers by its name, and do not mean a pause container. */

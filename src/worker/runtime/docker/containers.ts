@@ -180,6 +180,12 @@ export class DockerContainers {
     return (await this.create({ name, body, furtherNetworks: [], files: [] }, name, signal)).id;
   }
 
+  /** Removes the task's containers except that of the run that followed so many restarts. */
+  async keepRun(taskId: TaskId, restarts: number, signal: AbortSignal): Promise<void> {
+    for (const { Id, Labels } of await this.#runs(taskId, signal))
+      if (historyOf(Labels).restarts !== restarts) await this.delete(Id, signal);
+  }
+
   /** A task's containers, that of the last run first. */
   async #runs(taskId: TaskId, signal: AbortSignal): Promise<Dockerode.ContainerInfo[]> {
     const created = await this.createdBy(taskId, signal);

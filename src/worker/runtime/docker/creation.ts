@@ -38,6 +38,7 @@ import type { DockerFence } from './fence.ts';
 import type { HostsFiles, WithHosts } from './hosts-files.ts';
 import type { ContainerIndex } from './container-index.ts';
 import { NOTE_LABEL, type TaskNotes } from './task-notes.ts';
+import type { TerminationLogs } from './termination-logs.ts';
 
 export interface CreationParts {
   readonly options: { readonly nodeId: string; readonly clusterId: string; readonly dataDir?: string };
@@ -51,6 +52,7 @@ export interface CreationParts {
   readonly garbage: GarbageCollector | null;
   readonly files: DockerTaskFiles;
   readonly hosts: HostsFiles;
+  readonly terminationLogs: TerminationLogs;
   readonly volumes: DockerVolumes;
   readonly storage: TaskStorage;
   readonly downloads: ContainerDownloads;
@@ -86,7 +88,10 @@ export class ContainerCreation {
 
   async #create(task: TaskWithContainer, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     this.#requireVersion(task);
-    const found = await this.#parts.containers.find(task.id, signal);
+    const last = await this.#parts.containers.find(task.id, signal);
+    const { history } = setup.pod ?? {};
+    const isOutdated = last !== null && last.id === history?.replaces;
+    const found = isOutdated ? null : last;
     if (found?.partial === false && found.creator === task.id) return;
     if (found?.partial === true) await this.#parts.containers.delete(found.id, signal);
     const kept = await findKept(this.#parts.containers, task, setup, signal);
@@ -100,6 +105,7 @@ export class ContainerCreation {
       this.#parts.fence.beforeStart(holder, await this.#parts.index.required(holder, signal));
     }
     const { storage, hosts, warnings } = await this.#plan(...asFirstTask(task, setup, kept.joins), signal);
+    if (isOutdated) await this.#parts.containers.keepRun(task.id, history.restarts - 1, signal);
     const name = kept.joins === undefined ? hosts.plan.name : inheritedName(task, setup.pod);
     const plan = this.#parts.fence.withPermit(
       task.id,
@@ -118,8 +124,9 @@ export class ContainerCreation {
       // The engine warns of limits that the host cannot enforce; show them in the task's status.
       this.#parts.notes.add(task.id, created.warnings);
     } catch (error) {
-      const isUnseen =
-        this.#parts.apiMounts?.disableAfter(error) === true || this.#parts.hosts.disableAfter(error);
+      const isUnseen = [this.#parts.apiMounts, this.#parts.hosts, this.#parts.terminationLogs].some((one) =>
+        one?.disableAfter(error),
+      );
       if (!isUnseen && !this.#parts.fence.disableAfter(task.id, error)) throw error;
       return await this.#create(task, setup, signal);
     }
@@ -173,8 +180,11 @@ export class ContainerCreation {
       helperName: bare.name + PARTIAL,
       signal,
     });
-    const hosts = await this.#parts.hosts.mount(task.id, mounted, setup.networking);
-    return { storage, hosts, warnings };
+    const whole = await this.#parts.terminationLogs.mount(task.id, mounted, setup.pod?.messagePath);
+    const hosts = await this.#parts.hosts.mount(task.id, whole, setup.networking);
+    // The volumes have their owners, which the pod may have changed since.
+    const fill = setup.pod?.history?.replaces === undefined ? storage.fill : null;
+    return { storage: { ...storage, fill }, hosts, warnings };
   }
 
   /** Makes a kept container the task's, ready to start. False if the task needs a new container. */

@@ -5,17 +5,15 @@
  * and is filled between the container's creation and its start, when its id is known. Containers that join its network
  * namespace get it from the engine. Where it cannot be written or mounted, the engine's file stays.
  */
-import { chmod, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { writeFile } from 'node:fs/promises';
 import type Dockerode from 'dockerode';
-import { errorMessage } from '../../../base/errors.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import { usesNodeKernel } from '../../../model/network/engine-runtimes.ts';
 import type { TaskNetworking } from '../../types.ts';
 import { type ContainerPlan, declaredAttachments } from './container-options.ts';
 import type { DockerEngine } from './engine.ts';
-import { seesProcessesOf } from './liveness.ts';
 import { targetOf } from './mounts.ts';
+import { NodeFiles } from './node-files.ts';
 
 const TARGET = '/etc/hosts';
 const DIRECTORY = 'hosts-files';
@@ -62,59 +60,25 @@ export interface WithHosts {
   readonly fill?: (containerId: string) => Promise<void>;
 }
 
-export class HostsFiles {
+export class HostsFiles extends NodeFiles {
   readonly #engine: Engine;
-  /** Null if the engine cannot mount the files, or the daemon cannot load the rules that must come with them. */
-  #directory: string | null;
 
   constructor(engine: Engine, dataDir: string | undefined) {
+    super(engine, dataDir, DIRECTORY);
     this.#engine = engine;
-    this.#directory = dataDir && seesProcessesOf(engine.host) ? resolve(dataDir, DIRECTORY) : null;
   }
 
   async mount(taskId: TaskId, plan: ContainerPlan, networking: TaskNetworking): Promise<WithHosts> {
     const textFor = (id: string): string | null => hostsText(plan.body, networking, id);
     const draft = textFor('0'.repeat(SHORT_ID_LENGTH));
-    // A remapped user cannot access the data directory.
-    if (draft === null || this.#directory === null || this.#engine.remapsUsers) return { plan };
     const { HostConfig: config = {} } = plan.body;
-    if (!usesNodeKernel(config.Runtime ?? this.#engine.defaultRuntime)) return { plan };
-    const Source = join(this.#directory, taskId);
-    try {
-      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-      await writeFile(Source, draft);
-      await chmod(Source, 0o644);
-    } catch {
-      // A full disk must not keep the task from starting.
-      return { plan };
-    }
-    const ReadOnly = config.ReadonlyRootfs === true;
-    // Only the short form labels the file, and only the long form fails if the engine does not see it.
-    const HostConfig: Dockerode.HostConfig = this.#engine.usesSelinux
-      ? { ...config, Binds: [...(config.Binds ?? []), `${Source}:${TARGET}:${ReadOnly ? 'ro' : 'rw'},z`] }
-      : { ...config, Mounts: [...(config.Mounts ?? []), { Type: 'bind', Source, Target: TARGET, ReadOnly }] };
+    if (draft === null || !usesNodeKernel(config.Runtime ?? this.#engine.defaultRuntime)) return { plan };
+    const source = await this.write(taskId, draft, 0o644);
+    if (source === null) return { plan };
     return {
-      plan: { ...plan, body: { ...plan.body, HostConfig } },
+      plan: this.withMount(plan, source, TARGET, config.ReadonlyRootfs === true),
       // In place and at the same length, which needs no further space.
-      fill: (containerId) => writeFile(Source, textFor(containerId) ?? draft, { flag: 'r+' }),
+      fill: (containerId) => writeFile(source, textFor(containerId) ?? draft, { flag: 'r+' }),
     };
-  }
-
-  /** Whether a creation failed because the engine does not see the files. The next one has none. */
-  disableAfter(error: unknown): boolean {
-    if (this.#directory === null || !errorMessage(error).includes(`${this.#directory}/`)) return false;
-    this.#directory = null;
-    return true;
-  }
-
-  async remove(taskId: string): Promise<void> {
-    if (this.#directory !== null) await rm(join(this.#directory, taskId), { force: true, recursive: true });
-  }
-
-  /** Removes the files of all tasks except those that `needed` returns. */
-  async keepOnly(needed: () => Promise<readonly string[]>): Promise<void> {
-    const found = this.#directory === null ? [] : await readdir(this.#directory).catch(() => []);
-    if (found.length === 0) return;
-    for (const taskId of new Set(found).difference(new Set(await needed()))) await this.remove(taskId);
   }
 }

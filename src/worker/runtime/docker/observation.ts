@@ -24,6 +24,7 @@ import type { PauseTimes } from '../pause-times.ts';
 import type { DockerFence } from './fence.ts';
 import type { ContainerIndex } from './container-index.ts';
 import type { TaskNotes } from './task-notes.ts';
+import type { TerminationLogs } from './termination-logs.ts';
 
 /** Concurrent inspections in `list`. */
 const INSPECT_CONCURRENCY = 8;
@@ -44,6 +45,7 @@ export interface ObservationParts {
   readonly revived: RevivedContainers;
   readonly index: ContainerIndex;
   readonly notes: TaskNotes;
+  readonly terminationLogs: TerminationLogs;
   readonly details: DockerControl;
   readonly nodeId: string;
   stop(taskId: TaskId, signal: AbortSignal): Promise<void>;
@@ -109,12 +111,13 @@ export class ContainerObservation {
     this.#parts.pauses.observe(taskId, info.State.Paused);
     if (awaitsClient(info)) this.#parts.gates.add(taskId);
     const note = this.#parts.notes.text(taskId, info);
+    const plain = taskState(taskId, info, this.#parts.pauses.wasPaused(taskId, 0));
+    const shape = plain.phase === 'exited' ? plain.pod?.shape : undefined;
+    const message = shape && (await this.#parts.terminationLogs.messageOf(taskId, info, shape, signal));
     const state = this.#parts.details.withActions(
       {
-        ...this.#parts.earlyChecks.apply(
-          taskState(taskId, info, this.#parts.pauses.wasPaused(taskId, 0)),
-          info,
-        ),
+        ...this.#parts.earlyChecks.apply(plain, info),
+        ...(message && { message }),
         ...(note === '' ? {} : { note }),
         ...(this.#parts.exits.wasInterrupted(taskId, info, this.#parts.sinceMs) && {
           wasInterrupted: true as const,

@@ -8,6 +8,8 @@ import type { RunHistory } from '../../types.ts';
 
 /** The container's {@link RunHistory} as JSON. */
 export const RUN_LABEL = 'swarmd.run';
+/** On a container that was created for a change of its image: that image, as the spec names it. */
+export const IMAGE_LABEL = 'swarmd.run-image';
 
 type Labels = Readonly<Record<string, string>> | null | undefined;
 

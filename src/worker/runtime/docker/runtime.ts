@@ -68,6 +68,7 @@ import { ContainerIndex } from './container-index.ts';
 import { TaskNotes } from './task-notes.ts';
 import { ContainerCreation } from './creation.ts';
 import { ContainerObservation } from './observation.ts';
+import { TerminationLogs } from './termination-logs.ts';
 
 export interface DockerRuntimeOptions {
   /** `unix:///var/run/docker.sock` or `tcp://host:port`. */
@@ -125,6 +126,7 @@ export class DockerRuntime implements Runtime {
   readonly #garbage: GarbageCollector | null;
   readonly #files: DockerTaskFiles;
   readonly #hosts: HostsFiles;
+  readonly #terminationLogs: TerminationLogs;
   readonly #volumes: DockerVolumes;
   readonly #storage: TaskStorage;
   readonly #downloads: ContainerDownloads;
@@ -177,6 +179,7 @@ export class DockerRuntime implements Runtime {
     this.#clusterImages = dependencies.clusterImages;
     this.#files = new DockerTaskFiles(this.#engine, options.nodeId, this.#clock);
     this.#hosts = new HostsFiles(this.#engine, options.dataDir);
+    this.#terminationLogs = new TerminationLogs(this.#engine, this.#clock, options.dataDir);
     this.#volumes = new DockerVolumes(this.#engine);
     this.#storage = new TaskStorage(this.#engine, options.nodeId);
     this.#downloads = new ContainerDownloads(options.dataDir, this.#clock);
@@ -208,6 +211,7 @@ export class DockerRuntime implements Runtime {
       garbage: this.#garbage,
       files: this.#files,
       hosts: this.#hosts,
+      terminationLogs: this.#terminationLogs,
       volumes: this.#volumes,
       storage: this.#storage,
       downloads: this.#downloads,
@@ -272,6 +276,7 @@ export class DockerRuntime implements Runtime {
     await this.#downloads.keepOnly((taskId) => needs.tasks.has(taskId));
     await this.#files.keepOnly(needed, signal);
     await this.#hosts.keepOnly(needed);
+    await this.#terminationLogs.keepOnly(needed);
     await this.#storage.keepOnly(needed, signal);
     const { dataDir } = this.#options;
     if (dataDir !== undefined) await forgetUsedImages(dataDir, (image) => this.#images.has(image, signal));
@@ -295,6 +300,8 @@ export class DockerRuntime implements Runtime {
     await this.#files.require(creatorOf(info), found.id, signal);
     using _starting = await this.#storage.admit(found.id, signal);
     await this.#storage.beforeStart(creatorOf(info), found.id, signal);
+    await this.#terminationLogs.beforeStart(taskId, info);
+    await this.#channels.beforeStart(info, signal);
     if (this.#fence.guards(taskId)) this.#fence.beforeStart(taskId, info);
     await this.#containers.start(taskId, found.id, signal).catch((error: unknown) => {
       // After a refusal it has exited as before. Without an answer, the engine may still start it.
@@ -394,6 +401,7 @@ export class DockerRuntime implements Runtime {
     if (!isPassedOn) {
       await this.#files.remove(creator, signal);
       await this.#hosts.remove(creator);
+      await this.#terminationLogs.remove(creator);
       await this.#storage.remove(creator, signal);
     }
     await this.#downloads.release(taskId);
@@ -451,6 +459,7 @@ export class DockerRuntime implements Runtime {
   async close(): Promise<void> {
     this.#liveness.close();
     this.#earlyChecks.close();
+    this.#channels.close();
     this.#storage.groups.forget();
     await Promise.all([this.#volumes.close(), this.#engine.close()]);
   }

@@ -8,6 +8,7 @@ import { isHostsFile } from './hosts-files.ts';
 import { isMemoryPath } from './secrets.ts';
 import { MASKED_VOLUMES } from './storage/plan.ts';
 import { PERMIT_TARGET } from './fence.ts';
+import { isTerminationLog } from './termination-logs.ts';
 
 type Info = Dockerode.ContainerInspectInfo;
 
@@ -20,7 +21,7 @@ export function sharedMounts({ Mounts, HostConfig }: Info): Mount[] {
   return ((Mounts as Info['Mounts'] | null) ?? []).flatMap(
     ({ Type, Name, Source, Destination: target, RW, Propagation }): Mount[] => {
       if (target === PERMIT_TARGET || target.startsWith(`${MASKED_VOLUMES}/`)) return [];
-      if (isHostsFile(Source, target)) return [];
+      if (isHostsFile(Source, target) || isTerminationLog(Source)) return [];
       const given = HostConfig.Mounts?.find(({ Target }) => resolve(Target) === target);
       if (Type === 'volume' && Name !== undefined) {
         const subpath = (given?.VolumeOptions as { Subpath?: string } | undefined)?.Subpath ?? '';

@@ -8,7 +8,7 @@ import { PAUSE_IMAGE } from '../../core/pod.ts';
 import { hasSameTarget } from '../../../model/variables/node-ports.ts';
 import { PORTS_LABEL } from './container-options.ts';
 import type { EarlyPort, RuntimeTaskState } from '../../types.ts';
-import { historyOf } from './runs.ts';
+import { historyOf, IMAGE_LABEL } from './runs.ts';
 import { sharedMounts } from './shared.ts';
 import { HEALTH_RETRIES } from '../../core/health.ts';
 import { lastLines } from '../../core/probes.ts';
@@ -38,12 +38,14 @@ export function taskState(
   const pod = podOf(info);
   const restarts = pod.pod?.shape.restart !== undefined;
   const startedAtMs = Date.parse(State.StartedAt);
+  const image = info.Config.Labels?.[IMAGE_LABEL];
   const base = {
     taskId,
     ports: portMappings(info),
     ...(mounts.length === 0 ? {} : { mounts }),
     ...pod,
     ...(restarts && { history: historyOf(info.Config.Labels) }),
+    ...(restarts && image !== undefined && { image }),
     ...(startedAtMs > 0 && { startedAtMs }),
   };
   if (isUp(info)) {

@@ -18,6 +18,8 @@ import type { GraceOf, RuntimeTaskState } from '../../../../src/worker/types.ts'
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { FakeRuntime } from '../../../support/fakes/runtime.ts';
 import { makeTask, plainSetup } from '../../../support/fixtures/worker.ts';
+import { FIRST_IMAGE_LABEL } from '../../../../src/model/workload/run-labels.ts';
+import { ImageChanges } from '../../../../src/worker/tasks/image-changes.ts';
 
 const { signal } = new AbortController();
 const plain = { ...defaultContainerSpec, image: 'app:1', stopGraceMs: 30_000 };
@@ -54,7 +56,7 @@ async function aPod(
 ) {
   const clock = new ManualClock(1_000_000);
   const engine = new Engine({ kind: 'docker', clock });
-  const task = makeTask({
+  let task = makeTask({
     spec: { runtime: 'docker', pod: { restart }, ...spec },
     container: { ...plain, ...main },
   });
@@ -70,6 +72,14 @@ async function aPod(
       changed() {},
     });
   let probes = newProbes();
+  const newImages = () =>
+    new ImageChanges({
+      clock,
+      taskOf: () => task,
+      pull: async () => assert.notEqual(task.spec.container.image, 'missing:1', 'no such image'),
+      changed() {},
+    });
+  let images = newImages();
   let hasStarted = false;
   let runtime = new PodRuntime(engine, clock);
   let reported: Observation['members'] = [];
@@ -82,16 +92,24 @@ async function aPod(
   };
   await create();
   const stop = () => new StopHooks({ clock, log: silentLogger }).stop(runtime, task, signal);
+  const start = async (): Promise<void> => {
+    await images.beforeStart(task.id, async () => {
+      if (task.spec.container.image === 'refused:1') throw new SwarmdError('FAILED_PRECONDITION', 'root');
+      for (const { task: one, pod } of splitPod(task))
+        await runtime.changeImage(one, { ...plainSetup, ...(pod && { pod }) }, signal);
+    });
+    await runtime.start(task.id, signal);
+  };
   /** Does what the pod needs, as the reconciler would. */
   const settle = async (): Promise<Observation> => {
     for (let rounds = 0; ; rounds++) {
       assert.ok(rounds < 20, 'the pod does not settle');
       await setImmediate();
-      const seen = probes.apply(runtime, task.id, await runtime.inspect(task.id, signal)) as Observation;
+      const probed = probes.apply(runtime, task.id, await runtime.inspect(task.id, signal));
+      const seen = images.apply(runtime, task.id, probed) as Observation;
       if (seen.needs === undefined && seen.phase === 'running') reported = seen.members;
       hasStarted ||= seen.health === 'healthy';
-      if (seen.needs === 'start' || seen.phase === 'created' || seen.mayBeginAnew)
-        await runtime.start(task.id, signal);
+      if (seen.needs === 'start' || seen.phase === 'created' || seen.mayBeginAnew) await start();
       else if (seen.needs === 'create') await create();
       else if (seen.needs === 'stop') await stop();
       else if (rounds > 2) return seen;
@@ -109,7 +127,14 @@ async function aPod(
       return settle();
     },
     starts: (...names: string[]) => names.map((name) => engine.starts(idOf(name))),
+    setImage: (image: string) => {
+      const container = { ...task.spec.container, image, labels: { [FIRST_IMAGE_LABEL]: plain.image } };
+      task = { ...task, spec: { ...task.spec, container } };
+      return settle();
+    },
     restartDaemon: () => {
+      images.stop();
+      images = newImages();
       probes.stop();
       [runtime, probes] = [new PodRuntime(engine, clock), newProbes()];
     },
@@ -350,4 +375,28 @@ test('a pod that is only partly created has no exit code, which would say that i
   await runtime.create(pause, { ...plainSetup, ...place }, signal);
   const { phase, needs, container } = (await runtime.inspect(task.id, signal)) ?? assert.fail();
   assert.deepEqual([phase, needs, container.exitCode], ['created', 'create', undefined]);
+});
+
+const runsIn = ({ members = [] }: Observation): string[] =>
+  members.map(({ state, restarts, image = 'first' }) => `${state} ${restarts} ${image}`);
+
+for (const policy of ['always', 'never'] as const)
+  test(`with the policy ${policy}, a new image restarts its container alone, and a bad one ends nothing`, async () => {
+    const pod = await aPod(policy, { sidecars: [named('side')] });
+    assert.match((await pod.setImage('missing:1')).reason ?? '', /^cannot change the image: no such image/);
+    assert.deepEqual(pod.engine.stops, []);
+    assert.deepEqual(runsIn(await pod.setImage('app:2')), ['running 1 app:2', 'running 0 first']);
+    pod.restartDaemon();
+    assert.deepEqual(runsIn(await pod.settle()), ['running 1 app:2', 'running 0 first']);
+    assert.equal((await pod.setImage('refused:1')).reason, 'cannot change the image: root');
+    pod.clock.advance(600_000);
+    assert.deepEqual(runsIn(await pod.settle()), ['running 2 app:2', 'running 0 first']);
+    assert.deepEqual(pod.starts(PAUSE), [1]);
+  });
+
+test('a new image ends the back-off of a container that crashes', async () => {
+  const pod = await aPod('always');
+  await pod.exit('', 1);
+  assert.deepEqual(runsIn(await pod.exit('', 1)), ['backoff 1 first']);
+  assert.deepEqual(runsIn(await pod.setImage('app:2')), ['running 2 app:2']);
 });

@@ -1,7 +1,7 @@
 /** One container of a pod. */
 import { defaultContainerSpec } from '../../../../model/defaults.ts';
 import { imageReferenceProblem } from '../../../../model/image-reference.ts';
-import type { ContainerSpec } from '../../../../model/spec.ts';
+import type { ContainerSpec, Labels } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import type { ContainerPort } from '../objects.ts';
 import { readSeconds } from '../quantities.ts';
@@ -15,6 +15,13 @@ import { type PodSecurity, readSecurity } from './security.ts';
 import { Variables } from './variables.ts';
 import type { PodVolumes } from './volumes.ts';
 import { compact } from '../../../../base/compact.ts';
+import {
+  DEFAULT_MESSAGE_PATH,
+  MESSAGE_FROM_LOG_LABEL,
+  MESSAGE_PATH_LABEL,
+  STDIN_ONCE_LABEL,
+} from '../../../../model/workload/run-labels.ts';
+import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 
 /** What the containers of a pod have in common. */
 export interface Shared {
@@ -40,6 +47,7 @@ export function readContainer(
   return {
     ...defaultContainerSpec,
     image: readImage(field.required('image')),
+    labels: readRunLabels(field, pod.stack.cluster?.level),
     stopGraceMs: readSeconds(spec.get('terminationGracePeriodSeconds')) ?? GRACE_MS,
     ...readMounts(field, volumes, variables, security.fsGroup),
     ...readSecurity(field.get('securityContext'), security),
@@ -71,22 +79,24 @@ function readImage(field: Field): string {
   throw field.error(`invalid image reference "${image}": ${problem}${advice}`);
 }
 
+function readRunLabels(container: Field, level = LEVEL_0_4): Labels {
+  const once = container.get('stdinOnce');
+  const path = absolutePath(container.get('terminationMessagePath')?.text() || DEFAULT_MESSAGE_PATH);
+  const policy = container.get('terminationMessagePolicy')?.choiceIfSet(['File', 'FallbackToLogsOnError']);
+  const labels = {
+    ...(once?.boolean() === true && { [STDIN_ONCE_LABEL]: 'true' }),
+    ...(path !== DEFAULT_MESSAGE_PATH && { [MESSAGE_PATH_LABEL]: path }),
+    ...(policy === 'FallbackToLogsOnError' && { [MESSAGE_FROM_LOG_LABEL]: 'true' }),
+  };
+  if (level >= LEVEL_0_4) return labels;
+  if (STDIN_ONCE_LABEL in labels) once?.ignore('the input stays open until all managers are upgraded');
+  return {};
+}
+
 function reportInapplicable(container: Field): void {
   const devices = container.list('volumeDevices')[0];
   if (devices !== undefined)
     throw devices.error('volumes are directories, not block devices; use volumeMounts');
-  const defaults = { terminationMessagePath: '/dev/termination-log', terminationMessagePolicy: 'File' };
-  for (const [key, value] of Object.entries(defaults)) {
-    const field = container.get(key);
-    if (field?.text() !== value) field?.notApplicable("a task's error and logs say why it ended");
-  }
   container.get('resizePolicy')?.withoutEffect('a change of resources replaces the task');
-  const once = container.get('stdinOnce');
-  // Without a terminal, as after `kubectl run -i`, the program may wait for the end of its input.
-  if (once?.boolean() === true && container.get('tty')?.boolean() !== true)
-    once.ignore(
-      'the input stays open, so a program that reads to its end never finishes; use kubectl exec -i',
-    );
-  else once?.notApplicable('the input stays open');
   container.get('restartPolicyRules')?.ignore("the pod's restart policy applies");
 }

@@ -72,7 +72,7 @@ export function readPod(pod: PodContext, mayExit: boolean): Pod {
     ...defaultTaskSpec,
     container: {
       ...main.container,
-      labels: { ...pod.labels, [NAMESPACE_LABEL]: pod.manifest.namespace },
+      labels: { ...pod.labels, ...main.container.labels, [NAMESPACE_LABEL]: pod.manifest.namespace },
       ...readNames(pod),
       ...compact({ sysctls: security.sysctls }),
     },
