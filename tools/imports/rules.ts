@@ -88,6 +88,10 @@ export const importRules: readonly ImportRule[] = [
     files: ['manager/controllers/kubernetes/**'],
     mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', ...STACK_PLANS],
   },
+  {
+    files: ['manager/controllers/kubernetes/overrides/**'],
+    mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', 'kubernetes/schema/**'],
+  },
   // Exports are read with the API's schemas, which load.ts loads on demand.
   {
     files: ['manager/controllers/kubernetes/{load,files/apply}.ts'],

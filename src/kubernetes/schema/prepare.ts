@@ -115,7 +115,12 @@ function requested(input: WriteInput, current: Members, target: Target): Members
   if (type === PATCH_TYPES.json) result = jsonPatch(current, body);
   if (type === PATCH_TYPES.merge) result = mergePatch(current, body);
   if (type === PATCH_TYPES.strategic && isObject(body))
-    result = strategicPatch(current, body, shapeOfBody(apiVersionOf(target), kind));
+    // Ansible's patch of a Scale has the workload's kind, which Kubernetes overlooks.
+    result = strategicPatch(
+      current,
+      kind === SCALE.kind ? without(body, 'kind', 'apiVersion') : body,
+      shapeOfBody(apiVersionOf(target), kind),
+    );
   if (!isObject(result)) throw badRequest(`the body of the request must describe a ${kind}, as an object`);
   return bounded(result);
 }

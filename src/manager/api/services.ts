@@ -27,7 +27,6 @@ import { requireFreePorts, requireNoCycle } from '../admission/service-conflicts
 import { withUpdater } from '../admission/spec-checks.ts';
 import { leftAnonymousWarnings } from '../planning/update/anonymous-warnings.ts';
 import { serviceStopWarnings } from '../planning/forecast/stop-warnings.ts';
-import { scalingWarnings } from '../controllers/kubernetes/scaling-warnings.ts';
 import { hostnameWarnings } from '../planning/forecast/hostname-warnings.ts';
 import { findNode, findService, findTask, requireFreeName } from '../calls/lookup.ts';
 import { withVolumeWarnings } from '../calls/views/volumes.ts';
@@ -298,7 +297,6 @@ async function commitService(
     ...serviceStopWarnings(context.view, [service]),
     ...leftAnonymousWarnings(context.view, service),
     ...hostnameWarnings(context.view, [service]),
-    ...scalingWarnings(context.view, service),
   ];
   await commit(context, actions, signal);
   const stored = viewOf(context, context.view.get('service', service.id) ?? service);

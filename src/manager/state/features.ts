@@ -130,6 +130,12 @@ export const features: readonly Feature[] = [
     isUsed: startsNoTask,
   }),
   {
+    name: 'a workload that follows its service',
+    level: LEVEL_0_4,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'kubernetesObject' && 'baseline' in action.object,
+  },
+  {
     name: 'a claim that belongs to its namespace',
     level: LEVEL_0_4,
     isUsedBy: (action) =>

@@ -19,6 +19,25 @@ export const KUBERNETES_OBJECT_BYTES_MAX = 1_450_000;
 /** The label of the secrets and configs that hold the keys of Secrets and ConfigMaps. They go once nothing uses them. */
 export const DERIVED_LABEL = 'swarmd.derived';
 
+/** Names the fields of a workload's service that other commands have changed, and its document cannot show. */
+export const OVERRIDES_ANNOTATION = 'swarmd.overrides';
+
+/** The digests of a service's fields, by their paths. */
+export type FieldDigests = Readonly<Record<string, string>>;
+
+/** What was last derived from a workload. Where its service differs, another command has changed it (ADR 150). */
+export interface Baseline {
+  readonly fields: FieldDigests;
+  /** The digest of the differences that the object shows. */
+  readonly shown: string;
+}
+
+/** What a service counts outside its baseline. */
+export interface Counters {
+  readonly replicas: number;
+  readonly restarts: number;
+}
+
 export interface ObjectName {
   readonly kind: string;
   /** '' for a kind without namespaces. */
@@ -78,8 +97,15 @@ export interface KubernetesObject extends ObjectName {
   readonly rank?: number;
   /** The full name of the service that is derived from it. */
   readonly service?: string;
-  /** Identifies that derivation. A service is written only when it changes, so `service update` lasts until then. */
+  /** Identifies that derivation. A service is written only when it changes. */
   readonly derivation?: string;
+  /** A workload has both, from feature level 9. */
+  readonly baseline?: Baseline;
+  readonly counters?: Counters;
+  /** Set while the document has edits that follow its service: the digest of `json` before them. */
+  readonly writtenAs?: string;
+  /** Those edits have further effects, so its stack is to be derived again. */
+  readonly isAhead?: true;
   /** Set if `stack deploy` applied it: the JSON text that the files had, if that differs from the document. */
   readonly fromFiles?: { readonly json?: string };
   /** The pinned image for each image that it names. */

@@ -1,7 +1,7 @@
 /** Plans a whole deployment: which objects to create, update, keep and remove. */
 import { ok, type Result, refuse } from '../../base/result.ts';
 import type { Service } from '../../model/objects.ts';
-import type { ConfigSpec, NetworkSpec, SecretSpec } from '../../model/spec.ts';
+import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
 import { isReplacedTraefik } from '../../model/stack/traefik-labels.ts';
 import { keepAutoUpdates } from './auto-updates.ts';
@@ -24,6 +24,8 @@ import { keepVolumeGenerations } from './project/volume-generations.ts';
 export interface PlanOptions {
   /** The services whose stated replica count replaces what autoscaling has chosen. */
   readonly rescaled?: ReadonlySet<string> | undefined;
+  /** Changes a service once its secrets and configs have their versions, so it may name other versions. */
+  readonly amend?: ((spec: ServiceSpec) => ServiceSpec) | undefined;
   readonly prune: boolean;
   /** The definition is an earlier revision: it is restored exactly, even if a service must be replaced for that. */
   readonly isRevision: boolean;
@@ -58,7 +60,7 @@ export interface DeploymentPlan {
 export function planDeployment(
   requested: StackDefinition,
   existing: ExistingObjects,
-  { prune, isRevision, newId, rescaled }: PlanOptions,
+  { prune, isRevision, newId, rescaled, amend = (spec) => spec }: PlanOptions,
 ): Result<DeploymentPlan, readonly string[]> {
   const guarded = keepUnreadPolicies(requested, isRevision ? [] : existing.services);
   if (guarded.problems.length > 0) return refuse(guarded.problems);
@@ -71,10 +73,15 @@ export function planDeployment(
     ({ object, data }) => object.spec.data === data,
   );
   const whole = keepFormerPayloads(former.definition, payloads);
-  const { definition, others, problems } = chooseVersions(whole.definition, existing, {
+  const {
+    definition: versioned,
+    others,
+    problems,
+  } = chooseVersions(whole.definition, existing, {
     hasPayload: (_kind, { spec }, { data }) => spec.data === data,
     isRevision,
   });
+  const definition = { ...versioned, services: versioned.services.map(amend) };
   const needed = planPrerequisites(definition, existing);
   if (needed.problems.length + problems.length > 0) return refuse([...needed.problems, ...problems]);
   const withIds = <Spec>(specs: readonly Spec[]): NewObject<Spec>[] =>

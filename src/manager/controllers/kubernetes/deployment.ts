@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto';
 import { compact } from '../../../base/compact.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { OWN_CALLER } from '../../../model/access/caller.ts';
 import { withExactImages } from '../../../model/images/resolve.ts';
 import {
@@ -35,6 +36,7 @@ import { admitDelegated, admitPlanning } from '../../admission/confinement.ts';
 import { objectWrite } from '../../records/stacks/kubernetes-objects.ts';
 import { namedSpec, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import {
@@ -44,6 +46,7 @@ import {
   prepareDeployment,
 } from '../stacks/deployment.ts';
 import { formerKeysAfter, type ObjectChanges, objectsAfter } from './drafts.ts';
+import { isOfTask, keepOverrides, type Kept, withUpdaterRights } from './overrides/keep.ts';
 import { networkWarnings } from './network-warnings.ts';
 import { hasRun, withFormerTasks, withHookOrder, withPins } from './files/specs.ts';
 import { checkPodSecurity } from './pod-security.ts';
@@ -93,7 +96,7 @@ export function prepareObjects(
   );
   const remainders = removals.flatMap((one) => remainderOf(view, one) ?? []);
   const binder = storesClaims(view) ? new ClaimBinder(view, stack, [...drafted, ...remainders]) : undefined;
-  const objects = drafted.map((one) => binder?.placed(one) ?? one);
+  const objects = drafted.map((one) => withUpdaterRights(view, binder?.placed(one) ?? one));
   const change: Change = { ...changes, removals, view, stack, objects, written, held: new Map(), binder };
   for (;;) {
     const { deployment, next } = prepareChange(context, request, change);
@@ -145,12 +148,23 @@ export function derive({
   return { ...derivation, borrow: outside.borrow };
 }
 
-function prepareChange(
-  context: DeploymentContext,
-  request: DeploymentRequest,
-  change: Change,
-): { readonly deployment: ObjectDeployment; readonly next: readonly KubernetesObject[] } {
-  const { view, stack, objects, written, held, removals } = change;
+interface DerivedService {
+  readonly spec: ServiceSpec | undefined;
+  readonly auth: string | undefined;
+  readonly uses: readonly string[];
+  readonly derivation: string | undefined;
+}
+
+export interface Derived extends Omit<Derivation, 'plan'> {
+  readonly whole: StackDefinition;
+  /** Of the secrets and configs, by `KIND/NAME`. */
+  readonly contents: ReadonlyMap<string, string>;
+  readonly serviceOf: (object: KubernetesObject, deploysFiles: boolean) => DerivedService;
+}
+
+/** Like {@link derive}, with what each service has beside its translation. */
+export function deriveServices(change: Omit<Change, 'written'>): Derived {
+  const { view, objects } = change;
   const { plan, outcomes, impliedClaims, borrow } = derive(change);
   const byId = new Map(objects.map((one) => [one.id, one]));
   const whole = toDefinition(plan);
@@ -159,6 +173,29 @@ function prepareChange(
     ...whole.secrets.map(({ name, data }) => [`secret/${name}`, data] as const),
     ...whole.configs.map(({ name, data }) => [`config/${name}`, data] as const),
   ]);
+  const serviceOf = (object: KubernetesObject, deploysFiles: boolean): DerivedService => {
+    const { service = '', uses = [] } = outcomes.get(object.id) ?? {};
+    const derived = specs.get(service);
+    const pinned = derived && withPins(derived, object);
+    const spec =
+      pinned && (deploysFiles ? pinned : withHookOrder(pinned, view.byName('service', service), specs));
+    const pull = pullSecretsOf(object, byId, borrow);
+    const auth = spec && pullCredentials(pull.secrets, spec);
+    return { spec, auth, uses: [...uses, ...pull.uses], derivation: spec && digestOf(spec, contents, auth) };
+  };
+  return { whole, contents, outcomes, impliedClaims, serviceOf };
+}
+
+function prepareChange(
+  context: DeploymentContext,
+  request: DeploymentRequest,
+  change: Change,
+): { readonly deployment: ObjectDeployment; readonly next: readonly KubernetesObject[] } {
+  const { view, stack, objects, written, held, removals } = change;
+  const { whole, contents, outcomes, impliedClaims, serviceOf } = deriveServices(change);
+  const specs = new Map(whole.services.map((spec) => [spec.name, spec]));
+  const overridden = new Map<string, Kept>();
+  const amend = (spec: ServiceSpec): ServiceSpec => overridden.get(spec.name)?.amend(spec) ?? spec;
   const services: ServiceSpec[] = [];
   const registryAuth: Record<string, string> = {};
   const warnings: StackWarning[] = [];
@@ -171,26 +208,25 @@ function prepareChange(
       return { ...object, pending: [reason] };
     }
     if (outcome === undefined) return object;
-    const derived = specs.get(outcome.service ?? '');
     const running = view.byName('service', outcome.service ?? '');
-    const pinned = derived && withPins(derived, object);
-    const spec = pinned && (request.manifests ? pinned : withHookOrder(pinned, running, specs));
-    const pull = pullSecretsOf(object, byId, borrow);
-    const auth = spec && pullCredentials(pull.secrets, spec);
-    const uses = [...outcome.uses, ...pull.uses];
-    const derivation = spec && digestOf(spec, contents, auth);
+    const { spec, auth, uses, derivation } = serviceOf(object, Boolean(request.manifests));
     const isWritten = written.has(object.id);
     let { former } = object;
     if (spec !== undefined && (isWritten || (derivation !== object.derivation && !hasRun(object, running)))) {
       requireOwn(view, object, running);
-      const kept = withFormerTasks(
-        view,
-        object,
-        specToWrite(change, object, spec, running, isWritten && Boolean(request.manifests)),
-        running,
-        contents,
-      );
-      if (kept.spec !== undefined) services.push(kept.spec);
+      const isFromFiles = isWritten && Boolean(request.manifests);
+      const stated = specToWrite(change, object, spec, running, isFromFiles);
+      const kept = withFormerTasks(view, object, stated, running, contents);
+      if (kept.spec !== undefined && spec.selector === undefined && clusterLevel(view) >= LEVEL_0_4) {
+        const keepsTask = kept.former !== undefined || stated.task.waitsFor !== spec.task.waitsFor;
+        const isCopied = (path: string): boolean =>
+          path === 'dependsOn' ? !request.manifests : keepsTask && isOfTask(path);
+        overridden.set(
+          spec.name,
+          keepOverrides(view, { object, spec: kept.spec, contents, isFromFiles, isCopied }),
+        );
+      }
+      if (kept.spec !== undefined) services.push(amend(kept.spec));
       former = kept.former;
       if (auth !== undefined) registryAuth[spec.name] = auth;
     }
@@ -202,7 +238,8 @@ function prepareChange(
       !deepEqual(spec.endpoint.ports, running.spec.endpoint.ports);
     if (isWritten || hasMoved === true) warnings.push(...outcome.warnings);
     return compact({
-      ...object,
+      ...(overridden.get(outcome.service ?? '')?.object ?? object),
+      isAhead: undefined,
       service: outcome.service,
       derivation,
       former,
@@ -253,6 +290,7 @@ function prepareChange(
     with: {
       objectActions,
       rescaled: rescaledServices(change),
+      amend,
       stack: {
         ...formerKeysAfter(view.get('stack', stack), [...removals, ...impliedClaims]),
         ...(hasServices && { isReachGiven: true }),
@@ -265,7 +303,7 @@ function prepareChange(
   });
   const claimWarnings = objects.flatMap((one) => (written.has(one.id) && change.binder?.warnings(one)) || []);
   const own = next.filter(({ id }) => written.has(id));
-  claimWarnings.push(...protectionWarnings(view, own));
+  claimWarnings.push(...overridden.values().flatMap((one) => one.warnings), ...protectionWarnings(view, own));
   const derived = {
     workloads: workloads.sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1)),
     warnings,

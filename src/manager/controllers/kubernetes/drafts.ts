@@ -108,6 +108,7 @@ export function objectsAfter(
         ...next,
         ...compact({ fromFiles: fromFiles ?? lastFiles(before, next.json), images, platforms }),
         ...(before?.isUndeclared && fromFiles && { isUndeclared: undefined, boundTo: undefined }),
+        writtenAs: before?.json === next.json ? before.writtenAs : undefined,
         by: writer,
         creatorStacks: before === undefined ? patterns : before.creatorStacks,
         isPrivate: isPrivate || undefined,

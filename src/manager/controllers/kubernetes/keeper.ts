@@ -1,12 +1,14 @@
 /**
- * Keeps each stack's services in step with what its objects use outside it, removes the objects whose services other
- * commands have removed, maintains claims, ends timed tolerations, and collects unused secrets and configs.
+ * Keeps each stack's services in step with what its objects use outside it, makes objects follow what other
+ * commands do to their services, maintains claims, ends timed tolerations, and collects unused secrets and
+ * configs.
  * A new leader examines all stacks once.
  */
 import { setImmediate } from 'node:timers/promises';
 import type { Clock } from '../../../base/clock.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { Logger } from '../../../base/log.ts';
 import { DERIVED_LABEL, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
@@ -17,6 +19,7 @@ import { withOwnAudit } from '../../records/audit/changes.ts';
 import { objectRemoval } from '../../records/stacks/kubernetes-objects.ts';
 import { retainPayload } from '../../records/stacks/revisions.ts';
 import type { Action, Change } from '../../state/actions.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { Rounds } from '../rounds.ts';
@@ -51,7 +54,8 @@ type Dependence = (object: KubernetesObject) => boolean;
 const hasPolicy: Dependence = ({ kind }) => kind === 'NetworkPolicy';
 const isPending: Dependence = ({ pending }) => pending !== undefined;
 const usesOthers: Dependence = ({ uses }) => uses !== undefined;
-const looksOutside: Dependence = (one) => hasPolicy(one) || isPending(one) || usesOthers(one);
+const isAhead: Dependence = (one) => one.isAhead === true;
+const looksOutside: Dependence = (one) => isAhead(one) || hasPolicy(one) || isPending(one) || usesOthers(one);
 
 export class KubernetesKeeper {
   readonly #context: StackContext;
@@ -61,6 +65,9 @@ export class KubernetesKeeper {
   readonly #collections: Rounds;
   readonly #claimRounds: Rounds;
   readonly #tolerations: Rounds;
+  readonly #reflections: Rounds;
+  /** The stacks whose objects may lag behind their services. */
+  readonly #lagging = new Set<string>();
   /** @see ClaimPlan.isWaiting */
   #isClaimWaiting = false;
   /** A stack is derived again if one of these holds for one of its objects. */
@@ -77,8 +84,10 @@ export class KubernetesKeeper {
     this.#collections = new Rounds(clock, () => this.#collect());
     this.#claimRounds = new Rounds(clock, () => this.#keepClaims());
     this.#tolerations = new Rounds(clock, () => this.#endTolerations());
+    this.#reflections = new Rounds(clock, () => this.#reflect());
     if (mayHaveClaims(context.view)) this.#claimRounds.runWithin(0);
     if (context.view.count('kubernetesObject') === 0) return;
+    this.#compare(context.view.derived(kubernetesIndex).stacks());
     this.#rounds.runWithin(0);
     this.#tolerations.runWithin(0);
     this.#collections.runWithin(COLLECT_AFTER_MS);
@@ -98,6 +107,7 @@ export class KubernetesKeeper {
       if (!hasObjects) continue;
       const node = table === 'task' ? view.get('node', after?.nodeId ?? '') : table === 'node' ? after : null;
       if (node?.taintedAt !== undefined) this.#tolerations.runWithin(TOLERATIONS_MS);
+      this.#compare(stacksToCompare(view, change));
       // Files that change in place begin no update.
       if (table === 'service' && after?.specVersion !== before?.specVersion)
         this.#collections.runWithin(COLLECT_AFTER_MS);
@@ -114,12 +124,25 @@ export class KubernetesKeeper {
 
   async stop(): Promise<void> {
     this.#abort.abort(new SwarmdError('CANCELLED', 'no longer the leader'));
-    await Promise.all([
-      this.#rounds.stop(),
-      this.#collections.stop(),
-      this.#claimRounds.stop(),
-      this.#tolerations.stop(),
-    ]);
+    const all = [this.#rounds, this.#collections, this.#claimRounds, this.#tolerations, this.#reflections];
+    await Promise.all(all.map((rounds) => rounds.stop()));
+  }
+
+  #compare(stacks: readonly string[], withinMs = 0): void {
+    if (stacks.length === 0 || clusterLevel(this.#context.view) < LEVEL_0_4) return;
+    for (const stack of stacks) this.#lagging.add(stack);
+    this.#reflections.runWithin(withinMs);
+  }
+
+  async #reflect(): Promise<void> {
+    const stacks = [...this.#lagging];
+    this.#lagging.clear();
+    for (const stack of stacks)
+      await this.#attempt(stack, async () => {
+        const { laggingObjects, reflectionActions } = await loadDerivation();
+        if (laggingObjects(this.#context.view, stack).length > 0)
+          await this.#commit(() => reflectionActions(this.#context, stack));
+      });
   }
 
   #examine(dependence: Dependence): void {
@@ -131,6 +154,7 @@ export class KubernetesKeeper {
     const object = (after ?? before) as KubernetesObject;
     if (after?.service !== undefined && after.json.includes('"tolerationSeconds"'))
       this.#tolerations.runWithin(TOLERATIONS_MS);
+    if (after?.isAhead && !before?.isAhead) this.#examine(isAhead);
     if (object.kind === CLAIM) {
       this.#examine(isPending);
       const isSame =
@@ -259,8 +283,19 @@ export class KubernetesKeeper {
       this.#dependences.add(looksOutside);
       this.#rounds.runWithin(RETRY_MS);
       this.#claimRounds.runWithin(RETRY_MS);
+      this.#compare([stack], RETRY_MS);
     }
   }
+}
+
+/** The stacks in which this change may have left an object behind its service. */
+function stacksToCompare(view: StateView, { table, before, after }: Change): string[] {
+  const index = view.derived(kubernetesIndex);
+  if (table === 'cluster') return before?.featureLevel === after?.featureLevel ? [] : index.stacks();
+  if (table === 'kubernetesObject') return after?.service === undefined ? [] : [after.stack];
+  if (table !== 'service' || after === null) return [];
+  const owner = index.ownerOf(after.spec.name);
+  return owner === undefined || deepEqual(before?.spec, after.spec) ? [] : [owner.stack];
 }
 
 /** An earlier release may have deleted a StatefulSet, and with it the last object. */

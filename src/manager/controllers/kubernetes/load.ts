@@ -5,9 +5,10 @@ import type { StackManifests } from '../../../model/stack/manifests.ts';
 import type * as claims from './claims/upkeep.ts';
 import type * as deployment from './deployment.ts';
 import type * as files from './files/apply.ts';
+import type * as reflect from './overrides/reflect.ts';
 import type * as write from './write.ts';
 
-type Derivation = typeof deployment & typeof write & typeof files & typeof claims;
+type Derivation = typeof deployment & typeof write & typeof files & typeof claims & typeof reflect;
 
 let loaded: Derivation | undefined;
 
@@ -17,6 +18,7 @@ export async function loadDerivation(): Promise<Derivation> {
     ...(await import('./write.ts')),
     ...(await import('./claims/upkeep.ts')),
     ...(await import('./files/apply.ts')),
+    ...(await import('./overrides/reflect.ts')),
   });
 }
 

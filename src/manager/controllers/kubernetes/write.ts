@@ -192,6 +192,9 @@ function requireCurrent(view: StateView, write: ObjectWrite, before: KubernetesO
   }
   if (verb === 'create') throw new SwarmdError('ALREADY_EXISTS', `${kind} ${name} already exists`);
   const mode = view.byName('service', before.service ?? '')?.spec.mode;
+  // The keeper is about to remove the object of a removed service.
+  if (verb === 'update' && before.service !== undefined && mode === undefined)
+    throw new SwarmdError('NOT_FOUND', `${kind} ${name} not found`);
   const isScaled = mode?.kind === 'replicated' && (currentReplicas ?? mode.replicas) !== mode.replicas;
   if (isScaled || resourceVersion < documentVersion(before) || (uid ?? before.uid) !== before.uid)
     throw new SwarmdError('CONFLICT', `${kind} ${name} has changed; read it again and repeat the change`);

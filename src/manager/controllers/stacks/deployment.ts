@@ -102,6 +102,7 @@ export interface DeploymentRequest extends StackTarget {
   readonly with?: {
     readonly stack: Pick<Stack, 'formerKeys' | 'isReachGiven'>;
     readonly rescaled: ReadonlySet<string>;
+    readonly amend?: (spec: ServiceSpec) => ServiceSpec;
     objectActions(written: ReadonlyMap<string, Service>): Action[];
   };
 }
@@ -136,6 +137,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     isRevision: request.definition === null,
     newId: () => newId(random),
     rescaled: request.with?.rescaled,
+    amend: request.with?.amend,
   });
   if (!planned.ok) throw undeployable(stack, planned.reason);
   const plan = planned.value;

@@ -2,12 +2,14 @@
  * The objects of Kubernetes in a stack's revisions, and the history of their pod templates.
  * Invariant: a rollback removes no object that holds data, such as a Secret or a claim.
  */
+import { hash } from 'node:crypto';
 import { compact } from '../../../base/compact.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
-import { helmReleaseOf, valueAt } from '../../../model/kubernetes/document.ts';
+import { helmReleaseOf, podTemplateOf, valueAt } from '../../../model/kubernetes/document.ts';
 import {
+  type Counters,
   documentOf,
   documentVersion,
   isDerivedFrom,
@@ -46,6 +48,7 @@ export function objectParts(view: StateView, stack: string, isTaken = isDerivedF
         templates: _t,
         deletedAt: _x,
         isRolledBack: _r,
+        counters: _c,
         ...object
       }) => ({
         name: id,
@@ -104,6 +107,15 @@ export function succession(
   return { meta, uid, generation: generation + Number(!isSame), json };
 }
 
+export function countersOf({ spec: { mode, task } }: Service): Counters {
+  return { replicas: mode.kind === 'replicated' ? mode.replicas : 0, restarts: task.forceUpdate };
+}
+
+/** Identifies the document as a client last wrote it. */
+export function writtenDigest({ json, writtenAs }: Pick<KubernetesObject, 'json' | 'writtenAs'>): string {
+  return writtenAs ?? hash('sha256', json, 'base64url');
+}
+
 /**
  * The action that stores an object; none if it is stored so.
  * @param written the services that are written with it, by name.
@@ -117,7 +129,10 @@ export function objectWrite(
   const before = view.get('kubernetesObject', next.id);
   const { documentVersion: _, ...rest } = next;
   const templates = templatesOf(view, next, before?.templates ?? [], written, nowMs);
-  const object = { ...rest, ...compact({ templates }) };
+  const service = written.get(next.service ?? '');
+  const running = view.byName('service', next.service ?? '');
+  const counters = service ? countersOf(service) : (next.counters ?? (running && countersOf(running)));
+  const object = { ...rest, ...compact({ templates, counters: next.baseline && counters }) };
   if (before === undefined) return [{ kind: 'create', table: 'kubernetesObject', object }];
   if (deepEqual({ ...before, documentVersion: 0 }, { ...object, documentVersion: 0 })) return [];
   const kept = before.json === next.json ? { documentVersion: documentVersion(before) } : {};
@@ -129,6 +144,13 @@ export function objectWrite(
       expect: before.meta.version,
     },
   ];
+}
+
+/** Whether its template changes to show what its service has already. */
+function isCatchingUp(view: StateView, object: KubernetesObject): boolean {
+  const before = view.get('kubernetesObject', object.id);
+  if (before === undefined || object.writtenAs === undefined) return false;
+  return !deepEqual(podTemplateOf(documentOf(before)), podTemplateOf(documentOf(object)));
 }
 
 function templatesOf(
@@ -149,7 +171,9 @@ function templatesOf(
   const changeCause = valueAt(document, 'metadata', 'annotations', 'kubernetes.io/change-cause');
   const cause = typeof changeCause === 'string' && { changeCause };
   // A template may also differ only in the defaults that it spells out. `kubectl annotate` gives a cause afterwards.
-  if (last !== undefined && (deepEqual(running?.spec.task, service?.spec.task) || !isOther(last))) {
+  const isRespelt =
+    deepEqual(running?.spec.task, service?.spec.task) && !isCatchingUp(view, object) && stored.every(isOther);
+  if (last !== undefined && (isRespelt || !isOther(last))) {
     const { isDraft: _, ...released } = last;
     return stored.with(-1, { ...(isPaused ? last : released), ...cause });
   }
@@ -202,7 +226,7 @@ function restoredParts(view: StateView, parts: readonly ObjectPart[]): ObjectPar
 export function undoneWriteWarnings(view: StateView, stack: string, parts: readonly ObjectPart[]): string[] {
   const changed = restoredParts(view, parts).flatMap(({ name, object }) => {
     const stored = view.get('kubernetesObject', name);
-    return stored === undefined || stored.json === object.json ? [] : stored;
+    return stored === undefined || writtenDigest(stored) === writtenDigest(object) ? [] : stored;
   });
   const ofApi = (all: KubernetesObject[]): KubernetesObject[] =>
     all.filter((one) => one.fromFiles === undefined);

@@ -1,6 +1,7 @@
 /** Annotations: swarmd acts on very few, and reports the others. */
 import type { Field } from '../field.ts';
 import { POLICY_ANNOTATIONS } from '../../../model/kubernetes/claims.ts';
+import { OVERRIDES_ANNOTATION } from '../../../model/kubernetes/objects.ts';
 
 /** Asks for a certificate from an ACME issuer. */
 export const ISSUER_ANNOTATION =
@@ -35,7 +36,7 @@ export function passOverAnnotation(key: string, field: Field): void {
     field.ignore('nothing adds containers to the pod; list them in its spec');
   else if (LIKE_POLICY.test(key))
     field.ignore(`swarmd reads ${[...POLICY_ANNOTATIONS.keys()].join(', ')} on a claim or a claim template`);
-  else if (BOOKKEEPING.test(key)) field.accept();
+  else if (BOOKKEEPING.test(key) || key === OVERRIDES_ANNOTATION) field.accept();
   else if (ACTED_ON.test(key)) field.withoutEffect('nothing in swarmd reads this annotation');
   else field.notApplicable('nothing in swarmd reads this annotation');
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
-import { deployerOf, KubernetesCluster } from '../../../../support/fixtures/kubernetes-cluster.ts';
+import { KubernetesCluster } from '../../../../support/fixtures/kubernetes-cluster.ts';
 
 test('a Job does not run again for a ConfigMap, a label or a limit', async () => {
   const cluster = new KubernetesCluster();
@@ -35,20 +35,4 @@ test('a write of an autoscaled workload sets its count, and one of its autoscale
     counts,
     [1, 2, 7, 5, 5, 0, 4].map((replicas) => ({ kind: 'replicated', replicas })),
   );
-});
-
-test('`service scale` from 0 says that the autoscaler stays off', async () => {
-  const cluster = new KubernetesCluster();
-  const scaleUp = async (): Promise<string> => {
-    await cluster.put(
-      workload('Deployment', 'web', { replicas: 0 }, podSpec({ resources: { requests: { cpu: 1 } } })),
-    );
-    const { id: ref, meta, spec } = cluster.service('shop_web');
-    const update = { ref, version: meta.version, spec: { ...spec, mode: { ...spec.mode, replicas: 3 } } };
-    return JSON.stringify(await cluster.as(deployerOf('shop'), 'service.update', update));
-  };
-  assert.doesNotMatch(await scaleUp(), /stays off/);
-  const spec = { scaleTargetRef: { kind: 'Deployment', name: 'web' }, maxReplicas: 5 };
-  await cluster.put(object('HorizontalPodAutoscaler', 'auto', { spec }));
-  assert.match(await scaleUp(), /autoscaler auto stays off/);
 });

@@ -1,0 +1,152 @@
+/**
+ * An override is a field in which a workload's service differs from its baseline: what was last derived.
+ * Invariant: a derivation keeps an override, unless it changes that very field (ADR 150).
+ */
+import { compact } from '../../../../base/compact.ts';
+import { deepEqual } from '../../../../base/deep-equal.ts';
+import { invalidArgument } from '../../../../base/errors.ts';
+import { withValue } from '../../../../kubernetes/schema/json.ts';
+import { OWN_CALLER } from '../../../../model/access/caller.ts';
+import { type Members, membersAt, valueAt } from '../../../../model/kubernetes/document.ts';
+import {
+  type Baseline,
+  documentOf,
+  type FieldDigests,
+  type KubernetesObject,
+  OVERRIDES_ANNOTATION,
+} from '../../../../model/kubernetes/objects.ts';
+import { type Service, STACK_IMAGE_LABEL } from '../../../../model/objects.ts';
+import type { ServiceSpec } from '../../../../model/spec.ts';
+import { parseServiceSpec } from '../../../../model/validation/service.ts';
+import { ANNOTATIONS_LABEL } from '../../../../model/workload/rollout.ts';
+import { namedSpec } from '../../../records/stacks/snapshot.ts';
+import type { StateView } from '../../../state/view.ts';
+import { lastFiles } from '../drafts.ts';
+import { differingPaths, digestOf, fieldsOf, withDigests, withFields } from './fields.ts';
+
+const ANNOTATIONS = ['metadata', 'annotations'];
+const NONE = 'none';
+const LISTED_MAX = 50;
+const IMAGE = 'task.container.image';
+const PLATFORMS = 'task.placement.platforms';
+
+/** These only follow from other fields, so users are not told of them. */
+export const IMPLIED: ReadonlySet<string> = new Set([
+  PLATFORMS,
+  `labels.${STACK_IMAGE_LABEL}`,
+  `task.container.labels.${ANNOTATIONS_LABEL}`,
+  'job.templateDigest',
+]);
+
+export const isOfTask = (path: string): boolean => path.startsWith('task.');
+
+/** @param contents the derived secrets and configs, by `KIND/NAME`. */
+export function specFields(
+  view: StateView,
+  spec: ServiceSpec,
+  contents?: ReadonlyMap<string, string>,
+): FieldDigests {
+  return fieldsOf(
+    spec,
+    (kind, name) => contents?.get(`${kind}/${name}`) ?? view.byName(kind, name)?.spec.data,
+  );
+}
+
+const known = new WeakMap<ServiceSpec, FieldDigests>();
+
+export function runningFields(view: StateView, { spec }: Service): FieldDigests {
+  return known.getOrInsertComputed(spec, () => specFields(view, namedSpec(view, spec)));
+}
+
+/** The baseline of an object that shows all overrides of the `running` fields. */
+export function baselineOf(fields: FieldDigests, running: FieldDigests): Baseline {
+  return { fields, shown: digestOf(differingPaths(fields, running).map((path) => [path, running[path]])) };
+}
+
+export function showsAll({ fields, shown }: Baseline, running: FieldDigests): boolean {
+  return baselineOf(fields, running).shown === shown;
+}
+
+function listText(paths: readonly string[]): string {
+  const listed = paths.filter((path) => !IMPLIED.has(path));
+  return [...listed.slice(0, LISTED_MAX), ...(listed.length > LISTED_MAX ? ['and more'] : [])].join(', ');
+}
+
+const listIn = (document: Members): unknown => valueAt(document, ...ANNOTATIONS, OVERRIDES_ANNOTATION);
+
+/** The document with the annotation that names these overrides. */
+export function withList(document: Members, paths: readonly string[]): Members {
+  const text = listText(paths);
+  if ((listIn(document) ?? NONE) === (text || NONE)) return document;
+  const all = withValue(membersAt(document, ...ANNOTATIONS), [OVERRIDES_ANNOTATION], text || undefined);
+  return withValue(document, ANNOTATIONS, Object.keys(all).length === 0 ? undefined : all);
+}
+
+/** A non-admin who changes a service's tasks has written its object: what that waits for needs their rights. */
+export function withUpdaterRights(view: StateView, object: KubernetesObject): KubernetesObject {
+  const { baseline, by } = object;
+  const service = view.byName('service', object.service ?? '');
+  if (baseline === undefined || by !== undefined || service?.updater === undefined) return object;
+  const running = runningFields(view, service);
+  if (showsAll(baseline, running) || !differingPaths(baseline.fields, running).some(isOfTask)) return object;
+  return { ...object, by: { ...OWN_CALLER, name: 'updater', ...service.updater } };
+}
+
+export interface Rederivation {
+  readonly object: KubernetesObject;
+  readonly spec: ServiceSpec;
+  readonly contents: ReadonlyMap<string, string>;
+  readonly isFromFiles: boolean;
+  /** Whether `spec` has the running service's value at this path, and so says nothing about it. */
+  isCopied(path: string): boolean;
+}
+
+export interface Kept {
+  readonly object: KubernetesObject;
+  readonly warnings: readonly string[];
+  /** Gives the derived spec the overrides. */
+  readonly amend: (spec: ServiceSpec) => ServiceSpec;
+}
+
+/** Throws if the overrides do not fit the new spec. */
+export function keepOverrides(view: StateView, rederivation: Rederivation): Kept {
+  const { object, spec, contents, isFromFiles } = rederivation;
+  const derived = specFields(view, spec, contents);
+  const [before, service] = [view.get('kubernetesObject', object.id), view.byName('service', spec.name)];
+  if (before?.baseline === undefined || service === undefined)
+    return {
+      object: { ...object, baseline: baselineOf(derived, derived) },
+      warnings: [],
+      amend: (one) => one,
+    };
+  const [base, running] = [before.baseline.fields, runningFields(view, service)];
+  const [listed = NONE, stated] = [before, object].map((one) => listIn(documentOf(one)));
+  const overrides = stated === NONE && listed !== NONE ? [] : differingPaths(base, running);
+  const fields = withDigests(
+    derived,
+    base,
+    overrides.filter((path) => rederivation.isCopied(path)),
+  );
+  const stays = (path: string): boolean => fields[path] === base[path];
+  const paths = overrides.filter((path) => stays(path) && (path !== PLATFORMS || stays(IMAGE)));
+  const amend = (one: ServiceSpec): ServiceSpec => withFields(one, namedSpec(view, service.spec), paths);
+
+  const text = listText(paths);
+  const notice = `${object.kind} ${object.name} keeps what was changed in service ${spec.name} (${text})`;
+  const advice = `to drop that, set its annotation ${OVERRIDES_ANNOTATION}=${NONE}`;
+  const checked = text === '' ? undefined : parseServiceSpec(amend(spec));
+  if (checked?.ok === false)
+    throw invalidArgument(`${notice}, which does not fit: ${checked.reason}; ${advice}`);
+
+  const baseline = showsAll(before.baseline, running)
+    ? baselineOf(fields, withDigests(fields, running, paths))
+    : { fields, shown: '' };
+  const document = withList(JSON.parse(object.json) as Members, paths);
+  const json = deepEqual(document, JSON.parse(before.json)) ? before.json : JSON.stringify(document);
+  return {
+    object: { ...object, baseline, json, ...compact({ fromFiles: lastFiles(object, json) }) },
+    // Whoever states the whole object expects to get just that.
+    warnings: text !== '' && (isFromFiles || stated === undefined) ? [`${notice}; ${advice}`] : [],
+    amend,
+  };
+}

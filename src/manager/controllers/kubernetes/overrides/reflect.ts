@@ -1,0 +1,186 @@
+/**
+ * Makes a workload's object show what has changed in its service, whoever has changed it (ADR 150).
+ * Invariants:
+ * - It compares states, so it needs nothing from the writers of services, and a new leader continues it.
+ * - It writes no service, and what it leaves to the next derivation changes no container.
+ */
+import { compact } from '../../../../base/compact.ts';
+import { deepEqual } from '../../../../base/deep-equal.ts';
+import { withValue } from '../../../../kubernetes/schema/json.ts';
+import { MANAGED_FIELDS, trackUpdate } from '../../../../kubernetes/schema/managers.ts';
+import { normalize } from '../../../../kubernetes/schema/normalize.ts';
+import { shapeOfKind } from '../../../../kubernetes/schema/shapes.ts';
+import { utcText } from '../../../../model/cron.ts';
+import { type KubernetesDocument, type Members, valueAt } from '../../../../model/kubernetes/document.ts';
+import { scalableKinds } from '../../../../model/kubernetes/kinds.ts';
+import type { FieldDigests, KubernetesObject } from '../../../../model/kubernetes/objects.ts';
+import { isRollback, type Service } from '../../../../model/objects.ts';
+import { countersOf, objectWrite, writtenDigest } from '../../../records/stacks/kubernetes-objects.ts';
+import type { Action } from '../../../state/actions.ts';
+import { kubernetesIndex } from '../../../state/kubernetes-index.ts';
+import type { StateView } from '../../../state/view.ts';
+import type { DeploymentContext } from '../../stacks/deployment.ts';
+import { lastFiles } from '../drafts.ts';
+import { withField } from './edits.ts';
+import { differingPaths, withDigests } from './fields.ts';
+import {
+  baselineOf,
+  IMPLIED,
+  isOfTask,
+  runningFields,
+  showsAll,
+  withList,
+  withUpdaterRights,
+} from './keep.ts';
+import { type Trial, Trials } from './trials.ts';
+
+const TEMPLATE = ['spec', 'template'];
+const RESTARTED_AT = [...TEMPLATE, 'metadata', 'annotations', 'kubectl.kubernetes.io/restartedAt'];
+/** Each trial derives the whole stack. */
+const TEMPLATE_TRIALS_MAX = 3;
+const EDIT_TRIALS_MAX = 12;
+
+const isOfContainers = (path: string): boolean => isOfTask(path) && !path.startsWith('task.placement.');
+
+interface Subject {
+  readonly object: KubernetesObject;
+  readonly service: Service;
+  readonly running: FieldDigests;
+  readonly nowMs: number;
+  readonly attempt: (document: Members) => Trial | undefined;
+}
+
+/** The workloads of the stack whose services have changes that they do not show. */
+export function laggingObjects(view: StateView, stack: string): KubernetesObject[] {
+  return view
+    .derived(kubernetesIndex)
+    .ofStack(stack)
+    .filter(({ baseline, counters, service: name = '' }) => {
+      const service = view.byName('service', name);
+      if (service === undefined || service.spec.selector !== undefined) return false;
+      if (baseline === undefined || !deepEqual(counters, countersOf(service))) return true;
+      return !showsAll(baseline, runningFields(view, service));
+    });
+}
+
+export function reflectionActions(context: DeploymentContext, stack: string): Action[] {
+  const { view } = context;
+  const [trials, nowMs] = [new Trials(context, stack), context.nowMs()];
+  return laggingObjects(view, stack).flatMap((object) => {
+    const service = view.byName('service', object.service ?? '') as Service;
+    const attempt = (document: Members): Trial | undefined => trials.of(object, service, document);
+    const changes = reflection({ object, service, running: runningFields(view, service), nowMs, attempt });
+    const next = { ...withUpdaterRights(view, object), ...changes };
+    return objectWrite(view, next, new Map([[service.spec.name, service]]), nowMs);
+  });
+}
+
+function reflection(subject: Subject): Partial<KubernetesObject> {
+  const { object, running, attempt } = subject;
+  const stored = JSON.parse(object.json) as KubernetesDocument;
+  const counted = withCounters(stored, subject);
+  const generation = object.generation + 1;
+  if (object.baseline && showsAll(object.baseline, running) && counted === stored) return { generation };
+
+  const before = attempt(stored);
+  const base = object.baseline?.fields ?? firstBaseline(subject, before);
+  const after = before && closestTrial(subject, base, before, attempt(counted) ?? before);
+  const { fields, isAhead } =
+    before && after ? rebased(base, running, before, after) : { fields: base, isAhead: false };
+  const edited = withManager(stored, after?.document ?? stored, subject.nowMs);
+  const document = withList(edited, differingPaths(fields, running));
+  const baseline = baselineOf(fields, running);
+  if (deepEqual(document, stored)) return { baseline, ...(object.baseline && { generation }) };
+  const json = JSON.stringify(document);
+  return {
+    ...{ baseline, generation, json, writtenAs: writtenDigest(object) },
+    ...compact({ fromFiles: lastFiles(object, json), isAhead: isAhead || undefined }),
+  };
+}
+
+/** The count of an autoscaler stays out of the document, so that the same files deploy as no change. */
+function withCounters(stored: Members, { object, service, nowMs }: Subject): Members {
+  const { replicas, restarts } = countersOf(service);
+  const seen = object.counters ?? { replicas: Number(valueAt(stored, 'spec', 'replicas') ?? 1), restarts };
+  const isScaled =
+    replicas !== seen.replicas && scalableKinds.has(object.kind) && service.spec.autoscale === undefined;
+  const scaled = isScaled ? withValue(stored, ['spec', 'replicas'], replicas) : stored;
+  const isRestarted = restarts !== seen.restarts && object.templates !== undefined;
+  return isRestarted ? withValue(scaled, RESTARTED_AT, utcText(nowMs)) : scaled;
+}
+
+/** For an object of 0.3.0. Where this release translates it otherwise, most differences may be no override. */
+function firstBaseline({ object, running }: Subject, trial: Trial | undefined): FieldDigests {
+  if (trial === undefined || object.former !== undefined || object.pending !== undefined) return running;
+  if (trial.derivation === object.derivation) return trial.fields;
+  const isPlain = (path: string): boolean =>
+    /^task\.(?:resources|container\.(?:image|env|command|args))\b/.test(path);
+  return withDigests(running, trial.fields, differingPaths(running, trial.fields).filter(isPlain));
+}
+
+/** The document that comes closest to the service: an earlier template after a rollback, and then single edits. */
+function closestTrial(subject: Subject, base: FieldDigests, before: Trial, start: Trial): Trial {
+  const { object, service, running, attempt } = subject;
+  // Not a difference that the next derivation is to remove, such as the new value of a borrowed ConfigMap.
+  const open = ({ fields }: Trial): string[] =>
+    differingPaths(fields, running).filter(
+      (path) =>
+        base[path] !== running[path] || (isOfContainers(path) && fields[path] !== before.fields[path]),
+    );
+  const distance = (trial: Trial): number => open(trial).filter(isOfTask).length;
+  const isBack = isRollback(service.updateStatus);
+  let best = start;
+  for (const { json } of (isBack && object.templates?.slice(-1 - TEMPLATE_TRIALS_MAX, -1).reverse()) || []) {
+    if (distance(best) === 0) break;
+    const trial = attempt(withValue(start.document, TEMPLATE, JSON.parse(json)));
+    if (trial !== undefined && distance(trial) < distance(best)) best = trial;
+  }
+  const { document, spec: derived } = best;
+  const edited = (paths: readonly string[]): Members =>
+    paths.reduce(
+      (one, path) => withField(one, path, { running: service.spec, derived, isRollback: isBack }),
+      document,
+    );
+  const proposed = open(best).filter((path) => !IMPLIED.has(path) && !deepEqual(edited([path]), document));
+  // One edit that the translator refuses must not keep the others out.
+  const together = attempt(edited(proposed));
+  const confirmed = (together ? proposed : proposed.slice(0, EDIT_TRIALS_MAX)).filter((path) => {
+    const trial = together ?? attempt(edited([path]));
+    return trial !== undefined && trial.fields[path] === running[path];
+  });
+  return attempt(edited(confirmed)) ?? best;
+}
+
+/**
+ * The baseline for the new document, which may derive more than the service has got. A new memory limit, for
+ * example, changes a variable with that limit. Such a field of a container becomes an override, so that no
+ * task is replaced twice. Others, such as the autoscaler of a workload that had no replicas, are to follow.
+ */
+function rebased(
+  base: FieldDigests,
+  running: FieldDigests,
+  before: Trial,
+  after: Trial,
+): { readonly fields: FieldDigests; readonly isAhead: boolean } {
+  const isMet = (path: string): boolean => after.fields[path] === running[path];
+  const follows = (path: string): boolean =>
+    !isMet(path) && base[path] === running[path] && !IMPLIED.has(path) && !isOfContainers(path);
+  const changed = differingPaths(before.fields, after.fields);
+  const settled = [
+    ...changed.filter((path) => !follows(path)),
+    ...differingPaths(base, running).filter(isMet),
+  ];
+  return {
+    fields: withDigests(base, after.fields, settled),
+    isAhead: changed.some(follows) || !deepEqual(before.others, after.others),
+  };
+}
+
+/** swarmd becomes the manager of the edited fields, so a server-side apply undoes them only by force. */
+function withManager(stored: KubernetesDocument, edited: Members, nowMs: number): Members {
+  if (valueAt(stored, ...MANAGED_FIELDS) === undefined || deepEqual(stored, edited)) return edited;
+  const [before, after] = [normalize(stored), normalize(edited as KubernetesDocument)];
+  const writer = { manager: 'swarmd', apiVersion: after.apiVersion, subresource: '', time: utcText(nowMs) };
+  const tracked = trackUpdate(before, after, shapeOfKind(stored.kind), writer);
+  return withValue(edited, MANAGED_FIELDS, valueAt(tracked, ...MANAGED_FIELDS));
+}

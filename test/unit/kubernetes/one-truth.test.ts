@@ -1,0 +1,342 @@
+/** A change of a workload's service shows in its object, and lasts until somebody asks for another value. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { deepEqual } from '../../../src/base/deep-equal.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../src/base/feature-level.ts';
+import { withValue } from '../../../src/kubernetes/schema/json.ts';
+import { patch } from '../../../src/kubernetes/server/writes.ts';
+import { automaticRollback } from '../../../src/manager/planning/update/start.ts';
+import { LOCAL_ADMIN } from '../../../src/model/access/caller.ts';
+import { valueAt } from '../../../src/model/kubernetes/document.ts';
+import type { Service } from '../../../src/model/objects.ts';
+import { isSameProgram } from '../../../src/model/task-currency.ts';
+import { object, podSpec, workload } from '../../support/fixtures/kubernetes.ts';
+import { deployerOf } from '../../support/fixtures/kubernetes-cluster.ts';
+import { at, ReadCluster, running } from '../../support/fixtures/kubernetes-reader.ts';
+import { callOf } from '../../support/fixtures/kubernetes-requests.ts';
+
+const MAIN = 'spec.template.spec.containers.0';
+const SHOP = { namespace: 'shop' };
+const site = (page: number) => object('ConfigMap', 'site', { data: { page: String(page) } }, SHOP);
+const inPod = (spec: object) => ({ spec: { template: { spec } } });
+const inMain = (members: object) => inPod({ containers: [{ name: 'main', ...members }] });
+
+function web(kind = 'Deployment', container: object = {}): object {
+  const main = { volumeMounts: [{ name: 'site', mountPath: '/site' }], ...container };
+  const pod = podSpec(main, { volumes: [{ name: 'site', configMap: { name: 'site' } }] });
+  return workload(kind, 'web', { selector: { matchLabels: { app: 'web' } } }, pod, SHOP);
+}
+
+class Shop extends ReadCluster {
+  kind = 'Deployment';
+
+  static async of(kind = 'Deployment', level: number = LEVEL_0_4, document = web(kind)): Promise<Shop> {
+    const shop = Object.assign(new Shop(level), { kind });
+    await shop.put(site(0));
+    await shop.patch(document, { type: 'apply' });
+    await shop.keep();
+    return shop;
+  }
+
+  get web(): Service {
+    return this.service('shop_web');
+  }
+
+  async patch(body: object, options: Parameters<typeof callOf>[3] = {}, subresource = ''): Promise<void> {
+    await patch(callOf(this, `${this.kind}/web/${subresource}`, body, options));
+  }
+
+  async update(values: Record<string, unknown>, caller = LOCAL_ADMIN): Promise<void> {
+    const { id: ref, meta, spec: before } = this.web;
+    const spec = Object.entries(values).reduce<object>(
+      (one, [path, value]) => withValue(one, path.split('.'), value),
+      before,
+    );
+    await this.as(caller, 'service.update', { ref, version: meta.version, spec });
+  }
+
+  async undo(): Promise<void> {
+    if (this.web.previousSpec)
+      await this.call('service.rollback', { ref: this.web.id, version: this.web.meta.version });
+  }
+
+  /** As the leader's own controllers write. */
+  replace(service: Service | null): void {
+    if (service)
+      this.log.apply([{ kind: 'update', table: 'service', object: service, expect: service.meta.version }]);
+  }
+
+  async shown(path: string): Promise<unknown> {
+    await this.keep();
+    return at(await this.get(this.kind, 'web'), path);
+  }
+
+  async listed(): Promise<string> {
+    return (valueAt(await this.shown('metadata.annotations'), 'swarmd.overrides') ?? '') as string;
+  }
+}
+
+type Of = (n: number) => unknown;
+/** A path in the service with its values, and the same in the object if Kubernetes has the field. */
+const SETTINGS: readonly (readonly [string, Of, string?, Of?])[] = [
+  ['task.container.image', (n) => `app:${n}`, `${MAIN}.image`],
+  ['task.container.args', (n) => [`echo $$ ${n}`], `${MAIN}.args`, (n) => [`echo $$$$ ${n}`]],
+  ['task.container.env', (n) => [`V${n}=x`], `${MAIN}.env`, (n) => [{ name: `V${n}`, value: 'x' }]],
+  ['task.container.user', String, `${MAIN}.securityContext.runAsUser`, Number],
+  ['task.container.labels.team', String, 'spec.template.metadata.labels.team'],
+  [
+    'task.container.probes.readiness',
+    (port) => ({ action: { kind: 'tcp', port } }),
+    `${MAIN}.readinessProbe.tcpSocket.port`,
+    Number,
+  ],
+  [
+    'task.resources.limits.memoryBytes',
+    (n) => n * 2 ** 30,
+    `${MAIN}.resources.limits.memory`,
+    (n) => `${n}Gi`,
+  ],
+  ['task.resources.reservations.nanoCpus', (n) => n * 1e7, `${MAIN}.resources.requests.cpu`, (n) => `${n}0m`],
+  [
+    'task.placement.constraints',
+    (n) => [`node.labels.zone==${n}`],
+    'spec.template.spec.nodeSelector.zone',
+    String,
+  ],
+  ['labels.owner', String, 'metadata.labels.owner'],
+  ['mode.replicas', Number, 'spec.replicas'],
+  ['task.container.ulimits', (n) => [{ name: 'nofile', soft: n, hard: n }]],
+  ['task.container.shmSizeBytes', (n) => n * 2 ** 20],
+  ['task.logDriver', (n) => ({ name: 'local', options: { 'max-file': String(n) } })],
+  ['update.maxFailureRatio', (n) => n / 10],
+];
+
+type Step = (shop: Shop, n: number) => unknown;
+const CHANGES: Record<string, Step> = {
+  ...Object.fromEntries(
+    SETTINGS.map(([path, of]): [string, Step] => [path, (shop, n) => shop.update({ [path]: of(n) })]),
+  ),
+  restart: (shop) => shop.update({ 'task.forceUpdate': shop.web.spec.task.forceUpdate + 1 }),
+};
+const RETURNS: Record<string, Step> = {
+  rollback: (shop) => shop.undo(),
+  automaticRollback: (shop) => shop.replace(automaticRollback(shop.web, 'task', shop.log.nowMs)),
+  stackRollback: (shop, n) =>
+    shop.rollBack(Math.max(2, (shop.store.get('stack', 'shop')?.revision ?? 0) - n)),
+};
+/** Writes of objects, with the path in the service that each asks to change. */
+const WRITES: Record<string, readonly [Step, string?]> = {
+  scale: [(shop, replicas) => shop.patch({ spec: { replicas } }, {}, 'scale'), 'mode.replicas'],
+  setImage: [(shop, n) => shop.patch(inMain({ image: `app:${n}` })), 'task.container.image'],
+  sidecar: [
+    (shop, n) =>
+      shop.patch({
+        spec: { template: { spec: { initContainers: [{ name: 'init', image: `init:${n}` }] } } },
+      }),
+    'task.initContainers',
+  ],
+  label: [(shop, n) => shop.patch({ metadata: { labels: { other: String(n) } } })],
+  configMap: [(shop, n) => shop.put(site(n))],
+  lostConfigMap: [(shop, n) => shop.delete(site(n)).then(() => shop.put(site(n)))],
+  neighbour: [(shop, n) => shop.put(running('Deployment', 'api', `api:${n}`))],
+  files: [
+    (shop, n) => shop.deployFiles('shop', [web(shop.kind, { image: `app:${n}` })]),
+    'task.container.image',
+  ],
+};
+
+async function assertShown(shop: Shop): Promise<void> {
+  const [overrides, document] = [await shop.listed(), await shop.get(shop.kind, 'web')];
+  for (const [path, of, place, shown = of] of SETTINGS) {
+    const n = [1, 2, 3].find((one) => deepEqual(at(shop.web.spec, path), of(one)));
+    assert.equal(overrides.includes(path), n !== undefined && place === undefined, `${path} in ${overrides}`);
+    const stated = place && [1, 2, 3].find((one) => deepEqual(at(document, place), shown(one)));
+    if (place !== undefined) assert.equal(stated, n, place);
+  }
+}
+
+test('in any order of changes, the object shows the service, and a write changes only what it names', async () => {
+  const names = fc.oneof(
+    ...[CHANGES, CHANGES, RETURNS, WRITES, WRITES].map((all) => fc.constantFrom(...Object.keys(all))),
+  );
+  const steps = fc.array(fc.tuple(names, fc.constantFrom(1, 2, 3), fc.boolean()), {
+    maxLength: 14,
+    size: 'max',
+  });
+  const property = fc.asyncProperty(
+    fc.constantFrom('Deployment', 'StatefulSet'),
+    steps,
+    async (kind, all) => {
+      const shop = await Shop.of(kind);
+      let hasCaughtUp = true;
+      for (const [name, n, waits] of all) {
+        const before = shop.web.spec;
+        const [write, asked = ''] = WRITES[name] ?? [];
+        await (write ?? CHANGES[name] ?? RETURNS[name])?.(shop, n);
+        const after = shop.web.spec;
+        for (const [path, of] of write ? SETTINGS : []) {
+          if (path !== asked) assert.deepEqual(at(after, path), at(before, path), `${name} keeps ${path}`);
+          else if (hasCaughtUp) assert.deepEqual(at(after, path), of(n));
+        }
+        if (write && !asked.startsWith('task.'))
+          assert.ok(isSameProgram(before.task, after.task), `${name} restarts`);
+        hasCaughtUp = waits;
+        if (waits) await assertShown(shop);
+        assert.deepEqual(shop.web.spec, after);
+      }
+      await assertShown(shop);
+    },
+  );
+  await fc.assert(property, { numRuns: Number(process.env['RUNS'] ?? 30) });
+});
+
+test('each change is a generation and an event, and one of the template is a revision', async () => {
+  const shop = await Shop.of();
+  let [generation, revision] = [1, 1];
+  const events = shop.watch('Deployment', shop.store.index);
+  for (const [name, change] of Object.entries(CHANGES)) {
+    const template = await shop.shown('spec.template');
+    await change(shop, 2);
+    if (name === 'restart' || !deepEqual(await shop.shown('spec.template'), template)) revision++;
+    await assertShown(shop);
+    const metadata = at((await events()).at(-1), 'object.metadata');
+    assert.equal(at(metadata, 'generation'), ++generation, name);
+    assert.equal(
+      valueAt(metadata, 'annotations', 'deployment.kubernetes.io/revision'),
+      String(revision),
+      name,
+    );
+  }
+});
+
+test('a rollback brings back the whole template', async () => {
+  const shop = await Shop.of();
+  const template = await shop.shown('spec.template');
+  await shop.patch(inPod({ initContainers: [{ name: 'init', image: 'bad:1' }], hostPID: true }));
+  await shop.undo();
+  assert.deepEqual([await shop.shown('spec.template'), await shop.listed()], [template, '']);
+});
+
+test("a rollback keeps a ConfigMap's earlier content until the ConfigMap changes again", async () => {
+  const shop = await Shop.of();
+  const page = () => atob(shop.store.get('config', shop.web.spec.task.container.configs[0].id).spec.data);
+  await shop.put(site(1));
+  await shop.undo();
+  await shop.patch({ spec: { replicas: 2 } });
+  assert.deepEqual([page(), await shop.listed()], ['0', 'task.container.configs./site/page']);
+  await shop.put(site(2));
+  assert.deepEqual([page(), await shop.listed()], ['2', '']);
+});
+
+test('a server-side apply of the earlier value needs force', async () => {
+  const shop = await Shop.of();
+  await shop.update({ 'task.container.image': 'app:2', 'task.container.init': true });
+  await shop.keep();
+  await assert.rejects(shop.patch(web(), { type: 'apply' }), /conflict with "swarmd".*image/);
+  await shop.patch(web(), { type: 'apply', query: 'fieldManager=test&force=true' });
+  assert.partialDeepStrictEqual(shop.web.spec.task.container, { image: 'app:1', init: true });
+});
+
+test('overrides outlast a replacement of the object, and go with `none`', async () => {
+  const shop = await Shop.of();
+  await shop.update({
+    'task.container.init': true,
+    'task.container.labels.app': 'x',
+    'task.container.dir': '/x',
+  });
+  assert.equal(await shop.listed(), 'task.container.init, task.container.labels.app');
+  assert.match((await shop.put(web())).warnings.join(), /keeps what was changed.*swarmd.overrides=none/);
+  assert.equal(shop.web.spec.task.container.init, true);
+  await shop.patch({ metadata: { annotations: { 'swarmd.overrides': 'none' } } });
+  assert.equal(shop.web.spec.task.container.init, undefined);
+});
+
+test('`service scale` from 0 turns the autoscaler on, whose counts are generations', async () => {
+  const shop = await Shop.of();
+  await shop.patch({ spec: { ...inMain({ resources: { requests: { cpu: '1' } } }).spec, replicas: 0 } });
+  const spec = { scaleTargetRef: { kind: 'Deployment', name: 'web' }, maxReplicas: 5 };
+  await shop.put(object('HorizontalPodAutoscaler', 'auto', { spec }));
+  await shop.update({ 'mode.replicas': 3 });
+  const generation = Number(await shop.shown('metadata.generation'));
+  assert.equal(shop.web.spec.autoscale?.max, 5);
+  shop.replace({ ...shop.web, spec: { ...shop.web.spec, mode: { kind: 'replicated', replicas: 4 } } });
+  assert.equal(await shop.shown('metadata.generation'), generation + 1);
+  await shop.put(site(1));
+  assert.deepEqual([await shop.shown('spec.replicas'), await shop.listed()], [4, '']);
+});
+
+test('the other kinds show a change too, and no later write runs a job again', async () => {
+  const pod = { ...(at(web(), 'spec.template.spec') as object), restartPolicy: 'Never' };
+  const job = { apiVersion: 'batch/v1', spec: { template: { spec: pod } } };
+  const cron = { ...job, spec: { schedule: '0 0 * * *', jobTemplate: { spec: job.spec } } };
+  for (const [kind, rest] of Object.entries({
+    Job: job,
+    CronJob: cron,
+    Pod: { spec: pod },
+    DaemonSet: web('DaemonSet'),
+  })) {
+    const shop = await Shop.of(kind, LEVEL_0_4, object(kind, 'web', rest));
+    await shop.update({
+      'task.container.image': 'app:2',
+      ...(kind === 'CronJob' && { 'schedule.suspended': true }),
+    });
+    assert.match(JSON.stringify(await shop.shown('spec')), /app:2/);
+    const { jobIteration } = shop.web;
+    await shop.put(site(1));
+    assert.deepEqual(
+      [await shop.listed(), shop.web.spec.task.container.image, shop.web.jobIteration],
+      ['', 'app:2', jobIteration],
+    );
+  }
+});
+
+test("a deployer's image does not get the host path that an admin's workload waits for", async () => {
+  for (const waits of [true, false]) {
+    const shop = await Shop.of();
+    await shop.patch(
+      inPod({
+        containers: [{ name: 'main', volumeMounts: [{ name: 'd', mountPath: '/d' }] }],
+        volumes: [{ name: 'd', persistentVolumeClaim: { claimName: 'data' } }],
+      }),
+    );
+    await shop.update({ 'task.container.image': 'other:1' }, deployerOf('shop'));
+    if (waits) await shop.keep();
+    await shop.put(object('PersistentVolume', 'disk', { spec: { hostPath: { path: '/srv' } } }));
+    await shop.put(object('PersistentVolumeClaim', 'data', { spec: { volumeName: 'disk' } }));
+    await shop.keep();
+    assert.doesNotMatch(JSON.stringify(shop.web.spec), /\/srv/);
+  }
+});
+
+test('what was changed under 0.3.0 shows after the upgrade, which writes no service', async () => {
+  const shop = await Shop.of('Deployment', LEVEL_0_3);
+  await shop.put(running('Deployment', 'api', 'api:1'));
+  await shop.update({ 'task.container.image': 'app:2', 'task.container.init': true });
+  const before = shop.web;
+  shop.changeNodes((node) => ({ ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } }));
+  shop.log.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  assert.deepEqual(
+    [await shop.shown(`${MAIN}.image`), await shop.listed()],
+    ['app:2', 'task.container.init'],
+  );
+  assert.deepEqual([shop.web, (await shop.get('Deployment', 'api')).metadata.generation], [before, 1]);
+});
+
+test('a patch does not bring a removed service back', async () => {
+  const shop = await Shop.of();
+  await shop.call('service.remove', { ref: 'shop_web' });
+  await assert.rejects(shop.patch({ spec: { replicas: 2 } }), /not found/);
+  await shop.keep();
+  assert.deepEqual(await shop.names('Deployment'), []);
+});
+
+test("a patch of the scale may name the workload's kind, as Ansible's does", async () => {
+  const shop = await Shop.of();
+  await shop.patch(
+    { kind: 'Deployment', metadata: { name: 'web', ...SHOP }, spec: { replicas: 3 } },
+    {},
+    'scale',
+  );
+  assert.equal(await shop.shown('spec.replicas'), 3);
+});
