@@ -184,6 +184,8 @@ export interface Service {
   readonly autoUpdateStatus?: AutoUpdateStatus;
   /** Set on the service of a framework's task. */
   readonly launch?: ServiceLaunch;
+  /** When its Kubernetes workload was deleted, if that is to stay visible until the tasks have stopped. */
+  readonly foregroundDeletedAt?: number;
   /** Set by removal: the reaper deletes the service once its tasks are gone. */
   readonly pendingDelete: boolean;
 }

@@ -1,5 +1,6 @@
 /** A task and its status. */
 import type { NodeId, ServiceId, TaskId } from './ids.ts';
+import type { PodMetadata } from './kubernetes/pod-metadata.ts';
 import type { Meta } from './meta.ts';
 import type { NetworkAttachment } from './network/attachments.ts';
 import type { Preemptor } from './placement/priority.ts';
@@ -134,6 +135,8 @@ export interface Task {
   readonly hostname?: string;
   /** The host name that the leader has read from its container, on a node that is too old to report it. */
   readonly foundHostname?: string;
+  /** What clients of Kubernetes' API have set on this one pod. Selector services see its labels. */
+  readonly podMetadata?: PodMetadata;
   /** The ordinal of slot 1. Absent: 0. */
   readonly firstOrdinal?: number;
   /** The first task of its slot under ordered identity: its desired state stays `ready` until the lower slots are ready. */

@@ -22,6 +22,7 @@ import { commit, isDryRun, isImpliedAccount, requireStored, requireUid, versionO
 
 interface DeleteOptions {
   readonly dryRun: boolean;
+  readonly isForeground?: boolean;
   readonly uid: unknown;
   readonly resourceVersion: number | undefined;
 }
@@ -49,6 +50,7 @@ export function deleteOptionsOf({ query, resource, target }: Call, body: unknown
   if (!Array.isArray(dryRun)) throw badRequest('invalid dryRun: must be a list');
   return {
     dryRun: isDryRun([...(dryRun as unknown[]), ...query.getAll('dryRun')]),
+    isForeground: policy === 'Foreground' && workloadKinds.has(resource.kind) && resource.kind !== 'Pod',
     uid: valueAt(body, 'preconditions', 'uid'),
     resourceVersion: versionOf(valueAt(body, 'preconditions', 'resourceVersion')),
   };
@@ -66,7 +68,7 @@ export async function remove(call: Call): Promise<Reply> {
   const { object } = found;
   const warnings = await removeObject(call, found, options);
   const { name, uid } = object.metadata;
-  if (resource.kind === 'Pod') {
+  if (resource.kind === 'Pod' || options.isForeground) {
     const metadata = { deletionTimestamp: utcText(Date.now()), ...object.metadata };
     return jsonReply({ ...object, metadata }, 200, warnings);
   }
@@ -106,7 +108,7 @@ export async function removeAll(call: Call): Promise<Reply> {
 async function removeObject(
   call: Call,
   found: Found,
-  { dryRun, resourceVersion, uid: expected }: DeleteOptions,
+  { dryRun, isForeground, resourceVersion, uid: expected }: DeleteOptions,
 ): Promise<readonly string[]> {
   const { resource, endpoint, signal, caller } = call;
   const { object, given } = found;
@@ -132,5 +134,14 @@ async function removeObject(
   // The leader also deletes the Jobs of a CronJob.
   if (resource.kind !== 'Job') requireStored(call, found);
   const current = { uid, ...(resourceVersion !== undefined && { resourceVersion }) };
-  return (await commit(call, { verb: 'delete', name, document: null, ...current, dryRun })).warnings;
+  // Only its pods are left.
+  if (workloadKinds.has(resource.kind) && object.metadata['deletionTimestamp'] !== undefined) return [];
+  const write = { verb: 'delete', name, document: null, ...current, dryRun } as const;
+  try {
+    return (await commit(call, { ...write, ...(isForeground && { foreground: true }) })).warnings;
+  } catch (error) {
+    // A leader of 0.3.0 does not know the parameter.
+    if (!isForeground || !hasReason(error, 'Invalid')) throw error;
+    return (await commit(call, write)).warnings;
+  }
 }

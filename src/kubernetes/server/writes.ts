@@ -21,6 +21,7 @@ import { derivedAdvice } from './boundary.ts';
 import { type Call, contentTypeOf, findObject, type Found, readBody } from './call.ts';
 import { hasReason, writeStatusOf } from './failures.ts';
 import { formOf } from './forms.ts';
+import { podMetadataChanges } from './pod-metadata.ts';
 import { jsonReply, type Reply } from './replies.ts';
 import { isSet } from './target.ts';
 
@@ -131,6 +132,8 @@ async function change(call: Call, input: Input): Promise<Reply> {
     const found = await findObject(call);
     const before = found?.object ?? null;
     if (before === null && (!isApply({ input }) || subresource !== '')) throw notFound(resource, name);
+    if (found !== null && found.given === undefined && resource.kind === 'Pod')
+      return await changePod(call, found, input, dryRun);
     if (found !== null && !isImpliedAccount(found)) requireStored(call, found);
     const prepared = prepare(call, found, input);
     const { document, stored } = prepared;
@@ -162,6 +165,22 @@ async function change(call: Call, input: Input): Promise<Reply> {
       if (!isOvertaken || named < read || attempt === ATTEMPTS_MAX) throw error;
     }
   }
+}
+
+/** Only the changed keys are sent, so no other change can be overwritten. */
+async function changePod(call: Call, found: Found, input: Input, dryRun: boolean): Promise<Reply> {
+  const { object } = found;
+  const { name, uid = '', resourceVersion } = object.metadata;
+  const prepared = prepare(call, found, input);
+  const { metadata } = prepared.document;
+  requireUid(call, object, metadata.uid);
+  if ((versionOf(metadata.resourceVersion) ?? Infinity) < Number(resourceVersion))
+    throw conflict(call.resource, name);
+  const podMetadata = podMetadataChanges(object, prepared.document);
+  if (podMetadata === null) throw derivedError(call.resource, name);
+  const document = { apiVersion: 'v1', kind: 'Pod', metadata: { name } };
+  const { warnings } = await commit(call, { verb: 'update', name, uid, document, podMetadata, dryRun });
+  return await written(call, { document: object, warnings }, prepared, object);
 }
 
 export function versionOf(text: unknown): number | undefined {

@@ -21,7 +21,7 @@ import { entryAddresses, usedNamespaceView } from './cluster.ts';
 import { nodeView } from './nodes.ts';
 import { EndpointIndex } from './endpoint-index.ts';
 import { objectEvents, podEvents } from './events.ts';
-import { objectViews, type Surroundings } from './objects.ts';
+import { deletedViews, objectViews, type Surroundings } from './objects.ts';
 import { type Pod, PodSet } from './pod-set.ts';
 import { podView } from './pods.ts';
 import { type OnFailure, type Producer, Sources } from './sources.ts';
@@ -209,10 +209,17 @@ export class ViewCache {
     for (const taskId of before?.pods.keys() ?? []) due.tasks.set(taskId, id);
     if (service === undefined || owner === undefined || service.spec.selector !== undefined) {
       this.#podSets.delete(id);
+      if (before?.isOrphan) this.#sources.set(`deleted/${id}`, null);
       for (const taskId of before?.pods.keys() ?? []) this.#setPod(taskId, undefined);
       return;
     }
-    this.#podSets.set(id, new PodSet(this.#view, service, owner, isOrphan));
+    const pods = new PodSet(this.#view, service, owner, isOrphan);
+    this.#podSets.set(id, pods);
+    if (isOrphan)
+      this.#sources.set(`deleted/${id}`, (read) => {
+        read(`pods/${id}`);
+        return deletedViews(pods, this.#surroundings(read));
+      });
     this.#sources.changed(`pods/${id}`);
     for (const task of this.#view.tasksOfService(service.id)) due.tasks.set(task.id, id);
   }

@@ -1,10 +1,12 @@
 /** The views that follow from one stored object: its own, and such as the ReplicaSets of a Deployment. */
+import { utcText } from '../../model/cron.ts';
 import { isScaledBy, type KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
 import { defaultAccountView } from './accounts.ts';
 import { namespaceView } from './cluster.ts';
 import { mirroredSlices } from './endpoints.ts';
 import { cronJobViews, jobView } from './jobs.ts';
+import type { PodSet } from './pod-set.ts';
 import { podWithoutTask } from './pods.ts';
 import { autoscalerView, budgetView, isCoveredBy } from './policies.ts';
 import { ingressView, serviceView } from './services.ts';
@@ -31,6 +33,22 @@ export interface Surroundings {
   addresses(): readonly string[];
   /** The number of nodes that are to run a DaemonSet. */
   nodeCount(object: KubernetesObject): number;
+}
+
+/** A workload that was deleted in the foreground is seen for as long as one of its pods is. */
+export function deletedViews(pods: PodSet, around: Surroundings): View[] {
+  const { owner: object, service } = pods;
+  if (service.foregroundDeletedAt === undefined || pods.pods.size === 0) return [];
+  const deletion = {
+    deletionTimestamp: utcText(service.foregroundDeletedAt),
+    deletionGracePeriodSeconds: 0,
+    finalizers: ['foregroundDeletion'],
+  };
+  return objectViews(object, { ...around, workload: () => ({ object, service, pods }) }).map((view) => ({
+    ...view,
+    document: { ...view.document, metadata: { ...view.document.metadata, ...deletion } },
+    order: view.order + 1,
+  }));
 }
 
 export function objectViews(object: KubernetesObject, around: Surroundings): View[] {

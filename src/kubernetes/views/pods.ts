@@ -9,6 +9,7 @@ import {
   valueAt,
 } from '../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
+import { withChanges } from '../../model/kubernetes/pod-metadata.ts';
 import type { Task } from '../../model/objects.ts';
 import { waitingFor } from '../../model/status/conditions.ts';
 import { pendingCause } from '../../model/status/task-origin.ts';
@@ -115,8 +116,13 @@ function metadataOf(pod: Pod): KubernetesDocument['metadata'] {
     uid: task.id,
     creationTimestamp: utcText(task.meta.createdAt),
     ...deletion,
-    labels: { ...labelsAt(template, 'metadata', 'labels'), ...addedLabels(pod, controller) },
-    annotations: unlessEmpty(labelsAt(template, 'metadata', 'annotations')),
+    labels: withChanges(
+      { ...labelsAt(template, 'metadata', 'labels'), ...addedLabels(pod, controller) },
+      task.podMetadata?.labels,
+    ),
+    annotations: unlessEmpty(
+      withChanges(labelsAt(template, 'metadata', 'annotations'), task.podMetadata?.annotations),
+    ),
     ownerReferences: controlledBy(controller),
   });
 }

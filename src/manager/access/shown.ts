@@ -56,7 +56,8 @@ export function shownTask(scope: CallerScope, task: TaskView): TaskView {
       }
     : task;
   if (scope.seesValues) return shown;
-  return { ...shown, spec: maskTaskSpec(task.spec), status: mapMessages(shown.status, () => MASK) };
+  const pod = task.podMetadata && { podMetadata: { ...task.podMetadata, annotations: {} } };
+  return { ...shown, ...pod, spec: maskTaskSpec(task.spec), status: mapMessages(shown.status, () => MASK) };
 }
 
 /** A shared network has its name, kind and addresses, which is enough to attach a service to it. */

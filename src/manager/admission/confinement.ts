@@ -13,7 +13,7 @@ import { type Service, STACK_LABEL, type Task } from '../../model/objects.ts';
 import type { Annotations, NetworkSpec } from '../../model/spec.ts';
 import type { StackTarget } from '../../model/stack/api.ts';
 import { STACK_NAME } from '../../model/stack/definition.ts';
-import type { Action, Change } from '../state/actions.ts';
+import type { Action, Change, TaskPatch } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { fileAccess, networkAccess } from './host-access.ts';
 import { nameNeeds } from './names.ts';
@@ -66,13 +66,20 @@ export function checkConfinement({ caller, view, changes, others }: Proposal): S
   return refusalOf(caller, [...changes.flatMap((change) => findingsOf(judge, change)), ...patches]);
 }
 
-/** Removing a task or reopening its slot is like scaling down and up, so a locked service allows it too. */
+/** Removing a task or reopening its slot is like scaling, and a label runs nothing. A locked service allows these too. */
+function keepsProgram({ spec }: Task, patch: TaskPatch): boolean {
+  const container = { ...spec.container, labels: patch.spec?.container.labels };
+  return (
+    ['removedAt', 'podMetadata'].some((key) => deepEqual(Object.keys(patch), [key])) ||
+    deepEqual(patch, { finished: false }) ||
+    deepEqual(patch, { spec: { ...spec, container } })
+  );
+}
+
 function patchFindings(view: StateView, caller: Caller, action: Action): Finding[] {
-  const isRenewal =
-    action.kind === 'patch-task' &&
-    (deepEqual(Object.keys(action.patch), ['removedAt']) || deepEqual(action.patch, { finished: false }));
-  const task = isRenewal ? view.get('task', action.id) : undefined;
-  if (task === undefined) return problem('a task', 'is changed only through its service');
+  const task = action.kind === 'patch-task' ? view.get('task', action.id) : undefined;
+  if (action.kind !== 'patch-task' || task === undefined || !keepsProgram(task, action.patch))
+    return problem('a task', 'is changed only through its service');
   const owner = view.get('service', task.serviceId)?.spec ?? task.serviceAnnotations;
   return outOfScope(caller, `task ${task.id}`, stackOf(owner));
 }

@@ -31,6 +31,7 @@ export const patchableMembers = [
   'kept',
   'hostname',
   'foundHostname',
+  'podMetadata',
 ] as const satisfies (keyof Task)[];
 
 export type TaskPatch = Partial<Pick<Task, (typeof patchableMembers)[number]>>;

@@ -130,6 +130,11 @@ export const features: readonly Feature[] = [
     isUsed: startsNoTask,
   }),
   {
+    name: 'a label or annotation on one pod',
+    level: LEVEL_0_4,
+    isUsedBy: (action) => action.kind === 'patch-task' && action.patch.podMetadata !== undefined,
+  },
+  {
     name: 'a workload that follows its service',
     level: LEVEL_0_4,
     isUsedBy: (action) =>

@@ -125,7 +125,8 @@ class LabelIndex implements Follower {
       if (before !== null) this.#count(before.id, before.spec, -1);
       if (after !== null) this.#count(after.id, after.spec, 1);
     } else if (table === 'task') {
-      if (before?.spec === after?.spec && before?.serviceAnnotations === after?.serviceAnnotations) return;
+      const hasSameLabels = before?.spec === after?.spec && before?.podMetadata === after?.podMetadata;
+      if (hasSameLabels && before?.serviceAnnotations === after?.serviceAnnotations) return;
       if (before !== null) this.#count(before.serviceId, selectableOf(before), -1);
       if (after !== null) this.#count(after.serviceId, selectableOf(after), 1);
     }

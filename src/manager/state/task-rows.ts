@@ -55,6 +55,7 @@ export const taskMembers = [
   'hostname',
   'kept',
   'foundHostname',
+  'podMetadata',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

@@ -1,6 +1,7 @@
 /** How the front end of Kubernetes' API reads and writes the state. */
 import type { KubernetesDocument } from './document.ts';
 import type { ObjectName } from './objects.ts';
+import type { PodMetadata } from './pod-metadata.ts';
 
 /** The change of one stored object. */
 export interface ObjectWrite extends ObjectName {
@@ -12,6 +13,10 @@ export interface ObjectWrite extends ObjectName {
   readonly uid?: string;
   /** It also fails if the workload has another count by now: a scaling changes its service, but not its document. */
   readonly currentReplicas?: number;
+  /** Changes only this, of the workload's pod with that `uid`. */
+  readonly podMetadata?: PodMetadata;
+  /** A deleted workload stays visible until its pods have stopped. */
+  readonly foreground?: boolean;
   readonly dryRun: boolean;
 }
 

@@ -1,4 +1,5 @@
 /** Which tasks a selector service selects, and at which of their ports. */
+import { withChanges } from '../kubernetes/pod-metadata.ts';
 import { targetPortsOf } from '../routes/route.ts';
 import { STACK_LABEL, type Task } from '../objects.ts';
 import type { Labels, PortConfig, PortProtocol, ServiceSpec } from '../spec.ts';
@@ -10,10 +11,11 @@ export type Selectable = Pick<ServiceSpec, 'labels' | 'task'>;
 
 export const stackOf = ({ labels }: { readonly labels: Labels }): string => labels[STACK_LABEL] ?? '';
 
-export const selectableOf = (task: Task): Selectable => ({
-  labels: task.serviceAnnotations.labels,
-  task: task.spec,
-});
+export function selectableOf({ serviceAnnotations: { labels }, spec, podMetadata }: Task): Selectable {
+  if (podMetadata === undefined) return { labels, task: spec };
+  const container = { ...spec.container, labels: withChanges(spec.container.labels, podMetadata.labels) };
+  return { labels, task: { ...spec, container } };
+}
 
 /** Whether the selector service selects tasks of this spec, whatever their ordinal. */
 export function selectsSpec(

@@ -94,11 +94,29 @@ async function deployFiles(ledger: Ledger, call: Call, caller?: Caller): Promise
 
 /** What swarmd's own commands do to the service of an object. */
 async function changeService(ledger: Ledger, call: Call, ref: string, caller?: Caller): Promise<void> {
-  const way = ledger.world.dice.oneOf('remove', 'rollback', 'removeTask');
+  const { dice } = ledger.world;
+  const way = dice.oneOf('remove', 'rollback', 'removeTask', 'update', 'update', 'label');
+  if (way === 'label') return labelPod(ledger, call, ref, caller);
   if (way === 'removeTask') return removeTask(ledger, call, ref, caller);
-  const { meta } = await call('service.inspect', { ref });
+  const { meta, spec } = await call('service.inspect', { ref });
   if (way === 'remove') await call('service.remove', { ref }, caller);
-  else await call('service.rollback', { ref, version: meta.version }, caller);
+  else if (way === 'rollback' || spec.selector)
+    await call('service.rollback', { ref, version: meta.version }, caller);
+  else {
+    // A manifest can state the first, but not the second.
+    const change = dice.oneOf<object>({ env: [`VERSION=${dice.below(3)}`] }, { init: true });
+    const task = { ...spec.task, container: { ...spec.task.container, ...change } };
+    await call('service.update', { ref, version: meta.version, spec: { ...spec, task } }, caller);
+  }
+}
+
+async function labelPod(ledger: Ledger, call: Call, service: string, caller?: Caller): Promise<void> {
+  const task = ledger.world.dice.pick(await call('task.list', { service, node: null, stack: null }));
+  if (task === undefined) return;
+  const pod = { kind: 'Pod', namespace: NAMESPACE, name: task.id, uid: task.id, dryRun: false };
+  const document = object('Pod', task.id) as KubernetesDocument;
+  const podMetadata = { labels: { tier: 'own' }, annotations: {} };
+  await call('kubernetes.write', { ...pod, verb: 'update', document, podMetadata }, caller);
 }
 
 /** An update that cannot be pulled, and then the loss of the old pods. */
@@ -165,7 +183,7 @@ export async function changeObject(ledger: Ledger, call: Call): Promise<void> {
   if (way !== 'other')
     await call(
       'kubernetes.write',
-      { ...write, verb: way, ...(way === 'delete' && { document: null }) },
+      { ...write, verb: way, ...(way === 'delete' && { document: null, foreground: dice.chance(500) }) },
       caller,
     );
   else if (stored?.service !== undefined) await changeService(ledger, call, stored.service, caller);

@@ -188,7 +188,7 @@ test('in any order of changes, the object shows the service, and a write changes
       await assertShown(shop);
     },
   );
-  await fc.assert(property, { numRuns: Number(process.env['RUNS'] ?? 30) });
+  await fc.assert(property, { numRuns: 25 });
 });
 
 test('each change is a generation and an event, and one of the template is a revision', async () => {

@@ -62,7 +62,8 @@ export function surroundingsOf(
           (one) =>
             isOffered(one) &&
             isDerivedFrom(one) &&
-            (by === undefined || isInScope(by, one.stack)) &&
+            // The other stacks of a service's updater are not recorded. The check of all deployers covers them.
+            (by === undefined || by.via === 'cluster' || isInScope(by, one.stack)) &&
             // That stack is another copy of the same files, as staging is of production.
             view.get('kubernetesObject', objectId(one.stack, user)) === undefined,
         );

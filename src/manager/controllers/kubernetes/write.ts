@@ -1,6 +1,6 @@
 /** The method `kubernetes.write`. Its caller holds the lock on everything. */
-import { deepEqual } from '../../../base/deep-equal.ts';
 import { hasCode, invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import type { ObjectWrite, WriteResult } from '../../../model/kubernetes/api.ts';
 import { type KubernetesDocument, listAt, valueAt } from '../../../model/kubernetes/document.ts';
@@ -21,6 +21,7 @@ import type { StackContext } from '../../calls/context.ts';
 import { objectRemoval, objectWrite } from '../../records/stacks/kubernetes-objects.ts';
 import { deployedServices, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { commitPrepared } from '../stacks/staging.ts';
@@ -30,6 +31,7 @@ import { checkObjectName, type ObjectChanges, objectsAfter } from './drafts.ts';
 import { requireNoFormer } from './files/checks.ts';
 import { stackFor } from './home.ts';
 import { runRemoval } from './run-removal.ts';
+import { overlookedLabelWarnings, podMetadataActions, relabelledTasks } from './pod-labels.ts';
 import { SHARED_KINDS } from './surroundings.ts';
 import { CLAIM } from '../../../model/kubernetes/claims.ts';
 import { storesClaims } from '../../state/volume-claims.ts';
@@ -68,6 +70,11 @@ export async function writeObject(
     return { actions: own === undefined ? actions : [own, ...actions.filter((one) => one !== own)], result };
   };
   try {
+    // The planners write the specs of tasks too, and would bring a Pod's former labels back.
+    if (!write.dryRun && write.kind === 'Pod' && write.verb === 'update')
+      return await context.withoutPlanning(() =>
+        commitPrepared({ ...context, withoutPlanning: (run) => run() }, prepare, signal),
+      );
     if (!write.dryRun) return await commitPrepared(context, prepare, signal);
     const { actions, result } = prepare();
     admit(context, actions);
@@ -87,6 +94,11 @@ function planWrite(
 ): Planned & { readonly id: string; readonly before: KubernetesObject | undefined } {
   const { view, caller } = context;
   const { verb, kind, namespace, name, document } = write;
+  if (write.podMetadata !== undefined) {
+    if (verb !== 'update' || kind !== 'Pod') throw invalidArgument('podMetadata is for the update of a Pod');
+    const actions = podMetadataActions(view, caller, write, write.podMetadata);
+    return { id: '', before: undefined, actions, warnings: [] };
+  }
   const found = view.derived(kubernetesIndex).find(write, caller);
   const ofRun = found === undefined ? runRemoval(context, write) : undefined;
   if (ofRun !== undefined) return { id: '', before: undefined, actions: ofRun, warnings: [] };
@@ -104,9 +116,9 @@ function planWrite(
       kind === 'Namespace'
         ? planNamespaceRemoval(context, name)
         : planDeletion(context, stack, [before as KubernetesObject]);
-    return { id, before, ...planned, warnings: [...planned.warnings, ...otherClaims(context, stack, write)] };
+    const actions = write.foreground ? inForeground(context, planned.actions) : planned.actions;
+    return { id, before, actions, warnings: [...planned.warnings, ...otherClaims(context, stack, write)] };
   }
-  if (kind === 'Pod' && before !== undefined) requireSameLabels(before, document);
   const notice = `${kind} ${name} belongs to stack ${stack}, whose deployer has no rights in this namespace`;
   if (before !== undefined && isSquatter && (kind === 'Secret' || kind === 'ConfigMap'))
     throw new SwarmdError(
@@ -120,10 +132,11 @@ function planWrite(
   return {
     id,
     before,
-    actions,
+    actions: [...actions, ...(before?.kind === 'Pod' ? relabelledTasks(view, before, actions) : [])],
     warnings: [
       ...(before !== undefined && isSquatter ? [notice] : []),
       ...deletionWarnings(document),
+      ...overlookedLabelWarnings(view, stack, document),
       ...warnings,
     ],
   };
@@ -136,13 +149,13 @@ function otherClaims({ view, caller }: StackContext, stack: string, claim: Objec
     .map((one) => `this deletes the claim of stack ${stack}; stack ${one.stack} has another of this name`);
 }
 
-/** They are its containers', so a change would empty its volumes, and run a finished Pod again. */
-function requireSameLabels(before: KubernetesObject, { metadata }: KubernetesDocument): void {
-  if (deepEqual(documentOf(before).metadata.labels ?? {}, metadata.labels ?? {})) return;
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
-    'the labels of a Pod cannot change, because that would replace it; delete it and create it again',
-    { details: { field: 'metadata.labels' } },
+/** Clients go on seeing the workload while the service that these actions remove has pods. */
+function inForeground({ view, nowMs }: StackContext, actions: readonly Action[]): readonly Action[] {
+  if (clusterLevel(view) < LEVEL_0_4) return actions;
+  return actions.map((one) =>
+    one.kind === 'update' && one.table === 'service' && one.object.pendingDelete
+      ? { ...one, object: { ...one.object, foregroundDeletedAt: nowMs() } }
+      : one,
   );
 }
 

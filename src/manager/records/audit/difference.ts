@@ -86,10 +86,11 @@ function writesOf(view: StateView, actions: readonly Action[]): Write[] {
       return action.chunks.flatMap((id) =>
         writesOf(view, (view.get('chunk', id)?.actions ?? []) as Action[]),
       );
-    if (action.kind === 'patch-task' && action.patch.removedAt !== undefined) {
+    if (action.kind === 'patch-task' && (action.patch.removedAt ?? action.patch.podMetadata) !== undefined) {
       const before = view.get('task', action.id) as Fields | undefined;
       const rule = removedTaskRule as unknown as Rule;
-      return before === undefined ? [] : [{ table: 'task', rule, id: action.id, before, after: undefined }];
+      const after = action.patch.removedAt === undefined ? before : undefined;
+      return before === undefined ? [] : [{ table: 'task', rule, id: action.id, before, after }];
     }
     if (!('table' in action)) return [];
     const { table } = action;

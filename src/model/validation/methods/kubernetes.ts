@@ -2,6 +2,8 @@
 import * as z from 'zod';
 import { isObject } from '../../../base/is-object.ts';
 
+const labelChanges = z.record(z.string(), z.string().nullable());
+
 /** @param once the schema of an idempotency key. */
 export const kubernetesShapes = (once: z.ZodType<string | null>) => ({
   'kubernetes.write': {
@@ -20,6 +22,14 @@ export const kubernetesShapes = (once: z.ZodType<string | null>) => ({
       resourceVersion: z.number().describe('The call fails if the object has changed since.').optional(),
       uid: z.string().describe('The call fails if the object has another.').optional(),
       currentReplicas: z.number().describe('The call fails if the workload has another count.').optional(),
+      podMetadata: z
+        .strictObject({ labels: labelChanges, annotations: labelChanges })
+        .describe("Changes only these keys, of the workload's pod with that uid. Null removes a key.")
+        .optional(),
+      foreground: z
+        .boolean()
+        .describe('A deleted workload stays visible until its pods have stopped.')
+        .optional(),
       dryRun: z.boolean().default(false).describe('Only checks the change.'),
       once,
     },

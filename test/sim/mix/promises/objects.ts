@@ -6,10 +6,10 @@ import type { Ledger } from '../ledger.ts';
 import { unrouted } from '../reach-actions.ts';
 
 // An import takes real time, which a run must not wait for.
-const { prepareObjects } = await loadDerivation();
+const { prepareObjects, laggingObjects } = await loadDerivation();
 
 /**
- * Every stored workload has its service, no service lacks its object, and deriving again would change
+ * Every stored workload shows its service, no service lacks its object, and deriving again would change
  * nothing.
  */
 export function underived(ledger: Ledger, store: Store, nowMs: number): string[] {
@@ -29,6 +29,9 @@ export function underived(ledger: Ledger, store: Store, nowMs: number): string[]
   return [
     ...strays,
     ...unrouted(store),
+    ...laggingObjects(store, NAMESPACE).flatMap(({ id, baseline }) =>
+      baseline ? `objects: ${id} does not show its service` : [],
+    ),
     ...[...owned].flatMap((name) =>
       name && !store.byName('service', name) ? `objects: ${name} is missing` : [],
     ),

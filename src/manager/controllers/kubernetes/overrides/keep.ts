@@ -86,7 +86,7 @@ export function withList(document: Members, paths: readonly string[]): Members {
 export function withUpdaterRights(view: StateView, object: KubernetesObject): KubernetesObject {
   const { baseline, by } = object;
   const service = view.byName('service', object.service ?? '');
-  if (baseline === undefined || by !== undefined || service?.updater === undefined) return object;
+  if (baseline === undefined || by?.stacks || service?.updater === undefined) return object;
   const running = runningFields(view, service);
   if (showsAll(baseline, running) || !differingPaths(baseline.fields, running).some(isOfTask)) return object;
   return { ...object, by: { ...OWN_CALLER, name: 'updater', ...service.updater } };

@@ -226,13 +226,13 @@ test('a write says that it ends the watch of an atomic deployment', async () => 
   assert.deepEqual((await cluster.put(app('job'))).warnings, []);
 });
 
-test("a Pod's labels cannot change, and one that never gets the end of its input is warned of", async () => {
+test("a Pod's labels cannot change before the upgrade, and one that never gets the end of its input is warned of", async () => {
   const cluster = new KubernetesCluster();
   const pod = (metadata: object) =>
     object('Pod', 'once', { spec: podSpec({ stdin: true, stdinOnce: true }) }, metadata);
   assert.match((await cluster.put(pod({}))).warnings.join(), /stdinOnce: ignored: the input stays open/);
   const { task } = cluster.service('shop_once').spec;
-  await assert.rejects(cluster.put(pod({ labels: { a: 'b' } })), { code: 'INVALID_ARGUMENT' });
+  await assert.rejects(cluster.put(pod({ labels: { a: 'b' } })), { code: 'FAILED_PRECONDITION' });
   assert.deepEqual(cluster.service('shop_once').spec.task, task);
 });
 

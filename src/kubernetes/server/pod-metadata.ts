@@ -1,0 +1,29 @@
+/** A workload's pod is nothing but its task, of which clients can change the labels and annotations. */
+import { deepEqual } from '../../base/deep-equal.ts';
+import {
+  type KubernetesDocument,
+  type Members,
+  membersAt,
+  valueAt,
+} from '../../model/kubernetes/document.ts';
+import type { LabelChanges, PodMetadata } from '../../model/kubernetes/pod-metadata.ts';
+import { without } from '../schema/json.ts';
+import { normalize } from '../schema/normalize.ts';
+
+/** Null if anything else has changed. */
+export function podMetadataChanges(
+  before: KubernetesDocument,
+  after: KubernetesDocument,
+): PodMetadata | null {
+  const rest = ({ spec, metadata }: KubernetesDocument): Members => ({
+    spec,
+    metadata: without(metadata, 'labels', 'annotations', 'managedFields', 'resourceVersion'),
+  });
+  if (!deepEqual(rest(normalize(before)), rest(normalize(after)))) return null;
+  const changesOf = (list: string): LabelChanges => {
+    const [was, is] = [before, after].map((one) => membersAt(one, 'metadata', list));
+    const keys = Object.keys({ ...was, ...is }).filter((key) => valueAt(was, key) !== valueAt(is, key));
+    return Object.fromEntries(keys.map((key) => [key, (valueAt(is, key) ?? null) as string | null]));
+  };
+  return { labels: changesOf('labels'), annotations: changesOf('annotations') };
+}

@@ -1,0 +1,162 @@
+/**
+ * Changes of the labels and annotations of a pod that runs.
+ * Invariant: none replaces the pod, and none is accepted that a selector would overlook.
+ */
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { type Caller, isInScope } from '../../../model/access/caller.ts';
+import type { ObjectWrite } from '../../../model/kubernetes/api.ts';
+import { type KubernetesDocument, listAt, membersAt, valueAt } from '../../../model/kubernetes/document.ts';
+import { documentOf, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import type { PodMetadata } from '../../../model/kubernetes/pod-metadata.ts';
+import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
+import { frontPorts, selectsSpec } from '../../../model/network/selection.ts';
+import { STACK_LABEL } from '../../../model/objects.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
+import { isSameProgram } from '../../../model/task-currency.ts';
+import type { Action } from '../../state/actions.ts';
+import { requireLevel } from '../../state/feature-levels.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
+import { selectorsOfTask } from '../../state/selector-index.ts';
+import type { StateView } from '../../state/view.ts';
+
+/** They are part of the task, which every manager and its node have. */
+const METADATA_LENGTH_MAX = 16 * 1024;
+/** These kinds act on whole workloads. */
+const SELECTS_WORKLOADS: ReadonlySet<string> = new Set(['NetworkPolicy', 'PodDisruptionBudget']);
+const CONTROLLER_LABEL =
+  /^(?:pod-template-hash|controller-revision-hash|controller-uid|(?:statefulset|apps|batch)\.kubernetes\.io\/.*)$/;
+
+function invalid(message: string, field = 'metadata.labels'): SwarmdError {
+  return new SwarmdError('INVALID_ARGUMENT', message, { details: { field } });
+}
+
+/** The keys of all selectors of pods in a part of a document. */
+function selectedKeys(value: unknown): unknown[] {
+  if (typeof value !== 'object' || value === null) return [];
+  return [
+    ...Object.keys(membersAt(value, 'matchLabels')),
+    ...listAt(value, 'matchExpressions').map((one) => valueAt(one, 'key')),
+    ...Object.entries(value).flatMap(([key, member]) =>
+      key === 'namespaceSelector' ? [] : selectedKeys(member),
+    ),
+  ];
+}
+
+function belongsToOwner(owner: KubernetesObject, key: string): boolean {
+  const selector = membersAt(documentOf(owner), 'spec', 'selector');
+  const keys = owner.kind === 'ReplicationController' ? Object.keys(selector) : selectedKeys(selector);
+  return [...keys, NAMESPACE_LABEL, STACK_LABEL].includes(key) || CONTROLLER_LABEL.test(key);
+}
+
+/** For a workload's pod, whose uid is the id of its task. */
+export function podMetadataActions(
+  view: StateView,
+  caller: Caller,
+  { name, namespace, uid = '' }: ObjectWrite,
+  changes: PodMetadata,
+): Action[] {
+  const task = view.get('task', uid);
+  const owner = task && view.derived(kubernetesIndex).ownerOf(task.serviceAnnotations.name);
+  if (!task || owner?.namespace !== namespace || owner.kind === 'Pod' || !isInScope(caller, owner.stack))
+    throw new SwarmdError('NOT_FOUND', `Pod ${name} not found`);
+  const selectors = [...view.all('kubernetesObject')].filter(({ kind }) => SELECTS_WORKLOADS.has(kind));
+  for (const [key, value] of Object.entries(changes.labels)) {
+    const inherited = valueAt(task.spec.container.labels, key) ?? null;
+    if (belongsToOwner(owner, key))
+      throw invalid(
+        `the label ${key} ties the pod to its ${owner.kind}, which it cannot leave; use another label`,
+      );
+    const user = selectors.find(
+      (one) =>
+        (one.namespace === namespace || (inherited !== null && one.json.includes('"namespaceSelector"'))) &&
+        selectedKeys(documentOf(one)['spec']).includes(key),
+    );
+    if (user !== undefined && value !== inherited)
+      throw invalid(
+        `a ${user.kind} selects whole workloads by the label ${key}; change it in the pod's template`,
+      );
+  }
+  const labels = Object.entries({ ...task.podMetadata?.labels, ...changes.labels }).filter(
+    ([key, value]) => value !== (valueAt(task.spec.container.labels, key) ?? null),
+  );
+  const podMetadata = {
+    labels: Object.fromEntries(labels),
+    annotations: { ...task.podMetadata?.annotations, ...changes.annotations },
+  };
+  if (JSON.stringify(podMetadata).length > METADATA_LENGTH_MAX)
+    throw invalid(
+      `a pod's own labels and annotations have at most ${METADATA_LENGTH_MAX} characters`,
+      'metadata',
+    );
+  const selecting = selectorsOfTask(view, task);
+  for (const service of selectorsOfTask(view, { ...task, podMetadata })) {
+    const { spec } = service;
+    // Only a workload that the Service selects declares such ports.
+    const needsPorts =
+      frontPorts(spec).length > 0 || spec.selector?.ports.some(({ target }) => typeof target === 'string');
+    const isNew =
+      !selecting.includes(service) && !selectsSpec(spec, { ...task.serviceAnnotations, task: task.spec });
+    if (needsPorts && isNew)
+      throw invalid(
+        `service ${spec.name} has a named, published or routed port, so it selects whole workloads; set the label in the pod's template`,
+      );
+  }
+  return [{ kind: 'patch-task', id: task.id, patch: { podMetadata }, expect: null }];
+}
+
+/** For a policy, budget or Service that comes after the label. */
+export function overlookedLabelWarnings(
+  view: StateView,
+  stack: string,
+  document: KubernetesDocument,
+): string[] {
+  const isService = document.kind === 'Service';
+  if (!isService && !SELECTS_WORKLOADS.has(document.kind)) return [];
+  const keys = isService
+    ? Object.keys(membersAt(document, 'spec', 'selector'))
+    : selectedKeys(document['spec']);
+  const subject = isService ? 'a named, published or routed port' : 'it';
+  const own = [...view.all('task')].flatMap(({ podMetadata, serviceAnnotations: { labels } }) =>
+    labels[STACK_LABEL] === stack ? Object.keys(podMetadata?.labels ?? {}) : [],
+  );
+  return Array.from(
+    new Set(own).intersection(new Set(keys)),
+    (key) =>
+      `${subject} does not see the label ${key} on single pods of a workload; set the label in their template`,
+  );
+}
+
+/** Gives the tasks of a stored Pod the labels that `actions` give its service, so that they stay up to date. */
+export function relabelledTasks(
+  view: StateView,
+  pod: KubernetesObject,
+  actions: readonly Action[],
+): Action[] {
+  const service = view.byName('service', pod.service ?? '');
+  const [next] = actions.flatMap((one) =>
+    one.kind === 'update' && one.table === 'service' && one.object.id === service?.id
+      ? one.object.spec.task
+      : [],
+  );
+  if (!service || !next || deepEqual(service.spec.task.container.labels, next.container.labels)) return [];
+  requireLevel(view, LEVEL_0_4, "a change of a Pod's labels");
+  const { labels } = next.container;
+  const relabelled = (spec: TaskSpec): TaskSpec => ({ ...spec, container: { ...spec.container, labels } });
+  const isPodSame = actions.some(
+    (one) =>
+      one.kind === 'update' &&
+      one.table === 'kubernetesObject' &&
+      one.object.id === pod.id &&
+      deepEqual(documentOf(one.object)['spec'], documentOf(pod)['spec']),
+  );
+  if (isPodSame && !isSameProgram(relabelled(service.spec.task), next))
+    throw invalid('a variable or a subPath of the Pod has this label, so the change would replace the Pod');
+  return Array.from(view.tasksOfService(service.id), ({ id, spec }) => ({
+    kind: 'patch-task',
+    id,
+    patch: { spec: relabelled(spec) },
+    expect: null,
+  }));
+}

@@ -1,0 +1,17 @@
+/** The labels and annotations in which one pod of a workload differs from its template. */
+import type { Labels } from '../meta.ts';
+
+/** Null removes a key. */
+export type LabelChanges = Readonly<Record<string, string | null>>;
+
+export interface PodMetadata {
+  readonly labels: LabelChanges;
+  readonly annotations: LabelChanges;
+}
+
+export function withChanges(labels: Labels, changes: LabelChanges | undefined): Labels {
+  if (changes === undefined) return labels;
+  return Object.fromEntries(
+    Object.entries({ ...labels, ...changes }).filter(([, value]) => value !== null),
+  ) as Labels;
+}

@@ -1,0 +1,91 @@
+/** Labels and annotations on single pods, and a deletion that waits for pods. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LEVEL_0_4 } from '../../../src/base/feature-level.ts';
+import { remove } from '../../../src/kubernetes/server/deletions.ts';
+import { patch } from '../../../src/kubernetes/server/writes.ts';
+import { selectedTasks } from '../../../src/manager/state/selector-index.ts';
+import { object, podSpec } from '../../support/fixtures/kubernetes.ts';
+import { deployerOf } from '../../support/fixtures/kubernetes-cluster.ts';
+import { at, ReadCluster, running, viewerOf } from '../../support/fixtures/kubernetes-reader.ts';
+import { callOf } from '../../support/fixtures/kubernetes-requests.ts';
+
+const web = running('Deployment', 'web', 'app:1', { replicas: 2 });
+const policy = (matchLabels: object) =>
+  object('NetworkPolicy', 'only', {
+    apiVersion: 'networking.k8s.io/v1',
+    spec: { podSelector: { matchLabels } },
+  });
+
+async function started(workload: object) {
+  const cluster = new ReadCluster(LEVEL_0_4);
+  await cluster.put(workload);
+  await cluster.put(
+    object('Service', 'main', { spec: { selector: { role: 'main' }, ports: [{ port: 80 }] } }),
+  );
+  await cluster.run(10);
+  const [name] = await cluster.names('Pod');
+  const change = (metadata: object, rest: object = {}) =>
+    patch(callOf(cluster, `Pod/${name}`, { metadata, ...rest }, { caller: deployerOf('shop') }));
+  return { cluster, name, change };
+}
+
+test('a pod gets labels and annotations in place, and a Service follows them', async () => {
+  for (const workload of [web, object('Pod', 'web', { spec: podSpec() })]) {
+    const { cluster, name, change } = await started(workload);
+    const tasks = () => Array.from(cluster.store.all('task'), ({ id, desiredState }) => [id, desiredState]);
+    const selected = () =>
+      selectedTasks(cluster.store, cluster.service(cluster.stored(object('Service', 'main'))?.service).spec)
+        .length;
+    const before = tasks();
+    await change({ labels: { role: 'main' }, annotations: { checksum: 'hidden-sum' } });
+    await cluster.run(30);
+    assert.deepEqual([await cluster.names('Pod', { labelSelector: 'role=main' }), selected()], [[name], 1]);
+    const seen = await cluster.as(viewerOf(null), 'task.list', { service: null, node: null, stack: null });
+    assert.doesNotMatch(JSON.stringify([seen, await cluster.get('Pod', name, viewerOf(null))]), /hidden-sum/);
+    await change({ labels: { role: null } });
+    await cluster.run(30);
+    assert.deepEqual([tasks(), selected()], [before, 0]);
+    assert.equal(at(await cluster.get('Pod', name), 'metadata.annotations.checksum'), 'hidden-sum');
+  }
+});
+
+test("a change of a workload's pod is refused where it would have no effect", async () => {
+  const { cluster, name, change } = await started(web);
+  await assert.rejects(change({ labels: { app: null } }), /ties the pod to its Deployment/);
+  await assert.rejects(change({}, { spec: podSpec({ image: 'app:2' }) }), /change its workload/);
+  await assert.rejects(change({ resourceVersion: '1', labels: { a: 'b' } }), /has been modified/);
+  await assert.rejects(change({ annotations: { a: 'b'.repeat(20_000) } }), /at most/);
+  await change({ labels: { locked: 'yes' } });
+  assert.match(
+    (await cluster.put(policy({ locked: 'yes' }))).warnings.join(),
+    /does not see the label locked/,
+  );
+  await change({ labels: { locked: null } });
+  await assert.rejects(change({ labels: { locked: 'yes' } }), /NetworkPolicy selects whole workloads/);
+  const spec = { selector: { named: 'yes' }, ports: [{ port: 80, targetPort: 'http' }] };
+  await cluster.put(object('Service', 'named', { spec }));
+  await assert.rejects(change({ labels: { named: 'yes' } }), /named, published or routed port/);
+
+  const { uid } = (await cluster.get('Pod', name)).metadata;
+  const write = { verb: 'update', uid, podMetadata: { labels: { a: 'b' }, annotations: {} } };
+  await assert.rejects(cluster.put(object('Pod', name), deployerOf('blog'), write), { code: 'NOT_FOUND' });
+});
+
+test('a label that a variable of a stored Pod has cannot change', async () => {
+  const env = [{ name: 'R', valueFrom: { fieldRef: { fieldPath: "metadata.labels['role']" } } }];
+  const { change } = await started(object('Pod', 'web', { spec: podSpec({ env }) }));
+  await assert.rejects(change({ labels: { role: 'main' } }), /would replace the Pod/);
+});
+
+test('after a deletion in the foreground, the workload goes with its last pod', async () => {
+  const { cluster } = await started(web);
+  const events = cluster.watch('Deployment', cluster.store.index);
+  const types = async () => (await events()).map(({ type }) => type);
+  for (let count = 0; count < 2; count++)
+    await remove(callOf(cluster, 'Deployment/web', { propagationPolicy: 'Foreground' }, { type: 'plain' }));
+  assert.deepEqual(at(await cluster.get('Deployment', 'web'), 'metadata.finalizers'), ['foregroundDeletion']);
+  assert.deepEqual([await types(), (await cluster.names('Pod')).length], [['MODIFIED'], 2]);
+  await cluster.run(60);
+  assert.deepEqual([(await types()).at(-1), await cluster.names('Pod')], ['DELETED', []]);
+});
