@@ -14,7 +14,7 @@ import { STACK_IMAGE_LABEL, type TableName } from '../../../model/objects.ts';
 import { differences } from '../../../stacks/plan/fields.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
-import { removedTaskRule, type TableRule, tableRules } from './tables.ts';
+import { taskRule, type TableRule, tableRules } from './tables.ts';
 
 /** Characters of JSON for the objects of one record, and as many again for their fields. */
 export const DIFFERENCE_LENGTH_MAX = 8_000;
@@ -88,7 +88,7 @@ function writesOf(view: StateView, actions: readonly Action[]): Write[] {
       );
     if (action.kind === 'patch-task' && (action.patch.removedAt ?? action.patch.podMetadata) !== undefined) {
       const before = view.get('task', action.id) as Fields | undefined;
-      const rule = removedTaskRule as unknown as Rule;
+      const rule = taskRule as unknown as Rule;
       const after = action.patch.removedAt === undefined ? before : undefined;
       return before === undefined ? [] : [{ table: 'task', rule, id: action.id, before, after }];
     }

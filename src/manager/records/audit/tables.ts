@@ -37,8 +37,8 @@ const namedByStack = { stack: ({ id }: { readonly id: string }) => id, reader: '
 
 const identityTerms = ['kind', 'role', 'stacks', 'expiresAt'] as const;
 
-/** A task's only change that a user makes. */
-export const removedTaskRule: TableRule<Tables['task']> = {
+/** A user can only remove a task, or label it. */
+export const taskRule: TableRule<Tables['task']> = {
   name: ({ serviceAnnotations, slot }) => `${serviceAnnotations.name}.${slot}`,
   stack: ({ serviceAnnotations }) => serviceAnnotations.labels[STACK_LABEL],
   shown: [],
