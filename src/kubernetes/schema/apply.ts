@@ -35,6 +35,7 @@ import {
   type Manager,
   managersOf,
   objectChanges,
+  OWN_MANAGER,
   UNOWNED,
   withManagers,
   type Writer,
@@ -216,7 +217,10 @@ export function serverSideApply({
   const isSame = isEmpty(written) && isEmpty(removed) && former !== undefined;
   const lost = union(taken, removed);
   const result = withManagers(after, [
-    ...others.map((one) => ({ ...one, fields: difference(one.fields, lost) })),
+    ...others.map((one) => ({
+      ...one,
+      fields: difference(one.fields, one.manager === OWN_MANAGER ? union(lost, own.fields) : lost),
+    })),
     isSame ? { ...own, time: former.time } : own,
   ]);
   return isKubectl && writer.subresource === '' ? withLastApplied(result, given) : result;

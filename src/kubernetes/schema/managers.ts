@@ -35,6 +35,8 @@ export interface Manager {
 export type Writer = Omit<Manager, 'fields' | 'operation'>;
 
 export const MANAGED_FIELDS = ['metadata', 'managedFields'] as const;
+/** Has the fields that follow a change of a workload's service, until an apply states the same values. */
+export const OWN_MANAGER = 'swarmd';
 const UPDATERS_MAX = 10;
 /** A longer list from a client is ignored, as a malformed one is. */
 const STATED_MAX = 100;

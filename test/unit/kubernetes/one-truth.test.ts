@@ -238,6 +238,14 @@ test('a server-side apply of the earlier value needs force', async () => {
   assert.partialDeepStrictEqual(shop.web.spec.task.container, { image: 'app:1', init: true });
 });
 
+test('a manifest that has caught up gets its field back', async () => {
+  const shop = await Shop.of();
+  await shop.update({ 'task.container.image': 'app:2' });
+  await shop.keep();
+  for (const image of ['app:2', 'app:3']) await shop.patch(web('Deployment', { image }), { type: 'apply' });
+  assert.equal(shop.web.spec.task.container.image, 'app:3');
+});
+
 test('overrides outlast a replacement of the object, and go with `none`', async () => {
   const shop = await Shop.of();
   await shop.update({

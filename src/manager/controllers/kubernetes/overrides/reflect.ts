@@ -7,7 +7,7 @@
 import { compact } from '../../../../base/compact.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import { withValue } from '../../../../kubernetes/schema/json.ts';
-import { MANAGED_FIELDS, trackUpdate } from '../../../../kubernetes/schema/managers.ts';
+import { MANAGED_FIELDS, OWN_MANAGER, trackUpdate } from '../../../../kubernetes/schema/managers.ts';
 import { normalize } from '../../../../kubernetes/schema/normalize.ts';
 import { shapeOfKind } from '../../../../kubernetes/schema/shapes.ts';
 import { utcText } from '../../../../model/cron.ts';
@@ -180,7 +180,12 @@ function rebased(
 function withManager(stored: KubernetesDocument, edited: Members, nowMs: number): Members {
   if (valueAt(stored, ...MANAGED_FIELDS) === undefined || deepEqual(stored, edited)) return edited;
   const [before, after] = [normalize(stored), normalize(edited as KubernetesDocument)];
-  const writer = { manager: 'swarmd', apiVersion: after.apiVersion, subresource: '', time: utcText(nowMs) };
+  const writer = {
+    manager: OWN_MANAGER,
+    apiVersion: after.apiVersion,
+    subresource: '',
+    time: utcText(nowMs),
+  };
   const tracked = trackUpdate(before, after, shapeOfKind(stored.kind), writer);
   return withValue(edited, MANAGED_FIELDS, valueAt(tracked, ...MANAGED_FIELDS));
 }
