@@ -22,7 +22,7 @@ const SUBJECTS: Subjects = {
   'The HTTP router': [63, 64, 65, 66, 67, 110, 112, 113, 114, 115],
   'Stacks and packages': [23, 24, 45, 46, 52, 70, 88],
   'Compose and Docker': [39, 49, 50, 96, 97, 98, 139, 140, 141, 99, 100, 142, 143],
-  Kubernetes: [116, 117, 118, 122, 123, 124, 145, 151, 152, 153],
+  Kubernetes: [116, 117, 118, 122, 123, 124, 145, 150, 151, 152, 153],
   'Access and security': [15, 53, 54, 55, 56, 58, 61, 62, 109, 131],
   'History, metrics and alerts': [19, 57, 59, 60, 79, 138],
   'The dashboard': [21, 77, 78, 80, 94],

@@ -246,6 +246,24 @@ test('a manifest that has caught up gets its field back', async () => {
   assert.equal(shop.web.spec.task.container.image, 'app:3');
 });
 
+test('a secret and a network from outside the stack stay', async () => {
+  const shop = await Shop.of();
+  await shop.call('secret.create', { spec: { name: 'key', labels: {}, data: btoa('x') } });
+  await shop.call('network.create', { spec: { name: 'edge', driver: 'overlay' } });
+  await shop.update({
+    'task.container.secrets': [
+      { id: '', name: 'key', file: { name: 'key', uid: '0', gid: '0', mode: 0o400 } },
+    ],
+    'task.networks': [{ target: 'edge', aliases: [] }, ...shop.web.spec.task.networks],
+  });
+  const { task } = shop.web.spec;
+  await shop.patch({ spec: { replicas: 2 } });
+  assert.deepEqual(
+    [shop.web.spec.task, await shop.listed()],
+    [task, 'task.container.secrets.key, task.networks.edge'],
+  );
+});
+
 test('overrides outlast a replacement of the object, and go with `none`', async () => {
   const shop = await Shop.of();
   await shop.update({
