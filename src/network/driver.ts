@@ -10,6 +10,7 @@
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Timer } from '../base/clock.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
+import { isLinkable } from '../model/network/pod-link.ts';
 import type { Task } from '../model/objects.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
 import { isRequired, type NetworkPolicy } from '../model/network/network-policy.ts';
@@ -235,7 +236,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     const isPaired =
       taskAddresses(task, networks, 'ingressLink' in networking) !== null &&
       (await this.#ownAddresses?.isSupported(signal));
-    return isPaired ? { ...networking, isPaired } : networking;
+    return { ...networking, ...(isPaired && { isPaired }), ...(isLinkable(task.spec) && { isPod: true }) };
   }
 
   async started(task: Task, state: StartedTask, signal: AbortSignal): Promise<void> {

@@ -283,6 +283,8 @@ export interface TaskNetworking {
   readonly dnsServers: readonly string[];
   /** The task has several addresses, and rules will pass what arrives at the others to the one on its first network. */
   readonly isPaired?: true;
+  /** The task is a pod of Kubernetes. Its pause container has no label that says so. */
+  readonly isPod?: true;
   /** Instead of an attachment to the ingress network. */
   readonly ingressLink?: IngressLink;
   /** Resolver options for the engine, instead of the service's and the host's. */

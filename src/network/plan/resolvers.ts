@@ -193,6 +193,15 @@ function withNdots(options: readonly string[]): readonly string[] {
   return ndotsOf(options) === null ? [...options, 'ndots:0'] : options;
 }
 
+/**
+ * Whether it is a pod with name servers of its own in place of the cluster's, as with `dnsPolicy: None`. A pod
+ * that searches the cluster's domain names the server of the cluster for which it was written.
+ */
+function bypassesCluster({ spec: { container } }: Task, { nameservers, search }: ResolverConfig): boolean {
+  const searchesCluster = search.some((domain) => `.${canonicalName(domain)}`.endsWith('.cluster.local'));
+  return NAMESPACE_LABEL in container.labels && nameservers.length > 0 && !searchesCluster;
+}
+
 /** `networking` with the task's resolver settings: the service's, else the engine's, else the host's. */
 export function withResolverConfig(
   networking: TaskNetworking,
@@ -221,6 +230,8 @@ export function withResolverConfig(
     return { ...networking, namespace: { ...namespace, resolvConf } };
   }
   if (networking.dnsServers.length === 0) return networking;
+  if (dns !== undefined && bypassesCluster(task, dns))
+    return { ...networking, resolvConf: formatResolvConf(dns) };
   const configs = [dns, defaults.engine, defaults.host];
   const options = firstSet(configs, 'options');
   const withOptions = { ...networking, dnsOptions: engineDnsOptions(options) };

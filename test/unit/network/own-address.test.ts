@@ -55,6 +55,20 @@ test("the host name stays the container's id, and leads to the declared networks
   ]);
 });
 
+test("a pod with one address gets a file too, which starts with Kubernetes' comment", () => {
+  const textOf = (on: readonly AssignedNetwork[], traits: object): string | null => {
+    const task = taskOn(on, { hostname: 'web' });
+    return hostsText(
+      planOf(task).plan.body,
+      { ...taskNetworking(task, networks, facts), ...traits },
+      CONTAINER_ID,
+    );
+  };
+  const pod = { isPod: true };
+  assert.match(textOf([back], pod) ?? '', /^# Kubernetes-managed hosts file\.\n.*10\.16\.1\.5\tweb\n$/s);
+  assert.deepEqual([textOf([back], {}), textOf([], pod)], [null, null]);
+});
+
 test("the file has the service's entries, and each address of the host name once", () => {
   const container = { hostname: 'db', domainname: 'shop.test', hosts: ['2001:db8::1 far'] };
   assert.deepEqual(hostsOf(taskOn([back, ingress], container)), [

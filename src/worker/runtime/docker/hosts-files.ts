@@ -1,5 +1,6 @@
 /**
  * Gives a container with several addresses an /etc/hosts in which its host name leads to its own one (ADR 111).
+ * A pod of Kubernetes gets one too, with the first line by which programs recognize a pod's file.
  *
  * The engine's file lists the addresses in any order, with the one on the ingress network. This one is mounted over it,
  * and is filled between the container's creation and its start, when its id is known. Containers that join its network
@@ -18,6 +19,7 @@ import { NodeFiles } from './node-files.ts';
 const TARGET = '/etc/hosts';
 const DIRECTORY = 'hosts-files';
 const SHORT_ID_LENGTH = 12;
+const POD_HEADER = '# Kubernetes-managed hosts file.';
 const STANDARD_LINES = [
   '127.0.0.1\tlocalhost',
   '::1\tlocalhost ip6-localhost ip6-loopback',
@@ -39,7 +41,10 @@ export function hostsText(
 ): string | null {
   const extra = (HostConfig.ExtraHosts ?? []) as readonly string[];
   const declared = declaredAttachments(networking);
-  if (networking.isPaired !== true || declared.some(({ address }) => address === '')) return null;
+  const isPod = networking.isPod === true;
+  const hasOneAddress = declared.length === 1 && networking.attachments.length === 1;
+  const isNeeded = networking.isPaired === true || (isPod && hasOneAddress);
+  if (!isNeeded || declared.some(({ address }) => address === '')) return null;
   if (extra.some((entry) => entry.endsWith(':host-gateway'))) return null;
   if ([...(HostConfig.Binds ?? []), ...(HostConfig.Mounts ?? [])].map(targetOf).includes(TARGET)) return null;
   const hostname = Hostname || containerId.slice(0, SHORT_ID_LENGTH);
@@ -49,7 +54,7 @@ export function hostsText(
     .filter((address) => !extra.some((entry) => ` ${entry}`.endsWith(` ${hostname}:${address}`)))
     .map((address) => `${names}:${address}`);
   const lines = [...extra, ...own].map((entry) => entry.replace(/^([^:]*):(.*)$/, '$2\t$1'));
-  return `${[...STANDARD_LINES, ...lines].join('\n')}\n`;
+  return `${[...(isPod ? [POD_HEADER] : []), ...STANDARD_LINES, ...lines].join('\n')}\n`;
 }
 
 type Engine = Pick<DockerEngine, 'host' | 'remapsUsers' | 'usesSelinux' | 'defaultRuntime'>;
