@@ -2,7 +2,8 @@
  * The views of one replica, kept up to date with each log entry (ADR 124).
  * Invariants:
  * - It reads the store only between entries, so it never sees a tentative change.
- * - A changed task costs the same in a workload of any size. A changed template costs as much as it has pods.
+ * - A changed task costs the same in a workload of any size, except an ordered StatefulSet.
+ * - A changed template costs as much as it has pods.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SetMap } from '../../base/set-map.ts';
@@ -106,6 +107,8 @@ export class ViewCache {
     }
     if (hasNodes) this.#noteNodes();
     for (const id of due.services) this.#noteService(id, due);
+    for (const id of new Set(due.tasks.values()))
+      for (const task of this.#podSets.get(id)?.noteTurn() ?? []) due.tasks.set(task.id, id);
     for (const [id, serviceId] of due.tasks) this.#noteTask(id, serviceId);
     for (const index of this.#endpoints.values()) for (const id of due.services) index.noteService(id);
     this.#sources.commit(this.#view.index, nowMs);

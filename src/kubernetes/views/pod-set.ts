@@ -13,6 +13,8 @@ import { hasEnded, isActive, isDesired, isStopped, isUnreachable } from '../../m
 import { taskOrdinal } from '../../model/workload/identity.ts';
 import { isIndexed } from '../../model/workload/jobs.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
+import { scaleDownBlocker, slotInTurn } from '../../manager/planning/orchestrator/identity.ts';
+import { awaitsTurn } from '../../manager/planning/orchestrator/slots.ts';
 import { isLost } from '../../manager/planning/orchestrator/node-fit.ts';
 import { dirtyCheck } from '../../manager/planning/update/dirty.ts';
 import type { StateView } from '../../manager/state/view.ts';
@@ -87,6 +89,8 @@ export class PodSet {
   readonly #activeBySlot = new Map<number, number>();
   readonly #isDirty: (task: Task) => boolean;
   readonly #differs: (task: Task) => boolean;
+  /** Kubernetes creates the pods of higher slots later, so the tasks that wait there are no pods yet. */
+  #turn = Infinity;
 
   /** It starts empty. */
   constructor(view: StateView, service: Service, owner: KubernetesObject, isOrphan: boolean) {
@@ -111,6 +115,24 @@ export class PodSet {
   /** How many slots have an active pod. */
   get activeSlots(): number {
     return this.#activeBySlot.size;
+  }
+
+  /** Call before noting the tasks of a log entry. Returns the others that become pods, or cease to. */
+  noteTurn(): Task[] {
+    const [before, now] = [this.#turn, slotInTurn(this.#view, this.service)];
+    if (now === before) return [];
+    this.#turn = now;
+    const [low, high] = [Math.min(before, now), Math.max(before, now)];
+    return [...this.#view.tasksOfService(this.service.id)].filter(
+      (task) => awaitsTurn(task) && task.slot > low && task.slot <= high,
+    );
+  }
+
+  /** The name of the unready pod for which this version of the service waits to scale down. */
+  awaitedPod(service: Service): string | undefined {
+    const slot = scaleDownBlocker(this.#view, service);
+    const first = service.spec.identity?.firstOrdinal ?? 0;
+    return slot === undefined ? undefined : podNameStem(this.owner.name, true) + (first + slot - 1);
   }
 
   tallyOf(group: number): Readonly<Tally> {
@@ -179,6 +201,7 @@ export class PodSet {
   /** Undefined for a task that is history. */
   #stateOf(task: Task, isCutOff: boolean): Pod['state'] | undefined {
     const { service, owner } = this;
+    if (awaitsTurn(task) && task.slot > this.#turn) return undefined;
     const isRemoved = this.isOrphan || task.desiredState === 'remove' || task.removedAt !== undefined;
     // A stored Pod ends with a task that gets no successor, whatever stops it. What its node reports later changes nothing.
     if (owner.kind === 'Pod' && task.finished === true && !isRemoved && !this.#isDirty(task))

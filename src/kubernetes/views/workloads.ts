@@ -152,7 +152,12 @@ export function replicaSetView(workload: Workload): View {
 /** These kinds have no condition of their own for an update that has stopped. */
 function problems(workload: Workload): Members[] | undefined {
   const stall = stallOf(workload.service);
+  const awaited = workload.service && workload.pods?.awaitedPod(workload.service);
+  const advice = `scaling down waits until pod ${awaited} is ready; to go on without it, delete the surplus pods`;
   return unlessEmpty([
+    ...(awaited === undefined
+      ? []
+      : [condition('ScalingDown', false, changedAt(workload), 'PodNotReady', advice)]),
     ...(stall === null
       ? []
       : [condition('Progressing', false, changedAt(workload), 'ProgressDeadlineExceeded', stall)]),

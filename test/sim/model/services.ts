@@ -56,7 +56,8 @@ export function shortfalls(
   if (spec.mode.kind === 'replicated' && filled.size !== spec.mode.replicas)
     found.push({
       what: `has ${filled.size} of ${spec.mode.replicas} slots`,
-      blocker: filled.size > spec.mode.replicas && service.canaryStatus ? hold : null,
+      blocker:
+        filled.size > spec.mode.replicas && service.canaryStatus ? hold : scaleDownBlocker(state, service),
     });
   if (
     isGlobal(service) &&
@@ -79,6 +80,18 @@ export function shortfalls(
     });
   }
   return found;
+}
+
+/** An ordered StatefulSet that has all its slots keeps a surplus one while a lower slot is stuck. */
+function scaleDownBlocker(state: Healed, service: Service): Blocker {
+  const { mode, identity, task } = service.spec;
+  const isOrderedSet = identity?.start === 'ordered' && 'swarmd.namespace' in task.container.labels;
+  if (!isOrderedSet || mode.kind !== 'replicated') return null;
+  const tasks = tasksOf(state, service.id).filter((one) => isWanted(one) || keepsSlot(one));
+  const slots = [...new Set(tasks.map(({ slot }) => slot))];
+  if (slots.filter((slot) => slot <= mode.replicas).length < mode.replicas) return null;
+  const lower = tasks.filter(({ slot }) => slot < Math.max(...slots));
+  return lower.some((one) => taskShortfall(state, service, one)?.blocker) ? 'AwaitingTurn' : null;
 }
 
 /** Whether the task has ended, but is not replaced, or only after its restart delay. */
