@@ -169,6 +169,19 @@ test('a return to an earlier template keeps its ReplicaSet, once all managers ar
   }
 });
 
+test('a patch back to the first image returns to the first revision', async () => {
+  const cluster = new ApiCluster();
+  await cluster.put(running('StatefulSet', 'db', 'app:1'));
+  const revision = async (): Promise<unknown> =>
+    at(await cluster.get('StatefulSet', 'db'), 'status.updateRevision');
+  const first = await revision();
+  for (const image of ['app:2', 'app:1']) {
+    const patch = { spec: { template: { spec: podSpec({ image }) } } };
+    await cluster.send('PATCH', '/apis/apps/v1/namespaces/shop/statefulsets/db', patch, 'strategic');
+    assert.equal((await revision()) === first, image === 'app:1');
+  }
+});
+
 test("a Scale has its workload's selector", async () => {
   const cluster = new ApiCluster();
   await cluster.put(web());

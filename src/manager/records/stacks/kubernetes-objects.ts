@@ -153,6 +153,13 @@ function isCatchingUp(view: StateView, object: KubernetesObject): boolean {
   return !deepEqual(podTemplateOf(documentOf(before)), podTemplateOf(documentOf(object)));
 }
 
+/** A template that has been changed through the API has `resources: {}` where its file had nothing. */
+function comparable(json: string): unknown {
+  return JSON.parse(json, (key, value: unknown) =>
+    key === 'resources' && deepEqual(value, {}) ? undefined : value,
+  );
+}
+
 function templatesOf(
   view: StateView,
   object: KubernetesObject,
@@ -165,7 +172,8 @@ function templatesOf(
   const service = written.get(object.service ?? '') ?? running;
   const document = documentOf(object);
   const template = valueAt(document, 'spec', 'template');
-  const isOther = ({ json }: TemplateRevision): boolean => !deepEqual(JSON.parse(json), template);
+  const current = comparable(JSON.stringify(template ?? null));
+  const isOther = ({ json }: TemplateRevision): boolean => !deepEqual(comparable(json), current);
   const last = stored.at(-1);
   const isPaused = valueAt(document, 'spec', 'paused') === true;
   const changeCause = valueAt(document, 'metadata', 'annotations', 'kubernetes.io/change-cause');
@@ -178,7 +186,7 @@ function templatesOf(
     return stored.with(-1, { ...(isPaused ? last : released), ...cause });
   }
   const known = stored.filter(({ isDraft }) => isDraft !== true);
-  const same = known.find((one) => !isOther(one));
+  const same = known.findLast((one) => !isOther(one));
   const returns = same?.formerSpecVersions?.length ?? 0;
   const added = {
     revision: (known.at(-1)?.revision ?? 0) + 1,
