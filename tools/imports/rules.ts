@@ -350,6 +350,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   buffer: ['dashboard/browser/pages/deploy/loader/node/buffer.ts'],
   '@lezer/highlight': ['dashboard/browser/pages/deploy/**'],
   '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],
+  aws4: ['worker/volumes/restic/**'],
   'tar-fs': ['cli/**'],
   'tar-stream': [
     'worker/runtime/artifacts/entries.ts',

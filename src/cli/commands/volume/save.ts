@@ -12,7 +12,7 @@ import type { CliEnv } from '../../context.ts';
 import { sparseStream, writeSparse } from './sparse.ts';
 
 type Bytes = AsyncIterable<Uint8Array>;
-/** Is told what the copy lacks. */
+/** Reports what the copy lacks. */
 type Skip = (what: string) => void;
 
 /** Setgid and sticky, which on a directory let nothing run with other rights. */

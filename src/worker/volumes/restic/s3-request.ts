@@ -1,5 +1,5 @@
 /** One request about an object, with AWS's Signature Version 4. */
-import { createHmac, hash } from 'node:crypto';
+import aws4 from 'aws4';
 import type { Labels } from '../../../model/meta.ts';
 import { send } from '../../../outgoing/request.ts';
 
@@ -26,28 +26,26 @@ function urlOf({ endpoint, path, credentials: { S3_BUCKET_LOOKUP = 'auto' } }: S
 }
 
 function signed({ method, credentials, nowMs }: S3Request, url: URL, region: string, body = ''): Labels {
-  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_SESSION_TOKEN: token } = credentials;
-  const [time, digest] = [new Date(nowMs).toISOString().replaceAll(/[-:]|\.\d+/g, ''), hash('sha256', body)];
-  const headers = {
-    host: url.host,
-    'x-amz-content-sha256': digest,
-    'x-amz-date': time,
-    ...(token && { 'x-amz-security-token': token }),
-  };
-  const [names, lines] = [
-    Object.keys(headers).join(';'),
-    Object.entries(headers).map((one) => one.join(':')),
-  ];
-  const canonical = [method, url.pathname, '', ...lines, '', names, digest].join('\n');
-  const scope = [time.slice(0, 8), region, 's3', 'aws4_request'];
-  const text = ['AWS4-HMAC-SHA256', time, scope.join('/'), hash('sha256', canonical)].join('\n');
-  const signature = [...scope, text]
-    .reduce((key, part) => createHmac('sha256', key).update(part).digest(), Buffer.from(`AWS4${secret}`))
-    .toString('hex');
-  return {
-    ...headers,
-    authorization: `AWS4-HMAC-SHA256 Credential=${id}/${scope.join('/')}, SignedHeaders=${names}, Signature=${signature}`,
-  };
+  const time = new Date(nowMs).toISOString().replaceAll(/[-:]|\.\d+/g, '');
+  const { headers = {} } = aws4.sign(
+    {
+      service: 's3',
+      region,
+      method,
+      host: url.host,
+      path: url.pathname,
+      body,
+      headers: { 'X-Amz-Date': time },
+    },
+    {
+      accessKeyId: credentials['AWS_ACCESS_KEY_ID'],
+      secretAccessKey: credentials['AWS_SECRET_ACCESS_KEY'],
+      sessionToken: credentials['AWS_SESSION_TOKEN'],
+    },
+  );
+  return Object.fromEntries(
+    Object.entries(headers).map(([name, value]) => [name.toLowerCase(), String(value)]),
+  );
 }
 
 /** A PUT stores one byte. */
