@@ -10,6 +10,7 @@ import { genericToDocker } from './task-spec.ts';
 import { omitEmptyObject, timestamp } from './values.ts';
 
 const networkEcho = struct('echo', {
+  Options: map(text),
   IPAMOptions: map(text),
   IPv6Config: struct('echo', { IPRange: text, Gateway: text }),
 });
@@ -170,6 +171,7 @@ function networkOptions({ spec, vni }: Network): Readonly<Record<string, string>
     ...(spec.encrypted === undefined ? {} : { encrypted: spec.encrypted ? '' : 'false' }),
     ...spec.driverOptions,
     ...(vni === 0 ? {} : { 'com.docker.network.driver.overlay.vxlanid_list': String(vni) }),
+    ...decodedEcho(networkEcho, spec).Options,
   };
 }
 

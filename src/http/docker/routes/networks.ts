@@ -27,6 +27,8 @@ import { type DockerResponse, type DockerRequest, param, readBody, type SwarmCal
 import { type DockerNetworkCreate, networkCreate } from '../schema.ts';
 import { nameProblem } from '../convert/service-checks.ts';
 import { compact, omitEmptyObject, omitZero } from '../convert/values.ts';
+import type { NetworkSpec } from '../../../model/spec.ts';
+import { MTU_OPTION } from '../../../model/defaults.ts';
 
 const filterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'] as const;
 
@@ -180,7 +182,9 @@ export async function createNetwork(
 async function createClusterNetwork(context: NetworkContext): Promise<DockerResponse> {
   const { swarm, engine, request } = context;
   const body = readBody(request, networkCreate);
-  const spec = await withEcho(networkFromDocker(body), networkEcho(body), swarm, request.signal);
+  const [ignored, used] = splitOptions(networkFromDocker(body));
+  const echo = { ...networkEcho(body), Options: omitEmptyObject(ignored) };
+  const spec = await withEcho(used, echo, swarm, request.signal);
   let networks: readonly Network[];
   try {
     networks = await swarm.call('network.list', { stack: null }, request.signal);
@@ -198,7 +202,27 @@ async function createClusterNetwork(context: NetworkContext): Promise<DockerResp
   if (configFrom !== undefined && engine !== null && !(await localNetwork(context, configFrom))?.ConfigOnly)
     throw new DockerError(404, `configuration network "${configFrom}" does not exist`);
   const { id } = await swarm.call('network.create', { spec }, request.signal);
-  return { status: 201, body: { Id: id, Warning: '' } };
+  const names = Object.keys(ignored).join(', ');
+  return {
+    status: 201,
+    body: { Id: id, Warning: names && `these options have no effect in swarmd: ${names}` },
+  };
+}
+
+/**
+ * Takes out the options of Docker's drivers that mean nothing to an overlay, such as the VXLAN id in a network's
+ * description. Other unknown options are refused: one may be a misspelt `encrypted`.
+ */
+function splitOptions(spec: NetworkSpec): [ignored: NetworkSpec['driverOptions'], used: NetworkSpec] {
+  const isIgnored = (name: string): boolean =>
+    spec.driver === 'overlay' &&
+    name.startsWith('com.docker.network.') &&
+    name !== MTU_OPTION &&
+    !/encrypt/i.test(name);
+  const { ignored = [], used = [] } = Object.groupBy(Object.entries(spec.driverOptions), ([name]) =>
+    isIgnored(name) ? 'ignored' : 'used',
+  );
+  return [Object.fromEntries(ignored), { ...spec, driverOptions: Object.fromEntries(used) }];
 }
 
 /** The IPAM settings that are only echoed and have no effect; for example, nodes choose their own IPv6 gateways. */

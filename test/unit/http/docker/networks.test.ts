@@ -279,3 +279,15 @@ test('the engine configures `bridge` and a network from a config-only one, for a
   await refused(/^403/, 'POST', '/networks/create', { ...lan, Name: 'own', Driver: 'bridge' });
   await refused(/^403/, 'POST', '/services/create', service('own', [{ Target: 'bridge' }]));
 });
+
+test("an option of Docker's without meaning is returned, with a warning", async () => {
+  const Options = { 'com.docker.network.driver.overlay.vxlanid_list': '257' };
+  assert.match(JSON.stringify(await overlay('back', { Options })), /no effect in swarmd: .*vxlanid_list/);
+  node.plan();
+  assert.deepEqual((await ok<{ Options: object }>('GET', '/networks/back')).Options, Options);
+  await refused(/^400.*unknown option/, 'POST', '/networks/create', {
+    Name: 'typo',
+    Driver: 'overlay',
+    Options: { encrypt: '' },
+  });
+});
