@@ -31,6 +31,8 @@ export interface LogRecord {
   readonly bytes?: string;
   /** No newline followed: long lines are split, and output may end in the middle of a line. */
   readonly partial?: true;
+  /** With `details`, what the log driver stored beside the line: `key=value,key=value`, escaped as in a URL. */
+  readonly attributes?: string;
 }
 
 /** Lines of one task, in order. */
@@ -54,6 +56,8 @@ export interface LogSelection {
   readonly container?: string;
   /** The last run that has ended, of a container that restarts in place. */
   readonly previous?: boolean;
+  /** Include the attributes of lines. They can have the values of variables, so a viewer gets none. */
+  readonly details?: boolean;
 }
 
 /** A request to a runtime for one task's output. */

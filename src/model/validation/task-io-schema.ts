@@ -36,6 +36,7 @@ const selection = {
   sinceMs: number(0).nullable().default(null),
   streams: list(z.enum(['stdout', 'stderr'])).optional(),
   container: nonEmptyText.optional(),
+  details: z.boolean().optional(),
   previous: z.boolean().optional(),
 };
 

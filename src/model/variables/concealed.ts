@@ -11,3 +11,13 @@ export interface Concealed {
   readonly command: readonly number[];
   readonly args: readonly number[];
 }
+
+/** Images and users can set the label too, so it may be anything. */
+export function concealedOf(labels: Readonly<Record<string, string>> | null | undefined): Concealed | null {
+  try {
+    const { env, command, args } = JSON.parse(labels?.[CONCEALED_LABEL] ?? '') as Concealed;
+    return [env, command, args].every(Array.isArray) ? { env, command, args } : null;
+  } catch {
+    return null;
+  }
+}

@@ -1,6 +1,6 @@
 /** Hides the values of variables from secrets and configs in the engine's descriptions of containers (ADR 75). */
 import { indexValues, MASK, withoutValues } from '../../../model/access/value-search.ts';
-import { CONCEALED_LABEL, type Concealed } from '../../../model/variables/concealed.ts';
+import { CONCEALED_LABEL, concealedOf } from '../../../model/variables/concealed.ts';
 import { parseExactly } from '../exact-json.ts';
 
 type Labels = Readonly<Record<string, string>> | null;
@@ -32,16 +32,6 @@ export function withoutConcealed(json: string): string {
     if ('Id' in object) conceal(object as Container);
   });
   return `${JSON.stringify(parsed)}\n`;
-}
-
-/** Images and users can set the label too, so it may be anything. */
-function concealedOf(labels: Labels | undefined): Concealed | null {
-  try {
-    const { env, command, args } = JSON.parse(labels?.[CONCEALED_LABEL] ?? '') as Concealed;
-    return [env, command, args].every(Array.isArray) ? { env, command, args } : null;
-  } catch {
-    return null;
-  }
 }
 
 function conceal(container: Container): void {

@@ -43,6 +43,7 @@ export function logParams({ params, query }: Pick<DockerRequest, 'params' | 'que
     follow: flag(query, 'follow'),
     tail: tailOf(param(query, 'tail') ?? 'all'),
     sinceMs: timeOf(param(query, 'since')),
+    ...(flag(query, 'details') && { details: true }),
   };
 }
 
@@ -76,7 +77,9 @@ export function logFrames(
       .filter(({ stream }) => options[stream])
       .map((record) => {
         const time = options.timestamps ? `${nanoTimestamp(record.atMs)} ` : '';
-        const line = Buffer.concat([Buffer.from(time + details), bytesOf(record)]);
+        // Of two attributes with one name, the docker CLI takes the last.
+        const attributes = record.attributes === undefined ? '' : `${record.attributes},`;
+        const line = Buffer.concat([Buffer.from(time + attributes + details), bytesOf(record)]);
         return frame(record.stream === 'stderr' ? STDERR : STDOUT, line, isTerminal);
       }),
   );

@@ -57,7 +57,7 @@ async function* joined(
         const records = (earlier?.kind === 'lines' ? earlier.records : []) as LogRecord[];
         for (const record of batch.records.filter(matches)) {
           records.push(record);
-          size += WAITING.record + record.line.length;
+          size += WAITING.record + record.line.length + (record.attributes?.length ?? 0);
         }
         waiting.set(batch.taskId, { ...batch, records });
       } else waiting.set('', batch);

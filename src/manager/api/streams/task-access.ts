@@ -6,7 +6,7 @@
  */
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { type ErrorCode, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
-import { type Caller, OWN_CALLER } from '../../../model/access/caller.ts';
+import { type Caller, includesRole, OWN_CALLER } from '../../../model/access/caller.ts';
 import { authorize } from '../../../model/access/permissions.ts';
 import type { ServiceLogBatch, ServiceLogsParams, TaskChannelParams } from '../../../model/api.ts';
 import type { NodeId, TaskId } from '../../../model/ids.ts';
@@ -24,6 +24,7 @@ import { ReverseConnections } from './reverse-connections.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { DispatcherServer } from '../../cluster/dispatcher/server.ts';
 import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 
 /** What streams need of a term of leadership. */
 interface Leader {
@@ -77,7 +78,7 @@ export class TaskAccess {
 
   /** The logs of services or tasks, from all nodes involved. */
   serviceLogs(
-    { hideSecrets, ...params }: ServiceLogsParams,
+    { hideSecrets, details, ...params }: ServiceLogsParams,
     signal: AbortSignal,
     caller: Caller,
   ): AsyncGenerator<ServiceLogBatch> {
@@ -88,7 +89,12 @@ export class TaskAccess {
         ? withoutSecrets(batches, this.#dependencies.stateMachine, caller)
         : batches;
     };
-    return queryLogs(params, read, signal);
+    const hasDetails =
+      details === true &&
+      hideSecrets !== true &&
+      includesRole(caller.role, 'deployer') &&
+      clusterLevel(this.#dependencies.stateMachine.store) >= LEVEL_0_4;
+    return queryLogs(hasDetails ? { ...params, details } : params, read, signal);
   }
 
   async *#resumedLogs(

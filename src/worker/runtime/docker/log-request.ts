@@ -6,14 +6,17 @@ import type { LogBatch, LogRequest } from '../../../model/task-io.ts';
 import type { DockerEngine } from './engine.ts';
 import { engineError } from './errors.ts';
 import { gathered, logBatches, parsePosition, sinceOf } from './logs.ts';
+import { attributeReader } from './log-attributes.ts';
 
 export async function* containerLogs(
   engine: DockerEngine,
   clock: Clock,
-  { Id: id, Config: config }: Dockerode.ContainerInspectInfo,
+  container: Dockerode.ContainerInspectInfo,
   request: LogRequest,
   signal: AbortSignal,
 ): AsyncIterable<LogBatch> {
+  const { Id: id, Config: config } = container;
+  const attributes = request.details === true ? attributeReader(container) : undefined;
   const after = request.after === undefined ? null : parsePosition(request.after);
   const tail = after === null && request.tail !== null ? String(request.tail) : 'all';
   const sinceMs = request.sinceMs === null ? null : (request.sinceMs / 1_000).toFixed(3);
@@ -32,10 +35,11 @@ export async function* containerLogs(
         timestamps: true,
         follow: request.follow,
         tail,
+        ...(attributes && { details: true }),
         ...(since === null ? {} : { since }),
       },
     });
-    yield* logBatches(gathered(stream as Readable, clock, signal), config.Tty, after);
+    yield* logBatches(gathered(stream as Readable, clock, signal), config.Tty, after, attributes);
   } catch (error) {
     if (!signal.aborted) throw engineError(error, engine.host, 'the logs broke off');
   } finally {

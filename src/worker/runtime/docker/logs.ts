@@ -7,6 +7,7 @@ import type { Readable } from 'node:stream';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import type { LogBatch, LogRecord, LogStream } from '../../../model/task-io.ts';
 import { LOG_BATCH_BYTES, LOG_LINE_BYTES_MAX, logRecord } from '../log-lines.ts';
+import type { AttributeReader } from './log-attributes.ts';
 
 interface Frame {
   readonly stream: LogStream;
@@ -32,27 +33,30 @@ export function takeFrames(buffer: Buffer): { readonly frames: Frame[]; readonly
 
 /** Length of a timestamp (`2026-01-02T03:04:05.678901234Z`); the engine always writes it in full, in UTC. */
 const STAMP_LENGTH = 30;
-/** The longest chunk of a line that the engine stores, including its timestamp and a space. */
-const PIECE_BYTES_MAX = STAMP_LENGTH + 1 + LOG_LINE_BYTES_MAX;
+
+/** The length of what precedes a line: its timestamp and any attributes, each with a space. */
+function prefixLength(line: Buffer, hasAttributes: boolean): number {
+  return hasAttributes ? line.indexOf(' ', STAMP_LENGTH + 1) + 1 || line.length : STAMP_LENGTH + 1;
+}
 
 /** Splits a TTY's output, which has no frames, into complete lines. Long lines are split as the engine split them. */
-function takeTerminalLines(buffer: Buffer): { readonly frames: Frame[]; readonly rest: Buffer } {
+function takeTerminalLines(
+  buffer: Buffer,
+  hasAttributes: boolean,
+): { readonly frames: Frame[]; readonly rest: Buffer } {
   const frames: Frame[] = [];
   let start = 0;
   for (;;) {
     const newline = buffer.indexOf(10, start);
     const length = (newline < 0 ? buffer.length : newline) - start;
-    if (length > PIECE_BYTES_MAX) {
-      frames.push({ stream: 'stdout', payload: buffer.subarray(start, start + PIECE_BYTES_MAX) });
-      start += PIECE_BYTES_MAX;
+    const pieceBytes = prefixLength(buffer.subarray(start), hasAttributes) + LOG_LINE_BYTES_MAX;
+    if (length > pieceBytes) {
+      frames.push({ stream: 'stdout', payload: buffer.subarray(start, start + pieceBytes) });
+      start += pieceBytes;
       continue;
     }
     if (newline < 0) return { frames, rest: buffer.subarray(start) };
-    const end = newline > start && buffer[newline - 1] === 13 ? newline - 1 : newline;
-    frames.push({
-      stream: 'stdout',
-      payload: Buffer.concat([buffer.subarray(start, end), Buffer.from('\n')]),
-    });
+    frames.push({ stream: 'stdout', payload: buffer.subarray(start, newline + 1) });
     start = newline + 1;
   }
 }
@@ -80,8 +84,10 @@ export class EngineLines {
   #secondMs = 0;
   #last: EnginePosition;
   #skip: EnginePosition | null;
+  readonly #attributes: AttributeReader | undefined;
 
-  constructor(after: EnginePosition | null) {
+  constructor(after: EnginePosition | null, attributes?: AttributeReader) {
+    this.#attributes = attributes;
     this.#last = after ?? { stamp: '', count: 0 };
     this.#skip = after;
   }
@@ -100,7 +106,10 @@ export class EngineLines {
     if (this.#wasRead(stamp)) return null;
     const count = stamp === this.#last.stamp ? this.#last.count + 1 : 1;
     this.#last = { stamp, count };
-    return logRecord(stream, atMs, payload.subarray(Math.min(end, STAMP_LENGTH + 1), end), partial);
+    const start = prefixLength(payload, this.#attributes !== undefined);
+    const record = logRecord(stream, atMs, payload.subarray(Math.min(end, start), end), partial);
+    const attributes = this.#attributes?.(payload.toString('latin1', STAMP_LENGTH + 1, start - 1));
+    return attributes ? { ...record, attributes } : record;
   }
 
   /** Lines with equal timestamps arrive in write order, so skip as many as were already read. */
@@ -143,12 +152,13 @@ export async function* logBatches(
   source: AsyncIterable<Buffer>,
   tty: boolean,
   after: EnginePosition | null,
+  attributes?: AttributeReader,
 ): AsyncGenerator<LogBatch> {
-  const lines = new EngineLines(after);
+  const lines = new EngineLines(after, attributes);
   let pending: Buffer = Buffer.alloc(0);
   for await (const chunk of source) {
     pending = pending.length === 0 ? chunk : Buffer.concat([pending, chunk]);
-    const { frames, rest } = tty ? takeTerminalLines(pending) : takeFrames(pending);
+    const { frames, rest } = tty ? takeTerminalLines(pending, attributes !== undefined) : takeFrames(pending);
     pending = rest;
     yield* batchesOf(frames, lines);
   }

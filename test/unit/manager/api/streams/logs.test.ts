@@ -7,9 +7,11 @@ import type { ChangeListener } from '../../../../../src/manager/state/state-mach
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../../../src/model/api.ts';
 import type { NodeId } from '../../../../../src/model/ids.ts';
 import type { LogSelection, LogWish } from '../../../../../src/model/task-io.ts';
-import { aNode, aService, aServiceSpec, aTask } from '../../../../support/fixtures/builders.ts';
+import { aCluster, aNode, aService, aServiceSpec, aTask } from '../../../../support/fixtures/builders.ts';
 import { aConnection, FakeStream, MemoryLog, peerOf } from '../../../../support/fixtures/manager.ts';
 import { waitFor } from '../../../../support/wait.ts';
+import { TaskAccess } from '../../../../../src/manager/api/streams/task-access.ts';
+import { LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
 
 const quick = { timeoutMs: 30_000, everyMs: 1 };
 
@@ -69,7 +71,7 @@ function setUp() {
   };
   const stream = (nodeId: string, nth = 0): Promise<FakeStream> =>
     waitFor(`stream ${nth} of ${nodeId}`, () => streams.get(nodeId)?.[nth], quick);
-  return { log, clock, streams, selections, listeners, gone, abort, addTask, read, collect, stream };
+  return { log, sources, clock, streams, selections, listeners, gone, abort, addTask, read, collect, stream };
 }
 
 const textsOf = (batch: ServiceLogBatch): string[] =>
@@ -77,6 +79,38 @@ const textsOf = (batch: ServiceLogBatch): string[] =>
 const wishes = (stream: FakeStream): LogWish[] => stream.written.flat() as LogWish[];
 
 describe('service logs', () => {
+  it('asks for attributes only for those who may read variables, and only nodes that know them', async () => {
+    for (const [role, clusterLevel, featureLevel, expected] of [
+      ['deployer', 9, 9, true],
+      ['viewer', 9, 9, undefined],
+      ['admin', 8, 9, undefined],
+      ['admin', 9, 8, undefined],
+    ] as const) {
+      const it = setUp();
+      const node = aNode('n3');
+      it.log.apply([
+        { kind: 'create', table: 'cluster', object: { ...aCluster(), featureLevel: clusterLevel } },
+        {
+          kind: 'create',
+          table: 'node',
+          object: { ...node, description: { ...node.description, featureLevel } },
+        },
+      ]);
+      it.addTask('t1', 'n3');
+      const access = new TaskAccess({
+        clock: it.clock,
+        stateMachine: { store: it.log.store, subscribe: it.sources.subscribe },
+        calls: { atLeader: (_signal: AbortSignal, { local }: { local: () => unknown }) => local() },
+        leadership: () => ({ dispatcher: it.sources, ended: it.abort.signal }),
+      } as never);
+      const params = { ref: 'web', follow: false, tail: null, sinceMs: null, details: true };
+      const all = it.collect(access.serviceLogs(params, it.abort.signal, { ...LOCAL_ADMIN, role }));
+      (await it.stream('n3')).finish();
+      await all;
+      assert.equal(it.selections[0]?.details, expected, role);
+    }
+  });
+
   it('merges the lines of every task that began, over one stream a node, with where they come from', async () => {
     const it = setUp();
     for (const id of ['t1', 't2']) it.addTask(id);

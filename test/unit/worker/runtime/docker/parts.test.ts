@@ -33,6 +33,9 @@ import {
 } from '../../../../../src/worker/runtime/docker/logs.ts';
 import { FakeEngine } from '../../../../support/fakes/engine.ts';
 import { waitFor } from '../../../../support/wait.ts';
+import { MASK } from '../../../../../src/model/access/value-search.ts';
+import { CONCEALED_LABEL } from '../../../../../src/model/variables/concealed.ts';
+import { attributeReader } from '../../../../../src/worker/runtime/docker/log-attributes.ts';
 
 test('engine addresses', () => {
   assert.equal(engineAddress('unix:///run/d.sock').socketPath, '/run/d.sock');
@@ -272,7 +275,26 @@ test('log frames are reassembled from arbitrary chunks', async () => {
   const lines = await recordsOf(logBatches(cutInto(tty, 5), true, null));
   assert.deepEqual(
     lines.map(({ line }) => line),
-    ['one', 'two'],
+    ['one\r', 'two'],
+  );
+});
+
+test('the attributes of a line are kept apart from it, without the values of secrets', async () => {
+  const Labels = { [CONCEALED_LABEL]: JSON.stringify({ env: ['KEY'], command: [], args: [] }) };
+  const reader = attributeReader({
+    Config: { Labels },
+    HostConfig: { LogConfig: { Config: { env: 'KEY,os' } } },
+  } as never);
+  const stamp = '2026-01-02T03:04:05.678901234Z';
+  const long = 'x'.repeat(16 * 1024);
+  const log = Buffer.from(`${stamp} KEY=hidden,os=a+b ${long}${stamp}  one two\n`);
+  const records = await recordsOf(logBatches(cutInto(log, 33), true, null, reader));
+  assert.deepEqual(
+    records.map(({ line, attributes }) => [line, attributes]),
+    [
+      [long, `KEY=${encodeURIComponent(MASK)},os=a+b`],
+      ['one two', undefined],
+    ],
   );
 });
 
