@@ -158,6 +158,8 @@ export interface Service {
   readonly adoption?: { readonly afterRevision: number; readonly digests: readonly [string, string] };
   readonly previousSpec?: ServiceSpec;
   readonly previousSpecVersion?: number;
+  /** The last update that left the spec as it was. Each has a later time, in wall-clock milliseconds. */
+  readonly repeatedUpdate?: { readonly specVersion: number; readonly at: number };
   /** The rights of the non-admin who last updated it, within which the leader continues or rolls back that update. */
   readonly updater?: Authority;
   /** Digests of the task specs that a service with canaries has run, oldest first. */

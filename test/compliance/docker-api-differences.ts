@@ -15,24 +15,12 @@ export interface Difference {
 export const differences: readonly Difference[] = [
   {
     reason:
-      'A generic resource is reserved by a count of at least one. A reservation by name or of zero is rejected; Docker ignores both.',
-    here: /^400 .*(?:reserved by name|generic\.gpu)/,
-    cases: ['service create: resources generic named', 'service create: resources generic zero'],
-  },
-  {
-    reason: 'A spread preference must name a node or engine label. Docker accepts any text and ignores it.',
-    here: /^400 .*cannot be spread over/,
-    cases: ['service create: pref bogus'],
-  },
-  {
-    reason:
       'An invalid mount is rejected when the service is created. Docker accepts it, and every task fails.',
     here: /^400 .*task\.container\.mounts\[0\]/,
     cases: [
       'service create: mount {"Type":"bind","Source":"rel","Target":"/x"}',
       'service create: mount {"Type":"bind","Source":"/a","Target":"rel"}',
       'service create: mount {"Type":"bind","Target":"/x"}',
-      'service create: mount {"Type":"tmpfs","Source":"a","Target":"/x"}',
       'service create: mount {"Source":"a","Target":"/x"}',
       'service create: mount {"Type":"volume","Source":"v","Target":""}',
       'service create: mount {"Type":"volume","Source":"v","Target":"/x"}',
@@ -58,8 +46,8 @@ export const differences: readonly Difference[] = [
   },
   {
     reason:
-      'Contradictory or meaningless settings are rejected with the field and its valid values: unknown constraint keys, invalid health check tests, a rollback as the failure action of a rollback, replicas per node for a global service, a network listed twice, negative durations and counts, and Windows-only configs. Docker ignores them, or every task fails.',
-    here: /^400 .*(?:unknown key|healthCheck\.test|rollback\.failureAction|maxReplicasPerNode|listed twice|stopGraceMs|limits\.pids|Runtime target)/,
+      'Contradictory or meaningless settings are rejected with the field and its valid values: unknown constraint keys, invalid health check tests, a network listed twice, negative durations, and Windows-only configs. Docker ignores them, or every task fails.',
+    here: /^400 .*(?:unknown key|healthCheck\.test|listed twice|stopGraceMs|Runtime target)/,
     cases: [],
   },
   {

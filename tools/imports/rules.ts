@@ -283,7 +283,7 @@ export const importRules: readonly ImportRule[] = [
       'host/doctor/**',
       'system/{oom-score,program}.ts',
       'http/client*.ts',
-      'http/docker/{convert/*,errors,go-json,schema}.ts',
+      'http/docker/{convert/*,errors,exact-json,go-json,schema}.ts',
       'presentation/**',
       'dashboard/server/server.ts',
       'compat/dashboard/summary-fallback.ts',

@@ -7,12 +7,24 @@
  */
 import { isObject } from '../../base/is-object.ts';
 import { DockerError } from './errors.ts';
+import { parseWithBigInts } from './exact-json.ts';
 
 /** A value's position for error messages: its enclosing struct and its field path. */
 interface Position {
   readonly struct: string;
   readonly path: readonly string[];
+  readonly onInteger?: IntegerHook | undefined;
 }
+
+interface IntegerType {
+  readonly isCounter: boolean;
+  includes(value: bigint): boolean;
+  /** The number that stands for the value in a spec. */
+  narrow(value: bigint): number;
+}
+
+/** Sees each integer before it is narrowed. A result other than undefined takes the integer's place. */
+type IntegerHook = (value: bigint, field: string, type: IntegerType) => unknown;
 
 /** Decodes one Go type. */
 export interface Decoder<T> {
@@ -27,7 +39,7 @@ export type Decoded<D> = D extends Decoder<infer T> ? T : never;
 function kindOf(value: unknown): string {
   if (Array.isArray(value)) return 'array';
   if (typeof value === 'boolean') return 'bool';
-  return typeof value;
+  return typeof value === 'bigint' ? 'number' : typeof value;
 }
 
 function mismatch(what: string, type: string, { struct, path }: Position): DockerError {
@@ -52,27 +64,59 @@ export const bool: Decoder<boolean> = {
   },
 };
 
-function integer(type: string, min: number, max: number): Decoder<number> {
+/** No integer that had to be narrowed is nearer to zero. */
+export const LARGE_MIN = 2 ** 52;
+
+/** As a limit, the largest safe integer is as good as any larger one. */
+function clamped(value: bigint): number {
+  return value < 0n ? Number.MIN_SAFE_INTEGER : Number.MAX_SAFE_INTEGER;
+}
+
+/** Only a counter's changes matter. The modulus is odd, so that round values stay distinct, and leaves room to count on. */
+function folded(value: bigint): number {
+  return LARGE_MIN + Number(value % (2n ** 51n - 129n));
+}
+
+/** The nearest number could lie beyond 64 bits, and no Go client could read it. */
+function wholeSeconds(nanoseconds: bigint): number {
+  return Number(nanoseconds - (nanoseconds % 1_000_000_000n));
+}
+
+/** `end` is the first value that is too large. */
+function integer(type: string, min: number, end: number, reduce = clamped): Decoder<number> {
+  const own: IntegerType = {
+    isCounter: reduce === folded,
+    includes: (value) => value >= min && value < end,
+    narrow: (value) => (Number.isSafeInteger(Number(value)) ? Number(value) : reduce(value)),
+  };
   return {
     type,
     read(value, at) {
-      if (typeof value !== 'number') throw mismatch(kindOf(value), type, at);
-      if (Number.isInteger(value) && value >= min && value <= max) return value;
-      throw mismatch(`number ${value}`, type, at);
+      if (typeof value !== 'number' && typeof value !== 'bigint') throw mismatch(kindOf(value), type, at);
+      // Plain `JSON.parse` rounds the largest values up to `end`.
+      const isValid =
+        typeof value === 'bigint'
+          ? own.includes(value)
+          : Number.isInteger(value) && value >= min && (value < end || (value === end && end > LARGE_MIN));
+      if (!isValid) throw mismatch(`number ${value}`, type, at);
+      const exact = BigInt(String(value));
+      return (at.onInteger?.(exact, at.path.join('.'), own) ?? own.narrow(exact)) as number;
     },
   };
 }
 
 export const int64 = integer('int64', -(2 ** 63), 2 ** 63);
 export const uint64 = integer('uint64', 0, 2 ** 64);
-export const uint32 = integer('uint32', 0, 2 ** 32 - 1);
+export const uint32 = integer('uint32', 0, 2 ** 32);
+/** A client changes it to ask for an action, and some send the time. */
+export const counter = integer('uint64', 0, 2 ** 64, folded);
 /** Nanoseconds. */
-export const duration: Decoder<number> = integer('time.Duration', -(2 ** 63), 2 ** 63);
+export const duration = integer('time.Duration', -(2 ** 63), 2 ** 63, wholeSeconds);
 
 export const float: Decoder<number> = {
   type: 'float32',
   read(value, at) {
-    if (typeof value === 'number') return value;
+    if (kindOf(value) === 'number') return Number(value);
     throw mismatch(kindOf(value), this.type, at);
   },
 };
@@ -144,7 +188,7 @@ export function struct<F extends Fields>(
         const name = Object.hasOwn(fields, key) ? key : byLowerCase.get(key.toLowerCase());
         if (name === undefined || member === null || member === undefined) continue;
         const outer = embedded[name] === undefined ? [] : [embedded[name]];
-        const position = { struct: short, path: [...at.path, ...outer, name] };
+        const position = { ...at, struct: short, path: [...at.path, ...outer, name] };
         members.push([name, (fields[name] as Decoder<unknown>).read(member, position)]);
       }
       return Object.fromEntries(members) as Members<F>;
@@ -153,21 +197,21 @@ export function struct<F extends Fields>(
 }
 
 /** Decodes parsed JSON; null counts as `{}`. */
-export function decode<T extends object>(decoder: Decoder<T>, value: unknown): T {
-  return decoder.read(value ?? {}, { struct: '', path: [] });
+export function decode<T extends object>(decoder: Decoder<T>, value: unknown, onInteger?: IntegerHook): T {
+  return decoder.read(value ?? {}, { struct: '', path: [], onInteger });
 }
 
 /** Decodes a request body; an empty body counts as `{}`. */
-export function decodeBody<T extends object>(decoder: Decoder<T>, body: Buffer): T {
+export function decodeBody<T extends object>(decoder: Decoder<T>, body: Buffer, onInteger?: IntegerHook): T {
   const source = body.toString('utf8');
   if (source.trim() === '') return decode(decoder, {});
   let value: unknown;
   try {
-    value = JSON.parse(source);
+    value = parseWithBigInts(source);
   } catch (error) {
     throw new DockerError(400, `invalid JSON: ${syntaxMessage(source, error as Error)}`);
   }
-  return decode(decoder, value);
+  return decode(decoder, value, onInteger);
 }
 
 /** Approximates Go's message for a JSON syntax error. */

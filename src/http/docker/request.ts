@@ -34,6 +34,8 @@ export interface SwarmCalls {
 export interface DockerResponse {
   readonly status: number;
   readonly body?: unknown;
+  /** For the daemon's log, where Docker's format has no place for them. */
+  readonly warnings?: readonly string[];
 }
 
 /** A parameter's first value. */

@@ -142,8 +142,16 @@ export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptio
     app.route({
       method,
       url,
-      handler: async (request, reply) =>
-        send(reply, await handler(swarmOf(request.raw), read(request, reply), engineFor(options, request))),
+      handler: async (request, reply) => {
+        const response = await handler(
+          swarmOf(request.raw),
+          read(request, reply),
+          engineFor(options, request),
+        );
+        for (const warning of response.warnings ?? [])
+          options.log.warn('a setting has no effect', { warning });
+        return send(reply, response);
+      },
     });
   }
   for (const [url, list] of listRoutes) {

@@ -5,6 +5,7 @@
 import {
   bool,
   bytes,
+  counter,
   type Decoded,
   duration,
   float,
@@ -137,11 +138,13 @@ const resources = struct('swarm.ResourceRequirements', {
   MemorySwappiness: int64,
 });
 
+export const placementPreference = struct('swarm.PlacementPreference', {
+  Spread: struct('swarm.SpreadOver', { SpreadDescriptor: text }),
+});
+
 const placement = struct('swarm.Placement', {
   Constraints: texts,
-  Preferences: list(
-    struct('swarm.PlacementPreference', { Spread: struct('swarm.SpreadOver', { SpreadDescriptor: text }) }),
-  ),
+  Preferences: list(placementPreference),
   MaxReplicas: uint64,
   Platforms: list(struct('swarm.Platform', { Architecture: text, OS: text })),
 });
@@ -166,7 +169,7 @@ export const taskSpec = struct('swarm.TaskSpec', {
   Placement: placement,
   Networks: list(networkAttachment),
   LogDriver: driver,
-  ForceUpdate: uint64,
+  ForceUpdate: counter,
   Runtime: text,
 });
 
@@ -284,7 +287,7 @@ export const swarmSpec = struct(
       ExternalCAs: list(externalCa),
       SigningCACert: text,
       SigningCAKey: text,
-      ForceRotate: uint64,
+      ForceRotate: counter,
     }),
     TaskDefaults: struct('swarm.TaskDefaults', { LogDriver: driver }),
     EncryptionConfig: struct('swarm.EncryptionConfig', { AutoLockManagers: bool }),

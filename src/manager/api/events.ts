@@ -2,6 +2,7 @@
  * Derives user-visible events from state changes.
  * Internal changes, such as address allocation, task placement and status reports, produce none.
  */
+import { deepEqual } from '../../base/deep-equal.ts';
 import type { ClusterEvent } from '../../model/api.ts';
 import { isAnonymousRecord, volumeName } from '../../model/placement/local-volumes.ts';
 import { type ClusterNode, type Service, STACK_LABEL, type VolumeLocation } from '../../model/objects.ts';
@@ -76,7 +77,10 @@ function serviceEvent(before: Service | null, after: Service | null, base: Base)
     ['replicas', replicasOf(before), replicasOf(after)],
     ['updatestate', before.updateStatus?.state, after.updateStatus?.state],
   ]);
-  const isSame = before.specVersion === after.specVersion && Object.keys(attributes).length === 0;
+  const isSame =
+    before.specVersion === after.specVersion &&
+    before.repeatedUpdate?.at === after.repeatedUpdate?.at &&
+    Object.keys(attributes).length === 0;
   return isSame ? null : { ...base, action: 'update', attributes };
 }
 
@@ -90,8 +94,9 @@ function nodeEvent(before: ClusterNode, after: ClusterNode, base: Base): Cluster
     ['role', before.spec.role, after.spec.role],
     ['state', before.status.state, after.status.state],
   ]);
-  const areLabelsSame = JSON.stringify(before.spec.labels) === JSON.stringify(after.spec.labels);
-  if (areLabelsSame && Object.keys(attributes).length === 0) return null;
+  // A write that changes nothing at all is a client's update with the same spec.
+  const isUpdate = !deepEqual(before.spec, after.spec) || deepEqual({ ...before, meta: after.meta }, after);
+  if (!isUpdate && Object.keys(attributes).length === 0) return null;
   return { ...base, action: 'update', attributes };
 }
 

@@ -15,6 +15,9 @@ import { hasOpenRun, withRun } from '../planning/orchestrator/schedules.ts';
 import { startRollback, startUpdate } from '../planning/update/start.ts';
 import { stoppedAtGoodVersion } from '../planning/update/stopped-trial.ts';
 import type { Action } from '../state/actions.ts';
+import { LEVEL_0_4 } from '../../base/feature-level.ts';
+import { laterThan } from '../state/deadline.ts';
+import { clusterLevel } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
@@ -89,13 +92,22 @@ export async function updateService(
   requireVersion(current, params.version);
   const credentials = credentialActions(context.view, next, params.registryAuth ?? null);
   const { service, actions } =
-    params.start === true ? startedAgain(context.view, next) : { service: next, actions: [] };
+    params.start === true
+      ? startedAgain(context.view, next)
+      : { service: withRepetition(context, current, next), actions: [] };
   const held = skipDependencies(context.view, service, params.skipDependencies);
   const sparing = skipDependants(context.view, current, held, params.skipDependants);
   const result = await replace(context, current, sparing, signal, [...credentials, ...actions]);
   if (undone === null) return result;
   const warning = `the unfinished update of ${spec.name} was rolled back; to try it again, run "swarmd up"`;
   return { ...result, warnings: [...(result.warnings ?? []), warning] };
+}
+
+/** Records an update that changes nothing, which Docker's clients expect to see. */
+function withRepetition({ view, nowMs }: ReadContext, current: Service, next: Service): Service {
+  const { specVersion, repeatedUpdate } = current;
+  if (next.specVersion !== specVersion || clusterLevel(view) < LEVEL_0_4) return next;
+  return { ...next, repeatedUpdate: { specVersion, at: laterThan(repeatedUpdate?.at, nowMs()) } };
 }
 
 /**

@@ -2,7 +2,7 @@
  * Echoes settings that a client sent but that swarmd's specs cannot distinguish from absent ones, such as `"Window":
  * 0`. Tools like Ansible compare what they read with what they sent, so these are stored with the spec and returned.
  *
- * Invariant: an echo only fills in fields that a response lacks. It never overrides the spec and never reaches a task.
+ * Invariant: an echo never reaches a task, and a response means the same with it as without it.
  * Whoever writes a spec can forge its echo, and an admin's client sends back what it reads, so an echo is decoded like a request.
  */
 import { ECHO_FEATURE_LEVEL } from '../../../base/feature-level.ts';

@@ -5,7 +5,8 @@ import type { Config, Meta, Network, Secret, Service, UpdateStatus } from '../..
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { map, struct, text } from '../go-json.ts';
 import { decodedEcho, filledIn } from './echo.ts';
-import { endpointToDocker, isJobMode, portToDocker, serviceSpecToDocker } from './service-spec.ts';
+import { endpointToDocker, isJobMode, portToDocker, shownServiceSpec } from './service-spec.ts';
+import { shownPreviousSpec, shownUpdateStatus } from './last-update.ts';
 import { genericToDocker } from './task-spec.ts';
 import { omitEmptyObject, timestamp } from './values.ts';
 
@@ -33,11 +34,11 @@ export interface ServiceOptions {
 }
 
 export function serviceToDocker(service: ServiceView, options: ServiceOptions = {}): object {
-  const { spec, previousSpec } = service;
+  const [spec, previousSpec] = [service.spec, shownPreviousSpec(service)];
   return {
     ...serviceFields(service, options),
-    Spec: serviceSpecToDocker(spec, options.insertDefaults),
-    ...(previousSpec === undefined ? {} : { PreviousSpec: serviceSpecToDocker(previousSpec) }),
+    Spec: shownServiceSpec(spec, options.insertDefaults),
+    ...(previousSpec === undefined ? {} : { PreviousSpec: shownServiceSpec(previousSpec) }),
   };
 }
 
@@ -45,12 +46,12 @@ export function serviceToDocker(service: ServiceView, options: ServiceOptions = 
 const specTexts = new WeakMap<ServiceSpec, string>();
 
 function specText(spec: ServiceSpec): string {
-  return specTexts.getOrInsertComputed(spec, () => JSON.stringify(serviceSpecToDocker(spec)));
+  return specTexts.getOrInsertComputed(spec, () => JSON.stringify(shownServiceSpec(spec)));
 }
 
 /** Serializes a service using the cached JSON of its specs; for long lists. */
 export function serviceText(service: ServiceView, options: ServiceOptions): string {
-  const { spec, previousSpec } = service;
+  const [spec, previousSpec] = [service.spec, shownPreviousSpec(service)];
   const previous = previousSpec === undefined ? '' : `,"PreviousSpec":${specText(previousSpec)}`;
   const fields = JSON.stringify(serviceFields(service, options));
   return `${fields.slice(0, -1)},"Spec":${specText(spec)}${previous}}`;
@@ -58,7 +59,8 @@ export function serviceText(service: ServiceView, options: ServiceOptions): stri
 
 /** The fields of a service other than its specs. */
 function serviceFields(service: ServiceView, options: ServiceOptions): object {
-  const { spec, updateStatus, taskCounts } = service;
+  const { spec, taskCounts } = service;
+  const updateStatus = shownUpdateStatus(service);
   return {
     ...commonFields(service.id, service.meta),
     Endpoint: endpointOf(service),

@@ -7,7 +7,7 @@ import type {
   ServiceSpec,
   UpdateConfig,
 } from '../../../model/spec.ts';
-import { decodedEcho, filledIn, omittedZeros } from './echo.ts';
+import { decodedEcho, echoOf, filledIn, omittedZeros } from './echo.ts';
 import { DockerError } from '../errors.ts';
 import {
   type DockerEndpointSpec,
@@ -20,6 +20,9 @@ import { compact, omitZero, milliseconds, nanoseconds, keepIfEquivalent, omitEmp
 import { updateSettings } from '../../../model/settings/update.ts';
 import { endpointSettings, serviceSettings } from '../../../model/settings/service.ts';
 import { keptSettings } from '../../../model/settings/kept.ts';
+import { largeEcho, widened } from './large-integers.ts';
+import { serviceRules } from './substitute-rules.ts';
+import { asSent } from './substitutes.ts';
 
 type DockerMode = NonNullable<DockerServiceSpec['Mode']>;
 type DockerPort = NonNullable<DockerEndpointSpec['Ports']>[number];
@@ -42,7 +45,12 @@ export function serviceSpecToDocker(spec: ServiceSpec, insertDefaults = false): 
     Networks: undefined,
     EndpointSpec: endpointToDocker(spec.endpoint),
   });
-  return filledIn(response, omittedZeros(echo, response));
+  return asSent(serviceRules, filledIn(response, omittedZeros(echo, response)), echoOf(spec)['Sent']);
+}
+
+/** Like {@link serviceSpecToDocker}, with exact 64-bit integers. */
+export function shownServiceSpec(spec: ServiceSpec, insertDefaults = false): object {
+  return widened(serviceSpec, serviceSpecToDocker(spec, insertDefaults), decodedEcho(largeEcho, spec).Large);
 }
 
 /** The settings in `sent` that would be lost in its conversion to `spec`. */

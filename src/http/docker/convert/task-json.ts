@@ -11,6 +11,8 @@ import { attachedNetwork } from './objects.ts';
 import { portToDocker } from './service-spec.ts';
 import { genericToDocker, taskSpecToDocker } from './task-spec.ts';
 import { timestamp } from './values.ts';
+import { serviceSpec } from '../schema.ts';
+import { type LargeIntegers, widened } from './large-integers.ts';
 
 /** Returns the JSON of a network, as embedded in a task. */
 export type NetworkText = (id: string) => string;
@@ -29,15 +31,24 @@ export function networkTexts(networks: readonly Network[]): NetworkText {
 /** Caches the JSON of task specs, which the tasks of a service share and which is most of their size. */
 const specTexts = new WeakMap<Task['spec'], string>();
 
-function specText(spec: Task['spec']): string {
+function specText(spec: Task['spec'], large?: LargeIntegers): string {
+  if (large !== undefined) {
+    const shown: { TaskTemplate?: object } = widened(
+      serviceSpec,
+      { TaskTemplate: taskSpecToDocker(spec) },
+      large,
+    );
+    return JSON.stringify(shown.TaskTemplate);
+  }
   return specTexts.getOrInsertComputed(spec, () => JSON.stringify(taskSpecToDocker(spec)));
 }
 
-export function taskText(task: Task, network: NetworkText): string {
+/** @param large those of the task's service. */
+export function taskText(task: Task, network: NetworkText, large?: LargeIntegers): string {
   const { meta, slot, nodeId, networks, genericResources, jobIteration, desiredState } = task;
   const created = timestamp(meta.createdAt);
   const updated = meta.updatedAt === meta.createdAt ? created : timestamp(meta.updatedAt);
-  let text = `{"ID":"${task.id}","Version":{"Index":${meta.version}},"CreatedAt":"${created}","UpdatedAt":"${updated}","Labels":{},"Spec":${specText(task.spec)},"ServiceID":"${task.serviceId}"`;
+  let text = `{"ID":"${task.id}","Version":{"Index":${meta.version}},"CreatedAt":"${created}","UpdatedAt":"${updated}","Labels":{},"Spec":${specText(task.spec, large)},"ServiceID":"${task.serviceId}"`;
   if (slot !== 0) text += `,"Slot":${slot}`;
   if (nodeId !== '') text += `,"NodeID":"${nodeId}"`;
   text += `,"Status":${statusText(task)},"DesiredState":"${desiredState}"`;

@@ -171,18 +171,16 @@ function resourcesFromDocker(
   });
 }
 
-function genericFromDocker(resources: DockerReservations['GenericResources']): ResourceAmount['generic'] {
-  return omitEmptyObject(
-    Object.fromEntries(
-      (resources ?? []).map(({ DiscreteResourceSpec: counted, NamedResourceSpec: named }) => {
-        if (named === undefined) return [counted?.Kind ?? '', counted?.Value ?? 0];
-        throw new DockerError(
-          400,
-          `the generic resource ${named.Kind ?? ''} is reserved by name (${named.Value ?? ''}); reserve a number of them, the scheduler chooses which`,
-        );
-      }),
-    ),
-  );
+/** A resource that is asked for by name counts as one of its kind. */
+export function genericFromDocker(
+  resources: DockerReservations['GenericResources'] = [],
+): ResourceAmount['generic'] {
+  const counts = new Map<string, number>();
+  for (const { DiscreteResourceSpec: counted } of resources)
+    if (counted?.Value) counts.set(counted.Kind ?? '', counted.Value);
+  for (const { NamedResourceSpec: named } of resources)
+    if (named !== undefined) counts.set(named.Kind ?? '', (counts.get(named.Kind ?? '') ?? 0) + 1);
+  return omitEmptyObject(Object.fromEntries(counts));
 }
 
 function restartToDocker(restart: RestartPolicy): DockerRestartPolicy {

@@ -20,6 +20,7 @@ import { pathOf } from '../url.ts';
 import { channelStream } from './channel-stream.ts';
 import { type Description, engineFilters, selectContainers, withComposeNames } from './descriptions.ts';
 import { NO_NETWORKS } from '../../../model/network/node-networks.ts';
+import { IS_TASK, matchesTaskFilter, withoutTaskFilter } from '../task-filter.ts';
 
 /** What a daemon knows of projects without asking another. */
 export interface ProjectSource {
@@ -69,11 +70,12 @@ export class ContainerRouter {
     caller: Caller,
     signal: AbortSignal,
   ): Promise<EngineRoute> {
+    if (pathOf(url) === '/containers/json') return { engine: this.#local, url: withoutTaskFilter(url) };
     const unchanged = { engine: this.#local, url };
     const [, kind, ref = '', rest = ''] = OBJECT_URL.exec(url) ?? [];
     const exec = kind === 'exec' ? this.#execs.get(ref) : undefined;
     if (exec !== undefined) return { engine: this.#engineOf(exec, caller), url };
-    // `/containers/json`, `create` and `prune` name no container.
+    // `/containers/create` and `prune` name no container.
     if (kind !== 'containers' || (pathOf(rest) === '' && request.method !== 'DELETE')) return unchanged;
     const container = await this.#find(this.#containers(request), ref, signal);
     if (container === undefined) return unchanged;
@@ -95,9 +97,12 @@ export class ContainerRouter {
    */
   async listed(request: DockerRequest, json: string): Promise<string> {
     const all = this.#containers(request);
-    if (all.length === 0) return json;
+    const filters = parseFilters(param(request.query, 'filters'));
+    if (all.length === 0 && !filters.has(IS_TASK)) return json;
     const found = [...(parseExactly(json) as Description[]), ...(await this.#selected(request, all))];
-    const distinct = [...new Map(found.map((one) => [one.Id, one])).values()];
+    const distinct = [...new Map(found.map((one) => [one.Id, one])).values()].filter((one) =>
+      matchesTaskFilter(filters, one),
+    );
     distinct.sort((a, b) => Number(b.Created) - Number(a.Created));
     const limit = Number(param(request.query, 'limit'));
     return `${JSON.stringify(withComposeNames(limit > 0 ? distinct.slice(0, limit) : distinct, all))}\n`;
@@ -120,7 +125,10 @@ export class ContainerRouter {
         request: { version, signal: AbortSignal.any([signal, AbortSignal.timeout(LIST_WAIT_MS)]) },
         node: () => NO_NETWORKS,
       };
-      const url = await withCarrierFilter(context, `/containers/json?${search.toString()}`);
+      const url = await withCarrierFilter(
+        context,
+        withoutTaskFilter(`/containers/json?${search.toString()}`),
+      );
       const found = await engine.json(url, version, signal);
       const list = ((found ?? []) as Description[]).filter(({ Id }) => ids.has(Id));
       return JSON.parse(await withClusterNetworks(context, JSON.stringify(list))) as Description[];

@@ -22,6 +22,11 @@ import { type DockerServiceSpec, serviceSpec } from '../schema.ts';
 import { checkService, checkVariableTemplates } from '../convert/service-checks.ts';
 import { serviceEcho, serviceSpecFromDocker } from '../convert/service-spec.ts';
 import { forVersion } from '../versions.ts';
+import { largeIntegersOf } from '../convert/large-integers.ts';
+import { hasNothingToUndo } from '../convert/last-update.ts';
+import { serviceRules } from '../convert/substitute-rules.ts';
+import { substituted } from '../convert/substitutes.ts';
+import { omitEmptyObject } from '../convert/values.ts';
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime'] as const;
 
@@ -56,29 +61,43 @@ export async function inspectService(swarm: SwarmCalls, request: DockerRequest):
   return { status: 200, body: serviceToDocker(service, { insertDefaults }) };
 }
 
+/** `unused` has the warnings about settings without effect. */
+function readService(request: DockerRequest): {
+  body: DockerServiceSpec;
+  echo: object;
+  unused: readonly string[];
+} {
+  const { body, sent, warnings } = substituted(
+    serviceRules,
+    forVersion(readBody(request, serviceSpec), request.version),
+  );
+  const Large = omitEmptyObject(largeIntegersOf(serviceSpec, request.body));
+  return { body, echo: { Sent: omitEmptyObject(sent), Large }, unused: warnings };
+}
+
 export async function createService(
   swarm: SwarmCalls,
   request: DockerRequest,
   engine: EngineProxy | null,
 ): Promise<DockerResponse> {
-  const body = forVersion(readBody(request, serviceSpec), request.version);
+  const { body, echo, unused } = readService(request);
   const read = serviceSpecFromDocker({ ...body, Name: body.Name || generatedName() });
   await check(swarm, body, read, request.signal);
   checkVariableTemplates(read);
   const resolved = await withNetworks(swarm, engine, read, request);
-  const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);
-  const { id, warnings } = await swarm.call(
+  const spec = await withEcho(resolved, { ...serviceEcho(body, read), ...echo }, swarm, request.signal);
+  const { id, warnings = [] } = await swarm.call(
     'service.create',
     { spec, ...credentialsOf(request) },
     request.signal,
   );
-  return { status: 201, body: { ID: id, Warnings: warningsFor(spec, [], warnings) } };
+  return { status: 201, body: { ID: id, Warnings: warningsFor(spec, [], [...unused, ...warnings]) } };
 }
 
 function warningsFor(
   spec: ServiceSpec,
   previous: readonly ServiceSpec[],
-  more: readonly string[] = [],
+  more: readonly string[],
 ): string[] | null {
   const warnings = specWarnings(
     [spec],
@@ -150,7 +169,7 @@ export async function updateService(
   engine: EngineProxy | null,
 ): Promise<DockerResponse> {
   const { query, signal, params } = request;
-  const body = forVersion(readBody(request, serviceSpec), request.version);
+  const { body, echo, unused } = readService(request);
   const version = objectVersion(query, 'service');
   const rollback = param(query, 'rollback') ?? '';
   const authFrom = param(query, 'registryAuthFrom') ?? '';
@@ -161,6 +180,7 @@ export async function updateService(
   }
   const ref = current.id;
   if (rollback === 'previous') {
+    if (hasNothingToUndo(current)) return emptyRollback(current, version);
     requirePrevious(current);
     const { warnings = null } = await swarm.call('service.rollback', { ref, version }, signal);
     return { status: 200, body: { Warnings: warnings } };
@@ -171,13 +191,26 @@ export async function updateService(
   requireSameKind(current, read);
   checkVariableTemplates(read, current.spec);
   const resolved = await withNetworks(swarm, engine, read, request);
-  const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);
-  const { warnings } = await swarm.call(
+  const spec = await withEcho(resolved, { ...serviceEcho(body, read), ...echo }, swarm, request.signal);
+  const { warnings = [] } = await swarm.call(
     'service.update',
     { ref, version, spec, ...credentialsOf(request) },
     signal,
   );
-  return { status: 200, body: { Warnings: warningsFor(spec, [current.spec], warnings) } };
+  return { status: 200, body: { Warnings: warningsFor(spec, [current.spec], [...unused, ...warnings]) } };
+}
+
+/** The client has seen the current spec as the previous one, and must not get an older one. */
+function emptyRollback({ meta, spec, previousSpec }: ServiceView, version: number): DockerResponse {
+  if (version !== meta.version) throw managerError('Unknown', 'update out of sequence');
+  const advice =
+    previousSpec === undefined
+      ? ''
+      : `. To undo the change before it, run "swarmd service rollback ${spec.name}"`;
+  return {
+    status: 200,
+    body: { Warnings: [`nothing was rolled back: the last update changed nothing${advice}`] },
+  };
 }
 
 function requirePrevious({ id, previousSpec }: ServiceView): void {

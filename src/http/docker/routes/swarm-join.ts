@@ -1,17 +1,25 @@
 /** The `/swarm/init` and `/swarm/join` routes. */
 import { sleep, systemClock } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
-import { DATA_PATH_PORT, defaultClusterSpec } from '../../../model/defaults.ts';
+import { defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ClusterSpec } from '../../../model/spec.ts';
 import { withEcho } from '../convert/echo.ts';
 import { DockerError, SWARM_LOCKED } from '../errors.ts';
 import { type DockerResponse, type DockerRequest, readBody, type SwarmCalls } from '../request.ts';
 import { initRequest, joinRequest } from '../schema.ts';
-import { clusterSpecFromDocker, DOCKERS_DATA_PATH_PORT } from './swarm.ts';
-import { omitZero, omitEmptyList } from '../convert/values.ts';
+import { changeCluster, withSettings } from './swarm.ts';
+import { compact, omitZero, omitEmptyList } from '../convert/values.ts';
+import { largeIntegersOf } from '../convert/large-integers.ts';
+import { swarmRules, type SwarmSettings } from '../convert/substitute-rules.ts';
+import { substituted } from '../convert/substitutes.ts';
+import type { Decoded } from '../go-json.ts';
 
 const ALREADY_MEMBER =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.';
+const NOTHING_TO_RECOVER =
+  'ForceNewCluster has no effect: the node had no cluster, so the new cluster is empty';
+const NO_OWN_ROOT =
+  'a root certificate must name the id of its cluster; create the cluster first, then run "docker swarm ca --rotate"';
 
 /** The docker CLI's default, which is treated as unset so that the daemon's own option applies. */
 const CLI_DEFAULT_LISTEN = '0.0.0.0:2377';
@@ -45,37 +53,51 @@ async function requireNoCluster(swarm: SwarmCalls, signal: AbortSignal): Promise
 export async function initSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const { signal } = request;
   const body = readBody(request, initRequest);
-  const force = body.ForceNewCluster === true;
+  const { role, isLocked } = await swarm.info(signal);
+  const force = body.ForceNewCluster === true && (role !== 'none' || isLocked === true);
   if (!force) await requireNoCluster(swarm, signal);
-  const port = omitZero(body.DataPathPort) ?? DATA_PATH_PORT;
-  if (port !== DATA_PATH_PORT && port !== DOCKERS_DATA_PATH_PORT) {
-    const message = `swarmd carries traffic between tasks on port ${DATA_PATH_PORT}, not on ${port}`;
-    throw new DockerError(400, message);
-  }
-  const requested = clusterSpecFromDocker(
-    {
-      ...body.Spec,
-      ...(body.AutoLockManagers === true ? { EncryptionConfig: { AutoLockManagers: true } } : {}),
-    },
-    defaultClusterSpec,
-  );
-  const settings: ClusterSpec = {
-    ...requested,
-    defaultAddressPool: omitEmptyList(body.DefaultAddrPool) ?? requested.defaultAddressPool,
-    subnetSize: omitZero(body.SubnetSize) ?? requested.subnetSize,
+  const settings = swarmSettingsOf(body);
+  const large = largeIntegersOf(initRequest, request.body);
+  const requested = (stored: ClusterSpec): Promise<ClusterSpec> =>
+    withSettings(stored, settings, large, swarm, signal);
+  const fresh: ClusterSpec = {
+    ...defaultClusterSpec,
+    defaultAddressPool: omitEmptyList(body.DefaultAddrPool) ?? defaultClusterSpec.defaultAddressPool,
+    subnetSize: omitZero(body.SubnetSize) ?? defaultClusterSpec.subnetSize,
   };
   const echo = {
     DefaultAddrPool: omitEmptyList(body.DefaultAddrPool),
     ForceRotate: omitZero(body.Spec?.CAConfig?.ForceRotate),
   };
-  const spec = await withEcho(settings, echo, swarm, signal);
+  const spec = await requested(await withEcho(fresh, echo, swarm, signal));
   const { nodeId } = await swarm.call(
     'node.init',
     { ...nodeSettingsOf(body), force, spec: force ? null : spec },
     signal,
   );
   await untilRegistered(swarm, signal);
-  return { status: 200, body: nodeId };
+  if (force) await changeCluster(swarm, signal, requested);
+  const { warnings } = substituted(swarmRules, settings);
+  return {
+    status: 200,
+    body: nodeId,
+    warnings: warnings.concat(body.ForceNewCluster && !force ? NOTHING_TO_RECOVER : []),
+  };
+}
+
+/** The docker CLI always sends `AutoLockManagers`, and its `false` must not decrypt a recovered cluster. */
+function swarmSettingsOf({
+  Spec = {},
+  AutoLockManagers,
+  DataPathPort,
+}: Decoded<typeof initRequest>): SwarmSettings {
+  if (omitZero(Spec.CAConfig?.SigningCACert) !== undefined) throw new DockerError(400, NO_OWN_ROOT);
+  const { EncryptionConfig, ...rest } = Spec;
+  const locks = AutoLockManagers === true || EncryptionConfig?.AutoLockManagers === true;
+  return compact<SwarmSettings>({
+    Spec: locks ? { ...rest, EncryptionConfig: { AutoLockManagers: true } } : rest,
+    DataPathPort: omitZero(DataPathPort),
+  });
 }
 
 export async function joinSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {

@@ -1,10 +1,11 @@
 /** The `/swarm` routes: the cluster, its settings and its tokens. */
+import { deepEqual } from '../../../base/deep-equal.ts';
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
 import type { ClusterView } from '../../../model/api.ts';
 import { DATA_PATH_PORT, defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ClusterSpec } from '../../../model/spec.ts';
-import { echoOf, withEcho } from '../convert/echo.ts';
+import { decodedEcho, echoOf, withEcho } from '../convert/echo.ts';
 import { commonFields } from '../convert/objects.ts';
 import { DockerError, managerError } from '../errors.ts';
 import {
@@ -15,24 +16,17 @@ import {
   readBody,
   type SwarmCalls,
 } from '../request.ts';
-import { type DockerSwarmSpec, swarmSpec, unlockRequest } from '../schema.ts';
+import { type DockerSwarmSpec, initRequest, swarmSpec, unlockRequest } from '../schema.ts';
 import { trustOf } from '../convert/trust.ts';
 import { compact, omitEmptyObject, omitZero, milliseconds, nanoseconds } from '../convert/values.ts';
-
-/** Docker's default Raft settings, reported as constants; swarmd's are not configurable. */
-const raftSettings = {
-  SnapshotInterval: 10_000,
-  KeepOldSnapshots: 0,
-  LogEntriesForSlowFollowers: 500,
-  ElectionTick: 10,
-  HeartbeatTick: 1,
-} as const;
+import { largeEcho, type LargeIntegers, largeIntegersOf, widened } from '../convert/large-integers.ts';
+import { raftSettings, swarmRules, type SwarmSettings } from '../convert/substitute-rules.ts';
+import { asSent, substituted } from '../convert/substitutes.ts';
+import { counter, struct } from '../go-json.ts';
 
 const NINETY_DAYS_MS = 90 * 86_400_000;
 const CONFLICT_ATTEMPTS = 5;
 const SWARM_NAME = 'default';
-/** Docker's VXLAN port, which clients send as their default. */
-export const DOCKERS_DATA_PATH_PORT = 4789;
 
 export function clusterSpecToDocker(spec: ClusterSpec): DockerSwarmSpec {
   const log = spec.logDriver;
@@ -97,12 +91,6 @@ export function clusterSpecFromDocker(spec: DockerSwarmSpec, stored: ClusterSpec
 
 /** Rejects settings that swarmd would otherwise silently ignore. */
 function requireSupported(spec: DockerSwarmSpec): void {
-  for (const [name, value] of Object.entries(spec.Raft ?? {})) {
-    const fixed = raftSettings[name as keyof typeof raftSettings];
-    // Clients send zero for an unset value.
-    if (value === fixed || value === 0) continue;
-    throw new DockerError(400, `the Raft setting ${name} is not configurable in swarmd: it stays ${fixed}`);
-  }
   if ((spec.CAConfig?.ExternalCAs ?? []).length > 0) {
     throw new DockerError(
       501,
@@ -111,18 +99,29 @@ function requireSupported(spec: DockerSwarmSpec): void {
   }
 }
 
+function settingsOf(spec: ClusterSpec): SwarmSettings {
+  const settings = { Spec: clusterSpecToDocker(spec), DataPathPort: DATA_PATH_PORT };
+  return asSent(swarmRules, settings, echoOf(spec)['Sent']);
+}
+
+/** The settings without effect. The responses of `/swarm` have no place for warnings, so `/info` has them. */
+export function clusterWarnings({ spec }: ClusterView): readonly string[] {
+  return substituted(swarmRules, settingsOf(spec)).warnings;
+}
+
 /** The cluster without its tokens, as in `/info`. */
 export function clusterToDocker(cluster: ClusterView): object {
   const { meta, spec } = cluster;
+  const { Spec, DataPathPort } = settingsOf(spec);
   const isDefaultPool = spec.defaultAddressPool.join() === defaultClusterSpec.defaultAddressPool.join();
   return {
     ...commonFields(cluster.id, meta),
-    Spec: clusterSpecToDocker(spec),
+    ...widened(initRequest, { Spec }, decodedEcho(largeEcho, spec).Large),
     TLSInfo: trustOf(cluster),
     RootRotationInProgress: cluster.rootRotation !== undefined,
     DefaultAddrPool: isDefaultPool && !('DefaultAddrPool' in echoOf(spec)) ? null : spec.defaultAddressPool,
     SubnetSize: spec.subnetSize,
-    DataPathPort: DATA_PATH_PORT,
+    DataPathPort,
   };
 }
 
@@ -138,6 +137,21 @@ export async function inspectSwarm(
   return { status: 200, body: { ...clusterToDocker(cluster), JoinTokens } };
 }
 
+/** The spec with a client's settings, and with their echo. */
+export async function withSettings(
+  stored: ClusterSpec,
+  settings: SwarmSettings,
+  large: LargeIntegers,
+  swarm: SwarmCalls,
+  signal: AbortSignal,
+): Promise<ClusterSpec> {
+  const earlier = echoOf(stored);
+  const { body, sent } = substituted(swarmRules, settings, earlier['Sent']);
+  const Large = omitEmptyObject({ ...decodedEcho(largeEcho, stored).Large, ...large });
+  const echo = { ...earlier, Sent: omitEmptyObject(sent), Large };
+  return await withEcho(clusterSpecFromDocker(body.Spec, stored), echo, swarm, signal);
+}
+
 export async function updateSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const { query, signal } = request;
   const version = objectVersion(query, 'swarm');
@@ -145,7 +159,8 @@ export async function updateSwarm(swarm: SwarmCalls, request: DockerRequest): Pr
   if ((body.Name ?? SWARM_NAME) !== SWARM_NAME)
     throw new DockerError(400, 'swarm spec must be named "default"');
   const cluster = await swarm.call('cluster.inspect', {}, signal);
-  const spec = clusterSpecFromDocker(body, cluster.spec);
+  const large = largeIntegersOf(swarmSpec, request.body, 'Spec.');
+  const spec = await withSettings(cluster.spec, { Spec: body }, large, swarm, signal);
   await swarm.call('cluster.update', { version, spec }, signal);
   if (flag(query, 'rotateWorkerToken')) await swarm.call('cluster.tokens', { rotate: 'worker' }, signal);
   if (flag(query, 'rotateManagerToken')) await swarm.call('cluster.tokens', { rotate: 'manager' }, signal);
@@ -154,18 +169,19 @@ export async function updateSwarm(swarm: SwarmCalls, request: DockerRequest): Pr
     await rotateRoot(swarm, body, signal);
     await keepRotationCounter(swarm, body, signal);
   }
-  return { status: 200 };
+  return { status: 200, warnings: substituted(swarmRules, { Spec: body }).warnings };
 }
+
+const rotationEcho = struct('echo', { ForceRotate: counter });
 
 /** The stored `ForceRotate` counter. A client requests a new root by changing it. */
 function rotationCounter(spec: ClusterSpec): number {
-  const { ForceRotate: counter } = echoOf(spec);
-  return typeof counter === 'number' ? counter : 0;
+  return decodedEcho(rotationEcho, spec).ForceRotate ?? 0;
 }
 
 function requestsNewRoot({ CAConfig: ca = {} }: DockerSwarmSpec, stored: ClusterSpec): boolean {
-  const counter = omitZero(ca.ForceRotate) ?? rotationCounter(stored);
-  return counter !== rotationCounter(stored) || omitZero(ca.SigningCACert) !== undefined;
+  const asked = omitZero(ca.ForceRotate) ?? rotationCounter(stored);
+  return asked !== rotationCounter(stored) || omitZero(ca.SigningCACert) !== undefined;
 }
 
 /** Stores the counter only after the rotation has started, so that a client can retry a rejected rotation. */
@@ -176,14 +192,26 @@ async function keepRotationCounter(
 ): Promise<void> {
   const ForceRotate = omitZero(body.CAConfig?.ForceRotate);
   if (ForceRotate === undefined) return;
+  await changeCluster(swarm, signal, (stored) =>
+    withEcho(stored, { ...echoOf(stored), ForceRotate }, swarm, signal),
+  );
+}
+
+/** Changes the newest spec. */
+export async function changeCluster(
+  swarm: SwarmCalls,
+  signal: AbortSignal,
+  change: (stored: ClusterSpec) => Promise<ClusterSpec>,
+): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const { meta, spec: stored } = await swarm.call('cluster.inspect', {}, signal);
-    const spec = await withEcho(stored, { ...echoOf(stored), ForceRotate }, swarm, signal);
+    const spec = await change(stored);
+    if (deepEqual(spec, stored)) return;
     try {
       await swarm.call('cluster.update', { version: meta.version, spec }, signal);
       return;
     } catch (error) {
-      // The rotation itself changes the cluster object.
+      // A rotation or a recovery itself changes the cluster object.
       const isConflict = hasCode(error, 'CONFLICT');
       if (!isConflict || attempt === CONFLICT_ATTEMPTS) throw error;
     }

@@ -13,7 +13,7 @@ import {
   VERSION_MAX,
   VERSION_MIN,
 } from '../request.ts';
-import { clusterToDocker } from './swarm.ts';
+import { clusterToDocker, clusterWarnings } from './swarm.ts';
 
 /** Docker's names for the architectures that Node names differently. */
 const goArchitectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
@@ -146,6 +146,11 @@ function machineInfo(info: InfoView): object {
   };
 }
 
+interface SystemInfo {
+  readonly DockerRootDir?: string;
+  readonly Warnings?: readonly string[] | null;
+}
+
 export async function info(
   swarm: SwarmCalls,
   engine: EngineProxy | null,
@@ -153,15 +158,16 @@ export async function info(
 ): Promise<DockerResponse> {
   const { signal } = request;
   const own = await swarm.info(signal);
-  const [engineInfo, Swarm] = await Promise.all([
+  const [engineInfo, { warnings = [], ...Swarm }] = await Promise.all([
     engine?.json('/info', request.version, signal) ?? null,
     swarmInfo(swarm, own, signal),
   ]);
   const all = (engineInfo as object | null) ?? machineInfo(own);
-  const shown = isPermitted(request.caller, 'engine.read')
+  const shown: SystemInfo = isPermitted(request.caller, 'engine.read')
     ? all
     : { ...machineInfo(own), ...publicInfo(all), DockerRootDir: '' };
-  return { status: 200, body: { ...shown, Swarm } };
+  const Warnings = [...(shown.Warnings ?? []), ...warnings.map((warning) => `WARNING: ${warning}`)];
+  return { status: 200, body: { ...shown, Swarm, ...(Warnings.length > 0 && { Warnings }) } };
 }
 
 /** What the description of the node has too, and the default registry, which `docker login` asks for. */
@@ -180,7 +186,11 @@ function publicInfo(all: object): object {
   return Object.fromEntries(Object.entries(all).filter(([name]) => publicFields.includes(name)));
 }
 
-async function swarmInfo(swarm: SwarmCalls, own: InfoView, signal: AbortSignal): Promise<object> {
+async function swarmInfo(
+  swarm: SwarmCalls,
+  own: InfoView,
+  signal: AbortSignal,
+): Promise<Record<string, unknown> & { warnings?: readonly string[] }> {
   const base = {
     NodeID: own.nodeId,
     NodeAddr: own.advertiseAddress.replace(/:\d+$/, '').replaceAll(/[[\]]/g, ''),
@@ -200,6 +210,7 @@ async function swarmInfo(swarm: SwarmCalls, own: InfoView, signal: AbortSignal):
       Nodes: cluster.nodes,
       Managers: cluster.managers,
       Cluster: clusterToDocker(cluster),
+      warnings: clusterWarnings(cluster),
     };
   } catch (error) {
     // A manager without a leader still reports its own state, with the error.

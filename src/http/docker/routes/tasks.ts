@@ -7,6 +7,10 @@ import { type Filters, matchesLabels, matchesOne, matchesPrefix, parseFilters } 
 import { type DockerResponse, type DockerRequest, param, type SwarmCalls } from '../request.ts';
 import { type NetworkText, networkTexts, taskText } from '../convert/task-json.ts';
 import { taskName } from '../../../model/task-template.ts';
+import { decodedEcho } from '../convert/echo.ts';
+import { largeEcho, type LargeIntegers } from '../convert/large-integers.ts';
+import { parseExactly } from '../exact-json.ts';
+import { LARGE_MIN } from '../go-json.ts';
 
 const filterKeys = [
   '_up-to-date',
@@ -41,6 +45,7 @@ export async function listTasks(swarm: SwarmCalls, request: DockerRequest): Prom
   const nodeIds = new Set<string>(nodes.map(({ id }) => id));
   const isCurrent = await currentTasks(swarm, filters, services, signal);
   const network = await networks(swarm, signal);
+  const large = await largeIntegers(swarm, tasks, signal);
   return tasks
     .values()
     .filter(
@@ -50,7 +55,18 @@ export async function listTasks(swarm: SwarmCalls, request: DockerRequest): Prom
         matchesFilters(task, filters) &&
         isCurrent(task),
     )
-    .map((task) => taskText(task, network));
+    .map((task) => taskText(task, network, large.get(task.serviceId)));
+}
+
+/** By service id. The services are read only if a task has a 64-bit counter. */
+async function largeIntegers(
+  swarm: SwarmCalls,
+  tasks: readonly Task[],
+  signal: AbortSignal,
+): Promise<Map<string, LargeIntegers | undefined>> {
+  if (tasks.every(({ spec }) => spec.forceUpdate < LARGE_MIN)) return new Map();
+  const services = await swarm.call('service.list', { stack: null }, signal);
+  return new Map(services.map(({ id, spec }) => [id, decodedEcho(largeEcho, spec).Large]));
 }
 
 function matchesFilters(task: Task, filters: Filters): boolean {
@@ -90,5 +106,6 @@ export async function inspectTask(
   { params, signal }: DockerRequest,
 ): Promise<DockerResponse> {
   const task = await swarm.call('task.inspect', { ref: params['id'] ?? '' }, signal);
-  return { status: 200, body: JSON.parse(taskText(task, await networks(swarm, signal))) as object };
+  const large = (await largeIntegers(swarm, [task], signal)).get(task.serviceId);
+  return { status: 200, body: parseExactly(taskText(task, await networks(swarm, signal), large)) };
 }
