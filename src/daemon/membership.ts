@@ -3,7 +3,9 @@
  * Invariant: the identity is written only after the cluster has accepted the node; the next attempt removes whatever a
  * failed one left.
  */
+import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { join as joinPath } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { timesOf } from '../base/steady-time.ts';
 import { type Clock, systemClock } from '../base/clock.ts';
@@ -143,8 +145,12 @@ async function survivor(
   log: Logger,
 ): Promise<Membership> {
   if (known === null) {
-    throw failedPrecondition(
+    // A new cluster would delete a Raft log that has lost its identity.
+    const details = { isFresh: !existsSync(joinPath(options.dataDir, 'raft')) };
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
       `the data directory ${options.dataDir} belongs to no cluster, so there is none to force: run "swarmd init" without --force-new-cluster to create one, or give the directory of a manager with --data-dir`,
+      { details },
     );
   }
   if (known.identity.role === 'manager') {

@@ -188,7 +188,8 @@ async function surprises({ apiVersion, cases }: Vectors): Promise<string[]> {
 }
 
 function sorted(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  if (Array.isArray(value)) return value.map(sorted);
+  if (typeof value !== 'object' || value === null) return value;
   return Object.entries(value)
     .map(([key, member]) => [key, sorted(member)] as const)
     .toSorted(([a], [b]) => a.localeCompare(b));

@@ -113,6 +113,11 @@ export const counter = integer('uint64', 0, 2 ** 64, folded);
 /** Nanoseconds. */
 export const duration = integer('time.Duration', -(2 ** 63), 2 ** 63, wholeSeconds);
 
+/** Zero counts as absent, and is not returned. */
+export function omitEmpty(number: Decoder<number>): Decoder<number | undefined> {
+  return { type: number.type, read: (value, at) => number.read(value, at) || undefined };
+}
+
 export const float: Decoder<number> = {
   type: 'float32',
   read(value, at) {

@@ -12,6 +12,7 @@ import {
   int64,
   list,
   map,
+  omitEmpty,
   struct,
   text,
   uint32,
@@ -124,7 +125,7 @@ export const containerSpec = struct('swarm.ContainerSpec', {
 
 export const genericResource = struct('swarm.GenericResource', {
   NamedResourceSpec: struct('swarm.NamedGenericResource', { Kind: text, Value: text }),
-  DiscreteResourceSpec: struct('swarm.DiscreteGenericResource', { Kind: text, Value: int64 }),
+  DiscreteResourceSpec: struct('swarm.DiscreteGenericResource', { Kind: text, Value: omitEmpty(int64) }),
 });
 
 const resources = struct('swarm.ResourceRequirements', {

@@ -21,10 +21,7 @@ export const meantDifferences: readonly (readonly [reason: string, found: RegExp
     'Nodes send a heartbeat every second (Docker: every five), and traffic between tasks uses port 4790 (Docker: 4789).',
     /Cluster\.(Spec\.Dispatcher\.HeartbeatPeriod|DataPathPort): /,
   ],
-  [
-    'The address pool is returned only if it was set, or is not the whole default one.',
-    /Cluster\.DefaultAddrPool: /,
-  ],
+  ['The address pool is always returned.', /Cluster\.DefaultAddrPool: /],
   [
     'Errors name objects where Docker gives their ids, and add advice.',
     /stderr: "Error response from daemon: .*(in use|already exists|last manager)/,

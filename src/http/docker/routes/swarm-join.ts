@@ -1,6 +1,7 @@
 /** The `/swarm/init` and `/swarm/join` routes. */
 import { sleep, systemClock } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
+import type { InfoView } from '../../../model/api.ts';
 import { defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ClusterSpec } from '../../../model/spec.ts';
 import { withEcho } from '../convert/echo.ts';
@@ -53,8 +54,7 @@ async function requireNoCluster(swarm: SwarmCalls, signal: AbortSignal): Promise
 export async function initSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const { signal } = request;
   const body = readBody(request, initRequest);
-  const { role, isLocked } = await swarm.info(signal);
-  const force = body.ForceNewCluster === true && (role !== 'none' || isLocked === true);
+  const force = body.ForceNewCluster === true;
   if (!force) await requireNoCluster(swarm, signal);
   const settings = swarmSettingsOf(body);
   const large = largeIntegersOf(initRequest, request.body);
@@ -65,24 +65,29 @@ export async function initSwarm(swarm: SwarmCalls, request: DockerRequest): Prom
     defaultAddressPool: omitEmptyList(body.DefaultAddrPool) ?? defaultClusterSpec.defaultAddressPool,
     subnetSize: omitZero(body.SubnetSize) ?? defaultClusterSpec.subnetSize,
   };
-  const echo = {
-    DefaultAddrPool: omitEmptyList(body.DefaultAddrPool),
-    ForceRotate: omitZero(body.Spec?.CAConfig?.ForceRotate),
-  };
+  const echo = { ForceRotate: omitZero(body.Spec?.CAConfig?.ForceRotate) };
   const spec = await requested(await withEcho(fresh, echo, swarm, signal));
-  const { nodeId } = await swarm.call(
-    'node.init',
-    { ...nodeSettingsOf(body), force, spec: force ? null : spec },
-    signal,
-  );
+  const recovered = force ? await recover(swarm, body, signal) : null;
+  const { nodeId } =
+    recovered ?? (await swarm.call('node.init', { ...nodeSettingsOf(body), force: false, spec }, signal));
   await untilRegistered(swarm, signal);
-  if (force) await changeCluster(swarm, signal, requested);
+  if (recovered !== null) await changeCluster(swarm, signal, requested);
   const { warnings } = substituted(swarmRules, settings);
   return {
     status: 200,
     body: nodeId,
-    warnings: warnings.concat(body.ForceNewCluster && !force ? NOTHING_TO_RECOVER : []),
+    warnings: warnings.concat(force && recovered === null ? NOTHING_TO_RECOVER : []),
   };
+}
+
+/** Continues the node's cluster with this node as its only manager. Null if the node has no data of a cluster. */
+async function recover(swarm: SwarmCalls, node: NodeSettings, signal: AbortSignal): Promise<InfoView | null> {
+  try {
+    return await swarm.call('node.init', { ...nodeSettingsOf(node), force: true, spec: null }, signal);
+  } catch (error) {
+    if (error instanceof SwarmdError && error.details['isFresh'] === true) return null;
+    throw error;
+  }
 }
 
 /** The docker CLI always sends `AutoLockManagers`, and its `false` must not decrypt a recovered cluster. */

@@ -3,7 +3,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
 import type { ClusterView } from '../../../model/api.ts';
-import { DATA_PATH_PORT, defaultClusterSpec } from '../../../model/defaults.ts';
+import { DATA_PATH_PORT } from '../../../model/defaults.ts';
 import type { ClusterSpec } from '../../../model/spec.ts';
 import { decodedEcho, echoOf, withEcho } from '../convert/echo.ts';
 import { commonFields } from '../convert/objects.ts';
@@ -113,13 +113,12 @@ export function clusterWarnings({ spec }: ClusterView): readonly string[] {
 export function clusterToDocker(cluster: ClusterView): object {
   const { meta, spec } = cluster;
   const { Spec, DataPathPort } = settingsOf(spec);
-  const isDefaultPool = spec.defaultAddressPool.join() === defaultClusterSpec.defaultAddressPool.join();
   return {
     ...commonFields(cluster.id, meta),
     ...widened(initRequest, { Spec }, decodedEcho(largeEcho, spec).Large),
     TLSInfo: trustOf(cluster),
     RootRotationInProgress: cluster.rootRotation !== undefined,
-    DefaultAddrPool: isDefaultPool && !('DefaultAddrPool' in echoOf(spec)) ? null : spec.defaultAddressPool,
+    DefaultAddrPool: spec.defaultAddressPool,
     SubnetSize: spec.subnetSize,
     DataPathPort,
   };

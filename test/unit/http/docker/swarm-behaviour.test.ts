@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { get as httpGet, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
+import { SwarmdError } from '../../../../src/base/errors.ts';
 import { shownUpdateStatus, hasNothingToUndo } from '../../../../src/http/docker/convert/last-update.ts';
 import { shownServiceSpec } from '../../../../src/http/docker/convert/service-spec.ts';
 import { exactNumber, parseExactly } from '../../../../src/http/docker/exact-json.ts';
@@ -151,7 +152,7 @@ test("a service's settings without meaning are returned, with a warning, and rea
       reserve({ DiscreteResourceSpec: { Kind: 'gpu', Value: 1 } }),
       1,
     ],
-    [reserve({ DiscreteResourceSpec: { Kind: 'gpu', Value: 0 } }), {}, 0],
+    [reserve({ DiscreteResourceSpec: { Kind: 'gpu' } }), {}, 0],
     [{ Resources: { Limits: { Pids: -1 } } }, {}, 0],
     [tmpfs({ Source: 'data' }), tmpfs({}), 1],
     [{}, {}, 1, rollback],
@@ -191,9 +192,10 @@ test('a forged or outdated echo of such settings shows nothing', () => {
 
 test("the swarm's settings without meaning are returned, and /info warns of them until they are reset", async () => {
   const { Spec: defaults } = await get('/swarm');
+  assert.partialDeepStrictEqual(await get('/swarm'), { DefaultAddrPool: ['10.0.0.0/8'] });
   const Raft = { SnapshotInterval: 5_000, KeepOldSnapshots: 2 };
   const others = {
-    CAConfig: { NodeCertExpiry: 365 * 86_400e9 },
+    CAConfig: { NodeCertExpiry: exactNumber(31_536_000_000_000_001n) },
     Dispatcher: { HeartbeatPeriod: 10 },
     Orchestration: { TaskHistoryRetentionLimit: -1 },
   };
@@ -210,10 +212,13 @@ test("the swarm's settings without meaning are returned, and /info warns of them
 test('ForceNewCluster applies the settings, on a fresh node too, and never turns autolock off', async () => {
   const calls = new Map<string, object>();
   let role = 'none';
+  let isFresh = true;
   const swarm = {
     info: async () => ({ role, managers: [{}] }),
-    call: async (method: string, params: object) => {
+    call: async (method: string, params: { force?: boolean }) => {
       calls.set(method, params);
+      if (params.force && role === 'none')
+        throw new SwarmdError('FAILED_PRECONDITION', 'no identity', { details: { isFresh } });
       return method === 'node.inspect' ? { status: { state: 'ready' } } : aCluster({ autolock: true });
     },
   } as unknown as SwarmCalls;
@@ -224,6 +229,8 @@ test('ForceNewCluster applies the settings, on a fresh node too, and never turns
   assert.match(String(warnings), /Open 4790\/udp.*ForceNewCluster has no effect/);
   assert.partialDeepStrictEqual(calls.get('node.init'), { force: false, spec: { subnetSize: 26 } });
   await assert.rejects(init({ Spec: { CAConfig: { SigningCACert: 'x' } } }), /create the cluster first/);
+  isFresh = false;
+  await assert.rejects(init({ ForceNewCluster: true }), /no identity/);
   role = 'manager';
   await init({
     ForceNewCluster: true,
