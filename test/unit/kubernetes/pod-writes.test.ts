@@ -5,6 +5,7 @@ import { LEVEL_0_4 } from '../../../src/base/feature-level.ts';
 import { remove } from '../../../src/kubernetes/server/deletions.ts';
 import { patch } from '../../../src/kubernetes/server/writes.ts';
 import { selectedTasks } from '../../../src/manager/state/selector-index.ts';
+import { FIRST_IMAGE_LABEL } from '../../../src/model/workload/run-labels.ts';
 import { object, podSpec } from '../../support/fixtures/kubernetes.ts';
 import { deployerOf } from '../../support/fixtures/kubernetes-cluster.ts';
 import { at, ReadCluster, running, viewerOf } from '../../support/fixtures/kubernetes-reader.ts';
@@ -76,6 +77,16 @@ test('a label that a variable of a stored Pod has cannot change', async () => {
   const env = [{ name: 'R', valueFrom: { fieldRef: { fieldPath: "metadata.labels['role']" } } }];
   const { change } = await started(object('Pod', 'web', { spec: podSpec({ env }) }));
   await assert.rejects(change({ labels: { role: 'main' } }), /would replace the Pod/);
+});
+
+test('a new label leaves the record of the image with which a container began', async () => {
+  const { cluster, change } = await started(object('Pod', 'web', { spec: podSpec() }));
+  const [{ id, spec }] = cluster.store.all('task');
+  const labels = { ...spec.container.labels, [FIRST_IMAGE_LABEL]: 'app:0' };
+  const changed = { spec: { ...spec, container: { ...spec.container, labels } } };
+  cluster.log.apply([{ kind: 'patch-task', id, patch: changed, expect: null }]);
+  await change({ labels: { role: 'main' } });
+  assert.deepEqual(cluster.store.get('task', id)?.spec.container.labels, { ...labels, role: 'main' });
 });
 
 test('after a deletion in the foreground, the workload goes with its last pod', async () => {

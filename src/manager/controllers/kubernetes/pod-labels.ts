@@ -15,6 +15,7 @@ import { frontPorts, selectsSpec } from '../../../model/network/selection.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
+import { RUN_LABELS } from '../../../model/workload/run-labels.ts';
 import type { Action } from '../../state/actions.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -142,8 +143,13 @@ export function relabelledTasks(
   );
   if (!service || !next || deepEqual(service.spec.task.container.labels, next.container.labels)) return [];
   requireLevel(view, LEVEL_0_4, "a change of a Pod's labels");
-  const { labels } = next.container;
-  const relabelled = (spec: TaskSpec): TaskSpec => ({ ...spec, container: { ...spec.container, labels } });
+  const relabelled = (spec: TaskSpec): TaskSpec => {
+    const labels = Object.fromEntries([
+      ...Object.entries(next.container.labels).filter(([key]) => !RUN_LABELS.includes(key)),
+      ...Object.entries(spec.container.labels).filter(([key]) => RUN_LABELS.includes(key)),
+    ]);
+    return { ...spec, container: { ...spec.container, labels } };
+  };
   const isPodSame = actions.some(
     (one) =>
       one.kind === 'update' &&
