@@ -38,9 +38,9 @@ function signed({ method, credentials, nowMs }: S3Request, url: URL, region: str
       headers: { 'X-Amz-Date': time },
     },
     {
-      accessKeyId: credentials['AWS_ACCESS_KEY_ID'],
-      secretAccessKey: credentials['AWS_SECRET_ACCESS_KEY'],
-      sessionToken: credentials['AWS_SESSION_TOKEN'],
+      accessKeyId: credentials['AWS_ACCESS_KEY_ID'] ?? '',
+      secretAccessKey: credentials['AWS_SECRET_ACCESS_KEY'] ?? '',
+      sessionToken: credentials['AWS_SESSION_TOKEN'] ?? '',
     },
   );
   return Object.fromEntries(
