@@ -74,9 +74,11 @@ export function planStackBackup(
       ...one,
       stack: one.stack || (one.name.startsWith(`${stack}_`) ? stack : ''),
     }));
+  const isAllAsked = omissions.length === all.filter((one) => optOut(view, one, next) !== null).length;
   if (volumes.length === 0)
     throw new SwarmdError('NOT_FOUND', [`stack ${stack} has no data to back up`, ...omissions].join('; '), {
-      details: { reason: 'no-data' },
+      // With this reason, `up --backup` deploys without a backup.
+      details: isAllAsked ? { reason: 'no-data' } : {},
     });
   const id = newId(random);
   // No group tells which tasks write upcoming data, and two parts must not pause the same task.
@@ -128,12 +130,18 @@ function volumeOf(context: DeploymentContext, { name, nodeId, directory }: Backu
   return { directory, ...volume, runtime: 'docker' };
 }
 
+const leadOf = ({ path, name }: StackData): string => `this leaves out ${path ?? name}`;
+
+function optOut(view: StateView, data: StackData, next: NextFiles): string | null {
+  if (policyOf(view, data)?.noBackup ?? optsOut(view, next, data))
+    return `${leadOf(data)}, which has "x-backup: false"`;
+  const wasOut = wasOptedOut(view, data.name) && !next.upcoming.some(({ name }) => name === data.name);
+  return wasOut ? `${leadOf(data)}, which had "x-backup: false"` : null;
+}
+
 function omission(view: StateView, stack: string, data: StackData, next: NextFiles): string | null {
-  const policy = policyOf(view, data);
-  const lead = `this leaves out ${data.path ?? data.name}`;
-  if (policy?.noBackup ?? optsOut(view, next, data)) return `${lead}, which has "x-backup: false"`;
-  if (wasOptedOut(view, data.name) && !next.upcoming.some(({ name }) => name === data.name))
-    return `${lead}, which had "x-backup: false"`;
+  const [asked, policy, lead] = [optOut(view, data, next), policyOf(view, data), leadOf(data)];
+  if (asked !== null) return asked;
   if (!data.isDefault && !policy?.backup) return `${lead}, which is a path of the host without x-backup`;
   return isBorrowed(view, stack, data) ? `${lead}, which another stack uses too` : null;
 }

@@ -485,3 +485,13 @@ test('a recovery does not wait for what a removed global service had opted out',
   await site.pass(5_000);
   assert.deepEqual(site.recover(), ['volume tmp opted out of backups, and starts empty']);
 });
+
+test('"up --backup" stops if it would leave out all data, and nobody has opted out', async () => {
+  const site = new Site(['n1']);
+  await site.add('blog_db', ['blog_data'], { labels: { 'com.docker.stack.namespace': 'blog' } });
+  await site.add('shop_db', ['blog_data'], { labels });
+  await assert.rejects(site.call('stack.backup', { stack: 'shop' }), {
+    message: /another stack uses/,
+    details: {},
+  });
+});
