@@ -58,13 +58,18 @@ const OWNER_CLAIMS = new Set([
 const GITHUB = 'token.actions.githubusercontent.com';
 /** Any repository there can choose which claims make up its subject, so only these forms tell whose it is. */
 const GITHUB_SUBJECT = /^(?:repo|repository(?:_owner)?(?:_id)?):/;
+/** Newer repositories have `repo:acme@7/shop@42:`. No name at GitHub contains `@`, so it ends the owner's. */
+const GITHUB_OWNER_BEFORE_ID = /^repo:[\w-]+@/;
 
 /** Whether the claims keep out the jobs of strangers, who can choose the audience, branch and environment of theirs. */
 export function namesAnOwner({ issuer, claims }: Pick<TrustSettings, 'issuer' | 'claims'>): boolean {
   const isOwned = (claim: string, pattern: string): boolean => {
     const isExact = !pattern.includes('*');
     if (claim !== 'sub') return OWNER_CLAIMS.has(claim) && (isExact || /^[^*/]+\//.test(pattern));
-    if (new URL(issuer).hostname === GITHUB && !GITHUB_SUBJECT.test(pattern)) return false;
+    if (new URL(issuer).hostname === GITHUB) {
+      if (!GITHUB_SUBJECT.test(pattern)) return false;
+      if (GITHUB_OWNER_BEFORE_ID.test(pattern)) return true;
+    }
     // As in `repo:acme/*`: a kind, and the owner's whole name.
     return isExact || /^[^*:/]+[:/][^*:/]+[:/]/.test(pattern);
   };

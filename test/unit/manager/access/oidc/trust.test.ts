@@ -114,6 +114,14 @@ it('a token that fails a check is refused with the reason, and nothing is stored
   assert.equal(log.store.count('identity'), 0);
 });
 
+it("a subject with GitHub's ids needs a pattern with ids, since the name may have a new owner", async () => {
+  const sub = 'repo:acme@7/shop@42:ref:refs/heads/main';
+  await set({ claims: { sub: ['repo:acme/*', 'repo:acme@8/*'] } });
+  await assert.rejects(exchange(issuer.token({ sub })), /repo:acme@7\/shop@42/);
+  await set({ claims: { sub: ['repo:acme@7/*'] } });
+  assert.equal(callerOf(await exchange(issuer.token({ sub })))?.name, `shop:${sub}`);
+});
+
 it("a rule must name the jobs' owner", async () => {
   const github = 'https://token.actions.githubusercontent.com';
   const accepts = (text: string, url = github): boolean => {
@@ -124,6 +132,7 @@ it("a rule must name the jobs' owner", async () => {
     'repository=acme/*',
     'repository_owner_id=7',
     'sub=repo:acme/*',
+    ...['sub=repo:acme@7/*', 'sub=repo:acme@*', 'sub=repo:acme@*/shop@*:ref:refs/heads/main'],
     `sub=${SUBJECT}`,
     'project_path=a/b|c/*',
   ])
@@ -138,8 +147,11 @@ it("a rule must name the jobs' owner", async () => {
       'repository_id=7*',
     ],
     ...['sub=*', 'sub=repo:*', 'sub=repo:acme*', 'sub=repo:*:ref:refs/heads/main', 'sub=environment:prod'],
+    // A stranger can name a branch `x@7/y`.
+    ...['sub=repo:*@7/*', 'sub=repo:acme*@7/*', 'sub=repo:@*'],
   ])
     assert.ok(!accepts(text), text);
+  assert.ok(!accepts('sub=repo:acme@*', 'https://ci.example'));
   assert.ok(accepts('sub=build-7', 'https://ci.example'));
   assert.ok(!accepts('sub=project_path:*', 'https://gitlab.com'));
   await assert.rejects(set({ claims: {} }), /would admit the jobs of anyone/);
