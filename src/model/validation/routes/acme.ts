@@ -25,6 +25,18 @@ export function checkAcmeProofs({ bindingKeyId, dns }: AcmeConfig, problems: Pro
     );
 }
 
+/** lego reads most `X_FILE` as the value of `X`. The exceptions are files in a format of their own. */
+function insteadOfFile(name: string): string {
+  const stem = name.slice(0, -'_FILE'.length);
+  if (/^AWS_(?:SHARED_CREDENTIALS|CONFIG|WEB_IDENTITY_TOKEN)$/.test(stem))
+    return 'set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION';
+  if (/^(?:DNSUPDATE|RFC2136)_TSIG$/.test(stem))
+    return `set ${stem}_KEY, ${stem}_SECRET and ${stem}_ALGORITHM`;
+  if (/^(?:OCI_CONFIG|AZURE_FEDERATED_TOKEN|\w+_KEYTAB)$/.test(stem))
+    return 'choose other credentials from `lego dnshelp -c PROVIDER`';
+  return `put its content in ${stem}${stem === 'OCI_PRIVKEY' ? ', in base64' : ''}`;
+}
+
 function checkVariables(env: unknown, problems: Problems): void {
   const at = 'acmeSecrets.dnsEnv';
   if (!isObject(env)) problems.push(`${at}: expected an object of variables`);
@@ -39,7 +51,7 @@ function checkVariables(env: unknown, problems: Problems): void {
         problems.push(`${at}: ${name} must be text without NUL characters`);
       else if (name.endsWith('_FILE'))
         problems.push(
-          `${at}: ${name} names a file, which other managers and backups would lack; put its content in ${name.slice(0, -'_FILE'.length)}`,
+          `${at}: ${name} names a file, which other managers and backups would lack; ${insteadOfFile(name)}`,
         );
     }
 }
