@@ -9,7 +9,7 @@ import type { Authentication } from './basic-auth.ts';
 import type { CallAuthService } from './forward-auth.ts';
 import { clientOf, headersToForward, type RequestIds, type Visit } from './forwarding.ts';
 import type { GuardedRoute } from './guarded-route.ts';
-import { HeaderEdit, type ResponseEdits } from './header-edits.ts';
+import type { ResponseEdits } from './header-edits.ts';
 import { healthPage, namesNode } from './health.ts';
 import { pages, textPage, withHeader } from './pages.ts';
 import type { Peer } from './peer.ts';
@@ -152,15 +152,14 @@ function authenticate(
   const refusal = auth.refusalOf(visit.head);
   if (refusal !== undefined) return answer(visit, refusal, route);
   return context.callAuthService(auth, auth.requestFor(visit, request), visit.peer).then((response) => {
-    const verdict = auth.verdictOf(response);
-    if (!(verdict instanceof HeaderEdit)) return answer(visit, verdict, route);
-    return admit(visit, route, { ...request, headers: verdict.apply(request.headers, 2) });
+    const verdict = auth.verdictOf(request, response);
+    return 'status' in verdict ? answer(visit, verdict, route) : admit(visit, route, verdict);
   });
 }
 
 /** Serves a request that has passed the guards. An authentication service has not seen the route's request headers. */
 function admit(visit: Visit, route: GuardedRoute, request: Forward): Decision {
-  if (route.redirect !== undefined) return redirect(visit, route, request.target, '');
+  if (route.redirect !== undefined) return redirect(visit, route, request.target, '', request.responseEdits);
   if (route.requestEdit === undefined) return request;
   const headers = route.requestEdit.apply(request.headers, 2);
   headers[1] = route.taskHost ?? request.authority;
@@ -221,11 +220,16 @@ function located(page: Page, url: string): Page {
 }
 
 /** `target` has the new path. `ownOrigin` is put before one that names no host. */
-function redirect(visit: Visit, route: GuardedRoute, target: string, ownOrigin: string): Answer {
+function redirect(
+  visit: Visit,
+  route: GuardedRoute,
+  target: string,
+  ownOrigin: string,
+  edits: ResponseEdits | undefined = editsOf(visit, route),
+): Answer {
   const { origin, page } = route.redirect as NonNullable<GuardedRoute['redirect']>;
   const moved = located(page, (origin || ownOrigin) + target);
-  const edit = editsOf(visit, route)?.ofTask;
-  return answerWith(visit, moved, edit?.apply(moved.headers) ?? moved.headers, route);
+  return answerWith(visit, moved, edits?.ofTask.apply(moved.headers) ?? moved.headers, route);
 }
 
 function editsOf({ client }: Visit, route: GuardedRoute): ResponseEdits | undefined {

@@ -8,8 +8,9 @@ import { type AuthTarget, type AuthUrl, readAuthUrl } from '../../model/routes/f
 import type { RouteHeader } from '../../model/routes/headers.ts';
 import type { RouteRecord } from '../../model/routes/records.ts';
 import type { ForwardAuth } from '../../model/routes/route.ts';
+import { withAuthCookies } from './auth-cookies.ts';
 import { isWrittenByRouter, type Visit } from './forwarding.ts';
-import { type HeaderEdit, requestEdit } from './header-edits.ts';
+import { requestEdit } from './header-edits.ts';
 import { pages, withDetail } from './pages.ts';
 import type { Peer } from './peer.ts';
 import { readName } from './request-headers.ts';
@@ -89,8 +90,8 @@ export class AuthService {
     };
   }
 
-  /** The change of an admitted request's headers, or the response for a client that is not admitted. */
-  verdictOf(response: Page): HeaderEdit | Page {
+  /** The request as it is admitted, or the response for a client that is not admitted. */
+  verdictOf(request: Forward, response: Page): Forward | Page {
     const { status, headers, cause, detail } = response;
     if (cause !== undefined)
       return withDetail(pages.noAuthService, `forward-auth: ${cause}${detail ? ` (${detail})` : ''}`);
@@ -98,7 +99,11 @@ export class AuthService {
       const identity = this.#names.flatMap((name) =>
         valuesOf(headers, name).map((value): RouteHeader => ({ name, value })),
       );
-      return requestEdit(this.#removed, identity);
+      return {
+        ...request,
+        headers: requestEdit(this.#removed, identity).apply(request.headers, 2),
+        responseEdits: withAuthCookies(request.responseEdits, valuesOf(headers, 'set-cookie')),
+      };
     }
     const page = this.#located(response);
     if (status >= 500)

@@ -36,11 +36,13 @@ export function requestEdit(removed: readonly string[], added: readonly RouteHea
   return new HeaderEdit([...removed, ...added.map(({ name }) => name)], added, readName);
 }
 
+export type ResponseEdit = Pick<HeaderEdit, 'apply' | 'removes'>;
+
 /** The edits of a route's responses, for one kind of client. */
 export interface ResponseEdits {
-  readonly ofTask: HeaderEdit;
+  readonly ofTask: ResponseEdit;
   /** For the router's own answers, and those of an authentication service. */
-  readonly ofAnswer: HeaderEdit;
+  readonly ofAnswer: ResponseEdit;
 }
 
 /** They describe the task's content. On an error they would garble it, or have caches keep it. */

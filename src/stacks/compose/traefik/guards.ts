@@ -134,8 +134,7 @@ const forwardAuth: GuardReader = (section, context) => {
   });
   const headers = listOf(section, 'authresponseheaders').map((name): WrittenOption => ['auth-header', name]);
   for (const { key } of section.fields.values())
-    if (/^(?:authrequest|addauthcookies)/i.test(key))
-      remarks.push(warning(section, `${about}: routes have nothing for ${key}`));
+    if (/^authrequest/i.test(key)) remarks.push(warning(section, `${about}: routes have nothing for ${key}`));
   return ok({ options: [['forward-auth', url], ...headers], remarks });
 };
 

@@ -153,13 +153,21 @@ function stepsOfType(type: string, section: Section, context: GuardContext): rea
       return only(note, 'the router repeats requests by its own rules');
     case 'contenttype':
       return only(note, 'the router never guesses a Content-Type');
-    case 'circuitbreaker':
     case 'errors':
+      return only(warning, `routes have nothing for errors, so it is left out${signInAdvice(section)}`);
+    case 'circuitbreaker':
     case 'grpcweb':
       return only(warning, `routes have nothing for ${type}, so it is left out`);
     default:
       return `is of the type ${type}, which routes do not have; remove it, or write the route with its guards in x-routes`;
   }
+}
+
+/** One of oauth2-proxy's recipes shows its sign-in page as an error page. The other needs no such page. */
+function signInAdvice(section: Section): string {
+  return /\/(?:sign_in|oauth2\/start)\b/.test(valueOf(section, 'query') ?? '')
+    ? ', and visitors get 401 without a sign-in page; start oauth2-proxy with --upstream=static://202, and give forwardAuth its root in place of /oauth2/auth, as in http://oauth2-proxy:4180/'
+    : '';
 }
 
 function headerSteps(section: Section): Step[] {

@@ -148,6 +148,12 @@ test("a forwarding header before forwardAuth closes nothing, since no client's v
   assert.match(through(labels).routes.join(), /^\/app=80,.*forward-auth=http:\/\/a\.test\/v$/);
 });
 
+test('addAuthCookiesToResponse asks for what routes do', () => {
+  const labels = ['m.forwardauth.address=http://a.test/v', 'm.forwardauth.addAuthCookiesToResponse=session'];
+  const { routes, warnings } = through(labels);
+  assert.deepEqual([routes, warnings], [['/app=80,forward-auth=http://a.test/v'], '']);
+});
+
 test('a mistyped label or TLS options close the route', () => {
   for (const label of [
     'R.r.middleware=auth',
@@ -192,6 +198,7 @@ test('a users file is found among the mounts of Traefik', () => {
 
 for (const [labels, message] of [
   [['m.errors.status=500'], /nothing for errors/],
+  [['m.errors.query=/oauth2/sign_in?rd={url}'], /--upstream=static:\/\/202.*http:\/\/oauth2-proxy:4180\//],
   [['m.headers.accesscontrolallowmethods=GET'], /must answer CORS requests itself/],
   [['m.headers.customresponseheaders.A=1\r\nB: 2'], /has a line break/],
   [['m.redirectregex.regex=^(.*)/app$', 'm.redirectregex.replacement=$1/app/'], /do not add a final slash/],

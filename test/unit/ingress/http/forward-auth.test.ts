@@ -30,8 +30,10 @@ async function start(t: TestContext, ports: readonly number[], options: Partial<
   const served: IncomingMessage[] = [];
   const app = createServer((request, response) => {
     served.push(request);
-    void text(request).then((body) =>
-      response.setHeader('server', 'app').setHeader('set-cookie', 'own=1').end(`app ${body.length}`),
+    void text(request).then(
+      (body) =>
+        response.setHeader('server', 'app').setHeader('set-cookie', 'own=1').end(`app ${body.length}`),
+      () => response.destroy(),
     );
   }).on('upgrade', ({ headers }, socket) => {
     socket.end(
@@ -104,6 +106,46 @@ test('the service is told of the request, and its identity headers replace those
     ],
     [['authorization', 'Bearer a']],
   ]);
+});
+
+const REFRESHED = ['s0=new; Expires=Fri, 01 Jan 2100 00:00:00 GMT', 's1=new'];
+const refreshing: RequestListener = ({ headers }, response) =>
+  void response.writeHead(202, headers.cookie === undefined ? { 'set-cookie': REFRESHED } : {}).end();
+
+test('the cookies of an admitting response reach the client on every kind of response', async (t) => {
+  const port = await startTask(t, refreshing);
+  const { rig } = await start(t, [port]);
+  const [overHttp2] = await once(rig.session().request().resume(), 'response');
+  for (const headers of [(await rig.fetch({})).headers, overHttp2])
+    assert.deepEqual([headers['set-cookie'], headers['cache-control']], [[...REFRESHED, 'own=1'], 'private']);
+  const upgrade = `GET / HTTP/1.1\r\nHost: ${HOST}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n`;
+  assert.match(await rig.raw(upgrade).closed, /^HTTP\/1.1 101 .*set-cookie: s0=new.*set-cookie: s1=new/is);
+  const moved = await start(t, [port], { redirect: { to: 'https://b.test' } });
+  const limited = await start(t, [port], { bodyBytesMax: 1 });
+  const replies = [
+    await moved.rig.fetch({}),
+    await limited.rig.fetch({ method: 'PUT', headers: { 'transfer-encoding': 'chunked' } }, 'body'),
+  ];
+  assert.deepEqual(
+    replies.map(({ status, headers }) => [status, headers['set-cookie']]),
+    [308, 413].map((status) => [status, REFRESHED]),
+  );
+});
+
+test("shared caches may keep only responses without the service's cookies", async (t) => {
+  const port = await startTask(t, refreshing);
+  const value = 'Public, max-age=60, s-maxage=600, private="a, b"';
+  const names = ['cache-control', 'cdn-cache-control', 'surrogate-control', 'x-accel-expires'];
+  const responseHeaders = names.map((name) => ({ name, value }));
+  const seen = async (rig: Rig, sent = {}) => {
+    const { headers } = await rig.fetch({ headers: sent });
+    return [...names, 'set-cookie'].flatMap((name) => headers[name] ?? []);
+  };
+  const { rig } = await start(t, [port], { responseHeaders });
+  assert.deepEqual(await seen(rig), ['private, max-age=60', ...REFRESHED, 'own=1']);
+  assert.deepEqual(await seen(rig, ANN), [value, value, value, value, 'own=1']);
+  const bare = await start(t, [port], { responseHeaders: [{ name: 'Set-Cookie', value: '' }] });
+  assert.deepEqual(await seen(bare.rig), []);
 });
 
 test('any other response goes to the client, without a body that is too large', async (t) => {
