@@ -55,6 +55,8 @@ const transfers = async ({ docker }: EngineNode, sinceMs: number): Promise<strin
 };
 
 await makeBase(builder, 'base');
+// The containerd store keeps this layer compressed, as it does a layer from a registry.
+await makeBase(second, 'base');
 mkdirSync(project);
 write('.dockerignore', 'private\n');
 write('private', '');

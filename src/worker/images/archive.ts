@@ -3,8 +3,10 @@ import { readFile, rm } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { SwarmdError } from '../../base/errors.ts';
+import { canonicalReference } from '../../model/image-reference.ts';
 import { hexOf } from '../../model/images/reference.ts';
 import type { Incoming } from '../verified-files.ts';
+import { manifestOf } from './manifest.ts';
 import type { ImageStore } from './store.ts';
 
 /** The bytes of a file, decompressed if they are gzip or zstd: the containerd store exports layers as it got them. */
@@ -72,6 +74,22 @@ async function configsOf(files: ReadonlyMap<string, Incoming>): Promise<Incoming
   );
 }
 
+const pathOf = (digest: string): string => `blobs/sha256/${hexOf(digest)}`;
+
+/**
+ * The files that make the containerd store keep layers under their uncompressed digests, which the pull of
+ * the next image names. Without them it substitutes the compressed copies that it has from a registry.
+ */
+async function ociLayout(store: ImageStore, digest: string, tag: string): Promise<[string, string][]> {
+  const { bytes, descriptor } = await manifestOf(store, digest);
+  const annotations = { 'io.containerd.image.name': canonicalReference(tag) };
+  return [
+    [pathOf(descriptor.digest), bytes.toString()],
+    ['index.json', JSON.stringify({ schemaVersion: 2, manifests: [{ ...descriptor, annotations }] })],
+    ['oci-layout', JSON.stringify({ imageLayoutVersion: '1.0.0' })],
+  ];
+}
+
 /**
  * An archive that loads a stored image as `tag`.
  * @param omitted how many of the lowest layers to leave out; the classic store does not read those that it has.
@@ -86,14 +104,17 @@ export async function* exportArchive(
   const archive = (await import('tar-stream')).pack();
   const fill = async (): Promise<void> => {
     for (const blob of new Set([digest, ...layers.slice(omitted)])) {
-      const entry = archive.entry({ name: hexOf(blob), size: await store.sizeOf(blob) });
+      const entry = archive.entry({ name: pathOf(blob), size: await store.sizeOf(blob) });
       const source = Readable.from(store.read(blob), { objectMode: false });
       // The pack would report only that its entry was destroyed.
       source.once('error', (error) => archive.destroy(error));
       await pipeline(source, entry);
     }
-    const manifest = [{ Config: hexOf(digest), RepoTags: [tag], Layers: layers.map(hexOf) }];
+    const manifest = [{ Config: pathOf(digest), RepoTags: [tag], Layers: layers.map(pathOf) }];
     archive.entry({ name: 'manifest.json' }, JSON.stringify(manifest));
+    // The containerd store must reject a partial archive, and would accept it as an OCI layout.
+    if (omitted === 0)
+      for (const [name, content] of await ociLayout(store, digest, tag)) archive.entry({ name }, content);
     archive.finalize();
   };
   fill().catch((error: unknown) => archive.destroy(error as Error));

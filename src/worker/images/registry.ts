@@ -1,5 +1,5 @@
 /** The store in the role of a registry: what it answers to an engine's push or pull of one image. */
-import { hash, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { SwarmdError } from '../../base/errors.ts';
 import { readBounded } from '../../base/read-bounded.ts';
@@ -8,34 +8,19 @@ import type { Incoming } from '../verified-files.ts';
 import { uncompressed } from './archive.ts';
 import type { RegistryHandler, RegistryReply, RegistryRequest } from './endpoint.ts';
 import type { EngineImage } from './engine.ts';
+import { digestOf, manifestOf } from './manifest.ts';
 import { CONFIG_BYTES_MAX, type ImageStore } from './store.ts';
 
-const MANIFEST_TYPE = 'application/vnd.oci.image.manifest.v1+json';
-const CONFIG_TYPE = 'application/vnd.oci.image.config.v1+json';
-const LAYER_TYPE = 'application/vnd.oci.image.layer.v1.tar';
 const NOT_FOUND: RegistryReply = { status: 404 };
-
-const digestOf = (bytes: Buffer): string => `sha256:${hash('sha256', bytes)}`;
 
 /** Serves a stored image and nothing else. Returns the digest of its manifest, too. */
 export async function pullHandler(
   store: ImageStore,
   image: string,
 ): Promise<{ readonly digest: string; readonly handle: RegistryHandler }> {
-  const describe = async (mediaType: string, digest: string) => ({
-    mediaType,
-    digest,
-    size: await store.sizeOf(digest),
-  });
-  const config = await describe(CONFIG_TYPE, image);
-  const layers = await Promise.all(
-    (store.config(image)?.layers ?? []).map((one) => describe(LAYER_TYPE, one)),
-  );
-  const manifest = Buffer.from(
-    JSON.stringify({ schemaVersion: 2, mediaType: MANIFEST_TYPE, config, layers }),
-  );
-  const digest = digestOf(manifest);
-  const parts = [{ mediaType: MANIFEST_TYPE, digest, size: manifest.length }, config, ...layers];
+  const { bytes, descriptor, blobs } = await manifestOf(store, image);
+  const { digest } = descriptor;
+  const parts = [descriptor, ...blobs];
   const handle: RegistryHandler = async ({ method, name }) => {
     const part = parts.find((one) => one.digest === name);
     if (part === undefined || !['GET', 'HEAD'].includes(method)) return NOT_FOUND;
@@ -44,7 +29,7 @@ export async function pullHandler(
       'content-length': part.size,
       'docker-content-digest': name,
     };
-    return { status: 200, headers, body: name === digest ? [manifest] : store.read(name) };
+    return { status: 200, headers, body: name === digest ? [bytes] : store.read(name) };
   };
   return { digest, handle };
 }

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { hash, randomBytes } from 'node:crypto';
+import { basename } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { pack } from 'tar-stream';
@@ -74,11 +75,16 @@ export class FakeImageEngine implements ImageEngine {
     const bytes = await buffer(archive);
     const text = bytes.toString('latin1');
     const [manifest] = JSON.parse(/\[\{"Config".*?\}\]/.exec(text)?.[0] ?? '');
-    if (this.kind === 'containerd' && manifest.Layers.some((hex: string) => !text.includes(`${hex}\0`)))
+    if (this.kind === 'containerd' && manifest.Layers.some((path: string) => !text.includes(`${path}\0`)))
       throw new SwarmdError('RUNTIME', 'layer not found');
     this.loads.push(bytes);
-    const layers = manifest.Layers.map((hex: string) => `sha256:${hex}`);
-    this.images.set(manifest.RepoTags[0], { id: manifest.Config, layers, sizeBytes: 0, hasTag: true });
+    const layers = manifest.Layers.map((path: string) => `sha256:${basename(path)}`);
+    this.images.set(manifest.RepoTags[0], {
+      id: basename(manifest.Config),
+      layers,
+      sizeBytes: 0,
+      hasTag: true,
+    });
   }
 
   login = async (login: RegistryLogin): Promise<void> => {
