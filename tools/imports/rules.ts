@@ -62,6 +62,7 @@ export const importRules: readonly ImportRule[] = [
   { files: ['system/**'], mayImport: ['base/**'] },
   { files: ['outgoing/**'], mayImport: LEAVES },
   { files: ['registry/**'], mayImport: LEAVES },
+  { files: ['registry/manifest-head.ts'], mayImport: [...LEAVES, 'outgoing/request.ts'] },
   { files: ['pki/**'], mayImport: ['base/**', 'model/network/ip-address.ts'] },
   { files: ['rpc/**'], mayImport: [...LEAVES, 'pki/**', 'system/libc.ts', 'system/open-files.ts'] },
   { files: ['raft/**'], mayImport: ['base/**'] },
@@ -236,6 +237,7 @@ export const importRules: readonly ImportRule[] = [
   { files: COMPOSE, mayImport: [...LEAVES, ...STACK_PLANS, ...COMPOSE], pure: true },
   { files: ['stacks/formats/**'], mayImport: [...LEAVES, ...STACK_PLANS, 'stacks/compose/**'], pure: true },
   { files: ['http/**'], mayImport: LEAVES, mayImportTypes: ['manager/api/**'] },
+  { files: ['http/docker/engine-proxy.ts'], mayImport: [...LEAVES, 'registry/lookup-cache.ts'] },
   { files: ['http/client-pinning.ts'], mayImport: [...LEAVES, 'pki/join-token.ts'] },
   // The front end of Kubernetes' API. The daemon loads it only when it is on.
   { files: ['kubernetes/**'], mayImport: [...LEAVES, 'kubernetes/schema/**'] },

@@ -4,6 +4,7 @@ import { askEngine } from '../../http/client.ts';
 import { type ImageQuery, RESOLVE_IMAGE_METHOD } from '../../manager/controllers/follow/image-lookup.ts';
 import type { DistributionInfo } from '../../model/image-origin.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
+import { imageOfLookup, LookupCache } from '../../registry/lookup-cache.ts';
 import {
   platformsOf,
   type QueryEngine,
@@ -15,13 +16,17 @@ import { askHelper } from '../credential-helpers.ts';
 
 /** Adds the method to the handlers of a node's connection to the leader. */
 export function withImageLookup(handlers: RpcHandlers, engineHost: string | null): RpcHandlers {
+  const cache = new LookupCache(async (signal) =>
+    engineHost === null ? null : (await askEngine(engineHost, '/info', {}, signal)).body,
+  );
   const lookUp: RpcHandlers['calls'][string] = (params, { signal }) =>
-    resolve(engineHost, params as ImageQuery, signal);
+    resolve(engineHost, cache, params as ImageQuery, signal);
   return { ...handlers, calls: { ...handlers.calls, [RESOLVE_IMAGE_METHOD]: lookUp } };
 }
 
 async function resolve(
   engineHost: string | null,
+  cache: LookupCache,
   { image, registryAuth, keepsLocal }: ImageQuery,
   signal: AbortSignal,
 ): Promise<ResolvedImage> {
@@ -30,10 +35,12 @@ async function resolve(
   if (problem !== null) throw invalidArgument(problem);
   let failure = 'the registry returned no digest';
   const query: QueryEngine = async (path) => {
-    const isRemote = path.startsWith('/distribution/');
-    const ask = (auth: string | null): ReturnType<QueryEngine> =>
+    const remote = imageOfLookup(path);
+    const send = (auth: string | null): ReturnType<QueryEngine> =>
       askEngine(engineHost, path, auth === null ? {} : { 'X-Registry-Auth': auth }, signal);
-    if (!isRemote) return await ask(null);
+    if (remote === null) return await send(null);
+    const ask = (auth: string | null): ReturnType<QueryEngine> =>
+      cache.lookUp(remote, auth, () => send(auth), signal);
     let response = await ask(registryAuth);
     const login = response.status === 200 ? null : await askHelper(image, signal);
     if (login !== null) response = await ask(login.registryAuth);

@@ -12,9 +12,10 @@ import type { Duplex } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { errorMessage } from '../../base/errors.ts';
+import { tryParseJson } from '../../base/json.ts';
 import { readBounded } from '../../base/read-bounded.ts';
 import type { AskHelper } from '../../model/image-origin.ts';
-import { imageReferenceProblem } from '../../model/image-reference.ts';
+import { imageOfLookup, type Lookup, LookupCache } from '../../registry/lookup-cache.ts';
 import { parseTarget, socketAddressOf, type Target } from '../target.ts';
 import { DockerError } from './errors.ts';
 import { VERSION_MAX } from './request.ts';
@@ -51,6 +52,7 @@ export class EngineProxy {
   readonly #nodeLogin: AskHelper | undefined;
   readonly #target: Target | RemoteEngine;
   readonly #host: string;
+  readonly #lookups = new LookupCache((signal) => this.json('/info', VERSION_MAX, signal));
   /** The engine's minor API version, from its last ping response. */
   #version: number | null = null;
 
@@ -70,14 +72,14 @@ export class EngineProxy {
     hook?: ResponseHook,
   ): Promise<void> {
     const target = await this.#versioned(path, version);
-    const first = await this.#send(from.method ?? 'GET', target, {
+    const image = from.method === 'GET' ? imageOfLookup(path) : null;
+    if (image !== null) return await this.#lookUp(image, target, from, to);
+    const response = await this.#send(from.method ?? 'GET', target, {
       // With `Connection: close`, the engine may close before our final empty write, which would then fail.
       headers: [...withoutHops(from.rawHeaders, privateHeaders), 'Connection', 'keep-alive'],
       body,
       onClose: (destroy) => to.once('close', destroy),
     });
-    const image = from.method === 'GET' && first.statusCode !== 200 ? imageOfLookup(path) : null;
-    const response = image === null ? first : await this.#lookUpAgain(image, target, first, to);
     const status = response.statusCode ?? 502;
     if (hook !== undefined && status < 300) {
       const content = await readBounded(response as AsyncIterable<Buffer>, MERGE_BYTES_MAX);
@@ -96,19 +98,22 @@ export class EngineProxy {
   }
 
   /** Pins what the nodes can pull. If the helper fails, the refusal stands, and the task's error names the helper. */
-  async #lookUpAgain(
-    image: string,
-    target: string,
-    refusal: IncomingMessage,
-    to: ServerResponse,
-  ): Promise<IncomingMessage> {
+  async #lookUp(image: string, target: string, from: IncomingMessage, to: ServerResponse): Promise<void> {
     const gone = new AbortController();
     to.once('close', () => gone.abort());
-    const login = (await this.#nodeLogin?.(image, gone.signal).catch(() => null)) ?? null;
-    if (login === null) return refusal;
-    refusal.destroy();
-    const headers = ['Host', 'docker', 'X-Registry-Auth', login.registryAuth];
-    return await this.#send('GET', target, { headers, signal: gone.signal });
+    const { signal } = gone;
+    const askEngine = async (auth: string | null): Promise<Lookup> => {
+      const headers = ['Host', 'docker', ...(auth === null ? [] : ['X-Registry-Auth', auth])];
+      const response = await this.#send('GET', target, { headers, signal });
+      const text = (await readBounded(response as AsyncIterable<Buffer>, MERGE_BYTES_MAX))?.toString() ?? '';
+      return { status: response.statusCode ?? 502, body: tryParseJson(text) ?? { message: text } };
+    };
+    const ask = (auth: string | null): Promise<Lookup> =>
+      this.#lookups.lookUp(image, auth, () => askEngine(auth), signal);
+    const first = await ask(from.headers['x-registry-auth']?.toString() ?? null);
+    const login = first.status === 200 ? null : await this.#nodeLogin?.(image, signal).catch(() => null);
+    const { status, body } = login ? await ask(login.registryAuth) : first;
+    to.writeHead(status, { 'Content-Type': 'application/json' }).end(`${JSON.stringify(body)}\n`);
   }
 
   /** Proxies an upgraded connection: attach, exec and build sessions. `path` has no version prefix. */
@@ -279,12 +284,6 @@ export class EngineProxy {
       { cause: error },
     );
   }
-}
-
-/** Only a valid name, so that the engine asks the same registry as the login is for. */
-function imageOfLookup(path: string): string | null {
-  const image = /^\/distribution\/(.+)\/json$/.exec(path)?.[1];
-  return image !== undefined && imageReferenceProblem(image) === null ? image : null;
 }
 
 function rejectUpgrade(client: Duplex, { status, message }: DockerError): void {

@@ -1,0 +1,92 @@
+/**
+ * Saves the engine's lookups in registries, each of which downloads a manifest and so counts as a pull (ADR 156).
+ *
+ * Invariants:
+ * - A result is repeated only if the registry has just confirmed its digest, for the caller's own credentials.
+ * - Only a registry that has answered the engine is asked. If that fails in any way, the engine decides.
+ */
+import type { DistributionInfo } from '../model/image-origin.ts';
+import { canonicalReference, imageReferenceProblem, registryOf } from '../model/image-reference.ts';
+import { isLoopback } from '../model/network/ip-address.ts';
+import type { QueryEngine } from './resolve-image.ts';
+
+const IMAGES_MAX = 1_000;
+/** A part of the time for resolving an image, which must leave enough for the engine. */
+const CONFIRM_TIMEOUT_MS = 3_000;
+
+export type Lookup = Awaited<ReturnType<QueryEngine>>;
+
+/** The fields of the engine's `/info` that say how it reaches registries. */
+interface EngineInfo {
+  readonly HttpProxy?: string;
+  readonly HttpsProxy?: string;
+  readonly RegistryConfig?: {
+    readonly Mirrors?: readonly string[] | null;
+    readonly IndexConfigs?: Readonly<Record<string, { readonly Secure?: boolean }>> | null;
+  } | null;
+}
+
+/** Where the engine asks for the image, in order. Empty if it goes through a mirror or a proxy. */
+export function originsOf(image: string, info: EngineInfo | null): string[] {
+  if (!info?.RegistryConfig || info.HttpProxy || info.HttpsProxy) return [];
+  const { Mirrors, IndexConfigs } = info.RegistryConfig;
+  const registry = registryOf(image);
+  if (registry === 'docker.io') return Mirrors?.length ? [] : ['https://registry-1.docker.io'];
+  const host = registry.replace(/:\d+$/, '');
+  const isInsecure = IndexConfigs?.[registry]?.Secure === false || host === 'localhost' || isLoopback(host);
+  return [`https://${registry}`, ...(isInsecure ? [`http://${registry}`] : [])];
+}
+
+/** Only a valid name, so that the engine asks the same registry as the login is for. */
+export function imageOfLookup(path: string): string | null {
+  const image = /^\/distribution\/(.+)\/json$/.exec(path)?.[1];
+  return image !== undefined && imageReferenceProblem(image) === null ? image : null;
+}
+
+const digestIn = ({ body }: Lookup): string | undefined =>
+  (body as DistributionInfo | null)?.Descriptor?.digest;
+
+export class LookupCache {
+  readonly #engineInfo: (signal: AbortSignal) => Promise<unknown>;
+  /** By reference, the least recently used first. */
+  readonly #results = new Map<string, Lookup>();
+
+  constructor(engineInfo: (signal: AbortSignal) => Promise<unknown>) {
+    this.#engineInfo = engineInfo;
+  }
+
+  /** @param ask has the engine look up `image`, a valid reference, with `registryAuth`. */
+  async lookUp(
+    image: string,
+    registryAuth: string | null,
+    ask: () => Promise<Lookup>,
+    signal: AbortSignal,
+  ): Promise<Lookup> {
+    const key = canonicalReference(image);
+    const known = this.#results.get(key);
+    const current = known && (await this.#currentDigest(image, registryAuth, signal).catch(() => null));
+    const result = known !== undefined && current === digestIn(known) ? known : await ask();
+    if (result.status !== 200 || digestIn(result) === undefined) return result;
+    this.#results.delete(key);
+    this.#results.set(key, result);
+    if (this.#results.size > IMAGES_MAX) this.#results.delete(this.#results.keys().next().value as string);
+    return result;
+  }
+
+  async #currentDigest(
+    image: string,
+    registryAuth: string | null,
+    parent: AbortSignal,
+  ): Promise<string | null> {
+    const { headDigest } = await import('./manifest-head.ts');
+    const signal = AbortSignal.any([parent, AbortSignal.timeout(CONFIRM_TIMEOUT_MS)]);
+    for (const origin of originsOf(image, (await this.#engineInfo(signal)) as EngineInfo | null)) {
+      try {
+        return await headDigest(origin, image, registryAuth, signal);
+      } catch {
+        signal.throwIfAborted();
+      }
+    }
+    return null;
+  }
+}
