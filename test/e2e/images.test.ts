@@ -3,7 +3,7 @@
  * @needs images
  */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { busyboxEntries, importImage, rootEntries } from '../../examples/voting/lib/node-image.ts';
@@ -111,6 +111,69 @@ for (const [index, store] of ['classic', 'containerd'].entries()) {
     await t.test('so does an unpinned one', async () => {
       assert.equal((await run('unpinned', '--no-resolve-image')).version, 'new');
     });
+
+    await t.test('unchanged deployments and polls download no manifest', async () => {
+      const requests = (method: string): number =>
+        readFileSync(join(host.directory, 'registry.log'), 'utf8').split(`"${method} /v2/app/manifests/`)
+          .length;
+      const file = join(host.directory, 'polled.yml');
+      const deploy = { replicas: 0, 'x-auto-update': { interval: '1s' } };
+      writeFileSync(
+        file,
+        JSON.stringify({ services: { web: { image: IMAGE, network_mode: 'none', deploy } } }),
+      );
+      const round = async (): Promise<number> => {
+        await daemon.run('stack', 'deploy', '-d', '-c', file, 'polled');
+        const before = requests('HEAD');
+        await waitFor('two polls', () => requests('HEAD') >= before + 2);
+        return requests('GET');
+      };
+      assert.equal(await round(), await round());
+      await daemon.run('service', 'rm', 'polled_web');
+    });
+
+    if (usesContainerd)
+      await t.test('a pod restarts in place after its image was built again', async () => {
+        const path = (name: string): string => join(host.directory, name);
+        const buildKit = async (version: string): Promise<void> => {
+          writeFileSync(
+            path('Dockerfile'),
+            `FROM base\nCMD echo ${version} >>/d/runs; echo $(cat /d/runs); exec sleep 3600`,
+          );
+          await host.run(['tar', '-C', host.directory, '-cf', path('context.tar'), 'Dockerfile']);
+          const body = ['-H', 'content-type: application/x-tar', '--data-binary', `@${path('context.tar')}`];
+          await host.run([
+            'curl',
+            '-sf',
+            '--unix-socket',
+            engine.socketPath,
+            ...body,
+            'http://docker/build?version=2&t=pod:1',
+          ]);
+        };
+        const printed = (line: string) =>
+          waitFor(line, async () => (await daemon.run('service', 'logs', 'k_pod')).includes(line));
+        await build('base', 'base');
+        await buildKit('one');
+        const container = {
+          name: 'main',
+          image: 'pod:1',
+          imagePullPolicy: 'Never',
+          volumeMounts: [{ name: 'd', mountPath: '/d' }],
+        };
+        const spec = { containers: [container], volumes: [{ name: 'd', emptyDir: {} }] };
+        writeFileSync(
+          path('pod.yml'),
+          JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'pod' }, spec }),
+        );
+        await daemon.run('stack', 'deploy', '-d', '-c', path('pod.yml'), 'k');
+        await printed('one');
+        const id = (await docker('ps', '-qf', 'ancestor=pod:1')).trim();
+        const old = (await docker('inspect', '-f', '{{.Image}}', id)).trim();
+        await buildKit('two');
+        await docker('kill', id);
+        await printed((await docker('images', '-aq', '--no-trunc')).includes(old) ? 'one one' : 'one two');
+      });
 
     await t.test("a local build is not replaced by the registry's image", async () => {
       await docker('tag', IMAGE, '127.0.0.1:5000/app:new');

@@ -1,5 +1,6 @@
 /** The engine's calls on task containers. A call whose goal is already reached succeeds. */
 import type Dockerode from 'dockerode';
+import { hasCode } from '../../../base/errors.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import type { RunHistory } from '../../types.ts';
 import { type ContainerPlan, type NetworkJoin } from './container-options.ts';
@@ -160,23 +161,31 @@ export class DockerContainers {
     return found === undefined ? null : { id: found.Id };
   }
 
-  /** Creates the container for the run after that of `info`, and removes those before. Returns its id. */
+  /**
+   * Creates the container for the run after that of `info`, and removes those before. Returns its id.
+   *
+   * The containerd store drops an image that is in use when its name is built again. A copy would combine the
+   * new image with the old one's command and variables. So this removes the container and returns null, and
+   * the pod creates it from its spec.
+   */
   async renew(
     taskId: TaskId,
     info: Dockerode.ContainerInspectInfo,
     history: RunHistory,
     signal: AbortSignal,
-  ): Promise<string> {
+  ): Promise<string | null> {
     for (const { Id, Labels } of await this.#runs(taskId, signal)) {
       // The answer to an earlier request was lost.
       if (historyOf(Labels).restarts === history.restarts) return Id;
       if (Id !== info.Id) await this.delete(Id, signal);
     }
     // The name is what people recognize, but it may lead to another image by now.
-    const named = await this.#engine
-      .json<{ Id: string }>('GET', `/images/${info.Config.Image}/json`, signal)
-      .catch(() => null);
-    const { name, body } = nextRun(info, named?.Id === info.Image ? info.Config.Image : info.Image, history);
+    const isNamed = (await this.#imageId(info.Config.Image, signal)) === info.Image;
+    if (!isNamed && (await this.#imageId(info.Image, signal)) === null) {
+      await this.delete(info.Id, signal);
+      return null;
+    }
+    const { name, body } = nextRun(info, isNamed ? info.Config.Image : info.Image, history);
     return (await this.create({ name, body, furtherNetworks: [], files: [] }, name, signal)).id;
   }
 
@@ -184,6 +193,15 @@ export class DockerContainers {
   async keepRun(taskId: TaskId, restarts: number, signal: AbortSignal): Promise<void> {
     for (const { Id, Labels } of await this.#runs(taskId, signal))
       if (historyOf(Labels).restarts !== restarts) await this.delete(Id, signal);
+  }
+
+  async #imageId(image: string, signal: AbortSignal): Promise<string | null> {
+    try {
+      return (await this.#engine.json<{ Id: string }>('GET', `/images/${image}/json`, signal)).Id;
+    } catch (error) {
+      if (hasCode(error, 'NOT_FOUND')) return null;
+      throw error;
+    }
   }
 
   /** A task's containers, that of the last run first. */

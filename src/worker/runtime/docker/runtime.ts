@@ -342,9 +342,11 @@ export class DockerRuntime implements Runtime {
     // What is remembered of a container that was pruned must not stand in for its next run.
     if (history.replaces === '') this.#exits.forget(taskId);
     const info = await this.#index.required(taskId, signal);
-    this.#index.ids.set(taskId, await this.#containers.renew(taskId, info, history, signal));
+    const id = await this.#containers.renew(taskId, info, history, signal);
     this.#exits.forget(taskId);
     this.#pauses.forget(taskId);
+    if (id === null) throw new SwarmdError('NOT_FOUND', `the image of task ${taskId} has left this node`);
+    this.#index.ids.set(taskId, id);
   }
 
   readonly rewriteFiles: NonNullable<Runtime['rewriteFiles']> = async (task, contents, signal) => {
