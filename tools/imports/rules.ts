@@ -236,8 +236,11 @@ export const importRules: readonly ImportRule[] = [
   { files: STACK_PLANS, mayImport: [...LEAVES, ...STACK_PLANS], pure: true },
   { files: COMPOSE, mayImport: [...LEAVES, ...STACK_PLANS, ...COMPOSE], pure: true },
   { files: ['stacks/formats/**'], mayImport: [...LEAVES, ...STACK_PLANS, 'stacks/compose/**'], pure: true },
-  { files: ['http/**'], mayImport: LEAVES, mayImportTypes: ['manager/api/**'] },
-  { files: ['http/docker/engine-proxy.ts'], mayImport: [...LEAVES, 'registry/lookup-cache.ts'] },
+  {
+    files: ['http/**'],
+    mayImport: [...LEAVES, 'registry/lookup-cache.ts'],
+    mayImportTypes: ['manager/api/**'],
+  },
   { files: ['http/client-pinning.ts'], mayImport: [...LEAVES, 'pki/join-token.ts'] },
   // The front end of Kubernetes' API. The daemon loads it only when it is on.
   { files: ['kubernetes/**'], mayImport: [...LEAVES, 'kubernetes/schema/**'] },

@@ -18,8 +18,8 @@ import type { AskHelper } from '../../model/image-origin.ts';
 import { imageOfLookup, type Lookup, LookupCache } from '../../registry/lookup-cache.ts';
 import { parseTarget, socketAddressOf, type Target } from '../target.ts';
 import { DockerError } from './errors.ts';
-import { VERSION_MAX } from './request.ts';
-import { versionOf } from './url.ts';
+import { VERSION_DEFAULT, VERSION_MAX } from './request.ts';
+import { minorOf, versionOf } from './url.ts';
 
 /** The error message for a request that needs an engine on a node without one. */
 export const NO_ENGINE =
@@ -29,6 +29,9 @@ export const NO_ENGINE =
 const MERGE_TIMEOUT_MS = 5_000;
 /** The largest engine response that is buffered for merging. */
 const MERGE_BYTES_MAX = 64 * 1024 * 1024;
+
+/** Engine 29, whose first API is 1.52, refuses versions before 1.44, or 1.40 in its later releases. */
+const ENGINE_29 = { version: 52, versionMin: 44 };
 
 /** Hop-by-hop headers. */
 const hopHeaders: readonly string[] = ['connection', 'keep-alive', 'proxy-connection', 'upgrade'];
@@ -52,7 +55,7 @@ export class EngineProxy {
   readonly #nodeLogin: AskHelper | undefined;
   readonly #target: Target | RemoteEngine;
   readonly #host: string;
-  readonly #lookups = new LookupCache((signal) => this.json('/info', VERSION_MAX, signal));
+  readonly #lookups = new LookupCache((signal) => this.json('/info', VERSION_DEFAULT, signal));
   /** The engine's minor API version, from its last ping response. */
   #version: number | null = null;
 
@@ -60,6 +63,11 @@ export class EngineProxy {
     this.#nodeLogin = nodeLogin;
     this.#host = typeof host === 'string' ? host : host.name;
     this.#target = typeof host === 'string' ? parseTarget(host) : host;
+  }
+
+  /** The newest version to offer to clients, as of the last ping. */
+  get versionOffered(): number {
+    return Math.min(Math.max(this.#version ?? 0, VERSION_DEFAULT), VERSION_MAX);
   }
 
   /** Proxies a request and its response. `path` has no version prefix. */
@@ -150,7 +158,7 @@ export class EngineProxy {
   async json(path: string, version: number, signal: AbortSignal): Promise<unknown> {
     const bounded = AbortSignal.any([signal, AbortSignal.timeout(MERGE_TIMEOUT_MS)]);
     try {
-      const response = await this.#send('GET', await this.#versioned(path, version), { signal: bounded });
+      const response = await this.#send('GET', await this.#forReading(path, version), { signal: bounded });
       const content = await readBounded(response as AsyncIterable<Buffer>, MERGE_BYTES_MAX);
       if (content === null) return null;
       return response.statusCode === 200 ? JSON.parse(content.toString('utf8')) : null;
@@ -201,7 +209,7 @@ export class EngineProxy {
 
   /** Opens a stream such as the engine's events. Throws {@link DockerError} if the engine is unreachable. */
   async stream(path: string, version: number, signal: AbortSignal): Promise<IncomingMessage> {
-    return await this.#send('GET', await this.#versioned(path, version), { signal });
+    return await this.#send('GET', await this.#forReading(path, version), { signal });
   }
 
   /**
@@ -212,8 +220,7 @@ export class EngineProxy {
       const bounded = AbortSignal.any([signal, AbortSignal.timeout(MERGE_TIMEOUT_MS)]);
       const response = await this.#send('HEAD', '/_ping', { signal: bounded });
       response.resume();
-      const minor = /^1\.(\d+)$/.exec(String(response.headers['api-version']))?.[1];
-      this.#version = minor === undefined ? null : Number(minor);
+      this.#version = minorOf(response.headers['api-version']);
       return response.headers;
     } catch {
       signal.throwIfAborted();
@@ -221,12 +228,22 @@ export class EngineProxy {
     }
   }
 
-  async #versioned(path: string, version: number): Promise<string> {
+  async #engineVersion(): Promise<number> {
     if (this.#version === null)
       await this.ping(AbortSignal.timeout(MERGE_TIMEOUT_MS)).catch((error: unknown) => {
         throw this.#unavailable(error);
       });
-    return `/v1.${Math.min(version, this.#version ?? VERSION_MAX)}${path}`;
+    return this.#version ?? VERSION_DEFAULT;
+  }
+
+  async #versioned(path: string, version: number): Promise<string> {
+    return `/v1.${Math.min(version, await this.#engineVersion())}${path}`;
+  }
+
+  /** If the engine refused an old client's version, its part of a merged response would be missing in silence. */
+  async #forReading(path: string, version: number): Promise<string> {
+    const least = (await this.#engineVersion()) >= ENGINE_29.version ? ENGINE_29.versionMin : 0;
+    return await this.#versioned(path, Math.max(version, least));
   }
 
   #send(

@@ -5,9 +5,11 @@ import type { Decoder } from './go-json.ts';
 import { decodeBody } from './go-json.ts';
 import { DockerError } from './errors.ts';
 
-/** Minor versions of the API: 1.24 .. 1.50. */
+/** Minor versions of the API: 1.24 .. 1.55. */
 export const VERSION_MIN = 24;
-export const VERSION_MAX = 50;
+export const VERSION_MAX = 55;
+/** Offered whatever the engine's version, and meant by a path without one. Later versions remove fields. */
+export const VERSION_DEFAULT = 50;
 
 export type Query = Readonly<Record<string, string | readonly string[] | undefined>>;
 

@@ -24,7 +24,7 @@ import { pruneNetworks } from './networks/prune.ts';
 import { type EngineProxy, NO_ENGINE, type ResponseHook } from './engine-proxy.ts';
 import { DockerError, toDockerError } from './errors.ts';
 import type { EventFeed } from './event-feed.ts';
-import { followEvents } from './routes/events.ts';
+import { eventsMediaType, followEvents } from './routes/events.ts';
 import { jsonList, jsonStream } from './json-list.ts';
 import {
   errorFrame,
@@ -56,7 +56,7 @@ import {
 } from './routes/services.ts';
 import { inspectSwarm, leaveSwarm, unlockKey, unlockSwarm, updateSwarm } from './routes/swarm.ts';
 import { initSwarm, joinSwarm } from './routes/swarm-join.ts';
-import { info, pingHeaders, serverHeaders, version } from './routes/system.ts';
+import { info, offeredVersion, pingHeaders, serverHeaders, version } from './routes/system.ts';
 import { inspectTask, listTasks } from './routes/tasks.ts';
 import { pathOf, versionOf } from './url.ts';
 import type { ContainerRouter } from './projects/container-router.ts';
@@ -128,6 +128,10 @@ export const listRoutes: readonly (readonly [string, Lister])[] = [
 export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptions): void {
   const { swarmOf } = options;
   readBytes(app);
+  app.addHook('onSend', (_request, reply, _payload, done) => {
+    void reply.header('Api-Version', offeredVersion(options.engine));
+    done();
+  });
   app.setErrorHandler((error, _request, reply) => sendError(reply, error, options.log));
   const read = (request: FastifyRequest, reply: FastifyReply): DockerRequest => ({
     caller: options.callerOf(request.raw),
@@ -193,13 +197,12 @@ function addSystemRoutes(app: FastifyInstance, options: DockerRoutesOptions, rea
     },
   });
   app.get('/events', async (request, reply) => {
-    const stream = await followEvents(
-      options.events,
-      engineFor(options, request),
-      read(request, reply),
-      options.networks,
-    );
-    return flushHeadersEarly(reply).headers(serverHeaders).header('Content-Type', JSON_TYPE).send(stream);
+    const parsed = read(request, reply);
+    const stream = await followEvents(options.events, engineFor(options, request), parsed, options.networks);
+    return flushHeadersEarly(reply)
+      .headers(serverHeaders)
+      .header('Content-Type', eventsMediaType(parsed))
+      .send(stream);
   });
   app.get('/version', async (request, reply) =>
     send(reply, await version(swarmOf(request.raw), engine, read(request, reply))),

@@ -1,4 +1,5 @@
 /** Drops the fields of a request that are newer than the client's API version, as Docker does. */
+import type { ServiceSpec } from '../../model/spec.ts';
 import type { DockerContainerSpec, DockerMount, DockerServiceSpec, DockerTaskSpec } from './schema.ts';
 
 /** Container spec fields, by the minor version that introduced them. */
@@ -12,6 +13,17 @@ const containerMembers: readonly (readonly [since: number, names: readonly (keyo
 const CONFIG_RUNTIME = 40;
 const JOBS_AND_PIDS = 41;
 const SECURITY_PROFILES = 44;
+const SWAP = 52;
+
+/** What an update may keep of the stored spec. A client that knows the swap settings removes them by omission. */
+export function keptForVersion(stored: ServiceSpec, update: DockerServiceSpec, version: number): ServiceSpec {
+  const { resources } = stored.task;
+  if (version < SWAP || resources.limits === undefined) return stored;
+  const limits = { ...resources.limits };
+  if (update.TaskTemplate?.Resources?.SwapBytes === undefined) delete limits.swapBytes;
+  if (update.TaskTemplate?.Resources?.MemorySwappiness === undefined) delete limits.swappiness;
+  return { ...stored, task: { ...stored.task, resources: { ...resources, limits } } };
+}
 
 /** Returns the spec without the fields that `version` lacks. */
 export function forVersion(spec: DockerServiceSpec, version: number): DockerServiceSpec {

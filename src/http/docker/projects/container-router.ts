@@ -14,7 +14,7 @@ import type { TaskChannel } from '../../../model/task-io.ts';
 import { EngineProxy, type ResponseHook } from '../engine-proxy.ts';
 import { parseExactly } from '../exact-json.ts';
 import { parseFilters } from '../filters.ts';
-import { type DockerRequest, param, VERSION_MAX } from '../request.ts';
+import { type DockerRequest, param, VERSION_DEFAULT } from '../request.ts';
 import { withCarrierFilter, withClusterNetworks } from '../networks/descriptions.ts';
 import { pathOf } from '../url.ts';
 import { channelStream } from './channel-stream.ts';
@@ -152,7 +152,7 @@ export class ContainerRouter {
     if (!all.some(isOurs)) return undefined;
     const own = (await this.#local.json(
       `/containers/${ref}/json`,
-      VERSION_MAX,
+      VERSION_DEFAULT,
       signal,
     )) as Description | null;
     // The engine also takes `db` for the start of an id.

@@ -22,6 +22,14 @@ const filterKeys = [...swarmKinds, ...engineKinds, 'event', 'label', 'scope', 't
 const BUFFERED_BYTES_MAX = 4 * 1024 * 1024;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
+const LINE_TYPES_SINCE = 52;
+
+/** Three names for the same lines. */
+export function eventsMediaType({ version, headers }: DockerRequest): string {
+  if (version < LINE_TYPES_SINCE) return 'application/json';
+  return /application\/(?:jsonl|x-ndjson)/.exec(String(headers['accept']))?.[0] ?? 'application/jsonl';
+}
+
 /** Streams events, one JSON object per line, from `since` to `until` (indefinitely without it). */
 export async function followEvents(
   feed: EventFeed,

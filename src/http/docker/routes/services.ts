@@ -21,12 +21,12 @@ import {
 import { type DockerServiceSpec, serviceSpec } from '../schema.ts';
 import { checkService, checkVariableTemplates } from '../convert/service-checks.ts';
 import { serviceEcho, serviceSpecFromDocker } from '../convert/service-spec.ts';
-import { forVersion } from '../versions.ts';
 import { largeIntegersOf } from '../convert/large-integers.ts';
 import { hasNothingToUndo } from '../convert/last-update.ts';
 import { serviceRules } from '../convert/substitute-rules.ts';
 import { substituted } from '../convert/substitutes.ts';
 import { omitEmptyObject } from '../convert/values.ts';
+import { forVersion, keptForVersion } from '../versions.ts';
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime'] as const;
 
@@ -185,7 +185,7 @@ export async function updateService(
     const { warnings = null } = await swarm.call('service.rollback', { ref, version }, signal);
     return { status: 200, body: { Warnings: warnings } };
   }
-  const read = serviceSpecFromDocker(body, current.spec);
+  const read = serviceSpecFromDocker(body, keptForVersion(current.spec, body, request.version));
   // Docker's rule for names has no dots, but the service already has its name.
   if (read.name === current.spec.name) await check(swarm, body, { ...read, name: 'unchanged' }, signal);
   requireSameKind(current, read);

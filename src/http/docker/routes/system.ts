@@ -10,10 +10,11 @@ import {
   type DockerResponse,
   type DockerRequest,
   type SwarmCalls,
-  VERSION_MAX,
+  VERSION_DEFAULT,
   VERSION_MIN,
 } from '../request.ts';
 import { clusterToDocker, clusterWarnings } from './swarm.ts';
+import { minorOf } from '../url.ts';
 
 /** Docker's names for the architectures that Node names differently. */
 const goArchitectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
@@ -23,12 +24,13 @@ const machineArchitectures: Readonly<Record<string, string>> = {
   ia32: 'i386',
 };
 
-export const API_VERSION = `1.${VERSION_MAX}`;
-const API_VERSION_MIN = `1.${VERSION_MIN}`;
+export function offeredVersion(engine: EngineProxy | null): string {
+  return `1.${engine?.versionOffered ?? VERSION_DEFAULT}`;
+}
 
 /** Headers sent with every response. */
 export const serverHeaders: Readonly<Record<string, string>> = {
-  'Api-Version': API_VERSION,
+  'Api-Version': offeredVersion(null),
   'Docker-Experimental': 'false',
   Ostype: platform(),
 };
@@ -66,20 +68,26 @@ export async function version(
   engine: EngineProxy | null,
   request: DockerRequest,
 ): Promise<DockerResponse> {
-  const info = await swarm.info(request.signal);
-  const response = (await engine?.json('/version', request.version, request.signal)) ?? null;
-  const engineInfo = (response ?? {}) as { readonly Components?: readonly Component[] };
+  // The engine may have been upgraded since the last ping.
+  const [info, ping] = await Promise.all([swarm.info(request.signal), engine?.ping(request.signal)]);
+  const response = (ping && (await engine?.json('/version', request.version, request.signal))) ?? null;
+  const engineInfo = (response ?? {}) as {
+    readonly Components?: readonly Component[];
+    readonly MinAPIVersion?: string;
+  };
+  const ApiVersion = offeredVersion(engine);
+  const MinAPIVersion = `1.${Math.max(minorOf(engineInfo.MinAPIVersion) ?? 0, VERSION_MIN)}`;
   const Arch = goArchitectures[arch()] ?? arch();
-  const common = { ApiVersion: API_VERSION, MinAPIVersion: API_VERSION_MIN, Os: platform(), Arch };
+  const common = { ApiVersion, MinAPIVersion, Os: platform(), Arch };
   const own: Component = {
     Name: 'swarmd',
     Version: info.version,
     Details: {
-      ApiVersion: API_VERSION,
+      ApiVersion,
       Arch,
       Experimental: 'false',
       KernelVersion: release(),
-      MinAPIVersion: API_VERSION_MIN,
+      MinAPIVersion,
       NodeVersion: process.version,
       Os: platform(),
     },

@@ -127,9 +127,9 @@ describe('Docker API: routes', () => {
       [ping.status, ping.headers['api-version'], ping.headers['swarm']],
       [200, '1.50', 'active/manager'],
     );
-    for (const path of ['/v1.24/services', '/v1.50/services', '/services']) await ok(node.send('GET', path));
+    for (const path of ['/v1.24/services', '/v1.55/services', '/services']) await ok(node.send('GET', path));
     assert.match(
-      String((await ok(node.send('GET', '/v1.51/services'), 400))['message']),
+      String((await ok(node.send('GET', '/v1.56/services'), 400))['message']),
       /is too new\. Maximum/,
     );
     assert.match(
