@@ -110,8 +110,10 @@ export class EngineProxy {
     const gone = new AbortController();
     to.once('close', () => gone.abort());
     const { signal } = gone;
+    const omitted = [...privateHeaders, 'x-registry-auth', 'content-length', 'transfer-encoding'];
+    const passed = withoutHops(from.rawHeaders, omitted);
     const askEngine = async (auth: string | null): Promise<Lookup> => {
-      const headers = ['Host', 'docker', ...(auth === null ? [] : ['X-Registry-Auth', auth])];
+      const headers = auth === null ? passed : [...passed, 'X-Registry-Auth', auth];
       const response = await this.#send('GET', target, { headers, signal });
       const text = (await readBounded(response as AsyncIterable<Buffer>, MERGE_BYTES_MAX))?.toString() ?? '';
       return { status: response.statusCode ?? 502, body: tryParseJson(text) ?? { message: text } };
