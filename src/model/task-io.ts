@@ -181,6 +181,12 @@ export interface TaskStats {
   readonly pids: number;
   readonly network?: { readonly receivedBytes: number; readonly sentBytes: number };
   readonly disk?: { readonly readBytes: number; readonly writtenBytes: number };
+  /** Of a task with sidecars: the share of each container that runs. The main one has the name ''. */
+  readonly containers?: readonly {
+    readonly name: string;
+    readonly cpuNanos: number;
+    readonly memoryBytes: number;
+  }[];
 }
 
 /** A manager's request that a worker open a reverse connection, for channels to its tasks. */

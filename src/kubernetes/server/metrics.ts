@@ -4,6 +4,7 @@ import { hasCode } from '../../base/errors.ts';
 import type { TaskStatsView } from '../../model/api.ts';
 import { utcText } from '../../model/cron.ts';
 import { type KubernetesDocument, listAt } from '../../model/kubernetes/document.ts';
+import type { TaskSpec } from '../../model/spec.ts';
 import { apiVersionOf } from '../schema/resources.ts';
 import { notFound } from '../schema/status.ts';
 import { textAt } from '../views/fields.ts';
@@ -85,12 +86,27 @@ export async function podMetrics(call: Call): Promise<Reply> {
     const first = last && earlier.get(last.taskId);
     if (last === undefined || first === undefined) return undefined;
     const windowMs = Math.max(1, Math.round(last.atMs - first.atMs));
-    // A container that restarts begins to count again.
-    const cpus = Math.max(0, last.cpuNanos - first.cpuNanos) / (windowMs * 1e6);
-    // Nodes measure a pod as a whole.
-    const name = listAt(pod, 'spec', 'containers')
-      .map((one) => textAt(one, 'name'))
-      .join('+');
-    return { window: `${windowMs}ms`, containers: [{ name, usage: usageOf(cpus, last.memoryBytes) }] };
+    const task = services.get(uid)?.spec.task;
+    const before = sharesOf(first, pod, task);
+    const containers = sharesOf(last, pod, task).map(({ name, cpuNanos, memoryBytes }) => {
+      // A container that restarts begins to count again.
+      const usedNanos = Math.max(0, cpuNanos - (before.find((one) => one.name === name)?.cpuNanos ?? 0));
+      return { name, usage: usageOf(usedNanos / (windowMs * 1e6), memoryBytes) };
+    });
+    return { window: `${windowMs}ms`, containers };
   });
+}
+
+/** What each container uses, under the name that the pod gives it. */
+function sharesOf(
+  reading: Reading,
+  pod: KubernetesDocument,
+  task: TaskSpec | undefined,
+): NonNullable<Reading['containers']> {
+  const names = listAt(pod, 'spec', 'containers').map((one) => textAt(one, 'name'));
+  // A node of 0.3.0 measures a pod as a whole.
+  if (reading.containers === undefined) return [{ ...reading, name: names.join('+') }];
+  const sidecars = new Set([...reading.containers, ...(task?.sidecars ?? [])].map(({ name }) => name));
+  const main = names.find((name) => !sidecars.has(name)) ?? names[0] ?? '';
+  return reading.containers.map((one) => ({ ...one, name: one.name || main }));
 }

@@ -257,7 +257,11 @@ export class PodRuntime implements Runtime {
     const all = await Promise.all(ids.map((id) => this.#containers.stats(id, signal)));
     const [first, ...others] = all.filter((stats) => stats !== null);
     if (first === undefined || (all[0] === null && shape?.restart === undefined)) return null;
-    return others.reduce(addStats, { ...first, taskId });
+    const containers = ['', ...(shape === undefined ? [] : sidecarsOf(shape))].flatMap((name, at) => {
+      const one = all[at];
+      return one ? { name, cpuNanos: one.cpuNanos, memoryBytes: one.memoryBytes } : [];
+    });
+    return others.reduce(addStats, { ...first, taskId, ...(ids.length > 1 && { containers }) });
   }
 
   async freeSpace(needs: Needs, isLow: () => Promise<boolean>, signal: AbortSignal): Promise<void> {

@@ -1,15 +1,17 @@
-/** The current metrics of autoscalers, which a read takes from the leader. */
+/** The current metrics of autoscalers and pods, which a read takes from the leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { resources } from '../../../../src/kubernetes/schema/resources.ts';
 import type { Call } from '../../../../src/kubernetes/server/call.ts';
+import { podMetrics } from '../../../../src/kubernetes/server/metrics.ts';
 import { list } from '../../../../src/kubernetes/server/reads.ts';
 import type { WholeReply } from '../../../../src/kubernetes/server/replies.ts';
 import type { Table } from '../../../../src/kubernetes/tables/table.ts';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { object } from '../../../support/fixtures/kubernetes.ts';
-import { ReadCluster, running } from '../../../support/fixtures/kubernetes-reader.ts';
+import { at, ReadCluster, running } from '../../../support/fixtures/kubernetes-reader.ts';
+import { callOf } from '../../../support/fixtures/kubernetes-requests.ts';
 
 test('an autoscaler shows what the leader has measured, and is listed without that too', async () => {
   const cluster = new ReadCluster();
@@ -47,4 +49,35 @@ test('an autoscaler shows what the leader has measured, and is listed without th
     await targets(() => Promise.reject(new SwarmdError('UNAVAILABLE', 'no leader'))),
     '<unknown>/5, cpu: <unknown>/80%, memory: <unknown>/1Gi',
   );
+});
+
+test("a pod's metrics have a row for each container", async () => {
+  const cluster = new ReadCluster();
+  const containers = ['app', 'proxy'].map((name) => ({ name, image: 'app:1' }));
+  await cluster.put(object('Pod', 'web', { spec: { containers } }));
+  await cluster.run(10);
+  let seconds = 0;
+  const call = (): Promise<object> => {
+    seconds++;
+    const shares = ['', 'proxy'].map((name, i) => ({
+      name,
+      cpuNanos: seconds * i * 1e6,
+      memoryBytes: 1024 << i,
+    }));
+    const task = {
+      taskId: 'a',
+      serviceId: cluster.service('shop_web').id,
+      atMs: seconds * 1_000,
+      containers: shares,
+    };
+    return Promise.resolve({ tasks: [task] });
+  };
+  const reply = await podMetrics({
+    ...callOf(cluster, 'Pod/web', {}),
+    endpoint: { call },
+  } as unknown as Call);
+  assert.deepEqual(at(JSON.parse((reply as WholeReply).body.toString()), 'containers'), [
+    { name: 'app', usage: { cpu: '0n', memory: '1Ki' } },
+    { name: 'proxy', usage: { cpu: '1000000n', memory: '2Ki' } },
+  ]);
 });
