@@ -204,7 +204,8 @@ function statusOf(pod: Pod): Members {
         ? 'PodFailed'
         : 'ContainersNotReady';
   const unscheduled = schedulingProblem(pod);
-  const isListed = node !== undefined || task.spec.waitsFor !== undefined || task.origin?.kind === 'ended';
+  const isRetried = task.origin?.kind === 'ended' && !foundNoNode(task);
+  const isListed = node !== undefined || task.spec.waitsFor !== undefined || isRetried;
   const phases = { succeeded: 'Succeeded', failed: 'Failed' };
   return compact({
     phase: state === 'succeeded' || state === 'failed' ? phases[state] : hasStarted ? 'Running' : 'Pending',

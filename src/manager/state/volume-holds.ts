@@ -34,6 +34,7 @@ import { hostData } from '../../model/placement/host-paths.ts';
 import { claimHold } from './volume-claims.ts';
 import { volumeArgument } from './volume-commands.ts';
 import { nodeNamedHold } from './node-named.ts';
+import { startsOnPausedNodes } from '../../model/placement/closed-nodes.ts';
 
 /** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
 export function mountKeys(task: Task): string[] {
@@ -186,9 +187,14 @@ function hasDataOn(view: StateView, { id, spec }: Service, node: ClusterNode): b
     .some((record) => sources.some((source) => isTemplate(source) || source === volumeName(record)));
 }
 
-/** Whether a node that takes no new tasks takes this one, which would still run there but for its volumes' move. */
+/**
+ * Whether a node that takes no new tasks takes this one: a DaemonSet's pod, or a task that would still run
+ * there but for its volumes' move.
+ */
 export function mayReturnTo(view: StateView, task: Task, node: ClusterNode): boolean {
   if (node.status.state !== 'ready') return false;
   if (node.spec.availability === 'drain') return awaitsMove(view, task, node);
+  const service = view.get('service', task.serviceId);
+  if (service !== undefined && startsOnPausedNodes(service)) return true;
   return task.origin?.kind === 'volume' && task.origin.nodeId === node.id;
 }

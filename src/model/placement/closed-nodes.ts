@@ -1,7 +1,13 @@
 /** The nodes on which a global service keeps the task that it has, but starts no new one. */
+import { NAMESPACE_LABEL } from '../network/reach.ts';
 import type { ClusterNode, Service } from '../objects.ts';
 import { releasedTemplate } from '../status/dependency-status.ts';
 import { barringTaint, matchesExclusive, type Taint } from './taints.ts';
+
+/** Whether it is a DaemonSet, whose pods tolerate a cordon as in Kubernetes. */
+export function startsOnPausedNodes({ spec }: Service): boolean {
+  return spec.mode.kind === 'global' && NAMESPACE_LABEL in spec.task.container.labels;
+}
 
 /**
  * Returns a predicate for the nodes that are paused, ruled out by taints or without the service's runtime.
@@ -16,7 +22,7 @@ export function closedNodeCheck(
   const { tolerations } = placement;
   const isExclusive = matchesExclusive(clusterTaints, tolerations);
   return ({ spec: { taints, availability }, description }) =>
-    availability === 'pause' ||
+    (availability === 'pause' && !startsOnPausedNodes(service)) ||
     !description.runtimes.includes(runtime) ||
     barringTaint(taints, tolerations) !== undefined ||
     (isExclusive && !matchesExclusive(taints, tolerations));

@@ -150,6 +150,7 @@ export function drawFeatures(dice: Dice, draws: Draws): Features {
     ...(hasPressure ? (['pressure'] as const) : []),
     ...(hasControllers ? ([...controllerFeatures, 'job', 'schedule', 'runJob', 'surge'] as const) : []),
     ...(hasControllers || hasObjects ? (['rollback', 'drain'] as const) : []),
+    ...(hasObjects ? (['taint', 'pause'] as const) : []),
   ];
   const isOffered = (feature: Feature): boolean =>
     (movesData || !dataFeatures.includes(feature)) &&

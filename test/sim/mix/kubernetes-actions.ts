@@ -10,6 +10,8 @@ import { changeReach } from './reach-actions.ts';
 import { claimOfVolume } from '../../../src/manager/state/volume-claims.ts';
 
 export const NAMESPACE = 'kube';
+/** The Pod with a timed toleration. */
+export const GUEST = 'guest';
 const DEPLOYER: Caller = { name: 'ci', role: 'deployer', stacks: [NAMESPACE], via: 'socket', from: 'sim' };
 
 export type Call = <M extends ApiMethod>(
@@ -165,12 +167,59 @@ async function setImage(ledger: Ledger, call: Call, caller?: Caller): Promise<vo
   ledger.count('action.object.setImage');
 }
 
+/** A bare Pod that tolerates the mix's taint for a while. Its node may get that taint before or after it. */
+async function addGuest(ledger: Ledger, call: Call): Promise<void> {
+  const { dice } = ledger.world;
+  const tolerations = [{ key: 'special', operator: 'Exists', tolerationSeconds: dice.oneOf(0, 2, 5) }];
+  const tainted = ledger.store?.all('node').find(({ taintedAt }) => taintedAt !== undefined);
+  const rest = {
+    terminationGracePeriodSeconds: 3,
+    tolerations,
+    nodeName: tainted?.description.hostname ?? '',
+  };
+  const document = object('Pod', GUEST, { spec: podSpec({ command: ['run'] }, rest) }) as KubernetesDocument;
+  await call('kubernetes.write', {
+    verb: 'create',
+    kind: 'Pod',
+    namespace: NAMESPACE,
+    name: GUEST,
+    document,
+    dryRun: false,
+  });
+  ledger.count(tainted ? 'action.object.taintedGuest' : 'action.object.guest');
+}
+
+/** Starts a run of a CronJob, and deletes that Job before, while or after its pod runs. */
+async function deleteRun(ledger: Ledger, call: Call, caller?: Caller): Promise<void> {
+  const { dice, time } = ledger.world;
+  const write = { kind: 'CronJob', namespace: NAMESPACE, name: 'report', dryRun: false };
+  const ref = `${NAMESPACE}_${write.name}`;
+  const pod = podSpec(
+    { command: ['work', '4000'] },
+    { restartPolicy: 'Never', terminationGracePeriodSeconds: 3 },
+  );
+  const spec = {
+    schedule: '0 0 29 2 *',
+    concurrencyPolicy: 'Forbid',
+    jobTemplate: { spec: { template: { spec: pod } } },
+  };
+  const document = object(write.kind, write.name, { apiVersion: 'batch/v1', spec }) as KubernetesDocument;
+  if (!ledger.store?.byName('service', ref))
+    await call('kubernetes.write', { ...write, verb: 'create', document }, caller);
+  const { id, jobIteration } = await call('service.run', { ref, replace: true }, caller);
+  await time.sleep(dice.oneOf(1, 2_000, 6_000), null, 'client');
+  ledger.removedRuns.add(`${id}/${jobIteration}`);
+  const job = { ...write, kind: 'Job', name: `${write.name}-${jobIteration}` };
+  await call('kubernetes.write', { ...job, verb: 'delete', document: null }, caller);
+  ledger.count('action.object.deleteRun');
+}
+
 export async function changeObject(ledger: Ledger, call: Call): Promise<void> {
   const { dice } = ledger.world;
   if (dice.chance(150)) return changeReach(ledger, call, NAMESPACE);
   if (dice.chance(30)) return stallRollout(ledger, call);
   const caller = dice.chance(300) ? DEPLOYER : undefined;
-  if (dice.chance(60)) return setImage(ledger, call, caller);
+  if (dice.chance(150)) return dice.oneOf(setImage, addGuest, deleteRun)(ledger, call, caller);
   if (dice.chance(250)) return deployFiles(ledger, call, caller);
   if (ledger.store && claimOfVolume(ledger.store, `${NAMESPACE}_data-db-0`) && dice.chance(200))
     return deleteClaim(ledger, call, caller);

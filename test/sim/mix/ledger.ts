@@ -85,6 +85,8 @@ export class Ledger {
   readonly removals = new Set<string>();
   /** The tasks for which the operator has called `task rm`. */
   readonly removedTasks = new Set<string>();
+  /** The runs of CronJobs that the operator has deleted, as `SERVICE_ID/ITERATION`. */
+  readonly removedRuns = new Set<string>();
   /** The names of the services whose finished slots a `start` or an `up` was to run again. */
   readonly startedServices = new Set<string>();
   /** The tasks that the operator has asked to restart in place. */

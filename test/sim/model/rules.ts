@@ -9,7 +9,8 @@ import { isPlaced, isWanted, nodeOf, serviceOf, slotMates, type State } from './
 type Rule = (state: State, task: Task, node: ClusterNode) => boolean;
 
 const rules = {
-  availability: (_state, _task, node) => isOpen(node),
+  availability: (state, task, node) =>
+    serviceOf(state, task)?.spec.mode.kind === 'global' ? isOpenToGlobal(task.spec, node) : isOpen(node),
   runtime: (_state, { spec }, { description }) => description.runtimes.includes(spec.runtime),
   engineRuntime: (_state, { spec: { engineRuntime } }, { description }) =>
     engineRuntime === undefined || description.engineRuntimes?.includes(engineRuntime) === true,
@@ -40,6 +41,12 @@ export function brokenRules(state: State, task: Task, node: ClusterNode): RuleNa
 
 export function isOpen({ status, spec }: ClusterNode): boolean {
   return status.state === 'ready' && spec.availability === 'active';
+}
+
+/** A cordoned node takes the pod of a DaemonSet. */
+function isOpenToGlobal({ container }: TaskSpec, node: ClusterNode): boolean {
+  const isCordoned = node.status.state === 'ready' && node.spec.availability === 'pause';
+  return isOpen(node) || (isCordoned && 'swarmd.namespace' in container.labels);
 }
 
 /** The value of a constraint's key; '' for a label that the node lacks. */
@@ -218,7 +225,7 @@ function meetsAffinities(state: State, task: Task, node: ClusterNode): boolean {
 export function eligibleNodes(state: State, spec: TaskSpec): ClusterNode[] {
   return state.nodes.filter(
     (node) =>
-      isOpen(node) &&
+      isOpenToGlobal(spec, node) &&
       node.description.runtimes.includes(spec.runtime) &&
       hasPlatform(spec, node) &&
       meetsConstraints(spec, node) &&

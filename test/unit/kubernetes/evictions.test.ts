@@ -101,3 +101,53 @@ test("a CronJob's Job is deleted with its pod, and the schedule goes on", async 
     assert.deepEqual([await cluster.names('Job'), await cluster.names('Pod')], [[], []]);
   }
 });
+
+test("a taint deletes a bare Pod and a Job's pod that do not tolerate it", async () => {
+  const job = workload('Job', 'migrate', {}, podSpec({ image: 'stuck' }, { restartPolicy: 'Never' }));
+  const staying = pod('b', { tolerations: [{ operator: 'Exists' }] });
+  const { cluster, changeNodes } = await start(pod('a'), staying, job);
+  const placed = () => cluster.names('Pod', { fieldSelector: 'spec.nodeName!=' });
+  assert.equal((await placed()).length, 3);
+  await changeNodes({ taints: [{ key: 'leave', value: '', effect: 'no-execute' }] });
+  await cluster.run(1);
+  await cluster.keep(4);
+  await cluster.run(60);
+  assert.deepEqual([await placed(), cluster.stored(pod('a'))], [['b'], undefined]);
+  await changeNodes({ taints: [] });
+  await cluster.run(60);
+  assert.match((await placed()).join(), /^b,migrate-\w+$/);
+});
+
+test("a cordoned node gets a DaemonSet's pod at its creation, eviction, update and rollback", async () => {
+  const { cluster, evict, changeNodes } = await start();
+  const agent = (image: string) => workload('DaemonSet', 'agent', {}, podSpec({ image }));
+  const tasks = () => [...cluster.store.all('task')].filter(keepsRunning);
+  const runs = async (image: string): Promise<void> => {
+    await cluster.run(120);
+    assert.deepEqual(
+      tasks().map(({ spec }) => spec.container.image),
+      Array.from(cluster.store.all('node'), () => image),
+    );
+  };
+  await changeNodes({ availability: 'pause' });
+  await cluster.put(workload('Deployment', 'web'));
+  await cluster.put(agent('agent:1'));
+  await runs('agent:1');
+  assert.deepEqual(await evict(tasks()[0] as Task), { warnings: [] });
+  await runs('agent:1');
+  await cluster.put(agent('agent:2'));
+  await runs('agent:2');
+  const { id, meta } = cluster.service('shop_agent');
+  await cluster.as(LOCAL_ADMIN, 'service.rollback', { ref: id, version: meta.version });
+  await runs('agent:1');
+  await changeNodes({ availability: 'drain' });
+  await cluster.run(60);
+  assert.deepEqual(tasks(), []);
+});
+
+test('a pod that a taint leaves without a node shows no containers', async () => {
+  const { cluster, changeNodes } = await start(workload('StatefulSet', 'db'));
+  await changeNodes({ taints: [{ key: 'leave', value: '', effect: 'no-execute' }] });
+  await cluster.run(90);
+  assert.equal(at(await cluster.get('Pod', 'db-0'), 'status.containerStatuses'), undefined);
+});

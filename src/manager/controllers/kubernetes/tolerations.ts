@@ -1,24 +1,31 @@
 /**
- * Finds the pods whose `tolerationSeconds` for a `NoExecute` taint have run out (ADR 151). The limit is read
+ * Finds the pods that a `NoExecute` taint deletes, and when (ADR 151). `tolerationSeconds` is read
  * from the object: in the task's spec, it would replace the pods of earlier releases.
  */
 import { listAt, membersAt } from '../../../model/kubernetes/document.ts';
+import type { KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import type { Task } from '../../../model/objects.ts';
-import type { Taint } from '../../../model/placement/taints.ts';
+import { evictingTaint, type Taint } from '../../../model/placement/taints.ts';
 import { holdsPlace, isDesired } from '../../../model/task-state.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { podSpecOf } from './surroundings.ts';
 
-/** As in Kubernetes, the first toleration that matches counts. Without one, the orchestrators move the pod. */
-function toleratedMs(podSpec: unknown, taint: Taint): number {
-  const first = listAt(podSpec, 'tolerations')
+/** The orchestrators move the pods of other kinds that have no toleration. */
+const UNMOVED_KINDS: ReadonlySet<string> = new Set(['Pod', 'Job', 'CronJob']);
+
+/** As in Kubernetes, the first toleration that matches counts. */
+function toleratedMs(owner: KubernetesObject, task: Task, taint: Taint): number {
+  const first = listAt(podSpecOf(owner), 'tolerations')
     .map((one) => membersAt(one))
     .find(
       ({ key, operator, value, effect }) =>
         (!effect || effect === 'NoExecute') &&
         (!key || (key === taint.key && (operator === 'Exists' || (value ?? '') === taint.value))),
     );
+  // `service update` can add a toleration that the object does not show.
+  const isTolerated = first !== undefined || !evictingTaint([taint], task.spec.placement.tolerations);
+  if (!isTolerated && UNMOVED_KINDS.has(owner.kind)) return 0;
   return Number(first?.['tolerationSeconds'] ?? Infinity) * 1_000;
 }
 
@@ -31,7 +38,7 @@ export function tolerationDeadlines(view: StateView): { readonly task: Task; rea
       const owner = view.derived(kubernetesIndex).ownerOf(task.serviceAnnotations.name);
       if (owner === undefined || !isDesired(task) || !holdsPlace(task) || task.removedAt !== undefined)
         return [];
-      const limitMs = Math.min(...taints.map((taint) => toleratedMs(podSpecOf(owner), taint)));
+      const limitMs = Math.min(...taints.map((taint) => toleratedMs(owner, task, taint)));
       return Number.isFinite(limitMs)
         ? { task, atMs: Math.max(taintedAt, task.meta.createdAt) + limitMs }
         : [];

@@ -21,6 +21,7 @@ import { NODE_CHANGED } from '../../../model/status/texts.ts';
 import { holdsPlace, isActive } from '../../../model/task-state.ts';
 import { displaceTasks, type Replacement, stopTask } from '../replacement/replace.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import { nodesOf, type Plan, type PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { requiredConstraints } from '../../../model/placement/requirements.ts';
@@ -39,7 +40,7 @@ export function planEnforcement(view: StateView, context: PlanContext): Plan {
     const staying = stayingTasks(builder, view, node);
     for (const { task, error } of unsuited(node, view.tasksOfNode(node.id))) {
       const order = staying.get(task) ?? 'stop-first';
-      if (order === 'wait') continue;
+      if (order === 'wait' || awaitsDeletion(view, node, task)) continue;
       const marks = clusterLevel(view) < LEVEL_0_3 ? {} : { eviction: error };
       const service = view.get('service', task.serviceId);
       // Its orchestrator decides whether this node gets another task.
@@ -55,6 +56,15 @@ export function planEnforcement(view: StateView, context: PlanContext): Plan {
   }
   displaceTasks(builder, view, evictions);
   return finishPlan(builder);
+}
+
+/** A taint deletes a stored Pod instead of moving it (controllers/kubernetes/tolerations.ts). */
+function awaitsDeletion(view: StateView, node: ClusterNode, task: Task): boolean {
+  return (
+    node.taintedAt !== undefined &&
+    evictingTaint(node.spec.taints, task.spec.placement.tolerations) !== undefined &&
+    view.derived(kubernetesIndex).ownerOf(task.serviceAnnotations.name)?.kind === 'Pod'
+  );
 }
 
 /** The node's tasks that must leave, each with its error. */

@@ -5,6 +5,7 @@
  * - The task is shut down on a node that is DOWN, drained, or excluded by constraints, platforms or `no-execute`,
  *   unless it waits for that node (unreachable.ts).
  * - A node that is paused, lacks the runtime or is ruled out by other taints keeps its running task but gets no new one.
+ *   A pause does not hold for a DaemonSet.
  */
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';

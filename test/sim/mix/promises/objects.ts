@@ -1,12 +1,21 @@
 /** In the healed cluster, the services are what the stored Kubernetes objects say. */
 import { loadDerivation } from '../../../../src/manager/controllers/kubernetes/load.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
-import { NAMESPACE } from '../kubernetes-actions.ts';
+import { isWanted } from '../../model/state.ts';
+import { GUEST, NAMESPACE } from '../kubernetes-actions.ts';
 import type { Ledger } from '../ledger.ts';
 import { unrouted } from '../reach-actions.ts';
 
 // An import takes real time, which a run must not wait for.
 const { prepareObjects, laggingObjects } = await loadDerivation();
+
+function overstayed(store: Store): string[] {
+  return store
+    .all('task')
+    .filter((task) => task.serviceAnnotations.name === `${NAMESPACE}_${GUEST}` && isWanted(task))
+    .filter(({ nodeId }) => store.get('node', nodeId)?.taintedAt !== undefined)
+    .map(({ id }) => `objects: task ${id.slice(0, 5)} outlasts its toleration`);
+}
 
 /**
  * Every stored workload shows its service, no service lacks its object, and deriving again would change
@@ -29,6 +38,7 @@ export function underived(ledger: Ledger, store: Store, nowMs: number): string[]
   return [
     ...strays,
     ...unrouted(store),
+    ...overstayed(store),
     ...laggingObjects(store, NAMESPACE).flatMap(({ id, baseline }) =>
       baseline ? `objects: ${id} does not show its service` : [],
     ),

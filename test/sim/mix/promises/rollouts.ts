@@ -45,7 +45,13 @@ function tasksOf(store: Store, { id, spec }: Service): Task[] {
     const node = store.get('node', nodeId);
     const isBarred = node?.spec.taints !== undefined && spec.task.placement.tolerations === undefined;
     if (node?.status.state === 'down') return false;
-    return node?.spec.availability === 'active' && !isBarred && node.description.runtimes.includes('docker');
+    const open = 'swarmd.namespace' in spec.task.container.labels ? ['active', 'pause'] : ['active'];
+    return (
+      node !== undefined &&
+      open.includes(node.spec.availability) &&
+      !isBarred &&
+      node.description.runtimes.includes('docker')
+    );
   };
   return [...store.tasksOfService(id)].filter(
     (task) => spec.mode.kind !== 'global' || isReady(task) || isOpen(task),

@@ -1,11 +1,21 @@
 /**
  * - A task that waits for an object does not start.
- * - A task is marked as removed only on request, and as late only once its time is over. Other promises allow both stops.
+ * - A task is marked as removed only on request or by a taint, and as late only once its time is over.
+ *   Other promises allow both stops.
  */
 import type { Store } from '../../../../src/manager/state/store.ts';
+import type { Task } from '../../../../src/model/objects.ts';
+import { taintEffects } from '../../model/rules.ts';
 import { isWanted } from '../../model/state.ts';
 import type { Ledger, PromiseCheck } from '../ledger.ts';
 import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/texts.ts';
+
+/** Whether it is a Job's pod, on a node whose `no-execute` taint it does not tolerate. */
+function isExpelled(store: Store, { nodeId, spec, jobIteration }: Task): boolean {
+  const node = store.get('node', nodeId);
+  const isOfJob = jobIteration !== undefined && 'swarmd.namespace' in spec.container.labels;
+  return isOfJob && node !== undefined && taintEffects(spec, node).includes('no-execute');
+}
 
 export function withheld(ledger: Ledger): PromiseCheck {
   /** The true time at which each task's deadline began, since a leader's clock may go back. */
@@ -15,12 +25,14 @@ export function withheld(ledger: Ledger): PromiseCheck {
       if (task.spec.waitsFor !== undefined)
         ledger.breach(`withheld: task ${task.id.slice(0, 5)} starts, although it ${task.spec.waitsFor}`);
     },
-    committed(_, changes) {
+    committed(store, changes) {
       for (const { table, id, before, after } of changes) {
         if (table !== 'task' || after === null) continue;
         if (after.removedAt !== undefined && before?.removedAt === undefined) {
           ledger.count('check.removedTask');
-          if (!ledger.removedTasks.has(id))
+          const isAsked =
+            ledger.removedTasks.has(id) || ledger.removedRuns.has(`${after.serviceId}/${after.jobIteration}`);
+          if (!isAsked && !isExpelled(store, after))
             ledger.world.violation(`task rm: task ${id.slice(0, 5)} is removed unasked`);
         }
         const { nowMs } = ledger.world.time;
