@@ -4,7 +4,7 @@ import { readBounded } from '../../base/read-bounded.ts';
 import type { ApiEndpoint } from '../../http/api-routes.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
-import type { ObjectQuery } from '../../model/kubernetes/api.ts';
+import type { ObjectList, ObjectQuery } from '../../model/kubernetes/api.ts';
 import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
 import { KUBERNETES_OBJECT_BYTES_MAX } from '../../model/kubernetes/objects.ts';
 import { groupedEvents, type Resource } from '../schema/resources.ts';
@@ -69,7 +69,7 @@ export function objectQueryOf({ resource, target, query }: Call): ObjectQuery {
   };
 }
 
-export interface Found {
+export interface Found extends Pick<ObjectList, 'owner'> {
   /** As a get returns it. */
   readonly object: KubernetesDocument;
   /** Undefined if it is not stored, but follows from the state. */
@@ -83,9 +83,10 @@ export async function findObject(call: Call, name = call.target.name): Promise<F
   const {
     items,
     given,
+    owner,
     isPrivate = false,
   } = await call.reader.list({ kind, namespace, name }, call.signal, call.caller);
-  return items[0] === undefined ? null : { object: items[0], given, isPrivate };
+  return items[0] === undefined ? null : { object: items[0], given, owner, isPrivate };
 }
 
 export async function requireObject(call: Call): Promise<Found> {

@@ -1,4 +1,4 @@
-/** A workload's pod is nothing but its task, of which clients can change the labels and annotations. */
+/** Of a workload's pod and of other computed objects, clients can change the labels and annotations. */
 import { deepEqual } from '../../base/deep-equal.ts';
 import {
   type KubernetesDocument,
@@ -15,8 +15,8 @@ export function podMetadataChanges(
   before: KubernetesDocument,
   after: KubernetesDocument,
 ): PodMetadata | null {
-  const rest = ({ spec, metadata }: KubernetesDocument): Members => ({
-    spec,
+  const rest = ({ status: _status, metadata, ...members }: KubernetesDocument): Members => ({
+    ...members,
     metadata: without(metadata, 'labels', 'annotations', 'managedFields', 'resourceVersion'),
   });
   if (!deepEqual(rest(normalize(before)), rest(normalize(after)))) return null;

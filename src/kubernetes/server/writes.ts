@@ -48,7 +48,7 @@ export function derivedError(resource: Resource, name: string): StatusError {
 /** Throws a StatusError. */
 export async function commit(
   call: Call,
-  write: Omit<ObjectWrite, 'kind' | 'namespace'>,
+  write: Omit<ObjectWrite, 'kind' | 'namespace'> & { readonly kind?: string },
 ): Promise<WriteResult> {
   const { resource, target, endpoint, signal, caller } = call;
   const params: ObjectWrite = { kind: resource.kind, namespace: target.namespace, ...write };
@@ -132,9 +132,8 @@ async function change(call: Call, input: Input): Promise<Reply> {
     const found = await findObject(call);
     const before = found?.object ?? null;
     if (before === null && (!isApply({ input }) || subresource !== '')) throw notFound(resource, name);
-    if (found !== null && found.given === undefined && resource.kind === 'Pod')
-      return await changePod(call, found, input, dryRun);
-    if (found !== null && !isImpliedAccount(found)) requireStored(call, found);
+    if (found !== null && isComputed(found) && !isImpliedAccount(found))
+      return await changeComputed(call, found, input, dryRun);
     const prepared = prepare(call, found, input);
     const { document, stored } = prepared;
     const read = Number(before?.metadata.resourceVersion ?? 0);
@@ -168,8 +167,8 @@ async function change(call: Call, input: Input): Promise<Reply> {
 }
 
 /** Only the changed keys are sent, so no other change can be overwritten. */
-async function changePod(call: Call, found: Found, input: Input, dryRun: boolean): Promise<Reply> {
-  const { object } = found;
+async function changeComputed(call: Call, found: Found, input: Input, dryRun: boolean): Promise<Reply> {
+  const { object, owner } = found;
   const { name, uid = '', resourceVersion } = object.metadata;
   const prepared = prepare(call, found, input);
   const { metadata } = prepared.document;
@@ -178,8 +177,17 @@ async function changePod(call: Call, found: Found, input: Input, dryRun: boolean
     throw conflict(call.resource, name);
   const podMetadata = podMetadataChanges(object, prepared.document);
   if (podMetadata === null) throw derivedError(call.resource, name);
-  const document = { apiVersion: 'v1', kind: 'Pod', metadata: { name } };
-  const { warnings } = await commit(call, { verb: 'update', name, uid, document, podMetadata, dryRun });
+  // A refusal would stop `kubectl label all --all` halfway.
+  if (owner === undefined)
+    return jsonReply(formOf(call).one(object), 200, [
+      `${object.kind} ${name} belongs to swarmd, and keeps no labels or annotations of yours`,
+    ]);
+  const holder =
+    object.kind === 'Pod'
+      ? { name, uid }
+      : { kind: owner.kind, name: owner.name, uid: owner.uid, dependent: uid };
+  const document = { apiVersion: object.apiVersion, kind: object.kind, metadata: { name } };
+  const { warnings } = await commit(call, { verb: 'update', ...holder, document, podMetadata, dryRun });
   return await written(call, { document: object, warnings }, prepared, object);
 }
 
@@ -201,9 +209,12 @@ export function isImpliedAccount({ object, given }: Found): boolean {
 }
 
 /** A Namespace can be changed and deleted although it exists only through its objects. */
-export function requireStored({ resource }: Call, { object, given }: Found): void {
-  if (given === undefined && resource.kind !== 'Namespace')
-    throw derivedError(resource, object.metadata.name);
+function isComputed({ object, given }: Found): boolean {
+  return given === undefined && object.kind !== 'Namespace';
+}
+
+export function requireStored({ resource }: Call, found: Found): void {
+  if (isComputed(found)) throw derivedError(resource, found.object.metadata.name);
 }
 
 /** The object as a get would return it after the change. */

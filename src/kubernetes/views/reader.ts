@@ -123,7 +123,14 @@ export class Reader {
     const owner = query.name === undefined ? undefined : entries[0]?.owner;
     const given = owner?.kind === query.kind && { given: documentOf(owner) };
     const items = entries.map(selection.shower(store));
-    return { items, resourceVersion: version, remaining, ...given, isPrivate: owner?.isPrivate === true };
+    return {
+      items,
+      resourceVersion: version,
+      remaining,
+      ...given,
+      owner,
+      isPrivate: owner?.isPrivate === true,
+    };
   }
 
   /** Undefined if the caller sees no such pod. */

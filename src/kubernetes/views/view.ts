@@ -6,6 +6,8 @@ import { type KubernetesDocument, type Members, membersAt } from '../../model/ku
 import { documentOf, type KubernetesObject } from '../../model/kubernetes/objects.ts';
 import { precedence } from '../../manager/state/kubernetes-index.ts';
 import { normalize } from '../schema/normalize.ts';
+import { withChanges } from '../../model/kubernetes/pod-metadata.ts';
+import { unlessEmpty } from './fields.ts';
 
 export interface View {
   readonly document: KubernetesDocument;
@@ -45,7 +47,16 @@ export function storedView(object: KubernetesObject, changes: Members = {}, serv
 }
 
 export function derivedView(owner: KubernetesObject, document: KubernetesDocument, serviceId?: string): View {
-  return { document, stack: owner.stack, owner, order: 1, serviceId };
+  const { uid, labels = {}, annotations = {} } = document.metadata;
+  const view = { document, stack: owner.stack, owner, order: 1, serviceId };
+  const own = owner.dependents?.find(([one]) => one === uid)?.[1];
+  if (own === undefined) return view;
+  const metadata = compact({
+    ...document.metadata,
+    labels: unlessEmpty(withChanges(labels, own.labels)),
+    annotations: unlessEmpty(withChanges(annotations, own.annotations)),
+  }) as KubernetesDocument['metadata'];
+  return { ...view, document: { ...document, metadata } };
 }
 
 /** A UUID that every manager computes alike. */

@@ -10,6 +10,7 @@ import type { StateView } from '../state/view.ts';
 import { checkConfinement } from './confinement.ts';
 import { refuseChangedLaunches } from './launches.ts';
 import { refuseMaskedValues } from './masked-values.ts';
+import { checkServiceSecurity } from './pod-security.ts';
 import { type AdmissionCheck, type Proposal, proposalOf } from './proposal.ts';
 import { refuseWaitingSharers } from './waiting-sharers.ts';
 import { specChecks } from './spec-checks.ts';
@@ -19,6 +20,7 @@ import { checkVolumeClaims } from './volume-claims.ts';
 /** In order; the first refusal ends the call. */
 const checks: readonly AdmissionCheck[] = [
   checkConfinement,
+  checkServiceSecurity,
   refuseChangedLaunches,
   refuseWaitingSharers,
   refuseMaskedValues,

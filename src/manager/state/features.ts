@@ -135,6 +135,12 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => action.kind === 'patch-task' && action.patch.podMetadata !== undefined,
   },
   {
+    name: 'a label or annotation on a computed object',
+    level: LEVEL_0_4,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'kubernetesObject' && 'dependents' in action.object,
+  },
+  {
     name: 'a workload that follows its service',
     level: LEVEL_0_4,
     isUsedBy: (action) =>

@@ -15,6 +15,8 @@ export interface ObjectWrite extends ObjectName {
   readonly currentReplicas?: number;
   /** Changes only this, of the workload's pod with that `uid`. */
   readonly podMetadata?: PodMetadata;
+  /** With it, `podMetadata` is for the object of this uid that follows from the named one. */
+  readonly dependent?: string;
   /** A deleted workload stays visible until its pods have stopped. */
   readonly foreground?: boolean;
   readonly dryRun: boolean;
@@ -56,6 +58,8 @@ export interface ObjectList {
   readonly given?: KubernetesDocument;
   /** Of a query by name: the first item is or follows from a private object. */
   readonly isPrivate?: boolean;
+  /** Of a query by name: the stored object that the first item is or follows from. */
+  readonly owner?: (ObjectName & { readonly uid: string }) | undefined;
 }
 
 export type ObjectEvent =

@@ -11,6 +11,7 @@ import type { Meta } from '../meta.ts';
 import type { Placement } from '../spec.ts';
 import { type KubernetesDocument, membersAt, type Members } from './document.ts';
 import { storedKinds } from './kinds.ts';
+import type { PodMetadata } from './pod-metadata.ts';
 import type { VolumePolicy } from '../volumes/policy.ts';
 
 /** The longest JSON text of an object. It fits a log entry, and a Secret of 1 MiB fits it. */
@@ -155,6 +156,8 @@ export interface KubernetesObject extends ObjectName {
   readonly uses?: readonly string[];
   /** Of a Deployment, StatefulSet or DaemonSet; oldest first. */
   readonly templates?: readonly TemplateRevision[];
+  /** What clients have put on its ReplicaSets, Jobs or endpoints, by their uids; last changed first. */
+  readonly dependents?: readonly (readonly [uid: string, metadata: PodMetadata])[];
 }
 
 export function objectId(stack: string, { namespace, kind, name }: ObjectName): string {

@@ -30,6 +30,11 @@ export function standardOf(labels: Labels, mode: SecurityMode): Standard {
   return { name: `${LEVELS[level]}:${version}`, level, minor: Number(minor ?? Infinity) };
 }
 
+/** Whether `next` allows something that `old` does not. */
+export function isLower(next: Standard, old: Standard): boolean {
+  return old.level > 0 && (next.level < old.level || next.minor < old.minor);
+}
+
 /** Null unless it is an invalid label of Pod Security. */
 export function securityLabelProblem(key: string, value: string): string | null {
   if (!key.startsWith(SECURITY_PREFIX)) return null;

@@ -100,3 +100,29 @@ test('after a deletion in the foreground, the workload goes with its last pod', 
   await cluster.run(60);
   assert.deepEqual([(await types()).at(-1), await cluster.names('Pod')], ['DELETED', []]);
 });
+
+test('ReplicaSets, the Jobs of a CronJob and endpoints keep labels and annotations', async () => {
+  const { cluster } = await started(web);
+  const jobTemplate = { spec: { template: { spec: podSpec({}, { restartPolicy: 'Never' }) } } };
+  await cluster.put(
+    object('CronJob', 'report', { apiVersion: 'batch/v1', spec: { schedule: '* * * * *', jobTemplate } }),
+  );
+  await cluster.run(70);
+  for (const kind of ['ReplicaSet', 'Job', 'Endpoints', 'EndpointSlice']) {
+    const [name] = await cluster.names(kind, { namespace: 'shop' });
+    const change = (metadata: object, caller = deployerOf('shop')) =>
+      patch(callOf(cluster, `${kind}/${name}`, { metadata }, { caller }));
+    const labelled = () => cluster.names(kind, { labelSelector: 'team=a' });
+    await change({ labels: { team: 'a' } });
+    await change({ annotations: { note: 'b' } });
+    await cluster.put(running('Deployment', 'web', `app:${kind}`));
+    assert.deepEqual(await labelled(), [name]);
+    assert.equal(at(await cluster.get(kind, name), 'metadata.annotations.note'), 'b');
+    for (const caller of [deployerOf('blog'), viewerOf(null)])
+      await assert.rejects(change({ labels: { team: 'b' } }, caller), /may not/);
+    await assert.rejects(change({ labels: { 'pod-template-hash': 'a' } }), /ties it/);
+    await assert.rejects(change({ finalizers: ['a.test/b'] }), /read-only/);
+    await change({ labels: { team: null } });
+    assert.deepEqual(await labelled(), []);
+  }
+});

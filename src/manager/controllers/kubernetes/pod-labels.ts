@@ -1,14 +1,15 @@
 /**
- * Changes of the labels and annotations of a pod that runs.
+ * Changes of the labels and annotations of a pod that runs, and of other computed objects.
  * Invariant: none replaces the pod, and none is accepted that a selector would overlook.
  */
+import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import type { ObjectWrite } from '../../../model/kubernetes/api.ts';
 import { type KubernetesDocument, listAt, membersAt, valueAt } from '../../../model/kubernetes/document.ts';
-import { documentOf, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import { documentOf, documentVersion, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import type { PodMetadata } from '../../../model/kubernetes/pod-metadata.ts';
 import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
 import { frontPorts, selectsSpec } from '../../../model/network/selection.ts';
@@ -24,6 +25,8 @@ import type { StateView } from '../../state/view.ts';
 
 /** They are part of the task, which every manager and its node have. */
 const METADATA_LENGTH_MAX = 16 * 1024;
+/** For all dependents of one object. The oldest changes give way, because a CronJob's runs come and go. */
+const DEPENDENTS_LENGTH_MAX = 4 * METADATA_LENGTH_MAX;
 /** These kinds act on whole workloads. */
 const SELECTS_WORKLOADS: ReadonlySet<string> = new Set(['NetworkPolicy', 'PodDisruptionBudget']);
 const CONTROLLER_LABEL =
@@ -49,6 +52,48 @@ function belongsToOwner(owner: KubernetesObject, key: string): boolean {
   const selector = membersAt(documentOf(owner), 'spec', 'selector');
   const keys = owner.kind === 'ReplicationController' ? Object.keys(selector) : selectedKeys(selector);
   return [...keys, NAMESPACE_LABEL, STACK_LABEL].includes(key) || CONTROLLER_LABEL.test(key);
+}
+
+function requireRoom(metadata: PodMetadata): void {
+  if (JSON.stringify(metadata).length > METADATA_LENGTH_MAX)
+    throw invalid(
+      `its own labels and annotations have at most ${METADATA_LENGTH_MAX} characters`,
+      'metadata',
+    );
+}
+
+/** For a ReplicaSet, a Job or endpoints. The write names their owner, whose document stays as it is. */
+export function dependentMetadataActions(
+  view: StateView,
+  caller: Caller,
+  write: ObjectWrite,
+  changes: PodMetadata,
+): Action[] {
+  const { kind, name, uid, dependent = '' } = write;
+  const owner = view
+    .derived(kubernetesIndex)
+    .namesakes(write)
+    .find((one) => one.uid === uid);
+  if (owner === undefined || !isInScope(caller, owner.stack))
+    throw new SwarmdError('NOT_FOUND', `${kind} ${name} not found`);
+  const tie = Object.keys(changes.labels).find((key) => belongsToOwner(owner, key));
+  if (tie !== undefined)
+    throw invalid(`the label ${tie} ties it to its ${kind}, which it cannot leave; use another label`);
+  if (Object.keys({ ...changes.labels, ...changes.annotations }).length === 0) return [];
+  const others = new Map(owner.dependents);
+  const before = others.get(dependent);
+  others.delete(dependent);
+  const metadata = {
+    labels: { ...before?.labels, ...changes.labels },
+    annotations: { ...before?.annotations, ...changes.annotations },
+  };
+  requireRoom(metadata);
+  let room = DEPENDENTS_LENGTH_MAX;
+  const dependents = [[dependent, metadata] as const, ...others].filter(
+    (one) => (room -= Buffer.byteLength(JSON.stringify(one))) > 0,
+  );
+  const object = { ...owner, dependents, documentVersion: documentVersion(owner) };
+  return [{ kind: 'update', table: 'kubernetesObject', object, expect: owner.meta.version }];
 }
 
 /** For a workload's pod, whose uid is the id of its task. */
@@ -86,11 +131,7 @@ export function podMetadataActions(
     labels: Object.fromEntries(labels),
     annotations: { ...task.podMetadata?.annotations, ...changes.annotations },
   };
-  if (JSON.stringify(podMetadata).length > METADATA_LENGTH_MAX)
-    throw invalid(
-      `a pod's own labels and annotations have at most ${METADATA_LENGTH_MAX} characters`,
-      'metadata',
-    );
+  requireRoom(podMetadata);
   const selecting = selectorsOfTask(view, task);
   for (const service of selectorsOfTask(view, { ...task, podMetadata })) {
     const { spec } = service;

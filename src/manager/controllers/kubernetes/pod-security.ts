@@ -7,6 +7,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import { documentOf, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import {
+  isLower,
   SECURITY_PREFIX,
   securityLabelProblem,
   type SecurityMode,
@@ -16,6 +17,7 @@ import {
 import type { Labels } from '../../../model/spec.ts';
 import { workloadKinds } from '../../../stacks/formats/kubernetes/kinds.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
+import { namespacesOver } from '../../state/pod-security.ts';
 import type { StateView } from '../../state/view.ts';
 import { podSpecOf, templateOf } from './surroundings.ts';
 
@@ -39,15 +41,10 @@ export function checkPodSecurity(
   written: KubernetesObject,
   objects: readonly KubernetesObject[],
 ): string[] {
-  const { id, stack, kind, name, namespace } = written;
+  const { id, kind, name } = written;
   if (kind === 'Namespace') return checkNamespace(view, writer, written);
   if (!workloadKinds.has(kind)) return [];
-  // The labels that clients see apply, and also those that the stack's own files have.
-  const [shown] = view
-    .derived(kubernetesIndex)
-    .namesakes({ kind: 'Namespace', namespace: '', name: namespace });
-  const namespaces = objects.filter((one) => one.kind === 'Namespace' && one.name === namespace);
-  if (shown !== undefined && shown.stack !== stack && shown.isPrivate !== true) namespaces.push(shown);
+  const namespaces = namespacesOver(view, written, objects);
   const verdicts = (mode: SecurityMode, workload = written): string[] =>
     namespaces.flatMap((one) => verdictOn(workload, one, mode));
   const [refusal] = verdicts('enforce');
@@ -75,7 +72,7 @@ function checkNamespace(view: StateView, writer: Caller, namespace: KubernetesOb
   }
   const [old, next] = [standardOf(before, 'enforce'), standardOf(after, 'enforce')];
   if (old.name === next.name) return [];
-  if (writer.stacks !== null && old.level > 0 && (next.level < old.level || next.minor < old.minor))
+  if (writer.stacks !== null && isLower(next, old))
     throw new SwarmdError(
       'PERMISSION_DENIED',
       `${writer.name} (${writer.role}) may not lower ${SECURITY_PREFIX}enforce of namespace ${name}; ask an admin`,

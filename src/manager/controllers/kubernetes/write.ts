@@ -31,14 +31,19 @@ import { checkObjectName, type ObjectChanges, objectsAfter } from './drafts.ts';
 import { requireNoFormer } from './files/checks.ts';
 import { stackFor } from './home.ts';
 import { runRemoval } from './run-removal.ts';
-import { overlookedLabelWarnings, podMetadataActions, relabelledTasks } from './pod-labels.ts';
+import {
+  dependentMetadataActions,
+  overlookedLabelWarnings,
+  podMetadataActions,
+  relabelledTasks,
+} from './pod-labels.ts';
 import { SHARED_KINDS } from './surroundings.ts';
 import { CLAIM } from '../../../model/kubernetes/claims.ts';
 import { storesClaims } from '../../state/volume-claims.ts';
 import { isInUse, remainderOf, withDeletions } from './claims/removal.ts';
 import { requireTargets, withPolicy } from './claims/policies.ts';
 import { Report } from '../../../stacks/formats/report.ts';
-import type { StackWarning } from '../../../stacks/compose/yaml/reader.ts';
+import { warningTexts } from './warning-texts.ts';
 import { protectionWarnings } from './claims/warnings.ts';
 
 interface Planned {
@@ -95,8 +100,10 @@ function planWrite(
   const { view, caller } = context;
   const { verb, kind, namespace, name, document } = write;
   if (write.podMetadata !== undefined) {
-    if (verb !== 'update' || kind !== 'Pod') throw invalidArgument('podMetadata is for the update of a Pod');
-    const actions = podMetadataActions(view, caller, write, write.podMetadata);
+    if (verb !== 'update' || (kind === 'Pod') !== (write.dependent === undefined))
+      throw invalidArgument('podMetadata is for the update of a Pod, or of a dependent');
+    const plan = kind === 'Pod' ? podMetadataActions : dependentMetadataActions;
+    const actions = plan(view, caller, write, write.podMetadata);
     return { id: '', before: undefined, actions, warnings: [] };
   }
   const found = view.derived(kubernetesIndex).find(write, caller);
@@ -231,7 +238,7 @@ function planChanges(context: StackContext, stack: string, changes: ObjectChange
     return {
       actions,
       warnings: [
-        ...textsOf(deployment.derived.warnings),
+        ...warningTexts(deployment.derived.warnings, former[0], written[0]),
         ...deployment.derived.claimWarnings,
         ...deployment.plan.warnings,
         ...(endsWatch
@@ -254,7 +261,11 @@ function planChanges(context: StackContext, stack: string, changes: ObjectChange
   return {
     actions: [...removals.map(objectRemoval), ...stored],
     warnings: [
-      ...textsOf([...report.warnings, ...outcomes.flatMap((one) => one.warnings)]),
+      ...warningTexts(
+        [...report.warnings, ...outcomes.flatMap((one) => one.warnings)],
+        former[0],
+        written[0],
+      ),
       ...protectionWarnings(view, checked),
       ...written.flatMap(inertWarnings),
     ],
@@ -266,12 +277,6 @@ function inertWarnings({ kind }: KubernetesObject): string[] {
     return [`a ${kind} is stored, but not enforced; limit a stack with \`swarmd quota\``];
   const why = whyInert(kind);
   return why === undefined ? [] : [`the ${kind} is stored without effect: ${why}`];
-}
-
-function textsOf(warnings: readonly StackWarning[]): string[] {
-  return warnings
-    .filter((one) => one.isNotApplicable !== true || one.lacksEffect)
-    .map(({ key, message }) => `${key}: ${message}`);
 }
 
 /** Whether it is a claim whose deletion the keeper must end. */

@@ -77,6 +77,7 @@ import { adoptionWarnings, servicesWithKeys, withKeysAdopted } from './adopted-k
 import { keepMovedData } from '../../planning/volumes/directories.ts';
 import { movedDirectories } from '../../state/directories.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';
+import { restoredSecurityWarnings } from '../../state/pod-security.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;
@@ -185,6 +186,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ...hostnameWarnings(view, [...written.values()]),
       ...(request.restored ? [] : secretWarnings(view, request, [...written.values()], plan.secrets)),
       ...(parts === null || isOfBackup ? [] : undoneWriteWarnings(view, stack, parts)),
+      ...(parts ?? []).flatMap((part) => restoredSecurityWarnings(view, part)),
     ],
   };
   const { failure } = request;

@@ -24,6 +24,7 @@ import type { ObjectPart } from '../../../model/stack/objects.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
+import { lowersStandard } from '../../state/pod-security.ts';
 import type { StateView } from '../../state/view.ts';
 import { BACKUP_ANNOTATION, CLAIM } from '../../../model/kubernetes/claims.ts';
 import { storesClaims } from '../../state/volume-claims.ts';
@@ -49,6 +50,7 @@ export function objectParts(view: StateView, stack: string, isTaken = isDerivedF
         deletedAt: _x,
         isRolledBack: _r,
         counters: _c,
+        dependents: _p,
         ...object
       }) => ({
         name: id,
@@ -132,7 +134,10 @@ export function objectWrite(
   const service = written.get(next.service ?? '');
   const running = view.byName('service', next.service ?? '');
   const counters = service ? countersOf(service) : (next.counters ?? (running && countersOf(running)));
-  const object = { ...rest, ...compact({ templates, counters: next.baseline && counters }) };
+  const object = {
+    ...rest,
+    ...compact({ templates, dependents: before?.dependents, counters: next.baseline && counters }),
+  };
   if (before === undefined) return [{ kind: 'create', table: 'kubernetesObject', object }];
   if (deepEqual({ ...before, documentVersion: 0 }, { ...object, documentVersion: 0 })) return [];
   const kept = before.json === next.json ? { documentVersion: documentVersion(before) } : {};
@@ -223,10 +228,15 @@ function laterObjects(view: StateView, stack: string, parts: readonly ObjectPart
     .filter((one) => isDerivedFrom(one) && !ids.has(one.id) && !WITH_DATA.has(one.kind));
 }
 
-/** A rollback leaves a claim as it is: an earlier policy could end its backups, or delete some. */
+/**
+ * A rollback leaves a claim as it is: an earlier policy could end its backups, or delete some. Nor does it
+ * lower a level of Pod Security.
+ */
 function restoredParts(view: StateView, parts: readonly ObjectPart[]): ObjectPart[] {
   return parts.filter(
-    ({ name }) => view.get('kubernetesObject', name)?.kind !== CLAIM || !storesClaims(view),
+    (part) =>
+      (view.get('kubernetesObject', part.name)?.kind !== CLAIM || !storesClaims(view)) &&
+      !lowersStandard(view, part),
   );
 }
 

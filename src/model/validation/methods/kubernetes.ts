@@ -26,6 +26,11 @@ export const kubernetesShapes = (once: z.ZodType<string | null>) => ({
         .strictObject({ labels: labelChanges, annotations: labelChanges })
         .describe("Changes only these keys, of the workload's pod with that uid. Null removes a key.")
         .optional(),
+      dependent: z
+        .string()
+        .max(64)
+        .describe("Applies `podMetadata` to the object's ReplicaSet, Job or endpoints with this uid.")
+        .optional(),
       foreground: z
         .boolean()
         .describe('A deleted workload stays visible until its pods have stopped.')

@@ -13,7 +13,7 @@ import type { Manifest } from '../objects.ts';
 import type { Claim } from '../storage/claims.ts';
 import type { PodWorkload } from '../workloads/workload.ts';
 import { HOSTNAME_KEY, nodeKey } from './node-selector.ts';
-import { EVERY_NODE } from './placement.ts';
+import { EVERY_NODE, passOverWeight } from './placement.ts';
 import { compact } from '../../../../base/compact.ts';
 
 type Target = Pick<AffinityTerm, 'service' | 'label'>;
@@ -103,7 +103,7 @@ export function readPodAffinities(
         for (const term of affinity?.list('requiredDuringSchedulingIgnoredDuringExecution') ?? [])
           read(workload, term, kind, true);
         for (const weighted of affinity?.list('preferredDuringSchedulingIgnoredDuringExecution') ?? []) {
-          weighted.get('weight')?.notApplicable('all preferences count alike');
+          passOverWeight(weighted, workload.podSpec);
           if (workload.spec.mode.kind === 'global') weighted.notApplicable(EVERY_NODE);
           else read(workload, weighted.required('podAffinityTerm'), kind, false);
         }

@@ -59,7 +59,7 @@ export function readPlacement(
   const preferred = (affinity?.list('preferredDuringSchedulingIgnoredDuringExecution') ?? []).flatMap(
     (term) => {
       if (isGlobal) term.notApplicable(EVERY_NODE);
-      term.get('weight')?.notApplicable('all preferences count alike');
+      else passOverWeight(term, spec);
       return isGlobal ? [] : readNodeTerm(term.required('preference'));
     },
   );
@@ -70,16 +70,29 @@ export function readPlacement(
     ...compact({
       anyOf: anyOf.some(({ length }) => length === 0) ? undefined : anyOf,
       preferredConstraints: nonEmpty(preferred),
-      tolerations: nonEmpty(spec.list('tolerations').flatMap((one) => readToleration(one, isStored))),
+      tolerations: nonEmpty(
+        spec.list('tolerations').flatMap((one) => readToleration(one, isGlobal, isStored)),
+      ),
     }),
   };
 }
 
-function readToleration(field: Field, isStored: boolean): Toleration[] {
+/** Weights matter only where the pod's preferences differ in them. */
+export function passOverWeight(term: Field, podSpec: Field): void {
+  const weights = ['nodeAffinity', 'podAffinity', 'podAntiAffinity']
+    .flatMap(
+      (key) => podSpec.get('affinity', key)?.list('preferredDuringSchedulingIgnoredDuringExecution') ?? [],
+    )
+    .map((one) => one.get('weight')?.text());
+  if (new Set(weights).size > 1) term.get('weight')?.withoutEffect('all preferences count alike');
+}
+
+function readToleration(field: Field, isGlobal: boolean, isStored: boolean): Toleration[] {
   const key = field.get('key')?.text() || undefined;
   if (key !== undefined && isConditionTaint(key)) {
-    if (toleratesOutage(field)) field.accept();
-    else if (key.endsWith('/unschedulable')) field.withoutEffect('a cordoned node gets no new pods');
+    const isCordon = key.endsWith('/unschedulable');
+    if (toleratesOutage(field) || (isCordon && isGlobal)) field.accept();
+    else if (isCordon) field.withoutEffect('a cordoned node gets only the pods of DaemonSets');
     else field.notApplicable("a node's conditions are not taints");
     return [];
   }

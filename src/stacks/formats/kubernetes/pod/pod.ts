@@ -140,7 +140,8 @@ function reportInapplicable({ spec }: PodContext): void {
     return field?.text() === usual || field?.text() === '' ? undefined : field;
   };
   for (const key of ['serviceAccountName', 'serviceAccount']) unless(key, 'default')?.notApplicable(NO_API);
-  unless('automountServiceAccountToken', 'false')?.withoutEffect(NO_API);
+  // This only spells out the default. A pod whose account has a role gets a warning of its own.
+  unless('automountServiceAccountToken', 'false')?.notApplicable(NO_API);
   unless('schedulerName', 'default-scheduler')?.withoutEffect("swarmd's scheduler places all tasks");
   unless('hostUsers', 'true')?.ignore("user namespaces are a setting of the node's engine");
   unless('hostnameOverride', '')?.ignore('use `hostname`');

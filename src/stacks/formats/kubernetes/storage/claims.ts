@@ -214,8 +214,6 @@ function readClaimSpec(spec: Field, isBound: boolean): boolean {
   refuseBlockMode(spec);
   for (const key of ['resources', 'storageClassName', 'selector', 'volumeAttributesClassName']) {
     if (isBound) spec.get(key)?.accept();
-    // Every claim must state a size, so a warning could not be acted on.
-    else if (key === 'resources') spec.get(key)?.notApplicable(PLAIN_VOLUME);
     else spec.get(key)?.withoutEffect(PLAIN_VOLUME);
   }
   const volumeName = spec.get('volumeName');

@@ -39,7 +39,8 @@ export function readJob(
   spec.get('podFailurePolicy')?.ignore('every failure is retried and counts against backoffLimit');
   spec.get('successPolicy')?.ignore('the job completes only when every index has succeeded');
   spec.get('maxFailedIndexes')?.ignore('the other indexes run on, however many have failed');
-  spec.get('podReplacementPolicy')?.notApplicable('a task is replaced once it has stopped');
+  const replacement = spec.get('podReplacementPolicy');
+  if (replacement?.text() !== 'Failed') replacement?.withoutEffect('a pod is replaced once it has stopped');
   const manager = spec.get('managedBy');
   if (manager?.text() !== OWN_CONTROLLER)
     manager?.ignore('no other controller takes the job, so swarmd runs it');

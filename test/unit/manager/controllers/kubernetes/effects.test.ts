@@ -1,6 +1,8 @@
 /** Nothing is stored with neither effect nor warning. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
 import { storedKinds } from '../../../../../src/model/kubernetes/kinds.ts';
 import { object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
 import { deployerOf } from '../../../../support/fixtures/kubernetes-cluster.ts';
@@ -74,6 +76,64 @@ test('Pod Security spares what runs, covers files, and cannot be lowered by a de
     await assert.rejects(cluster.put(namespace(modes), deployerOf('shop')), /may not lower/);
 });
 
+test('a change of the service cannot add a violation of Pod Security', async () => {
+  const cluster = new ReadCluster(LEVEL_0_4);
+  await cluster.put(namespace({ enforce: 'restricted' }));
+  await cluster.put(
+    web(
+      { securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } } },
+      {
+        securityContext: { runAsNonRoot: true, runAsUser: 1000, seccompProfile: { type: 'RuntimeDefault' } },
+      },
+    ),
+  );
+  const update = (change: object): Promise<unknown> => {
+    const { id, meta, spec } = cluster.service('shop_web');
+    const task = { ...spec.task, container: { ...spec.task.container, ...change } };
+    return cluster.as(LOCAL_ADMIN, 'service.update', {
+      ref: id,
+      version: meta.version,
+      spec: { ...spec, task },
+    });
+  };
+  const mount = { target: '/srv', readOnly: true };
+  for (const change of [
+    { privileged: true },
+    { capabilityAdd: ['CAP_CHOWN'] },
+    { capabilityDrop: [] },
+    { user: 'root' },
+    { pid: 'host' },
+    { privileges: {} },
+    { privileges: { noNewPrivileges: true, seccomp: { mode: 'unconfined' } } },
+    { sysctls: { 'net.core.somaxconn': '1' } },
+    { mounts: [{ ...mount, type: 'bind', source: '/srv' }] },
+    {
+      mounts: [
+        { ...mount, type: 'volume', source: 'srv', volume: { driverOptions: { o: 'bind', device: '/srv' } } },
+      ],
+    },
+  ])
+    await assert.rejects(update(change), /violates PodSecurity/, JSON.stringify(change));
+  await update({ image: 'app:2', user: '2000', capabilityAdd: ['CAP_NET_BIND_SERVICE'] });
+});
+
+test("a stack's rollback keeps the level of Pod Security, and names what violates it", async () => {
+  const cluster = new ReadCluster(LEVEL_0_4);
+  await cluster.deployFiles('shop', [namespace({}), web({}, { hostPID: true })]);
+  await cluster.deployFiles('shop', [namespace({ enforce: 'baseline' }), web()]);
+  const { id, meta } = cluster.service('shop_web');
+  await assert.rejects(
+    cluster.as(LOCAL_ADMIN, 'service.rollback', { ref: id, version: meta.version }),
+    /hostPID/,
+  );
+  const rollback = { stack: 'shop', definition: null, revision: 1, prune: false, digest: null };
+  assert.match(
+    JSON.stringify(await cluster.as(LOCAL_ADMIN, 'stack.apply', rollback)),
+    /Namespace shop stays.*earlier Deployment web violates/,
+  );
+  await assert.rejects(cluster.put(web({}, { hostIPC: true })), /violates/);
+});
+
 test("pods of any stack get their account's imagePullSecrets, and none is replaced for that", async () => {
   const cluster = new ReadCluster();
   await cluster.put(namespace({}));
@@ -100,6 +160,32 @@ test("pods of any stack get their account's imagePullSecrets, and none is replac
   assert.deepEqual(at((await cluster.list('Pod')).at(-1), 'spec.imagePullSecrets'), imagePullSecrets);
 });
 
+const SIZED = { storageClassName: 'fast', resources: { requests: { storage: '1Gi' } } };
+const replacing = (podReplacementPolicy: string) =>
+  workload('Job', 'once', { podReplacementPolicy }, podSpec({}, { restartPolicy: 'Never' }));
+
+function preferring(...weights: number[]): object {
+  const terms = weights.map((weight, index) => ({
+    weight,
+    preference: { matchExpressions: [{ key: `k${index}`, operator: 'Exists' }] },
+  }));
+  return web({}, { affinity: { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: terms } } });
+}
+
+test('a value that holds gives no warning, and a scaling repeats none', async () => {
+  const cluster = new ReadCluster(LEVEL_0_4);
+  const db = (replicas: number) =>
+    workload(
+      'StatefulSet',
+      'db',
+      { replicas, volumeClaimTemplates: [{ metadata: { name: 'data' }, spec: SIZED }] },
+      podSpec({ volumeMounts: [{ name: 'data', mountPath: '/data' }] }),
+    );
+  assert.match((await cluster.put(db(1))).warnings.join(), /resources, storageClassName: /);
+  for (const one of [db(2), preferring(1, 1), replacing('Failed')])
+    assert.deepEqual((await cluster.put(one)).warnings, []);
+});
+
 test('a kind, field, label or annotation without effect is warned of', async () => {
   const cluster = new ReadCluster();
   await cluster.put(workload('DaemonSet', 'agent'));
@@ -124,7 +210,10 @@ test('a kind, field, label or annotation without effect is warned of', async () 
     }),
     web({}, { schedulerName: 'other' }),
     web({}, { readinessGates: [{ conditionType: 'a' }] }),
-    web({ resources: { limits: { 'ephemeral-storage': '1Gi' } } }),
+    web({ resources: { limits: { 'ephemeral-storage': '1Gi' }, requests: { 'ephemeral-storage': '1Gi' } } }),
+    preferring(1, 50, 100),
+    replacing('TerminatingOrFailed'),
+    object('PersistentVolumeClaim', 'a', { spec: SIZED }),
   ])
     assert.equal(
       (await cluster.put(one, undefined, { dryRun: true })).warnings.length,
