@@ -96,7 +96,11 @@ function stateOf(task: Task, { state, run }: MemberStatus, hasInit: boolean): Me
   if (state === 'running') return { running: { startedAt: utcText(own.startedAt) } };
   if (state === 'backoff')
     return { waiting: { reason: 'CrashLoopBackOff', message: 'back-off restarting failed container' } };
-  return { waiting: creationProblem(task) ?? { reason: hasInit ? 'PodInitializing' : 'ContainerCreating' } };
+  const [problem, reason] = [creationProblem(task), hasInit ? 'PodInitializing' : 'ContainerCreating'];
+  // As in Kubernetes, a node that tries again to set up a network or a volume is still creating the pod.
+  const isRetried =
+    problem?.reason === 'CreateContainerError' && findCondition(task, 'Blocked')?.reason === 'Retrying';
+  return { waiting: isRetried ? { ...problem, reason } : (problem ?? { reason }) };
 }
 
 /** A node reports the end of a start hook, but that of a startup probe only by the container's readiness. */

@@ -19,6 +19,8 @@ function clusterAddress(spec: Members, service: Service | undefined): string | u
 
 /** A load balancer that has its own port on the nodes needs no node port. */
 function withNodePorts(ports: readonly unknown[], type: string, service: Service | undefined): unknown[] {
+  // After a change of the type, the leader releases the ports in a later log entry.
+  if (type !== 'NodePort' && type !== 'LoadBalancer') return [...ports];
   const allocated = Map.groupBy(
     (service?.endpoint.ports ?? []).filter(
       (one) => one.hostIps === undefined && (type === 'NodePort' || one.publishedPort !== one.targetPort),

@@ -155,6 +155,8 @@ test("the response to a Service's creation has its address and its node port", a
   await cluster.run(2);
   assert.match(JSON.stringify((await response).spec), /"nodePort":\d+/);
   assert.match(textAt(await response, 'spec', 'clusterIP'), /^10\./);
+  await cluster.put(service());
+  assert.doesNotMatch(JSON.stringify((await cluster.get('Service', 'web')).spec), /nodePort/);
 });
 
 test('a return to an earlier template keeps its ReplicaSet, once all managers are upgraded', async () => {

@@ -79,6 +79,16 @@ test('a container that is only created is not running, and has started only afte
   assert.deepEqual(await pod.status('phase', 'ready', 'started'), ['Running', false, false]);
 });
 
+test('a pod whose network is not ready yet is still initializing, and says why', async () => {
+  const pod = await aPod();
+  const message = 'the tasks of a removed network are still stopping';
+  const status = { ...pod.first.status, state: 'preparing' as const, error: message };
+  pod.cluster.log.apply([
+    { kind: 'update', table: 'task', object: { ...pod.first, status }, expect: pod.first.meta.version },
+  ]);
+  assert.deepEqual(await pod.status('state.waiting'), [{ reason: 'PodInitializing', message }]);
+});
+
 test('a new image and a toleration keep the task, and show once the node has reported the image', async () => {
   const pod = await aPod();
   await pod.report({ members: [MAIN] });
