@@ -184,3 +184,10 @@ describe('the documentation checks', () => {
     it(`find ${name}`, () => assert.equal(check({ path: 'README.md', text }).length, 1));
   }
 });
+
+it('no page has the markers of a merge conflict', () => {
+  assert.deepEqual(
+    problems(({ text }) => captures(text, /^([<>]{7} .*)/gm)),
+    [],
+  );
+});
