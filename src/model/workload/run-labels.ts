@@ -12,6 +12,8 @@ export const MESSAGE_PATH_LABEL = 'swarmd.termination-log';
 export const DEFAULT_MESSAGE_PATH = '/dev/termination-log';
 /** After a failure without a message, the end of its log is the message. */
 export const MESSAGE_FROM_LOG_LABEL = 'swarmd.termination-fallback';
+/** On a pod's main container: it has `dnsPolicy: None`. */
+export const OWN_DNS_LABEL = 'swarmd.own-dns';
 /** Only in the spec of a task whose image has changed in place: the image with which the container began. */
 export const FIRST_IMAGE_LABEL = 'swarmd.first-image';
 
@@ -20,6 +22,7 @@ export const RUN_LABELS: readonly string[] = [
   STDIN_ONCE_LABEL,
   MESSAGE_PATH_LABEL,
   MESSAGE_FROM_LOG_LABEL,
+  OWN_DNS_LABEL,
   FIRST_IMAGE_LABEL,
 ];
 

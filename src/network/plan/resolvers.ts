@@ -19,6 +19,7 @@ import { VXLAN_OVERHEAD_BYTES, WIREGUARD_OVERHEAD_BYTES } from './types.ts';
 import { NAMESPACE_LABEL } from '../../model/network/reach.ts';
 import { canonicalName, serviceNames } from '../../model/network/name-claims.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
+import { OWN_DNS_LABEL } from '../../model/workload/run-labels.ts';
 
 type Networks = ReadonlyMap<string, AssignedNetwork>;
 
@@ -194,12 +195,12 @@ function withNdots(options: readonly string[]): readonly string[] {
 }
 
 /**
- * Whether it is a pod with name servers of its own in place of the cluster's, as with `dnsPolicy: None`. A pod
+ * Whether it is a pod with name servers of its own in place of the cluster's, by `dnsPolicy: None`. A pod
  * that searches the cluster's domain names the server of the cluster for which it was written.
  */
 function bypassesCluster({ spec: { container } }: Task, { nameservers, search }: ResolverConfig): boolean {
   const searchesCluster = search.some((domain) => `.${canonicalName(domain)}`.endsWith('.cluster.local'));
-  return NAMESPACE_LABEL in container.labels && nameservers.length > 0 && !searchesCluster;
+  return OWN_DNS_LABEL in container.labels && nameservers.length > 0 && !searchesCluster;
 }
 
 /** `networking` with the task's resolver settings: the service's, else the engine's, else the host's. */

@@ -192,13 +192,14 @@ test("a resolv.conf that does not name the engine's resolver is not edited", () 
     assert.equal(editEngineResolvConf(text, ['10.0.1.1'], 5), text);
 });
 
-test("a pod with its own name servers asks only those, unless it searches the cluster's domain", () => {
+test("a pod with dnsPolicy None asks only its own servers, unless it searches the cluster's domain", () => {
   const serversOf = (search: string, labels: Record<string, string>): readonly string[] => {
     const task = taskOn([open], { nameservers: ['192.0.2.53'], search: [search], options: ['ndots:2'] });
     const spec = { ...task.spec, container: { ...task.spec.container, labels } };
     return parseResolvConf(configured({ ...task, spec }).resolvConf ?? '').nameservers;
   };
-  const pod = { 'swarmd.namespace': 'shop' };
+  const pod = { 'swarmd.namespace': 'shop', 'swarmd.own-dns': 'true' };
+  assert.deepEqual(serversOf('example.com', { 'swarmd.namespace': 'shop' }), ['127.0.0.11']);
   assert.deepEqual(serversOf('example.com', pod), ['192.0.2.53']);
   assert.deepEqual(serversOf('svc.cluster.local', pod), ['127.0.0.11']);
   assert.deepEqual(serversOf('example.com', {}), ['127.0.0.11']);

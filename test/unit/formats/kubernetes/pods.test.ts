@@ -281,3 +281,10 @@ test("the node checks runAsNonRoot where the image has the user, and a probe's g
   for (const securityContext of [{ runAsUser: 7 }, { runAsNonRoot: false }])
     assert.equal(taskOf({ securityContext }, pod).container.nonRoot, undefined);
 });
+
+test('only dnsPolicy None makes the added name servers the only ones', () => {
+  const isOwn = (dnsPolicy: string): boolean =>
+    'swarmd.own-dns' in
+    taskOf({}, { dnsPolicy, dnsConfig: { nameservers: ['192.0.2.53'] } }).container.labels;
+  assert.deepEqual(['None', 'Default', 'ClusterFirst'].map(isOwn), [true, false, false]);
+});

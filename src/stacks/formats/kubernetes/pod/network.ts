@@ -4,6 +4,7 @@ import type { NetworkId } from '../../../../model/ids.ts';
 import { canonicalHostIp } from '../../../../model/network/port-addresses.ts';
 import type {
   ContainerSpec,
+  Labels,
   NetworkAttachmentConfig,
   PortConfig,
   PortProtocol,
@@ -13,6 +14,8 @@ import type { ContainerPort } from '../objects.ts';
 import type { PodContext } from './context.ts';
 import { template } from './text.ts';
 import { compact } from '../../../../base/compact.ts';
+import { OWN_DNS_LABEL } from '../../../../model/workload/run-labels.ts';
+import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 
 export function isOnHostNetwork(spec: Field): boolean {
   return spec.get('hostNetwork')?.boolean() ?? false;
@@ -86,6 +89,12 @@ export function readNames(pod: PodContext): Pick<ContainerSpec, 'hostname' | 'do
     hosts: hosts.length === 0 ? undefined : hosts,
     dns: readResolver(pod),
   });
+}
+
+/** `Default` with added name servers gives the same `dns` as `None`, so only this tells them apart. */
+export function resolverLabels({ spec, stack }: PodContext): Labels {
+  const isOwn = spec.get('dnsPolicy')?.text() === 'None' && (stack.cluster?.level ?? LEVEL_0_4) >= LEVEL_0_4;
+  return isOwn ? { [OWN_DNS_LABEL]: 'true' } : {};
 }
 
 function readResolver({ spec, manifest }: PodContext): ContainerSpec['dns'] {

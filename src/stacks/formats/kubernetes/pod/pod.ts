@@ -10,7 +10,7 @@ import { type ContainerPort, NAMESPACE_LABEL } from '../objects.ts';
 import type { Claim } from '../storage/claims.ts';
 import { readContainer, type Shared } from './container.ts';
 import type { PodContext } from './context.ts';
-import { attachmentsOf, readHostPorts, readNames, readPorts } from './network.ts';
+import { attachmentsOf, readHostPorts, readNames, readPorts, resolverLabels } from './network.ts';
 import {
   type Amounts,
   combine,
@@ -72,7 +72,12 @@ export function readPod(pod: PodContext, mayExit: boolean): Pod {
     ...defaultTaskSpec,
     container: {
       ...main.container,
-      labels: { ...pod.labels, ...main.container.labels, [NAMESPACE_LABEL]: pod.manifest.namespace },
+      labels: {
+        ...pod.labels,
+        ...main.container.labels,
+        ...resolverLabels(pod),
+        [NAMESPACE_LABEL]: pod.manifest.namespace,
+      },
       ...readNames(pod),
       ...compact({ sysctls: security.sysctls }),
     },
