@@ -1,7 +1,7 @@
 /** Loads the rules of `plan/own-address.ts` into tasks. They end with the task's network namespace. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
-import { NAMESPACE_LABEL } from '../model/network/reach.ts';
+import { isKubernetesPod } from '../model/network/reach.ts';
 import type { Task } from '../model/objects.ts';
 import { NetworkNamespace } from '../system/network-namespace.ts';
 import type { StartedTask } from '../worker/types.ts';
@@ -58,7 +58,7 @@ export class OwnAddresses {
       );
       if (exitCode !== 0) throw new SwarmdError('RUNTIME', stderr);
       this.#loaded.set(task, pid);
-      if (NAMESPACE_LABEL in task.spec.container.labels) namespace.run(loosenReversePathFilter);
+      if (isKubernetesPod(task.spec)) namespace.run(loosenReversePathFilter);
     } catch (error) {
       if (systemErrorCode(error) !== 'ENOENT')
         this.#deps.logger.warn('a task with published ports or routes must listen on all its addresses', {

@@ -3,11 +3,11 @@ import type { NodeDescription } from '../objects.ts';
 import type { TaskSpec } from '../spec.ts';
 import { usesNodeKernel } from './engine-runtimes.ts';
 import { isNamesOnly } from './names-only.ts';
-import { NAMESPACE_LABEL } from './reach.ts';
+import { isKubernetesPod } from './reach.ts';
 
 /** A pod of Kubernetes: a pause container holds its network namespace, and its stack's network has the default route. */
 export function isLinkable({ pod, container, runtime, engineRuntime, networks }: TaskSpec): boolean {
-  const isPod = pod !== undefined && NAMESPACE_LABEL in container.labels;
+  const isPod = pod !== undefined && isKubernetesPod({ container });
   return isPod && runtime === 'docker' && usesNodeKernel(engineRuntime) && networks.length > 0;
 }
 

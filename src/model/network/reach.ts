@@ -4,6 +4,11 @@ import { matchesPattern } from '../access/caller.ts';
 /** The container label by which selector services and names keep to their namespace. */
 export const NAMESPACE_LABEL = 'swarmd.namespace';
 
+/** Whether the spec was translated from a pod of Kubernetes. */
+export function isKubernetesPod(spec: { readonly container: { readonly labels: object } }): boolean {
+  return NAMESPACE_LABEL in spec.container.labels;
+}
+
 /** What a network of pods has besides other networks. */
 export interface Reach {
   readonly stack: string;

@@ -1,12 +1,12 @@
 /** The nodes on which a global service keeps the task that it has, but starts no new one. */
-import { NAMESPACE_LABEL } from '../network/reach.ts';
+import { isKubernetesPod } from '../network/reach.ts';
 import type { ClusterNode, Service } from '../objects.ts';
 import { releasedTemplate } from '../status/dependency-status.ts';
 import { barringTaint, matchesExclusive, type Taint } from './taints.ts';
 
 /** Whether it is a DaemonSet, whose pods tolerate a cordon as in Kubernetes. */
 export function startsOnPausedNodes({ spec }: Service): boolean {
-  return spec.mode.kind === 'global' && NAMESPACE_LABEL in spec.task.container.labels;
+  return spec.mode.kind === 'global' && isKubernetesPod(spec.task);
 }
 
 /**

@@ -20,7 +20,7 @@ import { withVolumeSettings } from '../../model/workload/volumes.ts';
 import type { PodPlace, PodShape, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
 import { DEFAULT_MESSAGE_PATH, MESSAGE_PATH_LABEL } from '../../model/workload/run-labels.ts';
-import { NAMESPACE_LABEL } from '../../model/network/reach.ts';
+import { isKubernetesPod } from '../../model/network/reach.ts';
 
 /** No registry has this name; the runtime makes the image. */
 export const PAUSE_IMAGE = 'swarmd.invalid/pause:1';
@@ -116,7 +116,7 @@ export function splitPod(task: Task): readonly PodMember[] {
       },
     },
     pod:
-      shape.hasPause && pod.name !== PAUSE && NAMESPACE_LABEL in main.labels
+      shape.hasPause && pod.name !== PAUSE && isKubernetesPod(task.spec)
         ? { ...pod, messagePath: container.labels[MESSAGE_PATH_LABEL] ?? DEFAULT_MESSAGE_PATH }
         : pod,
   });

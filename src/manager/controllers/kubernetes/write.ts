@@ -11,7 +11,7 @@ import {
   type KubernetesObject,
   objectId,
 } from '../../../model/kubernetes/objects.ts';
-import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
+import { isKubernetesPod } from '../../../model/network/reach.ts';
 import type { Service } from '../../../model/objects.ts';
 import { STORED } from '../../../stacks/formats/kubernetes/derive.ts';
 import { whyInert } from '../../../stacks/formats/kubernetes/kinds.ts';
@@ -194,8 +194,7 @@ function requireReach(caller: Caller, stack: string, { kind, namespace }: Object
 /** A revision has one format, and a network of pods is open to other stacks. */
 function requireKubernetesStack(view: StateView, stack: string): void {
   if (stack === '' || view.derived(kubernetesIndex).has(stack)) return;
-  const isOther = ({ spec }: Service): boolean =>
-    spec.selector === undefined && !(NAMESPACE_LABEL in spec.task.container.labels);
+  const isOther = ({ spec }: Service): boolean => spec.selector === undefined && !isKubernetesPod(spec.task);
   if (deployedServices(objectsOf(view, stack)).some(isOther))
     throw new SwarmdError(
       'PERMISSION_DENIED',

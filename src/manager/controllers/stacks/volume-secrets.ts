@@ -3,7 +3,7 @@
  * Invariants: a workload gets no other value than its data has known without a warning. No message quotes a value.
  */
 import type { KubernetesObject } from '../../../model/kubernetes/objects.ts';
-import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
+import { NAMESPACE_LABEL, isKubernetesPod } from '../../../model/network/reach.ts';
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { volumeName, writtenSources } from '../../../model/placement/local-volumes.ts';
 import { containersOf } from '../../../model/pod.ts';
@@ -47,7 +47,7 @@ export function storageOf({ task }: ServiceSpec): Set<string> {
 /** One that waits for an object has not had its secrets yet. */
 function isStateful(spec: ServiceSpec): boolean {
   const { container, waitsFor } = spec.task;
-  return NAMESPACE_LABEL in container.labels && waitsFor === undefined && storageOf(spec).size > 0;
+  return isKubernetesPod({ container }) && waitsFor === undefined && storageOf(spec).size > 0;
 }
 
 /** Its secrets by the variable or file in which it gets them, which outlasts the name of their Secret. */

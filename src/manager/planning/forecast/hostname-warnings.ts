@@ -3,7 +3,7 @@
  * is protected from that only for the names that its networks had when it was created (`hiddenNames`).
  */
 import { canonicalName } from '../../../model/network/name-claims.ts';
-import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
+import { isKubernetesPod } from '../../../model/network/reach.ts';
 import { isLinkable } from '../../../model/network/pod-link.ts';
 import type { Service } from '../../../model/objects.ts';
 import { isTemplate } from '../../../model/task-template.ts';
@@ -53,7 +53,7 @@ export function hostnameWarnings(view: StateView, services: readonly Service[]):
   return services.flatMap((next) => {
     const hostname = ingressHostname(next);
     // Kubernetes does not resolve a pod's bare host name either.
-    if (hostname === '' || NAMESPACE_LABEL in next.spec.task.container.labels) return [];
+    if (hostname === '' || isKubernetesPod(next.spec.task)) return [];
     const before = view.get('service', next.id);
     const known = hostname === ingressHostname(before) ? networksOf(before) : new Set<string>();
     const networks = networksOf(next).difference(known);

@@ -6,7 +6,7 @@
  *    ready come back together.
  */
 import type { Service } from '../../../model/objects.ts';
-import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
+import { isKubernetesPod } from '../../../model/network/reach.ts';
 import { isStoppedService } from '../../../model/stack/stopped.ts';
 import type { StateView } from '../../state/view.ts';
 import { isAvailable, mayBeRunning } from './slots.ts';
@@ -44,7 +44,7 @@ function highestRunning(view: StateView, service: Service): number {
  */
 export function scaleDownBlocker(view: StateView, service: Service): number | undefined {
   const { spec } = service;
-  const isOrderedSet = spec.identity?.start === 'ordered' && NAMESPACE_LABEL in spec.task.container.labels;
+  const isOrderedSet = spec.identity?.start === 'ordered' && isKubernetesPod(spec.task);
   if (!isOrderedSet || spec.mode.kind !== 'replicated' || isStoppedService(spec)) return undefined;
   const highest = highestRunning(view, service);
   if (highest <= spec.mode.replicas) return undefined;
