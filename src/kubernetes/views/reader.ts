@@ -19,7 +19,7 @@ import { CallerScope } from '../../manager/access/caller-scope.ts';
 import type { IdentityVerifier } from '../../manager/access/identity-verifier.ts';
 import type { StoreStateMachine } from '../../manager/state/state-machine.ts';
 import { ViewCache } from './cache.ts';
-import type { Catalog } from './catalog.ts';
+import type { Catalog, Entry } from './catalog.ts';
 import { type FoundPod, foundPod } from './pods.ts';
 import { Selection } from './selection.ts';
 
@@ -27,6 +27,7 @@ export const BOOKMARK_MS = 30_000;
 /** The open watches of one caller. Helm opens one for each kind and namespace of a release. */
 export const KUBERNETES_WATCHES_MAX = 1_000;
 const LISTS_MAX = 1_000;
+const PAGED_LISTS_MAX = 8;
 
 /** What the reader needs of a manager. */
 export interface Replica {
@@ -53,6 +54,8 @@ export interface ReaderDependencies {
 /** A cache, which ends when a snapshot replaces the state. */
 interface Session {
   readonly cache: ViewCache;
+  /** The latest lists that have further pages, so that each is sorted and selected once. */
+  readonly paged: Map<string, readonly Entry[]>;
   readonly ended: AbortSignal;
 }
 
@@ -74,6 +77,10 @@ function listKey({ query, caller }: Selection, version: number): string {
   const { kind, namespace, labelSelector, fieldSelector } = query;
   const client = [caller.identityId, caller.name, caller.from];
   return [...client, kind, namespace, labelSelector, fieldSelector, version].join('\n');
+}
+
+function dropOldest(kept: Set<string> | Map<string, unknown>, sizeMax: number): void {
+  for (const key of kept.keys().take(Math.max(0, kept.size - sizeMax))) kept.delete(key);
 }
 
 /** Counts something that a caller has open, until the result is disposed. Throws RESOURCE_EXHAUSTED above `limit`. */
@@ -106,20 +113,23 @@ export class Reader {
 
   async list(query: ObjectQuery, signal: AbortSignal, caller: Caller): Promise<ObjectList> {
     const selection = new Selection(query, caller);
-    const { replica, catalog } = await this.#begin(selection, signal);
+    const { replica, catalog, paged } = await this.#begin(selection, signal);
     const { store } = replica.stateMachine;
     const { offset = 0, limit = Infinity } = query.page ?? {};
     const version = query.page?.version ?? store.index;
     if (version < catalog.floor || version > store.index)
       throw expired(`this manager does not have the list of resource version ${version}`);
-    const selected = [...catalog.select(query.namespace, query.name, version)].flatMap(
-      (all) => selection.pick(all) ?? [],
-    );
+    const key = JSON.stringify([listKey(selection, version), query.name, caller.stacks]);
+    const selected =
+      paged.get(key) ??
+      [...catalog.select(query.namespace, query.name, version)].flatMap((all) => selection.pick(all) ?? []);
     const entries = selected.slice(offset, offset + limit);
     const remaining = Math.max(0, selected.length - offset - limit);
+    paged.delete(key);
+    if (remaining > 0) paged.set(key, selected);
+    dropOldest(paged, PAGED_LISTS_MAX);
     if (query.name === undefined) this.#lists.add(listKey(selection, version));
-    for (const key of this.#lists.values().take(Math.max(0, this.#lists.size - LISTS_MAX)))
-      this.#lists.delete(key);
+    dropOldest(this.#lists, LISTS_MAX);
     const owner = query.name === undefined ? undefined : entries[0]?.owner;
     const given = owner?.kind === query.kind && { given: documentOf(owner) };
     const items = entries.map(selection.shower(store));
@@ -264,7 +274,7 @@ export class Reader {
         this.#sessions.delete(replica);
         ended.abort(expired('this manager has reloaded its state'));
       });
-      return { cache, ended: ended.signal };
+      return { cache, paged: new Map(), ended: ended.signal };
     });
   }
 }
