@@ -229,3 +229,8 @@ export function isScaledBy(
   const target = membersAt(documentOf(autoscaler), 'spec', 'scaleTargetRef');
   return target['kind'] === kind && target['name'] === name;
 }
+
+/** Whether the object is as `stack deploy` left it. */
+export function isAsDeployed({ fromFiles }: KubernetesObject): boolean {
+  return fromFiles !== undefined && fromFiles.json === undefined;
+}

@@ -7,10 +7,11 @@
  */
 import type { Service } from '../../../model/objects.ts';
 import { isKubernetesPod } from '../../../model/network/reach.ts';
-import { isStoppedService } from '../../../model/stack/stopped.ts';
 import type { StateView } from '../../state/view.ts';
 import { isAvailable, mayBeRunning } from './slots.ts';
 import { awaitsNode, isActive } from '../../../model/task-state.ts';
+import { isAsDeployed } from '../../../model/kubernetes/objects.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 
 /** The highest slot whose first task may start: the lowest one without a ready task. */
 export function slotInTurn(view: StateView, service: Service): number {
@@ -37,6 +38,13 @@ function highestRunning(view: StateView, service: Service): number {
   return highest;
 }
 
+/** Whether the count of 0 comes from Kubernetes' API. Any other command that scales to 0 means to stop. */
+function isZeroedByApi(view: StateView, { spec }: Service): boolean {
+  const owner = view.derived(kubernetesIndex).ownerOf(spec.name);
+  // After a change of the service, the object has the old count until it follows, and then `writtenAs`.
+  return owner?.counters?.replicas === 0 && owner.writtenAs === undefined && !isAsDeployed(owner);
+}
+
 /**
  * The unready slot for which a StatefulSet's scaling down waits, so that a quorum does not lose a second
  * member. As in Kubernetes, every slot that stays must be ready, and an unready slot goes only if all lower
@@ -45,7 +53,8 @@ function highestRunning(view: StateView, service: Service): number {
 export function scaleDownBlocker(view: StateView, service: Service): number | undefined {
   const { spec } = service;
   const isOrderedSet = spec.identity?.start === 'ordered' && isKubernetesPod(spec.task);
-  if (!isOrderedSet || spec.mode.kind !== 'replicated' || isStoppedService(spec)) return undefined;
+  if (!isOrderedSet || spec.mode.kind !== 'replicated') return undefined;
+  if (spec.mode.replicas === 0 && !isZeroedByApi(view, service)) return undefined;
   const highest = highestRunning(view, service);
   if (highest <= spec.mode.replicas) return undefined;
   const ready = readySlots(view, service);
