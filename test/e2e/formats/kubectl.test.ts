@@ -159,6 +159,9 @@ test("a new image keeps a bare Pod's emptyDir, and the end of the log can be its
     run('kubectl', 'wait', 'pod/bare', `--for=jsonpath=${goal}`, '--timeout=50s');
   await until('{.status.phase}=Running');
   await run('kubectl', 'exec', 'bare', '--', 'touch', '/data/kept');
+  const flood = `f=/dev/termination-log; for round in 1 2; do yes | head -c 3000000 >>$f
+    for i in $(seq 100); do [ $(wc -c <$f) -le 1048576 ] && echo small && break; sleep 0.2; done; sleep 1; done; : >$f`;
+  assert.equal(await run('kubectl', 'exec', 'bare', '--', 'sh', '-c', flood), 'small\nsmall\n');
   await run('kubectl', 'set', 'image', 'pod/bare', `*=docker.io/${BUSYBOX_IMAGE}`);
   await until('{.status.observedGeneration}=2');
   assert.equal(await run('kubectl', 'exec', 'bare', '--', 'ls', '/data'), 'kept\n');

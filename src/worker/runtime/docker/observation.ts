@@ -108,6 +108,7 @@ export class ContainerObservation {
   ): Promise<RuntimeTaskState> {
     const info = this.#parts.revived.shown(taskId, found);
     this.#parts.fence.observe(taskId, info);
+    this.#parts.terminationLogs.observe(taskId, info);
     this.#parts.pauses.observe(taskId, info.State.Paused);
     if (awaitsClient(info)) this.#parts.gates.add(taskId);
     const note = this.#parts.notes.text(taskId, info);

@@ -462,6 +462,7 @@ export class DockerRuntime implements Runtime {
     this.#liveness.close();
     this.#earlyChecks.close();
     this.#channels.close();
+    this.#terminationLogs.close();
     this.#storage.groups.forget();
     await Promise.all([this.#volumes.close(), this.#engine.close()]);
   }

@@ -3,7 +3,6 @@
  * The file is mounted from the data directory, because a container's own /dev goes with its last process.
  * Where the engine cannot mount it, the container runs without it.
  */
-import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type Dockerode from 'dockerode';
 import { timeLimit } from '../../../base/abort.ts';
@@ -22,6 +21,7 @@ import type { DockerEngine } from './engine.ts';
 import { containerLogs } from './log-request.ts';
 import { targetOf } from './mounts.ts';
 import { NodeFiles } from './node-files.ts';
+import { FileTrimmer, readEnd } from './file-trimmer.ts';
 
 type Info = Dockerode.ContainerInspectInfo;
 
@@ -41,18 +41,13 @@ function isCovered({ Binds = [], Mounts = [] }: Dockerode.HostConfig, path: stri
   });
 }
 
-async function readEnd(path: string, bytesMax: number): Promise<string> {
-  await using file = await open(path);
-  const position = Math.max(0, (await file.stat()).size - bytesMax);
-  const { buffer, bytesRead } = await file.read(Buffer.alloc(bytesMax), 0, bytesMax, position);
-  return buffer.toString('utf8', 0, bytesRead);
-}
-
 export class TerminationLogs extends NodeFiles {
   readonly #engine: DockerEngine;
   readonly #clock: Clock;
   /** By task, the message of its last container that has exited. */
   readonly #read = new Map<string, { readonly containerId: string; readonly message: string }>();
+  #trimmer: FileTrimmer | undefined;
+  #isClosed = false;
 
   constructor(engine: DockerEngine, clock: Clock, dataDir: string | undefined) {
     super(engine, dataDir, DIRECTORY);
@@ -71,6 +66,17 @@ export class TerminationLogs extends NodeFiles {
   async beforeStart(taskId: TaskId, info: Info): Promise<void> {
     if (info.State.Status === 'created' && this.#fileOf(taskId, info) !== null)
       await this.write(taskId, '', 0o666);
+  }
+
+  /** From the first container that has a file, keeps them all from filling the data directory. */
+  observe(taskId: TaskId, info: Info): void {
+    const file = this.#trimmer !== undefined || this.#isClosed ? null : this.#fileOf(taskId, info);
+    if (file !== null) this.#trimmer = new FileTrimmer(dirname(file), this.#clock);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#trimmer?.close();
   }
 
   /** The message of a container that has exited; empty if it has none, or none can be read. */
