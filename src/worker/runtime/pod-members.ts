@@ -13,6 +13,8 @@ export interface Containers extends Runtime {
   release?(holder: TaskId, members: readonly TaskId[]): Promise<void>;
   /** Replaces a container that has exited by one that has not started, with the same settings and volumes. */
   renew?(taskId: TaskId, history: RunHistory, signal: AbortSignal): Promise<void>;
+  /** Once that container has exited, its state has `isOutdated`, also for a later daemon. */
+  markOutdated?(taskId: TaskId, containerId: string): void;
   stop(taskId: TaskId, signal: AbortSignal, graceOf?: GraceOf, isFailure?: boolean): Promise<void>;
   /** `run` selects a container by the restarts before it. */
   logs(request: LogRequest & { readonly run?: number }, signal: AbortSignal): AsyncIterable<LogBatch>;

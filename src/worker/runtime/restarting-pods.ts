@@ -96,8 +96,7 @@ export class RestartingPods {
   successorOf(shape: PodShape, name: string, found: RuntimeTaskState): RunHistory | null {
     if (found.phase === 'created')
       return { ...(found.history ?? FIRST_RUN), replaces: found.container.containerId };
-    const state = this.#withReasons(shape, new Map([[name, found]])).get(name);
-    return isRestarting(shape, name, state) ? { ...nextHistory(found), streak: 0 } : null;
+    return isRestarting(shape, name, found) ? { ...nextHistory(found), streak: 0 } : null;
   }
 
   /** Whether the pod's state shows why a container did not start: a failed run, or a loss that the pod outlasts. */
@@ -147,15 +146,20 @@ export class RestartingPods {
 
   async interrupt(shape: PodShape, run: Interruption, signal: AbortSignal, graceOf: GraceOf): Promise<void> {
     const id = memberId(shape, run.name);
-    const isRunning = async (): Promise<boolean> => {
+    const runningId = async (): Promise<string | null> => {
       const state = await this.#containers.inspect(id, signal);
-      return state?.phase === 'running' && restartsOf(state) === run.restarts;
+      return state?.phase === 'running' && restartsOf(state) === run.restarts
+        ? state.container.containerId
+        : null;
     };
-    if (this.#stopping.has(shape.taskId) || !(await isRunning())) return;
+    const containerId = this.#stopping.has(shape.taskId) ? null : await runningId();
+    if (containerId === null) return;
+    if (run.isOutdated) this.#containers.markOutdated?.(id, containerId);
     this.#interrupted.getOrInsert(shape.taskId, new Map()).set(run.name, run);
     const leftMs = await graceOf(run.name);
     // It may have exited and restarted during its hook.
-    if (await isRunning()) await this.#containers.stop(id, signal, () => Promise.resolve(leftMs), true);
+    if ((await runningId()) !== null)
+      await this.#containers.stop(id, signal, () => Promise.resolve(leftMs), true);
   }
 
   /** The log of the current or the previous run. A follower also gets those of the runs that come. */
@@ -212,10 +216,10 @@ export class RestartingPods {
 
   #withReasons({ taskId }: PodShape, states: MemberStates): MemberStates {
     const result = new Map(states);
-    for (const { name, restarts, reason, isOutdated } of this.#interrupted.get(taskId)?.values() ?? []) {
+    for (const { name, restarts, reason } of this.#interrupted.get(taskId)?.values() ?? []) {
       const state = states.get(name);
       if (state?.phase === 'exited' && restartsOf(state) === restarts)
-        result.set(name, { ...state, error: reason, ...(isOutdated && { isOutdated }) });
+        result.set(name, { ...state, error: reason });
       else if (state !== undefined && restartsOf(state) === restarts + 1)
         result.set(name, { ...state, previousError: reason });
     }

@@ -72,7 +72,13 @@ export class ImageChanges {
     }
     if (seen.needs === 'stop' || seen.needs === 'create') return seen;
     const { isPulled, problem } = this.#changeOf(task);
-    if (!isPulled) return problem === '' ? seen : { ...seen, reason: `${IMAGE_CHANGE_FAILED}: ${problem}` };
+    const isStopped = outdated.some(({ state }) => state === 'backoff');
+    if (!isPulled) {
+      if (problem !== '') return { ...seen, reason: `${IMAGE_CHANGE_FAILED}: ${problem}` };
+      // An earlier daemon has stopped it. A program that is to run once must not begin again meanwhile.
+      const { needs: _start, isRestartDue: _due, ...waiting } = seen;
+      return isStopped && task.spec.pod?.restart === 'never' ? waiting : seen;
+    }
     for (const { name, restarts } of outdated.filter(({ state }) => state === 'running'))
       this.#interruptions.begin(runtime, taskId, {
         name,
@@ -81,9 +87,7 @@ export class ImageChanges {
         isOutdated: true,
       });
     // A container that has not run yet is created again when its turn comes.
-    return outdated.some(({ state }) => state === 'backoff')
-      ? { ...seen, needs: 'start', isRestartDue: true }
-      : seen;
+    return isStopped ? { ...seen, needs: 'start', isRestartDue: true } : seen;
   }
 
   /** Calls `create` if the task's new images are on the node. Never rejects. */

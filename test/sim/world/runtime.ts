@@ -270,6 +270,7 @@ export class Engine {
       create: (task: Task, setup: TaskSetup, signal) =>
         around('create', () => this.#create(task, setup, signal)),
       start: (taskId, signal) => around('start', () => fake.start(taskId, signal)),
+      markOutdated: (taskId) => fake.markOutdated(taskId),
       renew: (taskId, history, signal) =>
         around('create', async () => {
           const container = this.#containers.get(taskId);

@@ -48,6 +48,7 @@ interface FakeTask {
   readonly task: Task;
   readonly setup: TaskSetup;
   readonly containerId: string;
+  isOutdated?: boolean;
   readonly log: LogRecord[];
   phase: 'created' | 'running' | 'exited';
   exitCode: number;
@@ -214,6 +215,12 @@ export class FakeRuntime implements Runtime {
     const held = this.#held(taskId);
     if (held.phase !== 'exited') return;
     Object.assign(held, { phase: 'created', error: '', health: held.health && 'starting', run: { history } });
+    held.isOutdated = false;
+  }
+
+  markOutdated(taskId: TaskId): void {
+    const held = this.#tasks.get(taskId);
+    if (held !== undefined) held.isOutdated = true;
   }
 
   async revive({ id }: Task, _setup: TaskSetup, signal: AbortSignal): Promise<void> {
@@ -380,6 +387,7 @@ function stateOf(taskId: TaskId, held: FakeTask): RuntimeTaskState {
     error,
     ...(held.starts === 0 && held.containerId !== `fake-${taskId}` && { isInherited: true }),
     ...held.run,
+    ...(held.isOutdated && { isOutdated: true }),
     ...(FIRST_IMAGE_LABEL in held.task.spec.container.labels && { image: held.task.spec.container.image }),
     ...(health === undefined || phase !== 'running' ? {} : { health }),
   };

@@ -21,8 +21,9 @@ import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
 /** Containers whose events are remembered; the oldest are forgotten first. */
 const CONTAINERS_MAX = 4_096;
 
-/** An event of swarmd's own in the log. */
+/** Events of swarmd's own in the log. */
 const REVIVED = 'revived';
+const OUTDATED = 'outdated';
 
 export const STOPPED_FROM_OUTSIDE = 'it was stopped by the engine or by another program';
 export const ENDED_WITH_ENGINE = 'it exited while the engine was down';
@@ -37,6 +38,8 @@ interface Exit {
   isOwnStop?: boolean;
   /** It is a one-off that is stopped for the loss of its client. */
   isAbandoned?: boolean;
+  /** The id of the container that is stopped for a new image. */
+  outdated?: string | undefined;
   /** The cause inferred from the engine's start time, if there was no event. */
   inferred?: string;
 }
@@ -63,10 +66,11 @@ export class DockerExits {
   record(event: EngineEvent): void {
     if (!this.#remember(event) || event.action === 'die' || this.#path === undefined) return;
     const { name, signal } = event.labels;
+    const id = event.action === OUTDATED ? event.labels['id'] : undefined;
     const task = taskOfContainer(name, event.labels);
     const line = JSON.stringify({
       Action: event.action,
-      Actor: { Attributes: { [TASK_LABEL]: task, signal } },
+      Actor: { Attributes: { [TASK_LABEL]: task, signal, id } },
     });
     try {
       // The engine may be shutting down, and the daemon may follow before it can inspect the container.
@@ -93,6 +97,15 @@ export class DockerExits {
   /** The events so far say nothing of the container's next run, also to a later daemon. */
   revived(taskId: TaskId): void {
     this.record({ action: REVIVED, labels: { [TASK_LABEL]: taskId } });
+  }
+
+  /** The container is about to be stopped for a new image, which a later daemon must know too. */
+  outdated(taskId: TaskId, id: string): void {
+    this.record({ action: OUTDATED, labels: { [TASK_LABEL]: taskId, id } });
+  }
+
+  isOutdated(taskId: TaskId, id: string): boolean {
+    return this.#exits.get(taskId)?.outdated === id;
   }
 
   forget(taskId: TaskId): void {
@@ -171,6 +184,10 @@ export class DockerExits {
       const isLogged = this.#exits.get(taskId)?.signals.size;
       this.#exits.delete(taskId);
       return Boolean(isLogged) || this.#restored.delete(taskId);
+    }
+    if (taskId !== undefined && action === OUTDATED) {
+      this.#exitOf(taskId).outdated = labels['id'];
+      return true;
     }
     if (taskId === undefined || (action !== 'kill' && action !== 'die')) return false;
     const exit = this.#exitOf(taskId);

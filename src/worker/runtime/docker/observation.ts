@@ -119,6 +119,7 @@ export class ContainerObservation {
       {
         ...this.#parts.earlyChecks.apply(plain, info),
         ...(message && { message }),
+        ...(shape && this.#parts.exits.isOutdated(taskId, info.Id) && { isOutdated: true as const }),
         ...(note === '' ? {} : { note }),
         ...(this.#parts.exits.wasInterrupted(taskId, info, this.#parts.sinceMs) && {
           wasInterrupted: true as const,

@@ -243,6 +243,7 @@ export class DockerRuntime implements Runtime {
   readonly inspect: ContainerObservation['inspect'] = (...args) => this.#observation.inspect(...args);
   readonly list: ContainerObservation['list'] = (...args) => this.#observation.list(...args);
   readonly control: DockerControl['control'] = (...args) => this.details.control(...args);
+  readonly markOutdated: DockerExits['outdated'] = (...args) => this.#exits.outdated(...args);
   readonly wasPaused: PauseTimes['wasPaused'] = (...args) => this.#pauses.wasPaused(...args);
 
   async prepare(

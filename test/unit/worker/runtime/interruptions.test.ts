@@ -71,7 +71,11 @@ test('the next daemon knows of a stop signal that this one saw', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'swarmd-exits-'));
   t.after(() => rmSync(directory, { recursive: true }));
   const path = join(directory, 'events.log');
-  exitsWith(['kill 15'], { path });
+  exitsWith(['kill 15'], { path }).outdated(TASK, 'old');
+  assert.deepEqual(
+    ['old', 'new'].map((id) => exitsWith([], { path }).isOutdated(TASK, id)),
+    [true, false],
+  );
   assert.equal(await verdict(exitsWith([], { path, liveRestore: true }), BEFORE), STOPPED_FROM_OUTSIDE);
 });
 

@@ -400,3 +400,11 @@ test('a new image ends the back-off of a container that crashes', async () => {
   assert.deepEqual(runsIn(await pod.exit('', 1)), ['backoff 1 first']);
   assert.deepEqual(runsIn(await pod.setImage('app:2')), ['running 2 app:2']);
 });
+
+test('a pod that never restarts gets its new image although the daemon dies after stopping the container', async () => {
+  const pod = await aPod('never');
+  pod.engine.onStop = pod.restartDaemon;
+  await pod.setImage('app:2');
+  assert.deepEqual(runsIn(await pod.settle()), ['running 1 app:2']);
+  assert.equal((await pod.exit('', 0)).phase, 'exited');
+});
