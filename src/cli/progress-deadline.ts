@@ -10,7 +10,7 @@ import type { Task } from '../model/objects.ts';
 import { runFailure } from '../model/status/job-status.ts';
 import { rolloutStall } from '../model/status/rollout-status.ts';
 import { isUpdating } from '../model/status/service-status.ts';
-import { isStoppedBySwarmd } from '../model/status/texts.ts';
+import { isStoppedBySwarmd, isImageChangeError } from '../model/status/texts.ts';
 import { compareTaskStates, hasEnded, hasFailed, isDesired, isTerminalState } from '../model/task-state.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/status/conditions.ts';
@@ -20,6 +20,7 @@ import { isGlobal } from '../model/workload/service-mode.ts';
 import { isOverdue, isLate, SLOW_START_MS } from '../model/workload/slow-start.ts';
 import { updatePolicy } from '../model/workload/update-policy.ts';
 import { portProblem } from '../model/status/port-wait.ts';
+import { awaitsImage } from '../model/workload/run-labels.ts';
 
 /** Failures in one slot, or of one container that restarts in place, that end the wait. */
 export const SLOT_FAILURES_MAX = 5;
@@ -94,7 +95,9 @@ export class ProgressDeadline {
       }
     }
     // Also during a rollout, which waits for such a task.
-    const crashing = own.find((task) => isDesired(task) && crashingMember(task.status, SLOT_FAILURES_MAX));
+    const crashing = own.find(
+      (task) => isDesired(task) && !awaitsImage(task) && crashingMember(task.status, SLOT_FAILURES_MAX),
+    );
     const member = crashing && wholeMember(crashing.spec, crashing.status);
     const advice = member && lastExitOf(member)?.exitCode === 0 ? ONCE_ADVICE : '';
     if (crashing !== undefined)
@@ -192,6 +195,7 @@ function isRunningJobTask({ jobIteration, status: { state } }: Task): boolean {
 
 /** How long the task may stay blocked; null if it is not blocked. */
 function deadlineMs(task: Task, slowStartMs: number): number | null {
+  if (isDesired(task) && isImageChangeError(task.status.error)) return UNSCHEDULABLE_MS;
   const blocked = task.desiredState === 'shutdown' ? undefined : findCondition(task, 'Blocked');
   if (blocked === undefined) return isDesired(task) && isLate(task) && !isOverdue(task) ? slowStartMs : null;
   if (blocked.reason !== 'NotReady') return UNSCHEDULABLE_MS;

@@ -24,6 +24,7 @@ import { serviceConditionsOf } from '../../model/status/service-conditions.ts';
 import { lastingWarnings } from './rows.ts';
 import { awaitsPromotion, canaryCount } from '../../model/canary/status.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
+import { awaitsImage } from '../../model/workload/run-labels.ts';
 
 /** With more slots, only the overall line is shown. */
 export const SLOT_LINES_MAX = 20;
@@ -111,7 +112,10 @@ function slotsView(
         )
       : globalSlots(service, all, nodeOf);
   const isDone = ({ current }: SlotView): boolean =>
-    current !== undefined && fillsSlot(service, current) && isUpToDate(service, current);
+    current !== undefined &&
+    fillsSlot(service, current) &&
+    isUpToDate(service, current) &&
+    !awaitsImage(current);
   const closed = mode.kind === 'global' ? closedNodeIds(service, nodes) : new Set<string>();
   const isSkipped = (slot: SlotView): boolean => closed.has(slot.nodeId) && !isDone(slot);
   const slots = listed.filter((slot) => !isSkipped(slot));

@@ -33,7 +33,7 @@ import {
   storedView,
   type View,
 } from './view.ts';
-import { outdatedMembers } from '../../model/workload/run-labels.ts';
+import { awaitsImage } from '../../model/workload/run-labels.ts';
 
 /** Of the pods of one name, a StatefulSet's next one appears once the last has stopped. */
 const ORDER = { terminating: 1, active: 2, succeeded: 3, failed: 4 } as const;
@@ -186,7 +186,7 @@ function initialized(incomplete: readonly string[], atMs: number): Members {
 /** Only a stored Pod has generations. Its last one counts once its containers have it. */
 function observedGeneration({ owner, task, hasLatestSpec }: Pod): number | undefined {
   if (owner.kind !== 'Pod') return undefined;
-  const isApplied = hasLatestSpec && outdatedMembers(task.spec, task.status).length === 0;
+  const isApplied = hasLatestSpec && !awaitsImage(task);
   return owner.generation - (isApplied ? 0 : 1) || undefined;
 }
 

@@ -40,15 +40,32 @@ export function actualImage({ image, labels }: ContainerSpec, found: Pick<Member
   return first === undefined ? image : (found.image ?? first);
 }
 
+interface Reported {
+  readonly members?: readonly MemberStatus[];
+}
+
 /** The containers that run, or will, and that do not have the image of the spec yet. */
-export function outdatedMembers(
-  spec: TaskSpec,
-  { members = [] }: { readonly members?: readonly MemberStatus[] },
-): MemberStatus[] {
+export function outdatedMembers(spec: TaskSpec, { members = [] }: Reported): MemberStatus[] {
   // A user can set the label on any task, but only these report their images.
   if (spec.pod === undefined || spec.runtime !== 'docker') return [];
   return members.filter((member) => {
     const container = member.state === 'ended' ? undefined : containerNamed(spec, member.name);
     return container !== undefined && actualImage(container, member) !== container.image;
   });
+}
+
+/** Whether the task's node has yet to give a container the image of the spec. */
+export function awaitsImage({
+  spec,
+  status,
+}: {
+  readonly spec: TaskSpec;
+  readonly status: Reported;
+}): boolean {
+  return outdatedMembers(spec, status).length > 0;
+}
+
+/** Whether an image of the task has changed in place, which keeps the task's spec version. */
+export function hasChangedImage(spec: TaskSpec): boolean {
+  return containersOf(spec).some(({ labels }) => FIRST_IMAGE_LABEL in labels);
 }

@@ -15,7 +15,7 @@ import type { Task } from '../../model/objects.ts';
 import { containersOf } from '../../model/pod.ts';
 import { IMAGE_CHANGE_FAILED } from '../../model/status/texts.ts';
 import { isDesired } from '../../model/task-state.ts';
-import { outdatedMembers } from '../../model/workload/run-labels.ts';
+import { outdatedMembers, awaitsImage } from '../../model/workload/run-labels.ts';
 import type { Observation } from '../core/local-task.ts';
 import { RESTART_DELAY_MAX_MS, RESTART_DELAY_MS } from '../core/pod-restarts.ts';
 import type { Runtime } from '../types.ts';
@@ -57,8 +57,7 @@ export class ImageChanges {
 
   /** Call it when the assignment of a task that the node has arrives again. */
   refresh(task: Task, before: Task): void {
-    if (imagesOf(task) !== imagesOf(before) || outdatedMembers(task.spec, task.status).length > 0)
-      this.#dependencies.changed(task.id);
+    if (imagesOf(task) !== imagesOf(before) || awaitsImage(task)) this.#dependencies.changed(task.id);
   }
 
   /** Takes the next step for the pod, and adds to its observation what the reconciler is to do or report. */

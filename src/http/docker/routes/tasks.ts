@@ -11,6 +11,7 @@ import { decodedEcho } from '../convert/echo.ts';
 import { largeEcho, type LargeIntegers } from '../convert/large-integers.ts';
 import { parseExactly } from '../exact-json.ts';
 import { LARGE_MIN } from '../go-json.ts';
+import { awaitsImage } from '../../../model/workload/run-labels.ts';
 
 const filterKeys = [
   '_up-to-date',
@@ -93,7 +94,7 @@ async function currentTasks(
   return (task) => {
     const service = versions.get(task.serviceId);
     const isSameRun = (service?.jobIteration ?? 0) === (task.jobIteration ?? 0);
-    return service !== undefined && isSameRun && isUpToDate(service, task);
+    return service !== undefined && isSameRun && isUpToDate(service, task) && !awaitsImage(task);
   };
 }
 

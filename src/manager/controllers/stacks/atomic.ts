@@ -37,6 +37,8 @@ import { crashingMember } from '../../../model/status/restarts.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { failedTaskIn } from '../../../model/status/texts.ts';
+import { awaitsImageOf } from '../../planning/update/pod-updates.ts';
+import { hasChangedImage } from '../../../model/workload/run-labels.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */
 const CRASHES_MAX = 3;
@@ -59,7 +61,7 @@ export function atomicVerdict(
   const late: Service[] = [];
   const before = new Map(servicesWithKeys(view, stack, atomic.previous).map((spec) => [spec.name, spec]));
   for (const [service, since] of watchedServices(view, stack, atomic, before)) {
-    const tasks = currentTasks(view, service);
+    const tasks = currentTasks(view, service).filter((task) => !awaitsImageOf(view, service, task));
     const rollout = rolloutVerdict(service, tallySlots(view, service, tasks));
     const failure = lostEveryNode(view, service, before.get(service.spec.name))
       ? 'its new placement leaves it no eligible node'
@@ -126,6 +128,11 @@ function currentTasks(view: StateView, service: Service): Task[] {
     .sort(byCreation);
 }
 
+/** Whether a current task has yet to prove the service's spec. */
+function isFresh({ specVersion }: Service, task: Task): boolean {
+  return task.specVersion === specVersion || hasChangedImage(task.spec);
+}
+
 function reasonOf(task: Task | undefined): string {
   const text = task?.status.error || task?.status.message || '';
   return text === '' ? '' : `: ${text}`;
@@ -160,7 +167,7 @@ function failureOf(
     return `its update was rolled back${reasonOf(view.get('task', failedTaskIn(message ?? '') ?? ''))}`;
   const ends = new Map<string, number>();
   for (const task of all) {
-    if (task.specVersion !== service.specVersion || task.meta.createdAt < since) continue;
+    if (!isFresh(service, task) || task.meta.createdAt < since) continue;
     if (hasFailed(task) && task.finished === true)
       return `a task failed and is not restarted${reasonOf(task)}`;
     if (isOverdue(task)) return `a task does not become healthy${reasonOf(task)}`;
@@ -205,12 +212,12 @@ function tallySlots(view: StateView, service: Service, tasks: readonly Task[]): 
 
 /** When the next of the service's new tasks settles, or passes its monitor time; Infinity if all have. */
 function monitoredUntil(service: Service, tasks: readonly Task[], nowMs: number): number {
-  const { spec, specVersion, updateStatus } = service;
+  const { spec, updateStatus } = service;
   const { monitorMs } = policyFor(spec, 'update');
   // The update may yet count the exit as a failure.
   const isUnderReview = ({ status }: Task): boolean =>
     status.state === 'complete' && isUpdating(updateStatus);
-  const fresh = tasks.filter((task) => task.specVersion === specVersion);
+  const fresh = tasks.filter((task) => isFresh(service, task));
   const settling = fresh.map((task) => settlesAt(service, task, nowMs)).filter((atMs) => atMs > nowMs);
   const ends = fresh
     .filter((task) => isUp(task) || isUnderReview(task))

@@ -17,6 +17,7 @@ import { deployedSettings, namedSpec } from '../../records/stacks/snapshot.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
 import { awaitsPromotion, isCanary } from '../../../model/canary/status.ts';
 import { getsNewFiles } from '../../planning/update/live-files.ts';
+import { awaitsImageOf } from '../../planning/update/pod-updates.ts';
 
 /**
  * The changes of a plan, compared with the state before it.
@@ -130,7 +131,11 @@ function restartsOf(view: StateView, before: Service, after: Service): string[] 
     return taskNames(view, before, (task) => mayRun(task) && isCanary(after, task) && isDirty(task));
   const hasEnded = (task: Task): boolean =>
     task.finished === true && task.desiredState !== 'remove' && !wasDirty(task);
-  return taskNames(view, before, (task) => (mayRun(task) || hasEnded(task)) && isDirty(task));
+  return taskNames(
+    view,
+    before,
+    (task) => (mayRun(task) || hasEnded(task)) && (isDirty(task) || awaitsImageOf(view, after, task)),
+  );
 }
 
 function taskNames(view: StateView, { id, spec }: Service, isAffected: (task: Task) => boolean): string[] {

@@ -26,6 +26,7 @@ import { policyFor, updateLimits } from '../../../model/workload/update-policy.t
 import { copyWarnings, policyWarnings } from '../update/policy-warnings.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
 import { leavingWarnings } from '../../state/copy-warnings.ts';
+import { replacedPodWarnings } from '../update/pod-updates.ts';
 
 /** Judges by the new spec, also while dependencies hold it back. */
 function suitsNoNode(view: StateView, { dependencyStatus: _held, ...service }: Service): boolean {
@@ -44,6 +45,7 @@ export function serviceStopWarnings(
       ...noNodeWarnings(view, next),
       ...resumeWarnings(view, next),
       ...onlyPodWarnings(view, next),
+      ...replacedPodWarnings(view, next),
     ]),
     ...newFenceWarnings(view, services),
     ...anonymousVolumeWarnings(view, services),

@@ -6,6 +6,7 @@ import { normalize } from '../../../../src/kubernetes/schema/normalize.ts';
 import { KeptOutputs } from '../../../../src/manager/cluster/dispatcher/kept-outputs.ts';
 import { parseReports, statusAtLevel } from '../../../../src/manager/cluster/dispatcher/requests.ts';
 import { MASK } from '../../../../src/model/access/masks.ts';
+import type { ServiceView } from '../../../../src/model/api.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { KubernetesDocument } from '../../../../src/model/kubernetes/document.ts';
 import type { Task, TaskStatus } from '../../../../src/model/objects.ts';
@@ -14,6 +15,9 @@ import { messagesLength, withPreviousMessages } from '../../../../src/model/stat
 import { object, podSpec } from '../../../support/fixtures/kubernetes.ts';
 import { at, ReadCluster, running, viewerOf } from '../../../support/fixtures/kubernetes-reader.ts';
 import { updatedForm } from '../../../../src/kubernetes/schema/stored-form.ts';
+import { atomicVerdict } from '../../../../src/manager/controllers/stacks/atomic.ts';
+import { progressView } from '../../../../src/cli/output/progress.ts';
+import { ProgressDeadline, UNSCHEDULABLE_MS } from '../../../../src/cli/progress-deadline.ts';
 
 const MAIN: MemberStatus = { name: '', state: 'running', isReady: true, restarts: 0, run: { startedAt: 1 } };
 
@@ -32,16 +36,21 @@ function bare(image: string, spec: object = {}): KubernetesDocument {
     { name: 'scratch', emptyDir: {} },
   ];
   const initContainers = [{ name: 'first', image: 'init:1' }];
-  return object('Pod', 'bare', {
-    spec: podSpec(container, { volumes, initContainers, restartPolicy: 'Never', ...spec }),
-  }) as KubernetesDocument;
+  return object(
+    'Pod',
+    'bare',
+    {
+      spec: podSpec(container, { volumes, initContainers, restartPolicy: 'Never', ...spec }),
+    },
+    { namespace: 'shop' },
+  ) as KubernetesDocument;
 }
 
-async function aPod(featureLevel = LEVEL_0_4) {
+async function aPod(featureLevel = LEVEL_0_4, isFromFiles = false) {
   const cluster = new ReadCluster(LEVEL_0_4);
   cluster.changeNodes((node) => ({ ...node, description: { ...node.description, featureLevel } }));
   await cluster.put(object('Secret', 'key', { stringData: { key: 'value-of-the-secret' } }));
-  await cluster.put(bare('app:1'));
+  await (isFromFiles ? cluster.deployFiles('shop', [bare('app:1')]) : cluster.put(bare('app:1')));
   await cluster.run(5);
   const tasks = (): Task[] => [...cluster.store.all('task')];
   const [first] = tasks() as [Task];
@@ -110,10 +119,10 @@ test('a new image and a toleration keep the task, and show once the node has rep
   assert.deepEqual([pod.tasks().length, ...(await pod.status('phase', 'image'))], [1, 'Succeeded', 'app']);
 });
 
-test('a node that cannot change an image gets a new task', async () => {
+test('a node that cannot change an image gets a new task, with a warning', async () => {
   const pod = await aPod(LEVEL_0_3);
   await pod.report({ members: [MAIN] });
-  await pod.cluster.put(bare('app:2'));
+  assert.match((await pod.cluster.put(bare('app:2'))).warnings.join(), /empties its emptyDirs.*its node/);
   await pod.cluster.run(30);
   assert.deepEqual(
     pod
@@ -147,4 +156,57 @@ test('the fields that an earlier release ignored replace no task', async () => {
     await cluster.run(30);
   }
   assert.equal(cluster.store.count('task'), 1);
+});
+
+test('files change an image in place, an atomic deployment watches that, and a rollback undoes it', async () => {
+  const pod = await aPod(LEVEL_0_4, true);
+  const { cluster } = pod;
+  await pod.report({ members: [MAIN] });
+  const previous = cluster.store.get('stack', 'shop')?.revision ?? 0;
+  const { changes, revision } = await cluster.deployFiles('shop', [bare('app:2')]);
+  assert.deepEqual(
+    changes.flatMap(({ restarts = [] }) => restarts),
+    ['shop_bare.1'],
+  );
+  const verdict = (afterMs: number): string => {
+    const atomic = { revision, previous, state: 'watching', deadline: 9e15, message: '' } as const;
+    return atomicVerdict(cluster.store, 'shop', atomic, cluster.log.nowMs + afterMs).kind;
+  };
+  const images = () => pod.tasks().map(({ spec }) => spec.container.image);
+  assert.equal(verdict(600_000), 'waiting');
+  await cluster.run(30);
+  assert.deepEqual([images(), verdict(600_000)], [['app:2'], 'waiting']);
+  const changed = { ...MAIN, restarts: 1, image: 'app:2' };
+  await pod.report({ members: [changed] });
+  assert.deepEqual([verdict(0), verdict(600_000)], ['waiting', 'succeeded']);
+  await pod.report({ members: [{ ...changed, state: 'backoff', restarts: 5, exitsInRow: 5 }] });
+  assert.equal(verdict(0), 'failed');
+
+  const { id: ref, meta } = cluster.service('shop_bare');
+  await cluster.call('service.rollback', { ref, version: meta.version });
+  await cluster.run(30);
+  assert.deepEqual(images(), ['app:1']);
+  await pod.report({ state: 'complete', members: [{ ...MAIN, state: 'ended' }] });
+  await cluster.deployFiles('shop', [bare('app:3')]);
+  await cluster.run(30);
+  assert.deepEqual(images().sort(), ['app:1', 'app:3']);
+});
+
+test("a command waits for the new image, ignores the old one's crashes, and gives up on a failing pull", async () => {
+  const pod = await aPod();
+  await pod.report({ members: [MAIN] });
+  await pod.cluster.put(bare('app:2'));
+  await pod.cluster.run(5);
+  const service = (await pod.cluster.call('service.get', { ref: 'shop_bare' })) as ServiceView;
+  const state = () => progressView(service, pod.tasks(), [...pod.cluster.store.all('node')], 0).state;
+  assert.equal(state(), 'progressing');
+  const error = 'cannot change the image: not found';
+  await pod.report({ error, members: [{ ...MAIN, state: 'backoff', restarts: 9, exitsInRow: 9 }] });
+  const deadline = new ProgressDeadline([]);
+  assert.deepEqual(
+    [0, UNSCHEDULABLE_MS].map((nowMs) => deadline.check(service, pod.tasks(), 0, nowMs)?.message),
+    [undefined, error],
+  );
+  await pod.report({ members: [{ ...MAIN, restarts: 10, image: 'app:2' }] });
+  assert.equal(state(), 'converged');
 });
