@@ -112,8 +112,8 @@ export interface ClusterNode {
   readonly id: NodeId;
   readonly meta: Meta;
   readonly spec: NodeSpec;
-  /** When it got the newest of its `no-execute` taints. Absent if that was before feature level 9. */
-  readonly taintedAt?: number;
+  /** When it got each `no-execute` taint, by `taintText`. Absent if all came before feature level 9. */
+  readonly taintedAt?: Readonly<Record<string, number>>;
   readonly description: NodeDescription;
   readonly status: NodeStatus;
   /** The log's next index when it joined, and when it entered its state. Absent before feature level 8. */

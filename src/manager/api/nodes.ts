@@ -44,6 +44,7 @@ import { removalWarnings } from '../planning/replacement/claims.ts';
 import { required } from '../calls/required.ts';
 import type { Handlers } from './handler.ts';
 import { drainedGroups, retryMoves } from '../planning/volumes/drain.ts';
+import { taintText } from '../../model/placement/taints.ts';
 
 export function listNodes(context: NodeApiContext): NodeView[] {
   if (context.isPast) return [...context.view.all('node')];
@@ -98,8 +99,9 @@ function withTaintTime(
 ): ClusterNode {
   const evicting = (spec.taints ?? []).filter(({ effect }) => effect === 'no-execute');
   const hasNew = evicting.some((one) => !node.spec.taints?.some((old) => isDeepStrictEqual(old, one)));
-  if (hasNew && clusterLevel(context.view) >= LEVEL_0_4) return { ...node, taintedAt: context.nowMs() };
-  return evicting.length === 0 || taintedAt === undefined ? node : { ...node, taintedAt };
+  const isTimed = taintedAt !== undefined || (hasNew && clusterLevel(context.view) >= LEVEL_0_4);
+  const times = evicting.map(taintText).map((text) => [text, taintedAt?.[text] ?? context.nowMs()] as const);
+  return isTimed && times.length > 0 ? { ...node, taintedAt: Object.fromEntries(times) } : node;
 }
 
 async function writeSpec(

@@ -151,3 +151,15 @@ test('a pod that a taint leaves without a node shows no containers', async () =>
   await cluster.run(90);
   assert.equal(at(await cluster.get('Pod', 'db-0'), 'status.containerStatuses'), undefined);
 });
+
+test('each taint has its own clock', async () => {
+  const tolerations = [{ key: 'leave', effect: 'NoExecute', tolerationSeconds: 100 }, { key: 'other' }];
+  const { cluster, changeNodes } = await start(pod('a', { tolerations }));
+  const stays = async (...keys: string[]): Promise<boolean> => {
+    await changeNodes({ taints: keys.map((key) => ({ key, value: '', effect: 'no-execute' })) });
+    await cluster.run(70);
+    await cluster.keep(70);
+    return cluster.stored(pod('a')) !== undefined;
+  };
+  assert.deepEqual([await stays('leave'), await stays('leave', 'other')], [true, false]);
+});

@@ -5,11 +5,12 @@
 import { listAt, membersAt } from '../../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import type { Task } from '../../../model/objects.ts';
-import { evictingTaint, type Taint } from '../../../model/placement/taints.ts';
+import { evictingTaint, type Taint, taintText, tolerates } from '../../../model/placement/taints.ts';
 import { holdsPlace, isDesired } from '../../../model/task-state.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { podSpecOf } from './surroundings.ts';
+import { tolerationOf } from '../../../stacks/formats/kubernetes/placement/placement.ts';
 
 /** The orchestrators move the pods of other kinds that have no toleration. */
 const UNMOVED_KINDS: ReadonlySet<string> = new Set(['Pod', 'Job', 'CronJob']);
@@ -18,11 +19,7 @@ const UNMOVED_KINDS: ReadonlySet<string> = new Set(['Pod', 'Job', 'CronJob']);
 function toleratedMs(owner: KubernetesObject, task: Task, taint: Taint): number {
   const first = listAt(podSpecOf(owner), 'tolerations')
     .map((one) => membersAt(one))
-    .find(
-      ({ key, operator, value, effect }) =>
-        (!effect || effect === 'NoExecute') &&
-        (!key || (key === taint.key && (operator === 'Exists' || (value ?? '') === taint.value))),
-    );
+    .find((one) => tolerates(tolerationOf(one), taint));
   // `service update` can add a toleration that the object does not show.
   const isTolerated = first !== undefined || !evictingTaint([taint], task.spec.placement.tolerations);
   if (!isTolerated && UNMOVED_KINDS.has(owner.kind)) return 0;
@@ -38,10 +35,10 @@ export function tolerationDeadlines(view: StateView): { readonly task: Task; rea
       const owner = view.derived(kubernetesIndex).ownerOf(task.serviceAnnotations.name);
       if (owner === undefined || !isDesired(task) || !holdsPlace(task) || task.removedAt !== undefined)
         return [];
-      const limitMs = Math.min(...taints.map((taint) => toleratedMs(owner, task, taint)));
-      return Number.isFinite(limitMs)
-        ? { task, atMs: Math.max(taintedAt, task.meta.createdAt) + limitMs }
-        : [];
+      const sinceMs = (taint: Taint): number =>
+        Math.max(taintedAt[taintText(taint)] ?? 0, task.meta.createdAt);
+      const atMs = Math.min(...taints.map((taint) => sinceMs(taint) + toleratedMs(owner, task, taint)));
+      return Number.isFinite(atMs) ? { task, atMs } : [];
     });
   });
   return deadlines.sort((a, b) => a.atMs - b.atMs);

@@ -104,10 +104,20 @@ function readToleration(field: Field, isGlobal: boolean, isStored: boolean): Tol
   if (isStored) seconds?.integer(-Infinity);
   else seconds?.ignore('the taint is tolerated without a time limit');
   const value = field.get('value')?.text() ?? '';
-  const isAny = field.get('operator')?.choice(['', 'Equal', 'Exists']) === 'Exists' || key === undefined;
-  const effect =
-    EFFECTS[field.get('effect')?.choice(['', 'NoSchedule', 'PreferNoSchedule', 'NoExecute']) ?? ''];
-  return [compact({ key, value: isAny ? undefined : value, effect })];
+  const operator = field.get('operator')?.choice(['', 'Equal', 'Exists']);
+  const effect = field.get('effect')?.choice(['', 'NoSchedule', 'PreferNoSchedule', 'NoExecute']);
+  return [tolerationOf({ key, operator, value, effect })];
+}
+
+type StatedToleration = Partial<Record<'key' | 'operator' | 'value' | 'effect', string | undefined>>;
+
+export function tolerationOf({ key, operator, value, effect }: StatedToleration): Toleration {
+  const isAny = operator === 'Exists' || !key;
+  return compact({
+    key: key || undefined,
+    value: isAny ? undefined : (value ?? ''),
+    effect: EFFECTS[effect ?? ''],
+  });
 }
 
 function readSpread(
