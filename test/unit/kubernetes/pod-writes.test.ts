@@ -62,6 +62,16 @@ test("a change of a workload's pod is refused where it would have no effect", as
     (await cluster.put(policy({ locked: 'yes' }))).warnings.join(),
     /does not see the label locked/,
   );
+  for (const [targetPort, isWarned] of [
+    [80, false],
+    ['http', true],
+  ] as const) {
+    const spec = { selector: { locked: 'yes' }, ports: [{ port: 80, targetPort }] };
+    const { warnings } = await cluster.put(object('Service', 'locked', { spec }), undefined, {
+      dryRun: true,
+    });
+    assert.equal(warnings.join().includes('does not see the label'), isWarned);
+  }
   await change({ labels: { locked: null } });
   await assert.rejects(change({ labels: { locked: 'yes' } }), /NetworkPolicy selects whole workloads/);
   const spec = { selector: { named: 'yes' }, ports: [{ port: 80, targetPort: 'http' }] };

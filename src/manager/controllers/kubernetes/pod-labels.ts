@@ -14,7 +14,7 @@ import type { PodMetadata } from '../../../model/kubernetes/pod-metadata.ts';
 import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
 import { frontPorts, selectsSpec } from '../../../model/network/selection.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
-import type { TaskSpec } from '../../../model/spec.ts';
+import type { ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
 import { RUN_LABELS } from '../../../model/workload/run-labels.ts';
 import type { Action } from '../../state/actions.ts';
@@ -22,6 +22,7 @@ import { requireLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import { selectorsOfTask } from '../../state/selector-index.ts';
 import type { StateView } from '../../state/view.ts';
+import { objectsOf } from '../../records/stacks/snapshot.ts';
 
 /** They are part of the task, which every manager and its node have. */
 const METADATA_LENGTH_MAX = 16 * 1024;
@@ -135,12 +136,9 @@ export function podMetadataActions(
   const selecting = selectorsOfTask(view, task);
   for (const service of selectorsOfTask(view, { ...task, podMetadata })) {
     const { spec } = service;
-    // Only a workload that the Service selects declares such ports.
-    const needsPorts =
-      frontPorts(spec).length > 0 || spec.selector?.ports.some(({ target }) => typeof target === 'string');
     const isNew =
       !selecting.includes(service) && !selectsSpec(spec, { ...task.serviceAnnotations, task: task.spec });
-    if (needsPorts && isNew)
+    if (needsPorts(spec) && isNew)
       throw invalid(
         `service ${spec.name} has a named, published or routed port, so it selects whole workloads; set the label in the pod's template`,
       );
@@ -153,16 +151,19 @@ export function overlookedLabelWarnings(
   view: StateView,
   stack: string,
   document: KubernetesDocument,
+  actions: readonly Action[],
 ): string[] {
   const isService = document.kind === 'Service';
-  if (!isService && !SELECTS_WORKLOADS.has(document.kind)) return [];
+  const writesPorts = (one: Action): boolean =>
+    'object' in one && one.table === 'service' && needsPorts(one.object.spec);
+  if (!(isService ? actions.some(writesPorts) : SELECTS_WORKLOADS.has(document.kind))) return [];
   const keys = isService
     ? Object.keys(membersAt(document, 'spec', 'selector'))
     : selectedKeys(document['spec']);
   const subject = isService ? 'a named, published or routed port' : 'it';
-  const own = [...view.all('task')].flatMap(({ podMetadata, serviceAnnotations: { labels } }) =>
-    labels[STACK_LABEL] === stack ? Object.keys(podMetadata?.labels ?? {}) : [],
-  );
+  const own = objectsOf(view, stack)
+    .services.flatMap(({ id }) => [...view.tasksOfService(id)])
+    .flatMap(({ podMetadata }) => Object.keys(podMetadata?.labels ?? {}));
   return Array.from(
     new Set(own).intersection(new Set(keys)),
     (key) =>
@@ -206,4 +207,10 @@ export function relabelledTasks(
     patch: { spec: relabelled(spec) },
     expect: null,
   }));
+}
+
+/** Whether it is a Service with ports that only a workload which it selects declares. */
+function needsPorts(spec: ServiceSpec): boolean {
+  if (spec.selector === undefined) return false;
+  return frontPorts(spec).length > 0 || spec.selector.ports.some(({ target }) => typeof target === 'string');
 }

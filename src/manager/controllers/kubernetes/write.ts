@@ -143,7 +143,7 @@ function planWrite(
     warnings: [
       ...(before !== undefined && isSquatter ? [notice] : []),
       ...deletionWarnings(document),
-      ...overlookedLabelWarnings(view, stack, document),
+      ...overlookedLabelWarnings(view, stack, document, actions),
       ...warnings,
     ],
   };

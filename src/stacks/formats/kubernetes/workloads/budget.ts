@@ -18,7 +18,7 @@ export function readBudget(manifest: Manifest, index: WorkloadIndex<Workload>): 
   if ((minAvailable ?? maxUnavailable) === undefined) return field.withoutEffect('it sets no limit');
   const policy = spec.get('unhealthyPodEvictionPolicy');
   if (policy?.text() !== 'AlwaysAllow')
-    policy?.withoutEffect('a pod that is not ready may always be evicted');
+    policy?.notApplicable('a pod that is not ready may always be evicted');
   const stated = spec.get('selector');
   const selector = stated === undefined ? [] : readLabelSelector(stated);
   // An empty selector selects all pods only since policy/v1.

@@ -182,7 +182,14 @@ test('a value that holds gives no warning, and a scaling repeats none', async ()
       podSpec({ volumeMounts: [{ name: 'data', mountPath: '/data' }] }),
     );
   assert.match((await cluster.put(db(1))).warnings.join(), /resources, storageClassName: /);
-  for (const one of [db(2), preferring(1, 1), replacing('Failed')])
+  const budget = object('PodDisruptionBudget', 'db', {
+    spec: {
+      minAvailable: 1,
+      selector: { matchLabels: { app: 'db' } },
+      unhealthyPodEvictionPolicy: 'IfHealthyBudget',
+    },
+  });
+  for (const one of [db(2), budget, preferring(1, 1), replacing('Failed')])
     assert.deepEqual((await cluster.put(one)).warnings, []);
 });
 
