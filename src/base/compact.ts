@@ -10,3 +10,7 @@ export function compact<T extends object>(value: T): WithoutUndefined<T> {
   for (const key in value) if (value[key] !== undefined) result[key] = value[key];
   return result as WithoutUndefined<T>;
 }
+
+export function omitEmptyList<T>(items: readonly T[] | undefined): readonly T[] | undefined {
+  return items?.length === 0 ? undefined : items;
+}

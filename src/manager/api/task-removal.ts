@@ -2,7 +2,7 @@
 import { failedPrecondition } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { ownTask } from '../access/visibility.ts';
-import { commit } from '../calls/commit.ts';
+import { markRemoved } from '../calls/task-removal.ts';
 import type { ApiContext } from '../calls/context.ts';
 import { findTask } from '../calls/lookup.ts';
 import type { Handlers } from './handler.ts';
@@ -12,18 +12,13 @@ async function removeTask(
   { ref }: ApiParams<'task.remove'>,
   signal: AbortSignal,
 ): Promise<null> {
-  const { id, serviceId, removedAt } = findTask(context.view, ref);
-  const service = context.view.get('service', serviceId);
+  const task = findTask(context.view, ref);
+  const service = context.view.get('service', task.serviceId);
   if (service?.launch !== undefined)
     throw failedPrecondition(
-      `task ${id} belongs to a framework; remove the service ${service.spec.name} to stop it`,
+      `task ${task.id} belongs to a framework; remove the service ${service.spec.name} to stop it`,
     );
-  if (removedAt === undefined)
-    await commit(
-      context,
-      [{ kind: 'patch-task', id, patch: { removedAt: context.nowMs() }, expect: null }],
-      signal,
-    );
+  await markRemoved(context, task, signal);
   return null;
 }
 

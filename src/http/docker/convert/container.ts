@@ -12,9 +12,10 @@ import type {
   DockerHealthConfig,
   DockerSecretReference,
 } from '../schema.ts';
-import { compact, omitEmptyObject, omitZero, milliseconds, nanoseconds, omitEmptyList } from './values.ts';
+import { compact, omitEmptyObject, omitZero, milliseconds, nanoseconds } from './values.ts';
 import { containerSettings } from '../../../model/settings/container.ts';
 import { keptSettings } from '../../../model/settings/kept.ts';
+import { omitEmptyList } from '../../../base/compact.ts';
 
 export function containerToDocker(spec: ContainerSpec): DockerContainerSpec {
   const { stopGraceMs, dns } = spec;

@@ -2,7 +2,8 @@
 import type { Mount } from '../../../model/spec.ts';
 import { DockerError } from '../errors.ts';
 import type { DockerMount } from '../schema.ts';
-import { compact, omitEmptyObject, omitZero, omitEmptyList } from './values.ts';
+import { compact, omitEmptyObject, omitZero } from './values.ts';
+import { omitEmptyList } from '../../../base/compact.ts';
 
 type Volume = NonNullable<Mount['volume']>;
 type Bind = NonNullable<Mount['bind']>;

@@ -16,13 +16,14 @@ import {
   serviceSpec,
 } from '../schema.ts';
 import { taskSpecFromDocker, taskSpecToDocker } from './task-spec.ts';
-import { compact, omitZero, milliseconds, nanoseconds, keepIfEquivalent, omitEmptyList } from './values.ts';
+import { compact, omitZero, milliseconds, nanoseconds, keepIfEquivalent } from './values.ts';
 import { updateSettings } from '../../../model/settings/update.ts';
 import { endpointSettings, serviceSettings } from '../../../model/settings/service.ts';
 import { keptSettings } from '../../../model/settings/kept.ts';
 import { largeEcho, widened } from './large-integers.ts';
 import { serviceRules } from './substitute-rules.ts';
 import { asSent } from './substitutes.ts';
+import { omitEmptyList } from '../../../base/compact.ts';
 
 type DockerMode = NonNullable<DockerServiceSpec['Mode']>;
 type DockerPort = NonNullable<DockerEndpointSpec['Ports']>[number];

@@ -16,7 +16,8 @@ import {
 } from '../schema.ts';
 import { type Rule, rule } from './substitutes.ts';
 import { genericFromDocker, genericToDocker } from './task-spec.ts';
-import { milliseconds, nanoseconds, omitEmptyList } from './values.ts';
+import { milliseconds, nanoseconds } from './values.ts';
+import { omitEmptyList } from '../../../base/compact.ts';
 
 export const serviceRules: readonly Rule<DockerServiceSpec>[] = [
   rule('TaskTemplate.Placement.Preferences', list(placementPreference), (sent) => {

@@ -19,18 +19,11 @@ import type {
   DockerResources,
   DockerTaskSpec,
 } from '../schema.ts';
-import {
-  compact,
-  omitEmptyObject,
-  omitZero,
-  milliseconds,
-  nanoseconds,
-  keepIfEquivalent,
-  omitEmptyList,
-} from './values.ts';
+import { compact, omitEmptyObject, omitZero, milliseconds, nanoseconds, keepIfEquivalent } from './values.ts';
 import { taskSettings, restartSettings } from '../../../model/settings/task.ts';
 import { placementSettings } from '../../../model/settings/placement.ts';
 import { keptSettings } from '../../../model/settings/kept.ts';
+import { omitEmptyList } from '../../../base/compact.ts';
 
 type DockerLimits = NonNullable<DockerResources['Limits']>;
 type DockerReservations = NonNullable<DockerResources['Reservations']>;

@@ -7,11 +7,6 @@ export function compact<T extends object>(members: { readonly [K in keyof T]: T[
   return withoutUndefined(members) as T;
 }
 
-/** Returns undefined for an empty list, like Go's `omitempty`. */
-export function omitEmptyList<T>(items: readonly T[] | undefined): readonly T[] | undefined {
-  return items === undefined || items.length === 0 ? undefined : items;
-}
-
 /** Returns undefined for an empty object. */
 export function omitEmptyObject<T extends object>(value: T | undefined): T | undefined {
   return value === undefined || Object.keys(value).length === 0 ? undefined : value;

@@ -9,11 +9,12 @@ import { DockerError, SWARM_LOCKED } from '../errors.ts';
 import { type DockerResponse, type DockerRequest, readBody, type SwarmCalls } from '../request.ts';
 import { initRequest, joinRequest } from '../schema.ts';
 import { changeCluster, withSettings } from './swarm.ts';
-import { compact, omitZero, omitEmptyList } from '../convert/values.ts';
+import { compact, omitZero } from '../convert/values.ts';
 import { largeIntegersOf } from '../convert/large-integers.ts';
 import { swarmRules, type SwarmSettings } from '../convert/substitute-rules.ts';
 import { substituted } from '../convert/substitutes.ts';
 import type { Decoded } from '../go-json.ts';
+import { omitEmptyList } from '../../../base/compact.ts';
 
 const ALREADY_MEMBER =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.';

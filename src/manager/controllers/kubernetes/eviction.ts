@@ -6,7 +6,7 @@
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import type { Task } from '../../../model/objects.ts';
-import { commit } from '../../calls/commit.ts';
+import { markRemoved } from '../../calls/task-removal.ts';
 import type { StackContext } from '../../calls/context.ts';
 import { findTask } from '../../calls/lookup.ts';
 import { evictionWarnings } from '../../planning/forecast/stop-warnings.ts';
@@ -52,8 +52,5 @@ export async function deletePod(context: StackContext, task: Task, signal: Abort
       () => ({ actions: deletionActions(context, owner), result: () => ({}) }),
       signal,
     );
-  } else if (task.removedAt === undefined) {
-    const patch = { removedAt: context.nowMs() };
-    await commit(context, [{ kind: 'patch-task', id: task.id, patch, expect: null }], signal);
-  }
+  } else await markRemoved(context, task, signal);
 }

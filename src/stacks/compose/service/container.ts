@@ -37,7 +37,7 @@ import { fileReferenceKeys, healthKeys, ulimitKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { containerEntries } from '../../../model/settings/entries.ts';
 import { readSettings } from './settings.ts';
-import { compact } from '../../../base/compact.ts';
+import { compact, omitEmptyList } from '../../../base/compact.ts';
 import { isDigest } from '../../../model/images/reference.ts';
 
 /** Mode of a secret or config file when none is given. */
@@ -64,8 +64,8 @@ export function readContainer(
     ...readCapabilities(service, path),
     ...(runtime === 'docker' ? readImageUse(service, path, context) : {}),
     ...compact({
-      command: runtime === 'docker' ? entrypoint : nonEmpty(entrypoint),
-      args: nonEmpty(optional(service, path, 'command', command)),
+      command: runtime === 'docker' ? entrypoint : omitEmptyList(entrypoint),
+      args: omitEmptyList(optional(service, path, 'command', command)),
       // A process's working directory is a host path, so it is resolved; a container's is inside the container.
       dir: plain.dir !== undefined && runtime === 'process' ? absolutePath(context, plain.dir) : plain.dir,
       healthCheck: optional(service, path, 'healthcheck', (node, at) => readHealthCheck(node, at, context)),
@@ -89,10 +89,6 @@ function readImageUse(service: MappingNode, path: string, context: LoadContext):
     pullPolicy: readPullPolicy(service, path, context),
     privileged: optional(service, path, 'privileged', bool) || undefined,
   });
-}
-
-function nonEmpty(words: readonly string[] | undefined): readonly string[] | undefined {
-  return words === undefined || words.length === 0 ? undefined : words;
 }
 
 function readImage(service: MappingNode, path: string, runtime: RuntimeKind, context: LoadContext): string {
@@ -171,7 +167,7 @@ function readCapabilities(service: MappingNode, path: string): Partial<Container
     add: optional(service, path, 'cap_add', textList) ?? [],
     drop: optional(service, path, 'cap_drop', textList) ?? [],
   });
-  return compact({ capabilityAdd: nonEmpty(add), capabilityDrop: nonEmpty(drop) });
+  return compact({ capabilityAdd: omitEmptyList(add), capabilityDrop: omitEmptyList(drop) });
 }
 
 function readUlimits(node: YamlNode, path: string, context: LoadContext): ContainerSpec['ulimits'] {

@@ -24,9 +24,9 @@ import {
   secretFinder,
   type Source,
 } from './sandbox.ts';
-import { durationMs, filled, nonEmpty } from './values.ts';
+import { durationMs, filled } from './values.ts';
 import type { Context, Workload } from './workload.ts';
-import { compact } from '../../../base/compact.ts';
+import { compact, omitEmptyList } from '../../../base/compact.ts';
 
 /** What Marathon adds to a definition that it exports. */
 const statusKeys = [
@@ -125,7 +125,7 @@ function readCommand(
 ): Pick<ContainerSpec, 'command' | 'args'> {
   const type = filled(app.get('container'), 'type')?.choice(['DOCKER', 'MESOS']) ?? 'DOCKER';
   const cmd = filled(app, 'cmd');
-  const args = nonEmpty(app.list('args').map((one) => taskText(one, sandbox)));
+  const args = omitEmptyList(app.list('args').map((one) => taskText(one, sandbox)));
   if (cmd === undefined) {
     if (args === undefined && isProcess) throw app.error('needs cmd, args or container.docker.image');
     return compact({ args });

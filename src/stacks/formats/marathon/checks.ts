@@ -3,8 +3,8 @@ import type { ContainerSpec, Probe, ProbeAction, Probes } from '../../../model/s
 import { PROBE_INTERVAL_MIN_MS } from '../../../model/validation/probes.ts';
 import type { Field } from '../field.ts';
 import type { Port } from './ports.ts';
-import { durationMs, filled, nonEmpty, shellCommand } from './values.ts';
-import { compact } from '../../../base/compact.ts';
+import { durationMs, filled, shellCommand } from './values.ts';
+import { compact, omitEmptyList } from '../../../base/compact.ts';
 
 const protocols = ['HTTP', 'HTTPS', 'TCP', 'COMMAND', 'MESOS_HTTP', 'MESOS_HTTPS', 'MESOS_TCP'] as const;
 
@@ -106,7 +106,7 @@ export function readAppChecks(
     .map((one) => ({ readiness: readReadinessCheck(one, ports) }));
   if (health === undefined && ready === undefined) return {};
   const displaced = ready && health?.readiness ? [{ readiness: health.readiness }] : [];
-  const moreProbes = nonEmpty([...displaced, ...moreHealth, ...moreReady]);
+  const moreProbes = omitEmptyList([...displaced, ...moreHealth, ...moreReady]);
   return { probes: { ...health, ...ready }, ...(moreProbes && { moreProbes }) };
 }
 

@@ -7,8 +7,7 @@ import type { AffinityTerm, Placement } from '../../../model/spec.ts';
 import type { ReplicaLimit, SpreadLimit } from '../../../model/placement/spread.ts';
 import type { Toleration } from '../../../model/placement/taints.ts';
 import type { Field } from '../field.ts';
-import { nonEmpty } from './values.ts';
-import { compact } from '../../../base/compact.ts';
+import { compact, omitEmptyList } from '../../../base/compact.ts';
 
 const operators = ['UNIQUE', 'CLUSTER', 'GROUP_BY', 'LIKE', 'UNLIKE', 'MAX_PER', 'IS'] as const;
 const HOSTNAME = 'node.hostname';
@@ -47,11 +46,11 @@ export function readPlacement(owner: Field | undefined, service: string): Placem
     ...defaultPlacement,
     constraints: [...draft.constraints],
     maxReplicasPerNode: draft.maxReplicasPerNode,
-    affinities: nonEmpty(draft.affinities),
+    affinities: omitEmptyList(draft.affinities),
     anyOf: draft.anyOf.length > 1 ? draft.anyOf : undefined,
-    tolerations: nonEmpty(tolerationsOf(owner?.get('acceptedResourceRoles')?.texts() ?? [])),
-    spreadLimits: nonEmpty(draft.spreadLimits),
-    replicaLimits: nonEmpty(draft.replicaLimits),
+    tolerations: omitEmptyList(tolerationsOf(owner?.get('acceptedResourceRoles')?.texts() ?? [])),
+    spreadLimits: omitEmptyList(draft.spreadLimits),
+    replicaLimits: omitEmptyList(draft.replicaLimits),
   });
 }
 

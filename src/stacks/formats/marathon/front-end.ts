@@ -10,10 +10,9 @@ import { serviceKeys } from './names.ts';
 import { readPod } from './pod.ts';
 import { readUpdateConfig } from './policies.ts';
 import { hostPortConfigs } from './ports.ts';
-import { nonEmpty } from './values.ts';
 import { Vips } from './vips.ts';
 import { isStateful, type Workload } from './workload.ts';
-import { compact } from '../../../base/compact.ts';
+import { compact, omitEmptyList } from '../../../base/compact.ts';
 
 /** What connects the workloads of a stack. */
 interface Connections {
@@ -78,10 +77,10 @@ function serviceOf(workload: Workload, needed: readonly string[], connections: C
     endpoint: compact({
       mode: 'vip' as const,
       ports: [...hostPortConfigs(workload.ports), ...ports],
-      exposed: nonEmpty(membership.exposed),
+      exposed: omitEmptyList(membership.exposed),
     }),
-    routes: nonEmpty(routes),
-    dependsOn: nonEmpty(
+    routes: omitEmptyList(routes),
+    dependsOn: omitEmptyList(
       needed.map((service) => ({ service, condition: 'healthy' as const, required: true, restart: false })),
     ),
   });

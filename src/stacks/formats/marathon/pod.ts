@@ -24,9 +24,9 @@ import {
   taskVolume,
   volumeKey,
 } from './sandbox.ts';
-import { durationMs, filled, nonEmpty } from './values.ts';
+import { durationMs, filled } from './values.ts';
 import type { Context, Workload } from './workload.ts';
-import { compact } from '../../../base/compact.ts';
+import { compact, omitEmptyList } from '../../../base/compact.ts';
 
 /** Mounts one of the pod's volumes in a container. */
 type Mounter = (sandbox: Sandbox, path: string, readOnly: boolean) => void;
@@ -67,7 +67,7 @@ export function readPod(context: Context): Workload {
     container: main.container,
     // Mesos ends a pod when a container fails, but not when it finishes.
     pod: sidecars.length === 0 ? undefined : ({ restart: 'whole-task' } as const),
-    sidecars: nonEmpty(sidecars.map((one) => ({ ...one, mayExit: true }))),
+    sidecars: omitEmptyList(sidecars.map((one) => ({ ...one, mayExit: true }))),
     resources: { reservations: reservationOf(resources), limits: main.limits ?? {} },
     restart: readRestartPolicy(scheduling?.get('backoff'), ['backoff', 'backoffFactor', 'maxLaunchDelay']),
     placement: readPlacement(scheduling?.get('placement'), stack.fullName(key)),

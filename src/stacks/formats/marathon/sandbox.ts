@@ -5,8 +5,8 @@ import { unpacksByName } from '../../../model/workload/volumes.ts';
 import type { Field } from '../field.ts';
 import type { StackBuilder } from '../stack-builder.ts';
 import { maskUrl } from '../../../model/access/masks.ts';
-import { filled, literal, nonEmpty } from './values.ts';
-import { compact } from '../../../base/compact.ts';
+import { filled, literal } from './values.ts';
+import { compact, omitEmptyList } from '../../../base/compact.ts';
 
 export const SANDBOX = '/mnt/mesos/sandbox';
 
@@ -136,7 +136,7 @@ export class Sandbox {
     return compact({
       mounts: [...own, ...this.#mounts],
       secrets: this.#secrets,
-      artifacts: nonEmpty(this.#artifacts),
+      artifacts: omitEmptyList(this.#artifacts),
       artifactsDirectory: hasVolume && this.#artifacts.length > 0 ? SANDBOX : undefined,
     });
   }

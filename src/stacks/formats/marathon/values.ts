@@ -1,10 +1,6 @@
 /** Conversions that the readers of apps and pods share. */
 import type { Field } from '../field.ts';
 
-export function nonEmpty<T>(list: readonly T[]): readonly T[] | undefined {
-  return list.length === 0 ? undefined : list;
-}
-
 /** The member `key`, unless it is absent or the empty text, as it often is in exported definitions. */
 export function filled(owner: Field | undefined, key: string): Field | undefined {
   const field = owner?.get(key);

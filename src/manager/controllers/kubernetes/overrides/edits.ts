@@ -2,7 +2,7 @@
  * How a workload's document states a field of its service.
  * An edit is only a proposal: reflect.ts takes it if the translator then derives the service's value.
  */
-import { compact } from '../../../../base/compact.ts';
+import { compact, omitEmptyList } from '../../../../base/compact.ts';
 import { withValue } from '../../../../kubernetes/schema/json.ts';
 import { listAt, type Members, membersAt, valueAt } from '../../../../model/kubernetes/document.ts';
 import { canonicalQuantity, parseQuantity } from '../../../../model/kubernetes/quantity.ts';
@@ -24,9 +24,6 @@ const LABEL =
 const PULL_POLICIES: Members = { always: 'Always', missing: 'IfNotPresent', never: 'Never' };
 
 const seconds = (ms: number | undefined): number | undefined => ms && Math.round(ms / 1_000);
-const unlessEmpty = <T>(items: readonly T[] = []): readonly T[] | undefined =>
-  items.length === 0 ? undefined : items;
-
 function withValues(object: unknown, values: Values = {}): Members {
   return Object.entries(values).reduce(
     (one, [path, value]) => withValue(one, path.split('.'), value),
@@ -112,7 +109,7 @@ function editPod(pod: Members, path: string, specs: Specs): Members {
     return withValues(stated, containerValues(stated, { name, field, key }, specs));
   };
   const list = path.startsWith('task.initContainers.') ? 'initContainers' : 'containers';
-  return withValue(pod, ['spec', list], unlessEmpty(listAt(pod, 'spec', list).map(edit)));
+  return withValue(pod, ['spec', list], omitEmptyList(listAt(pod, 'spec', list).map(edit)));
 }
 
 function podValues({
@@ -132,8 +129,8 @@ function podValues({
   return {
     stopGraceMs: { 'spec.terminationGracePeriodSeconds': seconds(stopGraceMs) },
     hostname: { 'spec.hostname': hostname?.includes('{{') ? undefined : hostname },
-    hosts: { 'spec.hostAliases': unlessEmpty(aliases) },
-    sysctls: { 'spec.securityContext.sysctls': unlessEmpty(settings) },
+    hosts: { 'spec.hostAliases': omitEmptyList(aliases) },
+    sysctls: { 'spec.securityContext.sysctls': omitEmptyList(settings) },
   };
 }
 
@@ -173,12 +170,12 @@ function containerValues(
       .split(':')
       .map(Number) ?? [];
   const capabilities = (all?: readonly string[]): unknown =>
-    unlessEmpty(all?.map((one) => one.replace(/^CAP_/, '')));
+    omitEmptyList(all?.map((one) => one.replace(/^CAP_/, '')));
   const values: Record<string, Values> = {
     image: { image: container.image },
     pullPolicy: { imagePullPolicy: valueAt(PULL_POLICIES, container.pullPolicy ?? '') },
-    command: { command: unlessEmpty(container.command?.map(escaped)) },
-    args: { args: unlessEmpty(container.args?.map(escaped)) },
+    command: { command: omitEmptyList(container.command?.map(escaped)) },
+    args: { args: omitEmptyList(container.args?.map(escaped)) },
     dir: { workingDir: container.dir },
     tty: { tty: container.tty },
     openStdin: { stdin: container.openStdin },
@@ -203,7 +200,7 @@ function variableValues(
     at < 0 ? listAt(stated, 'envFrom').length > 0 : valueAt(all[at], 'valueFrom') !== undefined;
   // Written out, a ConfigMap's earlier value would hide all its later ones.
   if (isRollback && hasSource) return {};
-  if (value === undefined) return { env: unlessEmpty(all.filter((one) => valueAt(one, 'name') !== name)) };
+  if (value === undefined) return { env: omitEmptyList(all.filter((one) => valueAt(one, 'name') !== name)) };
   return { env: all.toSpliced(at < 0 ? all.length : at, 1, { name, value }) };
 }
 
@@ -235,7 +232,7 @@ function probeOf(probe: Probe | undefined): Members | undefined {
   if (probe === undefined) return undefined;
   const { kind, ...action } = probe.action;
   const { headers, scheme, ...plain } = action as Members;
-  const httpHeaders = unlessEmpty(
+  const httpHeaders = omitEmptyList(
     Object.entries(membersAt(headers)).map(([name, value]) => ({ name, value })),
   );
   return compact({

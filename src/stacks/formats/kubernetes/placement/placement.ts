@@ -14,7 +14,7 @@ import {
   readNodeTerms,
 } from './node-selector.ts';
 import { isConditionTaint, toleratesOutage } from './outages.ts';
-import { compact } from '../../../../base/compact.ts';
+import { compact, omitEmptyList } from '../../../../base/compact.ts';
 
 export const EVERY_NODE = 'a DaemonSet runs on every node that fits';
 
@@ -26,8 +26,6 @@ const EFFECTS = {
 } as const;
 /** The most alternatives that the node affinities of a pod and its volumes multiply to. */
 const ALTERNATIVES_MAX = 64;
-
-const nonEmpty = <T>(list: readonly T[]): readonly T[] | undefined => (list.length === 0 ? undefined : list);
 
 /** @param ofVolumes the nodes that have each of the pod's PersistentVolumes. */
 export function readPlacement(
@@ -69,8 +67,8 @@ export function readPlacement(
     ...readSpread(spec, labels, isGlobal),
     ...compact({
       anyOf: anyOf.some(({ length }) => length === 0) ? undefined : anyOf,
-      preferredConstraints: nonEmpty(preferred),
-      tolerations: nonEmpty(
+      preferredConstraints: omitEmptyList(preferred),
+      tolerations: omitEmptyList(
         spec.list('tolerations').flatMap((one) => readToleration(one, isGlobal, isStored)),
       ),
     }),
@@ -149,6 +147,6 @@ function readSpread(
   }
   return {
     preferences: Array.from(preferred, (spread) => ({ spread })),
-    ...compact({ spreadLimits: nonEmpty([...limits.values()]) }),
+    ...compact({ spreadLimits: omitEmptyList([...limits.values()]) }),
   };
 }
