@@ -49,7 +49,7 @@ import { formerKeysAfter, type ObjectChanges, objectsAfter } from './drafts.ts';
 import { isOfTask, keepOverrides, type Kept, withUpdaterRights } from './overrides/keep.ts';
 import { networkWarnings } from './network-warnings.ts';
 import { hasRun, withFormerTasks, withHookOrder, withPins } from './files/specs.ts';
-import { checkPodSecurity } from './pod-security.ts';
+import { checkPodSecurity, checkRemoval } from './pod-security.ts';
 import { pullCredentials, pullSecretsOf } from './pull-secrets.ts';
 import { podSpecOf, sharedObjects, surroundingsOf, templateOf } from './surroundings.ts';
 import { ClaimBinder } from './claims/binding.ts';
@@ -249,6 +249,7 @@ function prepareChange(
     }) as KubernetesObject;
   });
   const writer = request.by ?? OWN_CALLER;
+  for (const one of removals) checkRemoval(writer, one, next);
   const warningsOf = networkWarnings({ view, stack, objects: next, writer });
   const marks = new Map(change.writes.map((one) => [objectId(stack, one), one.node?.mark]));
   for (const one of next.filter(({ id }) => written.has(id))) {

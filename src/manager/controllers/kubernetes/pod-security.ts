@@ -60,6 +60,25 @@ export function checkPodSecurity(
   throw new SwarmdError('PERMISSION_DENIED', `${kind} ${name} violates ${refusal}`);
 }
 
+/** Throws if the writer may not remove this Namespace's labels from the workloads among `objects`, which stay. */
+export function checkRemoval(
+  writer: Caller,
+  removed: KubernetesObject,
+  objects: readonly KubernetesObject[],
+): void {
+  if (removed.kind !== 'Namespace') return;
+  if (objects.some(({ kind, namespace }) => namespace === removed.name && workloadKinds.has(kind)))
+    requireNotLowered(writer, removed.name, labelsOf(removed), {});
+}
+
+function requireNotLowered(writer: Caller, name: string, before: Labels, after: Labels): void {
+  if (writer.stacks !== null && isLower(standardOf(after, 'enforce'), standardOf(before, 'enforce')))
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `${writer.name} (${writer.role}) may not lower ${SECURITY_PREFIX}enforce of namespace ${name}; ask an admin`,
+    );
+}
+
 function checkNamespace(view: StateView, writer: Caller, namespace: KubernetesObject): string[] {
   const { id, name } = namespace;
   const [before, after] = [labelsOf(view.get('kubernetesObject', id)), labelsOf(namespace)];
@@ -72,11 +91,7 @@ function checkNamespace(view: StateView, writer: Caller, namespace: KubernetesOb
   }
   const [old, next] = [standardOf(before, 'enforce'), standardOf(after, 'enforce')];
   if (old.name === next.name) return [];
-  if (writer.stacks !== null && isLower(next, old))
-    throw new SwarmdError(
-      'PERMISSION_DENIED',
-      `${writer.name} (${writer.role}) may not lower ${SECURITY_PREFIX}enforce of namespace ${name}; ask an admin`,
-    );
+  requireNotLowered(writer, name, before, after);
   return view
     .derived(kubernetesIndex)
     .ofNamespace(name)

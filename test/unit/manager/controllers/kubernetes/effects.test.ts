@@ -241,3 +241,20 @@ test('an edited export of a namespace or an account that was not stored is deplo
     assert.equal(at(await cluster.get(kind, 'default'), 'metadata.labels.a'), 'b');
   }
 });
+
+test('neither a prune nor a rollback lets a deployer remove the Namespace over its workloads', async () => {
+  const cluster = new ReadCluster(LEVEL_0_4);
+  const ann = deployerOf('shop');
+  await cluster.deployFiles('shop', [web()]);
+  await cluster.deployFiles('shop', [namespace({ enforce: 'baseline' }), web()]);
+  await assert.rejects(cluster.deployFiles('shop', [web()], { prune: true }, ann), /may not lower/);
+  await cluster.as(ann, 'stack.apply', {
+    stack: 'shop',
+    definition: null,
+    revision: 1,
+    prune: true,
+    digest: null,
+  });
+  await assert.rejects(cluster.put(web({}, { hostIPC: true })), /violates/);
+  await cluster.delete(namespace({}), ann);
+});
