@@ -12,7 +12,7 @@ import {
 } from '../../model/kubernetes/document.ts';
 import { type ClusterNode, isNodeUp, stateSince } from '../../model/objects.ts';
 import { normalArchitecture } from '../../model/placement/platform.ts';
-import { type Taint, taintEffects } from '../../model/placement/taints.ts';
+import { type Taint } from '../../model/placement/taints.ts';
 import type { NodeSpec } from '../../model/spec.ts';
 import { isNodeProperty } from '../../stacks/formats/kubernetes/placement/node-selector.ts';
 import { isConditionTaint } from '../../stacks/formats/kubernetes/placement/outages.ts';
@@ -20,16 +20,12 @@ import { forbiddenField } from '../schema/causes.ts';
 import type { StatusCause } from '../schema/status.ts';
 import { labelsAt, textAt, unlessEmpty } from './fields.ts';
 import { condition, type View } from './view.ts';
+import { EFFECT_NAMES, effectNamed } from '../../model/kubernetes/tolerations.ts';
 
 /** The annotation of a node's spec that has the Node's `managedFields`. No client can name this key. */
 const MANAGERS_KEY = 'swarmd:managed-fields';
 const WRITABLE =
   /^(?:metadata\.(?:labels|annotations|managedFields|resourceVersion)|spec\.(?:taints|unschedulable))$/;
-const EFFECTS = {
-  'no-schedule': 'NoSchedule',
-  'prefer-no-schedule': 'PreferNoSchedule',
-  'no-execute': 'NoExecute',
-};
 
 function nodeConditions(node: ClusterNode): Members[] {
   const { status, description, meta } = node;
@@ -62,7 +58,7 @@ export function nodeView(node: ClusterNode): View {
     'nvidia.com/gpu': resources.generic['gpu']?.toString(),
   });
   const taints = (spec.taints ?? []).map(({ key, value, effect }) =>
-    compact({ key, value: value || undefined, effect: EFFECTS[effect] }),
+    compact({ key, value: value || undefined, effect: EFFECT_NAMES[effect] }),
   );
   const { [MANAGERS_KEY]: managers = '[]', ...annotations } = spec.annotations ?? {};
   const document = {
@@ -109,7 +105,7 @@ function taintsOf(document: KubernetesDocument): Taint[] {
   return listAt(document, 'spec', 'taints').map((taint) => ({
     key: textAt(taint, 'key'),
     value: textAt(taint, 'value'),
-    effect: taintEffects.find((one) => EFFECTS[one] === textAt(taint, 'effect')) ?? 'no-schedule',
+    effect: effectNamed(textAt(taint, 'effect')) ?? 'no-schedule',
   }));
 }
 

@@ -10,7 +10,7 @@ import { holdsPlace, isDesired } from '../../../model/task-state.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { podSpecOf } from './surroundings.ts';
-import { tolerationOf } from '../../../stacks/formats/kubernetes/placement/placement.ts';
+import { tolerationOf } from '../../../model/kubernetes/tolerations.ts';
 
 /** The orchestrators move the pods of other kinds that have no toleration. */
 const UNMOVED_KINDS: ReadonlySet<string> = new Set(['Pod', 'Job', 'CronJob']);

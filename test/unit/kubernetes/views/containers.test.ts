@@ -197,7 +197,7 @@ test("a command waits for the new image, ignores the old one's crashes, and give
   await pod.report({ members: [MAIN] });
   await pod.cluster.put(bare('app:2'));
   await pod.cluster.run(5);
-  const service = (await pod.cluster.call('service.get', { ref: 'shop_bare' })) as ServiceView;
+  const service = (await pod.cluster.call('service.inspect', { ref: 'shop_bare' })) as ServiceView;
   const state = () => progressView(service, pod.tasks(), [...pod.cluster.store.all('node')], 0).state;
   assert.equal(state(), 'progressing');
   const error = 'cannot change the image: not found';

@@ -15,15 +15,10 @@ import {
 } from './node-selector.ts';
 import { isConditionTaint, toleratesOutage } from './outages.ts';
 import { compact, omitEmptyList } from '../../../../base/compact.ts';
+import { tolerationOf } from '../../../../model/kubernetes/tolerations.ts';
 
 export const EVERY_NODE = 'a DaemonSet runs on every node that fits';
 
-const EFFECTS = {
-  '': undefined,
-  NoSchedule: 'no-schedule',
-  PreferNoSchedule: 'prefer-no-schedule',
-  NoExecute: 'no-execute',
-} as const;
 /** The most alternatives that the node affinities of a pod and its volumes multiply to. */
 const ALTERNATIVES_MAX = 64;
 
@@ -105,17 +100,6 @@ function readToleration(field: Field, isGlobal: boolean, isStored: boolean): Tol
   const operator = field.get('operator')?.choice(['', 'Equal', 'Exists']);
   const effect = field.get('effect')?.choice(['', 'NoSchedule', 'PreferNoSchedule', 'NoExecute']);
   return [tolerationOf({ key, operator, value, effect })];
-}
-
-type StatedToleration = Partial<Record<'key' | 'operator' | 'value' | 'effect', string | undefined>>;
-
-export function tolerationOf({ key, operator, value, effect }: StatedToleration): Toleration {
-  const isAny = operator === 'Exists' || !key;
-  return compact({
-    key: key || undefined,
-    value: isAny ? undefined : (value ?? ''),
-    effect: EFFECTS[effect ?? ''],
-  });
 }
 
 function readSpread(
