@@ -119,6 +119,7 @@ export class OperationRunner {
     this.images = new ImageChanges({
       clock: dependencies.clock,
       taskOf: (taskId) => dependencies.assignments().task.get(taskId),
+      storedTaskOf: (taskId) => this.#local(taskId)?.task ?? undefined,
       pull: (task, signal) => this.pull(task, signal, () => {}),
       changed: (taskId) => dependencies.dispatch({ kind: 'changed', taskId }),
     });

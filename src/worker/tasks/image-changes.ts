@@ -24,6 +24,8 @@ import { Interruptions } from './interruptions.ts';
 interface Dependencies {
   readonly clock: Clock;
   taskOf(taskId: TaskId): Task | undefined;
+  /** All that a restarted daemon has until its assignments arrive. */
+  storedTaskOf(taskId: TaskId): Task | undefined;
   pull(task: Task, signal: AbortSignal): Promise<void>;
   changed(taskId: TaskId): void;
 }
@@ -40,6 +42,13 @@ const imagesOf = ({ spec }: Task): string =>
   containersOf(spec)
     .map(({ image }) => image)
     .join(' ');
+
+/** A program that is to run once must not begin again with the image for which an earlier daemon stopped it. */
+function heldBack(task: Task | undefined, seen: Observation): Observation {
+  if (task?.spec.pod?.restart !== 'never' || seen.needs !== 'start') return seen;
+  const { needs: _start, isRestartDue: _due, ...waiting } = seen;
+  return outdatedMembers(task.spec, seen).some(({ state }) => state === 'backoff') ? waiting : seen;
+}
 
 export class ImageChanges {
   readonly #dependencies: Dependencies;
@@ -67,17 +76,16 @@ export class ImageChanges {
     const outdated = isLive ? outdatedMembers(task.spec, seen) : [];
     if (!isLive || outdated.length === 0) {
       this.forget(taskId);
-      return seen;
+      return task === undefined && seen?.needs === 'start'
+        ? heldBack(this.#dependencies.storedTaskOf(taskId), seen)
+        : seen;
     }
     if (seen.needs === 'stop' || seen.needs === 'create') return seen;
     const { isPulled, problem } = this.#changeOf(task);
-    const isStopped = outdated.some(({ state }) => state === 'backoff');
-    if (!isPulled) {
-      if (problem !== '') return { ...seen, reason: `${IMAGE_CHANGE_FAILED}: ${problem}` };
-      // An earlier daemon has stopped it. A program that is to run once must not begin again meanwhile.
-      const { needs: _start, isRestartDue: _due, ...waiting } = seen;
-      return isStopped && task.spec.pod?.restart === 'never' ? waiting : seen;
-    }
+    if (!isPulled)
+      return problem === ''
+        ? heldBack(task, seen)
+        : { ...seen, reason: `${IMAGE_CHANGE_FAILED}: ${problem}` };
     for (const { name, restarts } of outdated.filter(({ state }) => state === 'running'))
       this.#interruptions.begin(runtime, taskId, {
         name,
@@ -86,7 +94,9 @@ export class ImageChanges {
         isOutdated: true,
       });
     // A container that has not run yet is created again when its turn comes.
-    return isStopped ? { ...seen, needs: 'start', isRestartDue: true } : seen;
+    return outdated.some(({ state }) => state === 'backoff')
+      ? { ...seen, needs: 'start', isRestartDue: true }
+      : seen;
   }
 
   /** Calls `create` if the task's new images are on the node. Never rejects. */

@@ -72,10 +72,12 @@ async function aPod(
       changed() {},
     });
   let probes = newProbes();
+  const link = { isUp: true };
   const newImages = () =>
     new ImageChanges({
       clock,
-      taskOf: () => task,
+      taskOf: () => (link.isUp ? task : undefined),
+      storedTaskOf: () => task,
       pull: async () => assert.notEqual(task.spec.container.image, 'missing:1', 'no such image'),
       changed() {},
     });
@@ -120,6 +122,7 @@ async function aPod(
     clock,
     engine,
     idOf,
+    link,
     settle,
     stop,
     exit: (name: string, code: number) => {
@@ -403,8 +406,13 @@ test('a new image ends the back-off of a container that crashes', async () => {
 
 test('a pod that never restarts gets its new image although the daemon dies after stopping the container', async () => {
   const pod = await aPod('never');
-  pod.engine.onStop = pod.restartDaemon;
+  pod.engine.onStop = () => {
+    pod.restartDaemon();
+    pod.link.isUp = false;
+  };
   await pod.setImage('app:2');
+  assert.deepEqual(runsIn(await pod.settle()), ['backoff 0 first']);
+  pod.link.isUp = true;
   assert.deepEqual(runsIn(await pod.settle()), ['running 1 app:2']);
   assert.equal((await pod.exit('', 0)).phase, 'exited');
 });
