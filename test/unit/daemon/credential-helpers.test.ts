@@ -15,6 +15,7 @@ import { encodeLogin } from '../../../src/registry/docker-config.ts';
 import { DockerEngine } from '../../../src/worker/runtime/docker/engine.ts';
 import { DockerImages } from '../../../src/worker/runtime/docker/image.ts';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
+import { joinLogins } from '../../../src/model/images/logins.ts';
 
 const { signal } = new AbortController();
 const IMAGE = 'r.example/app:1';
@@ -183,4 +184,11 @@ test("a client's lookup uses the helper, and its pull does not", async (t) => {
   assert.equal((await fetch(`${origin}/images/create?fromImage=${IMAGE}`, { method: 'POST' })).status, 500);
   useHelper(t, 'exit 1');
   assert.deepEqual(await lookUp(), { message: 'unauthorized: token expired' });
+});
+
+test("a pull tries each of the service's logins before the helper", async (t) => {
+  const asked = useHelper(t, gives('fresh'));
+  const { pull, passwords } = await startEngine(t);
+  await pull(joinLogins(['expired', 'fresh', 'spare'].map((password) => ({ username: 'ann', password }))));
+  assert.deepEqual([passwords, asked()], [['expired', 'fresh'], []]);
 });

@@ -180,7 +180,7 @@ export function deriveServices(change: Omit<Change, 'written'>): Derived {
     const spec =
       pinned && (deploysFiles ? pinned : withHookOrder(pinned, view.byName('service', service), specs));
     const pull = pullSecretsOf(object, byId, borrow);
-    const auth = spec && pullCredentials(pull.secrets, spec);
+    const auth = spec && pullCredentials(view, pull.secrets, spec);
     return { spec, auth, uses: [...uses, ...pull.uses], derivation: spec && digestOf(spec, contents, auth) };
   };
   return { whole, contents, outcomes, impliedClaims, serviceOf };

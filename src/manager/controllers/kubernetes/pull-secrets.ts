@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { isObject } from '../../../base/is-object.ts';
 import { tryParseJson } from '../../../base/json.ts';
-import { registryOf } from '../../../model/image-reference.ts';
+import { registryOf, repositoryOf } from '../../../model/image-reference.ts';
 import { pullAccountOf } from '../../../model/kubernetes/accounts.ts';
 import { listAt, valueAt } from '../../../model/kubernetes/document.ts';
 import { documentOf, type KubernetesObject, objectId } from '../../../model/kubernetes/objects.ts';
@@ -10,7 +10,11 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import { withoutStringData } from '../../../stacks/formats/kubernetes/apply/merge.ts';
 import type { DerivationInput } from '../../../stacks/formats/kubernetes/derive.ts';
 import { idOf } from '../../../stacks/formats/kubernetes/manifests.ts';
+import type { StateView } from '../../state/view.ts';
 import { podSpecOf } from './surroundings.ts';
+import { joinLogins } from '../../../model/images/logins.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 
 /** Those that exist, among the stack's `objects` by id or in another stack, and the `uses` of those that the stack lacks. */
 export function pullSecretsOf(
@@ -37,28 +41,38 @@ export function pullSecretsOf(
   return { secrets, uses };
 }
 
-/** The `X-Registry-Auth` value for the main container's image, from the first of the Secrets that has one. */
+/**
+ * The `X-Registry-Auth` value with the logins for the registry of the main container's image. The one for
+ * the longest part of its path is first. Those for other paths are last, and may serve its other containers.
+ */
 export function pullCredentials(
+  view: StateView,
   secrets: readonly KubernetesObject[],
-  { task }: ServiceSpec,
+  { task: { container } }: ServiceSpec,
 ): string | undefined {
-  const registry = registryOf(task.container.image);
-  for (const secret of secrets) {
-    const file = (key: string): unknown =>
-      tryParseJson(decoded(valueAt(withoutStringData(documentOf(secret)), 'data', key)));
-    const auths = valueAt(file('.dockerconfigjson'), 'auths') ?? file('.dockercfg');
-    for (const [address, login] of Object.entries(isObject(auths) ? auths : {})) {
-      const [host] = address.replace(/^https?:\/\//, '').split('/');
-      if (registryOf(`${host}/image`) !== registry) continue;
-      const [user, ...rest] = decoded(valueAt(login, 'auth')).split(':');
-      const username = valueAt(login, 'username') ?? user;
-      const password = valueAt(login, 'password') ?? rest.join(':');
-      return Buffer.from(JSON.stringify({ username, password, serveraddress: address })).toString(
-        'base64url',
-      );
-    }
-  }
-  return undefined;
+  const registry = registryOf(container.image);
+  const found = secrets.flatMap(entriesOf).flatMap(([address, entry]) => {
+    const [host, ...path] = address
+      .replace(/^https?:\/\//, '')
+      .replace(/\/v[12]\/?$/, '')
+      .split('/');
+    if (registryOf(`${host}/image`) !== registry) return [];
+    const [user, ...rest] = decoded(valueAt(entry, 'auth')).split(':');
+    const username = valueAt(entry, 'username') ?? user;
+    const password = valueAt(entry, 'password') ?? rest.join(':');
+    const prefix = `${registry}/${path.join('/')}`;
+    const fit = `${repositoryOf(container.image)}/`.startsWith(prefix) ? prefix.length : 0;
+    return { fit, login: { username, password, serveraddress: address } };
+  });
+  const used = clusterLevel(view) >= LEVEL_0_4 ? found.sort((a, b) => b.fit - a.fit) : found.slice(0, 1);
+  return joinLogins(used.map(({ login }) => login));
+}
+
+function entriesOf(secret: KubernetesObject): [address: string, entry: unknown][] {
+  const file = (key: string): unknown =>
+    tryParseJson(decoded(valueAt(withoutStringData(documentOf(secret)), 'data', key)));
+  const auths = valueAt(file('.dockerconfigjson'), 'auths') ?? file('.dockercfg');
+  return Object.entries(isObject(auths) ? auths : {});
 }
 
 function decoded(base64: unknown): string {

@@ -124,7 +124,7 @@ export function pullError(image: string, text: string): SwarmdError {
   ) {
     return new SwarmdError(
       'PERMISSION_DENIED',
-      `image ${image} does not exist or may not be pulled by this node (${text}); check its name, or log in to its registry and deploy with --with-registry-auth`,
+      `image ${image} does not exist or may not be pulled by this node (${text}); check its name, or log in to its registry and deploy with --with-registry-auth (for a pod, use imagePullSecrets)`,
     );
   }
   if (has('manifest unknown', 'not found', 'does not exist', 'no matching manifest', 'manifest for')) {

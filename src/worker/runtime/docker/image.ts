@@ -30,6 +30,7 @@ import type { DockerEngine } from './engine.ts';
 import { engineText, pullError, statusOf } from './errors.ts';
 import { throttleProgress, PullProgress } from '../pull-progress.ts';
 import { type OnProgress, SingleFlight } from '../single-flight.ts';
+import { splitLogins } from '../../../model/images/logins.ts';
 
 /** A pull has no overall timeout, but fails after this long without progress. */
 export const PULL_SILENCE_MS = 120_000;
@@ -281,12 +282,18 @@ export class DockerImages {
     { image, registryAuth, abort: { signal } }: Pull,
     attempt: (registryAuth: string | undefined) => Promise<T>,
   ): Promise<T> {
+    const logins = registryAuth === undefined ? [] : splitLogins(registryAuth);
+    for (const login of logins.slice(0, -1)) {
+      try {
+        return await attempt(login);
+      } catch (refusal) {
+        if (!mayNeedLogin(refusal) || signal.aborted) throw refusal;
+      }
+    }
     try {
-      return await attempt(registryAuth);
+      return await attempt(logins.at(-1));
     } catch (refusal) {
-      // Registries word an expired token in many ways, and some hide a private image as missing.
-      if (!(refusal instanceof SwarmdError) || signal.aborted) throw refusal;
-      if (refusal.code === 'UNAVAILABLE' && refusal.details['isBusy'] !== true) throw refusal;
+      if (!mayNeedLogin(refusal) || signal.aborted) throw refusal;
       const login = await this.#askHelper?.(image, signal).catch((cause: unknown) => {
         signal.throwIfAborted();
         const details = { hasHelperFailed: true };
@@ -367,4 +374,9 @@ export class DockerImages {
 function failOn(image: string, line: string): void {
   const failure = pullFailure(line);
   if (failure !== null) throw pullError(image, failure);
+}
+
+/** Registries word an expired token in many ways, and some hide a private image as missing. */
+function mayNeedLogin(error: unknown): error is SwarmdError {
+  return error instanceof SwarmdError && (error.code !== 'UNAVAILABLE' || error.details['isBusy'] === true);
 }

@@ -7,6 +7,7 @@ import { storedKinds } from '../../../../../src/model/kubernetes/kinds.ts';
 import { object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
 import { deployerOf } from '../../../../support/fixtures/kubernetes-cluster.ts';
 import { at, ReadCluster } from '../../../../support/fixtures/kubernetes-reader.ts';
+import { splitLogins } from '../../../../../src/model/images/logins.ts';
 
 const SHOP = { namespace: 'shop' };
 const web = (container = {}, pod = {}, spec = {}) =>
@@ -257,4 +258,20 @@ test('neither a prune nor a rollback lets a deployer remove the Namespace over i
   });
   await assert.rejects(cluster.put(web({}, { hostIPC: true })), /violates/);
   await cluster.delete(namespace({}), ann);
+});
+
+test("a service gets each login for its registry, first that for its image's path", async () => {
+  const cluster = new ReadCluster(LEVEL_0_4);
+  const servers = { other: 'r.test/zzz', foreign: 's.test', host: 'https://r.test/v1/', path: 'r.test/team' };
+  for (const [name, server] of Object.entries(servers)) {
+    const auths = { [server]: { username: name, password: 'a' } };
+    await cluster.put(object('Secret', name, { stringData: { '.dockercfg': JSON.stringify(auths) } }));
+  }
+  const imagePullSecrets = Object.keys(servers).map((name) => ({ name }));
+  await cluster.put(web({ image: 'r.test/team/app' }, { imagePullSecrets }));
+  const stored = cluster.store.get('credential', cluster.service('shop_web').id)?.auths['r.test'] ?? '';
+  assert.deepEqual(
+    splitLogins(stored).map((one) => at(JSON.parse(Buffer.from(one, 'base64url').toString()), 'username')),
+    ['path', 'host', 'other'],
+  );
 });
