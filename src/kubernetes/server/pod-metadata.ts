@@ -9,6 +9,8 @@ import {
 import type { LabelChanges, PodMetadata } from '../../model/kubernetes/pod-metadata.ts';
 import { without } from '../schema/json.ts';
 import { normalize } from '../schema/normalize.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
+import type { Call } from './call.ts';
 
 /** Null if anything else has changed. */
 export function podMetadataChanges(
@@ -26,4 +28,17 @@ export function podMetadataChanges(
     return Object.fromEntries(keys.map((key) => [key, (valueAt(is, key) ?? null) as string | null]));
   };
   return { labels: changesOf('labels'), annotations: changesOf('annotations') };
+}
+
+/** The uids for which the owner keeps metadata, although their objects have gone, as a CronJob's runs do. */
+export async function goneDependents(
+  { reader, resource, signal, caller }: Call,
+  { kind: ownerKind, namespace, dependents }: KubernetesObject,
+): Promise<string[]> {
+  const gone = new Set(dependents?.map(([uid]) => uid));
+  for (const kind of ownerKind === 'Service' ? ['Endpoints', 'EndpointSlice'] : [resource.kind]) {
+    const { items } = await reader.list({ kind, namespace }, signal, caller);
+    for (const { metadata } of items) gone.delete(metadata.uid ?? '');
+  }
+  return [...gone];
 }

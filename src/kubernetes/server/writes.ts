@@ -21,7 +21,7 @@ import { derivedAdvice } from './boundary.ts';
 import { type Call, contentTypeOf, findObject, type Found, readBody } from './call.ts';
 import { hasReason, writeStatusOf } from './failures.ts';
 import { formOf } from './forms.ts';
-import { podMetadataChanges } from './pod-metadata.ts';
+import { podMetadataChanges, goneDependents } from './pod-metadata.ts';
 import { jsonReply, type Reply } from './replies.ts';
 import { isSet } from './target.ts';
 
@@ -185,7 +185,13 @@ async function changeComputed(call: Call, found: Found, input: Input, dryRun: bo
   const holder =
     object.kind === 'Pod'
       ? { name, uid }
-      : { kind: owner.kind, name: owner.name, uid: owner.uid, dependent: uid };
+      : {
+          kind: owner.kind,
+          name: owner.name,
+          uid: owner.uid,
+          dependent: uid,
+          goneDependents: await goneDependents(call, owner),
+        };
   const document = { apiVersion: object.apiVersion, kind: object.kind, metadata: { name } };
   const { warnings } = await commit(call, { verb: 'update', ...holder, document, podMetadata, dryRun });
   return await written(call, { document: object, warnings }, prepared, object);

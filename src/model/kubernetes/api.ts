@@ -17,6 +17,8 @@ export interface ObjectWrite extends ObjectName {
   readonly podMetadata?: PodMetadata;
   /** With it, `podMetadata` is for the object of this uid that follows from the named one. */
   readonly dependent?: string;
+  /** The uids of such objects that no longer exist, whose metadata may make room. */
+  readonly goneDependents?: readonly string[];
   /** A deleted workload stays visible until its pods have stopped. */
   readonly foreground?: boolean;
   readonly dryRun: boolean;

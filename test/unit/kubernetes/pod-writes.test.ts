@@ -136,3 +136,18 @@ test('ReplicaSets, the Jobs of a CronJob and endpoints keep labels and annotatio
     assert.deepEqual(await labelled(), []);
   }
 });
+
+test('annotations beyond the room of their owner are refused, until an annotated object is gone', async () => {
+  const { cluster } = await started(web);
+  const roll = async (count: number): Promise<string[]> => {
+    for (let i = 0; i < count; i++) await cluster.put(running('Deployment', 'web', `app:${count}.${i}`));
+    return await cluster.names('ReplicaSet');
+  };
+  const metadata = { labels: { noted: 'yes' }, annotations: { note: 'a'.repeat(15_000) } };
+  const annotate = (name = '') => patch(callOf(cluster, `ReplicaSet/${name}`, { metadata }));
+  const [fifth, ...others] = await roll(4);
+  for (const name of others) await annotate(name);
+  await assert.rejects(annotate(fifth), /together; remove some/);
+  assert.deepEqual(await cluster.names('ReplicaSet', { labelSelector: 'noted' }), others);
+  await annotate((await roll(11))[0]);
+});

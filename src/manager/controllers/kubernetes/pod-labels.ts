@@ -26,7 +26,7 @@ import { objectsOf } from '../../records/stacks/snapshot.ts';
 
 /** They are part of the task, which every manager and its node have. */
 const METADATA_LENGTH_MAX = 16 * 1024;
-/** For all dependents of one object. The oldest changes give way, because a CronJob's runs come and go. */
+/** For all dependents of one object. Those that are gone give way. */
 const DEPENDENTS_LENGTH_MAX = 4 * METADATA_LENGTH_MAX;
 /** These kinds act on whole workloads. */
 const SELECTS_WORKLOADS: ReadonlySet<string> = new Set(['NetworkPolicy', 'PodDisruptionBudget']);
@@ -89,10 +89,15 @@ export function dependentMetadataActions(
     annotations: { ...before?.annotations, ...changes.annotations },
   };
   requireRoom(metadata);
-  let room = DEPENDENTS_LENGTH_MAX;
-  const dependents = [[dependent, metadata] as const, ...others].filter(
-    (one) => (room -= Buffer.byteLength(JSON.stringify(one))) > 0,
-  );
+  const all = [[dependent, metadata] as const, ...others];
+  const fits = (list: unknown): boolean => Buffer.byteLength(JSON.stringify(list)) <= DEPENDENTS_LENGTH_MAX;
+  const gone = new Set(write.goneDependents);
+  const dependents = fits(all) ? all : all.filter(([one]) => !gone.has(one));
+  if (!fits(dependents))
+    throw invalid(
+      `the objects of ${kind} ${name} have at most ${DEPENDENTS_LENGTH_MAX} bytes of own labels and annotations together; remove some`,
+      'metadata',
+    );
   const object = { ...owner, dependents, documentVersion: documentVersion(owner) };
   return [{ kind: 'update', table: 'kubernetesObject', object, expect: owner.meta.version }];
 }

@@ -31,6 +31,10 @@ export const kubernetesShapes = (once: z.ZodType<string | null>) => ({
         .max(64)
         .describe("Applies `podMetadata` to the object's ReplicaSet, Job or endpoints with this uid.")
         .optional(),
+      goneDependents: z
+        .array(z.string())
+        .describe('The uids of such objects that are gone. Their metadata may make room.')
+        .optional(),
       foreground: z
         .boolean()
         .describe('A deleted workload stays visible until its pods have stopped.')
