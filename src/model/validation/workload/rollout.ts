@@ -23,7 +23,9 @@ function checkControllers({ rollout, job, mode, canary, schedule }: ServiceSpec,
   if (job !== undefined && (mode.kind !== 'replicated-job' || mode.gang === true))
     problems.push('job: only a replicated job that is no gang has these settings; omit it');
   if (job?.overlap === true && schedule === undefined)
-    problems.push('job.overlap: only scheduled runs can overlap; add a schedule');
+    problems.push(
+      'job.overlap: only scheduled runs can overlap; add a schedule. To pause a CronJob, use --suspend',
+    );
 }
 
 function checkShare(count: TaskCount | undefined, path: string, problems: Problems): void {
