@@ -1,6 +1,6 @@
 /** How the front end of Kubernetes' API reads and writes the state. */
 import type { KubernetesDocument } from './document.ts';
-import type { ObjectName } from './objects.ts';
+import type { KubernetesObject, ObjectName } from './objects.ts';
 import type { PodMetadata } from './pod-metadata.ts';
 
 /** The change of one stored object. */
@@ -61,7 +61,7 @@ export interface ObjectList {
   /** Of a query by name: the first item is or follows from a private object. */
   readonly isPrivate?: boolean;
   /** Of a query by name: the stored object that the first item is or follows from. */
-  readonly owner?: (ObjectName & { readonly uid: string }) | undefined;
+  readonly owner?: KubernetesObject | undefined;
 }
 
 export type ObjectEvent =
