@@ -93,10 +93,10 @@ export const importRules: readonly ImportRule[] = [
     files: ['manager/controllers/kubernetes/overrides/**'],
     mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', 'kubernetes/schema/**'],
   },
-  // Exports are read with the API's schemas, which load.ts loads on demand.
+  // Exports and budgets are read with the API's schemas, which load.ts loads on demand.
   {
     files: ['manager/controllers/kubernetes/{load,files/apply}.ts'],
-    mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', 'kubernetes/views/exported.ts'],
+    mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', 'kubernetes/views/{exported,budgets}.ts'],
   },
   { files: ['manager/options.ts'], mayImport: [], mayImportTypes: [...LEAVES, 'raft/**', 'rpc/**'] },
   { files: ['manager/manager.ts'], mayImport: [...LEAVES, 'stacks/plan/**', 'raft/**', 'rpc/**', 'pki/**'] },

@@ -2,13 +2,13 @@
  * The views of one replica, kept up to date with each log entry (ADR 124).
  * Invariants:
  * - It reads the store only between entries, so it never sees a tentative change.
- * - A changed task costs the same in a workload of any size, except an ordered StatefulSet.
+ * - A changed task costs the same in a workload of any size, except in an ordered StatefulSet, and under a
+ *   budget that counts single pods.
  * - A changed template costs as much as it has pods.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SetMap } from '../../base/set-map.ts';
 import { type Authority, isInScope } from '../../model/access/caller.ts';
-import { scalableKinds } from '../../model/kubernetes/kinds.ts';
 import { type KubernetesObject, objectId } from '../../model/kubernetes/objects.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
 import { nodeVerdict } from '../../manager/planning/orchestrator/global.ts';
@@ -28,6 +28,7 @@ import { podView } from './pods.ts';
 import { type OnFailure, type Producer, Sources } from './sources.ts';
 import { claimTemplatesOf, replicaClaimView } from './storage.ts';
 import { storesClaims } from '../../manager/state/volume-claims.ts';
+import { workloadKinds } from '../../stacks/formats/kubernetes/kinds.ts';
 
 /** What one log entry makes due. */
 interface Due {
@@ -37,8 +38,6 @@ interface Due {
 }
 
 const ENDPOINT_KINDS = ['Endpoints', 'EndpointSlice'];
-
-const isBudgeted = (kind: string): boolean => kind === 'Pod' || scalableKinds.has(kind);
 
 export class ViewCache {
   readonly #view: StateView;
@@ -140,7 +139,7 @@ export class ViewCache {
     }
     const { stack, namespace, kind } = (after ?? before) as KubernetesObject;
     if (kind === 'ServiceAccount') sources.changed(`account/${id}`);
-    if (isBudgeted(kind)) sources.changed(`scaled/${stack}/${namespace}`);
+    if (workloadKinds.has(kind)) sources.changed(`workloads/${stack}/${namespace}`);
     if (namespace !== '' && (before === null || after === null))
       this.#noteUse(id, stack, namespace, after !== null);
     sources.changed(`object/${id}`);
@@ -286,10 +285,10 @@ export class ViewCache {
         if (own !== undefined) read(`pods/${own.id}`);
         return { object, service: own, pods: own && this.#podSets.get(own.id) };
       },
-      scalables: ({ stack, namespace }) => {
-        read(`scaled/${stack}/${namespace}`);
+      workloads: ({ stack, namespace }) => {
+        read(`workloads/${stack}/${namespace}`);
         const all = view.derived(kubernetesIndex).ofStack(stack);
-        return all.filter((one) => one.namespace === namespace && isBudgeted(one.kind));
+        return all.filter((one) => one.namespace === namespace && workloadKinds.has(one.kind));
       },
       namesake: (endpoints) => {
         const id = objectId(endpoints.stack, { ...endpoints, kind: 'Service' });

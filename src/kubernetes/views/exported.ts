@@ -19,7 +19,7 @@ function viewOf(view: StateView, stored: KubernetesObject): KubernetesDocument {
   const [own] = objectViews(stored, {
     service: () => service,
     workload: () => ({ object: stored, service, pods: undefined }),
-    scalables: () => [],
+    workloads: () => [],
     namesake: () => undefined,
     claim: ({ name }) => [...view.all('kubernetesObject')].find(({ boundTo }) => boundTo === name),
     addresses: () => [],

@@ -8,7 +8,7 @@ import { mirroredSlices } from './endpoints.ts';
 import { cronJobViews, jobView } from './jobs.ts';
 import type { PodSet } from './pod-set.ts';
 import { podWithoutTask } from './pods.ts';
-import { autoscalerView, budgetView, isCoveredBy } from './policies.ts';
+import { autoscalerView } from './policies.ts';
 import { ingressView, serviceView } from './services.ts';
 import { claimView, volumeView } from './storage.ts';
 import { storedView, type View } from './view.ts';
@@ -19,13 +19,15 @@ import {
   statefulSetViews,
   type Workload,
 } from './workloads.ts';
+import { budgetView, isCoveredBy } from './budgets.ts';
+import { scalableKinds } from '../../model/kubernetes/kinds.ts';
 
 /** What an object's views depend on besides the object. They are made again when something that they asked for changes. */
 export interface Surroundings {
   service(object: KubernetesObject): Service | undefined;
   workload(object: KubernetesObject): Workload;
-  /** The workloads of its stack and namespace that have a count of replicas, and its stored Pods. */
-  scalables(object: KubernetesObject): readonly KubernetesObject[];
+  /** The workloads of its stack and namespace, with its stored Pods. */
+  workloads(object: KubernetesObject): readonly KubernetesObject[];
   /** The Service with the name of these Endpoints. */
   namesake(endpoints: KubernetesObject): KubernetesObject | undefined;
   /** The claim that is bound to a PersistentVolume. */
@@ -54,7 +56,7 @@ export function deletedViews(pods: PodSet, around: Surroundings): View[] {
 export function objectViews(object: KubernetesObject, around: Surroundings): View[] {
   const scaled = (isMeant: typeof isScaledBy): Workload[] =>
     around
-      .scalables(object)
+      .workloads(object)
       .filter((one) => isMeant(object, one))
       .map((one) => around.workload(one));
   switch (object.kind) {
@@ -84,7 +86,12 @@ export function objectViews(object: KubernetesObject, around: Surroundings): Vie
     case 'PersistentVolume':
       return [volumeView(object, around.claim(object))];
     case 'HorizontalPodAutoscaler':
-      return [autoscalerView(object, scaled(isScaledBy)[0])];
+      return [
+        autoscalerView(
+          object,
+          scaled(isScaledBy).find((one) => scalableKinds.has(one.object.kind)),
+        ),
+      ];
     case 'PodDisruptionBudget':
       return [budgetView(object, scaled(isCoveredBy))];
     case 'Namespace':

@@ -98,6 +98,13 @@ function addedLabels({ owner, template, name, ordinal }: Pod, controller: Refere
   }
 }
 
+export function podLabels(pod: Pod, controller = controllerOf(pod)): Readonly<Record<string, string>> {
+  return withChanges(
+    { ...labelsAt(pod.template.template, 'metadata', 'labels'), ...addedLabels(pod, controller) },
+    pod.task.podMetadata?.labels,
+  );
+}
+
 function metadataOf(pod: Pod): KubernetesDocument['metadata'] {
   const { owner, task, name } = pod;
   const { template } = pod.template;
@@ -116,10 +123,7 @@ function metadataOf(pod: Pod): KubernetesDocument['metadata'] {
     uid: task.id,
     creationTimestamp: utcText(task.meta.createdAt),
     ...deletion,
-    labels: withChanges(
-      { ...labelsAt(template, 'metadata', 'labels'), ...addedLabels(pod, controller) },
-      task.podMetadata?.labels,
-    ),
+    labels: podLabels(pod, controller),
     annotations: unlessEmpty(
       withChanges(labelsAt(template, 'metadata', 'annotations'), task.podMetadata?.annotations),
     ),

@@ -1,4 +1,4 @@
-/** The status of autoscalers and disruption budgets. */
+/** The status of autoscalers. */
 import { compact } from '../../base/compact.ts';
 import type { AutoscaleView } from '../../model/api.ts';
 import { basisOf, scaledResources } from '../../model/autoscale.ts';
@@ -7,18 +7,15 @@ import { type KubernetesDocument, listAt, membersAt, valueAt } from '../../model
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import { canonicalQuantity } from '../../model/kubernetes/quantity.ts';
 import type { Service } from '../../model/objects.ts';
-import { parseTaskCount, requiredTasks } from '../../model/workload/rollout-limits.ts';
 import {
   type LabelSelector,
-  matchesLabels,
   type Requirement,
   selectorOfLabels,
   selectorText,
 } from '../../stacks/formats/kubernetes/label-selector.ts';
 import { scaleOf } from '../schema/scale.ts';
 import { labelsAt, textAt } from './fields.ts';
-import { templatesOf } from './templates.ts';
-import { condition, pendingConditions, servedDocument, storedView, type View } from './view.ts';
+import { condition, pendingConditions, storedView, type View } from './view.ts';
 import { replicasOf, type Workload } from './workloads.ts';
 
 export function selectorAt(value: unknown, ...keys: readonly string[]): LabelSelector {
@@ -81,33 +78,4 @@ export function withCurrentMetrics(
     return { type, [key]: { ...source, current } };
   });
   return { ...autoscaler, status: { ...membersAt(autoscaler, 'status'), currentMetrics } };
-}
-
-export function isCoveredBy(budget: KubernetesObject, workload: KubernetesObject): boolean {
-  const document = servedDocument(budget);
-  const labels = labelsAt(templatesOf(workload).at(-1)?.template, 'metadata', 'labels');
-  return (
-    valueAt(document, 'spec', 'selector') !== undefined &&
-    matchesLabels(selectorAt(document, 'spec', 'selector'), labels)
-  );
-}
-
-export function budgetView(object: KubernetesObject, covered: readonly Workload[]): View {
-  const [minAvailable, maxUnavailable] = ['minAvailable', 'maxUnavailable'].map(
-    (key) => parseTaskCount(textAt(servedDocument(object), 'spec', key)) ?? undefined,
-  );
-  const expectedPods = covered.reduce((sum, one) => sum + replicasOf(one), 0);
-  const currentHealthy = covered.reduce((sum, { pods }) => sum + (pods?.total.ready ?? 0), 0);
-  const hasLimit = (minAvailable ?? maxUnavailable) !== undefined;
-  const desiredHealthy = hasLimit
-    ? requiredTasks(compact({ minAvailable, maxUnavailable }), expectedPods)
-    : 0;
-  const disruptionsAllowed = Math.max(0, currentHealthy - desiredHealthy);
-  const reason = disruptionsAllowed > 0 ? 'SufficientPods' : 'InsufficientPods';
-  const conditions = [
-    { ...condition('DisruptionAllowed', disruptionsAllowed > 0, object.meta.createdAt, reason), message: '' },
-    ...pendingConditions(object),
-  ];
-  const counts = { disruptionsAllowed, currentHealthy, desiredHealthy, expectedPods };
-  return storedView(object, { status: { observedGeneration: object.generation, ...counts, conditions } });
 }

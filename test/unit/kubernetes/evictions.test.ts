@@ -163,3 +163,39 @@ test('each taint has its own clock', async () => {
   };
   assert.deepEqual([await stays('leave'), await stays('leave', 'other')], [true, false]);
 });
+
+const batch = workload(
+  'Job',
+  'j',
+  { parallelism: 2 },
+  podSpec({ image: 'stuck' }, { restartPolicy: 'Never' }),
+);
+for (const [name, owner, matchLabels, limit, outcomes] of [
+  ['a Job', batch, { 'job-name': 'j' }, { minAvailable: 1 }, ['fulfilled', 'budget']],
+  ["a Job's template", batch, { app: 'j' }, { maxUnavailable: 1 }, ['fulfilled', 'budget']],
+  [
+    'a named pod',
+    workload('StatefulSet', 'db', { replicas: 2 }),
+    { 'statefulset.kubernetes.io/pod-name': 'db-0' },
+    { minAvailable: 1 },
+    ['budget', 'fulfilled'],
+  ],
+] as const)
+  test(`evictions respect the budget of ${name}`, async () => {
+    const { cluster, evict } = await start({ ...budget, spec: { ...limit, selector: { matchLabels } } });
+    await cluster.put(owner);
+    await cluster.run(10);
+    const tasks = [...cluster.store.all('task')].sort((a, b) => a.slot - b.slot);
+    for (const { id, nodeId, status } of tasks)
+      cluster.log.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state: 'running' } }]);
+    const settled = await Promise.allSettled(tasks.map((task) => evict(task)));
+    assert.deepEqual(
+      settled.map((one) => at(one, 'reason.details.reason') ?? one.status),
+      outcomes,
+    );
+    const { status } = await cluster.get('PodDisruptionBudget', 'web');
+    assert.deepEqual(
+      ['currentHealthy', 'disruptionsAllowed', 'conditions.1'].map((key) => at(status, key)),
+      [1, 0, undefined],
+    );
+  });

@@ -14,7 +14,7 @@ import { newLedger } from '../../planning/orchestrator/plan-builder.ts';
 import { exceededBudget } from '../../planning/replacement/budgets.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import { commitPrepared } from '../stacks/staging.ts';
-import { loadDerivation } from './load.ts';
+import { loadBudgets, loadDerivation } from './load.ts';
 
 export async function evictPod(
   context: StackContext,
@@ -22,6 +22,7 @@ export async function evictPod(
   signal: AbortSignal,
 ): Promise<ApiResult<'kubernetes.evict'>> {
   const { view } = context;
+  const { exceededPodBudget } = await loadBudgets();
   return await context.withoutPlanning(async () => {
     const task = findTask(view, ref);
     const service = view.get('service', task.serviceId);
@@ -29,7 +30,7 @@ export async function evictPod(
     const owner = view.derived(kubernetesIndex).ownerOf(service.spec.name);
     if (owner === undefined)
       throw failedPrecondition(`task ${task.id} is not a pod of a Kubernetes object; use "swarmd task rm"`);
-    const budget = exceededBudget(newLedger(), view, [task]);
+    const budget = exceededBudget(newLedger(), view, [task]) ?? exceededPodBudget(view, owner, task);
     if (budget !== null)
       throw new SwarmdError(
         'FAILED_PRECONDITION',

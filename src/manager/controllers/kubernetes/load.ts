@@ -1,4 +1,5 @@
 /** Loads the translator at its first use, so that a cluster without Kubernetes objects does not pay for it. */
+import type * as budgets from '../../../kubernetes/views/budgets.ts';
 import type * as exported from '../../../kubernetes/views/exported.ts';
 import { valueAt } from '../../../model/kubernetes/document.ts';
 import type { StackManifests } from '../../../model/stack/manifests.ts';
@@ -20,6 +21,12 @@ export async function loadDerivation(): Promise<Derivation> {
     ...(await import('./files/apply.ts')),
     ...(await import('./overrides/reflect.ts')),
   });
+}
+
+let loadedBudgets: typeof budgets | undefined;
+
+export async function loadBudgets(): Promise<typeof budgets> {
+  return (loadedBudgets ??= await import('../../../kubernetes/views/budgets.ts'));
 }
 
 function isExport(document: unknown): boolean {

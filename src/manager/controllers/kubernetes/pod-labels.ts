@@ -10,7 +10,7 @@ import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import type { ObjectWrite } from '../../../model/kubernetes/api.ts';
 import { type KubernetesDocument, listAt, membersAt, valueAt } from '../../../model/kubernetes/document.ts';
 import { documentOf, documentVersion, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
-import type { PodMetadata } from '../../../model/kubernetes/pod-metadata.ts';
+import { CONTROLLER_LABEL, type PodMetadata } from '../../../model/kubernetes/pod-metadata.ts';
 import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
 import { frontPorts, selectsSpec } from '../../../model/network/selection.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
@@ -30,8 +30,6 @@ const METADATA_LENGTH_MAX = 16 * 1024;
 const DEPENDENTS_LENGTH_MAX = 4 * METADATA_LENGTH_MAX;
 /** These kinds act on whole workloads. */
 const SELECTS_WORKLOADS: ReadonlySet<string> = new Set(['NetworkPolicy', 'PodDisruptionBudget']);
-const CONTROLLER_LABEL =
-  /^(?:pod-template-hash|controller-revision-hash|controller-uid|(?:statefulset|apps|batch)\.kubernetes\.io\/.*)$/;
 
 function invalid(message: string, field = 'metadata.labels'): SwarmdError {
   return new SwarmdError('INVALID_ARGUMENT', message, { details: { field } });

@@ -1,5 +1,5 @@
 /** In the healed cluster, the services are what the stored Kubernetes objects say. */
-import { loadDerivation } from '../../../../src/manager/controllers/kubernetes/load.ts';
+import { loadBudgets, loadDerivation } from '../../../../src/manager/controllers/kubernetes/load.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import { isWanted } from '../../model/state.ts';
 import { GUEST, NAMESPACE } from '../kubernetes-actions.ts';
@@ -8,6 +8,7 @@ import { unrouted } from '../reach-actions.ts';
 
 // An import takes real time, which a run must not wait for.
 const { prepareObjects, laggingObjects } = await loadDerivation();
+await loadBudgets();
 
 function overstayed(store: Store): string[] {
   return store

@@ -5,6 +5,10 @@ import { fitName } from '../names.ts';
 import { awaits, type Manifest, type Workload } from '../objects.ts';
 import { readTaskCount } from '../quantities.ts';
 import { compact } from '../../../../base/compact.ts';
+import { CONTROLLER_LABEL } from '../../../../model/kubernetes/pod-metadata.ts';
+
+const ONLY_EVICTIONS =
+  "swarmd's own drain has no budget for jobs, DaemonSets or single pods; `kubectl drain` respects it";
 
 export function readBudget(manifest: Manifest, index: WorkloadIndex<Workload>): void {
   const { field, namespace, apiVersion, key } = manifest;
@@ -25,12 +29,13 @@ export function readBudget(manifest: Manifest, index: WorkloadIndex<Workload>): 
   if (stated === undefined || (selector.length === 0 && apiVersion !== 'policy/v1'))
     return field.ignore('it has no selector');
   const selected = index.select(namespace, selector);
+  if (selected.length === 0 && selector.some((one) => CONTROLLER_LABEL.test(one.key)))
+    return field.withoutEffect(ONLY_EVICTIONS);
   if (selected.length === 0 && awaits(manifest, podsText(selector))) return;
   if (selected.length === 0)
     return field.ignore(`its selector ${selectorText(selector)} selects no pod in the files`);
   const members = selected.filter((one) => one.spec.mode.kind === 'replicated');
-  if (members.length < selected.length)
-    (members.length === 0 ? field : stated).withoutEffect('a budget protects neither jobs nor DaemonSets');
+  if (members.length < selected.length) (members.length === 0 ? field : stated).withoutEffect(ONLY_EVICTIONS);
   if (members.length === 0) return;
   const covered = members.find((one) => one.spec.disruptionBudget !== undefined);
   if (covered !== undefined)
