@@ -44,7 +44,7 @@ import { ANY, type ListShape, type Shape, shapeAt, type StructShape } from './sh
 import { badRequest, StatusError } from './status.ts';
 import { ANNOTATIONS_BYTES_MAX, sizeOfMap } from './validate-metadata.ts';
 
-const LAST_APPLIED_PATH = ['metadata', 'annotations', LAST_APPLIED];
+export const LAST_APPLIED_PATH = ['metadata', 'annotations', LAST_APPLIED];
 const CONFLICTS_MAX = 100;
 
 function merged(live: unknown, intent: unknown, shape: Shape, path: string): unknown {
@@ -112,16 +112,21 @@ function pruned(value: unknown, shape: Shape, former: FieldSet, owned: FieldSet)
   );
 }
 
-/** The fields that `kubectl apply` without `--server-side` set, and that still have its values. */
-function appliedByClient(before: Members, shape: StructShape): FieldSet {
-  const text = valueAt(before, ...LAST_APPLIED_PATH);
-  let last: unknown;
+/** The manifest of the last `kubectl apply` without `--server-side`. */
+export function lastApplied(document: Members): Members | undefined {
+  const text = valueAt(document, ...LAST_APPLIED_PATH);
   try {
-    last = JSON.parse(typeof text === 'string' ? text : '');
+    const last: unknown = JSON.parse(typeof text === 'string' ? text : '');
+    return isObject(last) && !isDeeperThan(last, DEPTH_MAX) ? last : undefined;
   } catch {
-    return NO_FIELDS;
+    return undefined;
   }
-  if (!isObject(last) || isDeeperThan(last, DEPTH_MAX)) return NO_FIELDS;
+}
+
+/** The fields of that manifest that still have its values. */
+function appliedByClient(before: Members, shape: StructShape): FieldSet {
+  const last = lastApplied(before);
+  if (last === undefined) return NO_FIELDS;
   const { value } = conform(last, shape, 'intent');
   return difference(statedFields(value, shape), changesOf(value, before, shape).written);
 }
@@ -211,7 +216,7 @@ export function serverSideApply({
   const contested = isKubectl && before !== null ? difference(taken, appliedByClient(before, shape)) : taken;
   const conflicts = others
     .map((one) => ({ ...one, fields: intersection(one.fields, contested) }))
-    .filter(({ fields }) => !isEmpty(fields));
+    .filter(({ manager, fields }) => manager !== OWN_MANAGER && !isEmpty(fields));
   if (conflicts.length > 0 && !force) throw conflictError(conflicts);
 
   const isSame = isEmpty(written) && isEmpty(removed) && former !== undefined;

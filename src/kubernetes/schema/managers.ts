@@ -35,7 +35,7 @@ export interface Manager {
 export type Writer = Omit<Manager, 'fields' | 'operation'>;
 
 export const MANAGED_FIELDS = ['metadata', 'managedFields'] as const;
-/** Has the fields that follow a change of a workload's service, until an apply states the same values. */
+/** Has the fields that follow a change of a workload's service. An apply takes them without a conflict. */
 export const OWN_MANAGER = 'swarmd';
 const UPDATERS_MAX = 10;
 /** A longer list from a client is ignored, as a malformed one is. */

@@ -2,6 +2,7 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import { isObject } from '../../base/is-object.ts';
 import { utcText } from '../../model/cron.ts';
+import { withNewForms } from '../../model/kubernetes/alternatives.ts';
 import {
   type KubernetesDocument,
   type Members,
@@ -239,7 +240,8 @@ export function prepareWrite(request: WriteRequest): PreparedWrite {
   };
   const unfilled = request.given ? without(normalize(request.given), 'status') : before;
   let stated = wanted;
-  const complete = (document: Members): Members => {
+  const complete = (merged: Members): Members => {
+    const document = request.input.kind === 'patch' ? withNewForms(before, merged) : merged;
     stated = conform(document, shape, 'object').value;
     return completed(
       before && unfilled ? withShownValues(document, before, unfilled) : document,

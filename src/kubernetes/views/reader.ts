@@ -17,9 +17,11 @@ import { documentOf } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
 import { CallerScope } from '../../manager/access/caller-scope.ts';
 import type { IdentityVerifier } from '../../manager/access/identity-verifier.ts';
+import { kubernetesIndex } from '../../manager/state/kubernetes-index.ts';
 import type { StoreStateMachine } from '../../manager/state/state-machine.ts';
 import { ViewCache } from './cache.ts';
 import type { Catalog, Entry } from './catalog.ts';
+import { untilFollowed } from './lag.ts';
 import { type FoundPod, foundPod } from './pods.ts';
 import { Selection } from './selection.ts';
 
@@ -246,6 +248,15 @@ export class Reader {
         if (namespace && !this.reaches(caller, namespace))
           throw new CallerScope(caller, replica.stateMachine.store).denial('namespace', namespace);
       });
+      const index = replica.stateMachine.store.derived(kubernetesIndex);
+      const objects = query.namespace
+        ? index.ofNamespace(query.namespace)
+        : [...replica.stateMachine.store.all('kubernetesObject')];
+      const read = objects.filter(
+        ({ kind, name, stack }) =>
+          kind === query.kind && name === (query.name ?? name) && isInScope(caller, stack),
+      );
+      await untilFollowed(replica.stateMachine, read, clock, signal);
       const session = this.#sessionOf(replica);
       return { ...session, replica, catalog: session.cache.catalog(query.kind, clock.monotonicMs()) };
     } catch (error) {

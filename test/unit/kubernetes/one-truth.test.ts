@@ -1,11 +1,13 @@
 /** A change of a workload's service shows in its object, and lasts until somebody asks for another value. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { deepEqual } from '../../../src/base/deep-equal.ts';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../src/base/feature-level.ts';
 import { withValue } from '../../../src/kubernetes/schema/json.ts';
 import { patch } from '../../../src/kubernetes/server/writes.ts';
+import { reflectionActions } from '../../../src/manager/controllers/kubernetes/overrides/reflect.ts';
 import { automaticRollback } from '../../../src/manager/planning/update/start.ts';
 import { LOCAL_ADMIN } from '../../../src/model/access/caller.ts';
 import { valueAt } from '../../../src/model/kubernetes/document.ts';
@@ -182,13 +184,28 @@ test('in any order of changes, the object shows the service, and a write changes
         if (write && !asked.startsWith('task.'))
           assert.ok(isSameProgram(before.task, after.task), `${name} restarts`);
         hasCaughtUp = waits;
+        // A stack that returns to the time without its ConfigMap keeps it, and the keeper hands it to the service.
+        const isWaiting = shop.stored(web(kind))?.pending !== undefined;
         if (waits) await assertShown(shop);
-        assert.deepEqual(shop.web.spec, after);
+        const { configs } = (isWaiting ? shop.web.spec : after).task.container;
+        assert.deepEqual(shop.web.spec, withValue(after, ['task', 'container', 'configs'], configs));
       }
       await assertShown(shop);
     },
   );
-  await fc.assert(property, { numRuns: 25 });
+  await fc.assert(property, {
+    numRuns: 25,
+    examples: [
+      [
+        'Deployment',
+        [
+          ['lostConfigMap', 1, false],
+          ['scale', 3, false],
+          ['stackRollback', 2, true],
+        ],
+      ],
+    ],
+  });
 });
 
 test('each change is a generation and an event, and one of the template is a revision', async () => {
@@ -229,13 +246,145 @@ test("a rollback keeps a ConfigMap's earlier content until the ConfigMap changes
   assert.deepEqual([page(), await shop.listed()], ['2', '']);
 });
 
-test('a server-side apply of the earlier value needs force', async () => {
+const APPLIES: readonly ((shop: Shop, document: object) => Promise<unknown>)[] = [
+  (shop, document) => patch(callOf(shop, 'Deployment/web', document, { type: 'apply' })),
+  (shop, document) => shop.deployFiles('shop', [document]),
+];
+
+test('a manifest gets the value that it states, with a warning if that undoes a change', async () => {
+  for (const apply of APPLIES)
+    for (const image of ['app:1', 'app:3']) {
+      const shop = await Shop.of();
+      await shop.update({ 'task.container.image': 'app:2', 'task.container.dir': '/x' });
+      await shop.keep();
+      await shop.patch({ spec: { replicas: 2 } });
+      const reply = JSON.stringify(await apply(shop, web('Deployment', { image })));
+      assert.equal(/undoes.*task.container.image/.test(reply), image === 'app:1');
+      assert.partialDeepStrictEqual(shop.web.spec.task.container, { image, dir: '/x' });
+    }
+});
+
+test('the manifest after a rollback removes what the rollback has brought back', async () => {
+  for (const apply of APPLIES) {
+    const first = web('Deployment', { env: [{ name: 'OLD', value: 'x' }], args: ['1'] });
+    const shop = await Shop.of('Deployment', LEVEL_0_4, first);
+    await apply(shop, first);
+    await apply(shop, web('Deployment', { image: 'app:2', args: ['2'] }));
+    await RETURNS.automaticRollback(shop, 0);
+    assert.equal(await shop.shown(`${MAIN}.env.0.name`), 'OLD');
+    await apply(shop, web('Deployment', { image: 'app:3' }));
+    const { image, env, args } = shop.web.spec.task.container;
+    assert.deepEqual([image, env, args], ['app:3', [], undefined]);
+  }
+});
+
+test("a manifest gets back a variable's source, a probe's action, and a value that was shown inexactly", async () => {
+  const main = {
+    env: [{ name: 'P', valueFrom: { configMapKeyRef: { name: 'site', key: 'page' } } }],
+    readinessProbe: { httpGet: { port: 80 } },
+  };
+  const cases = [
+    ['root', 0, MAIN],
+    ['www', undefined, 'spec.template.spec'],
+  ] as const;
+  for (const apply of [...APPLIES, (shop: Shop, document: object) => shop.patch(document)])
+    for (const [user, shown, place] of cases) {
+      const document = web('Deployment', main);
+      Object.assign(at(document, place) as object, { securityContext: { runAsUser: 1000 } });
+      const shop = await Shop.of('Deployment', LEVEL_0_4, document);
+      const { container } = shop.web.spec.task;
+      await shop.update({
+        'task.container.env': ['P=x'],
+        'task.container.configs': container.configs.filter(({ variable }) => !variable),
+        'task.container.probes.readiness.action': { kind: 'tcp', port: 81 },
+        'task.container.user': user,
+      });
+      assert.equal(await shop.shown(`${place}.securityContext.runAsUser`), shown);
+      await shop.patch({ spec: { replicas: 2 } });
+      assert.deepEqual(
+        [shop.web.spec.task.container.user, await shop.listed()],
+        [user, 'task.container.user'],
+      );
+      await apply(shop, document);
+      const { configs, ...rest } = container;
+      assert.deepEqual(
+        [
+          { ...shop.web.spec.task.container, configs: new Set(shop.web.spec.task.container.configs) },
+          await shop.listed(),
+        ],
+        [{ ...rest, configs: new Set(configs) }, ''],
+      );
+      await shop.update({ 'task.container.configs': configs.filter(({ variable }) => !variable) });
+      assert.deepEqual([await shop.shown(`${MAIN}.env`), await shop.listed()], [undefined, '']);
+    }
+});
+
+test('the rollout after a rollback has the current values of Secrets and ConfigMaps', async () => {
+  const sources = (data: object) => [
+    object('Secret', 'a', { stringData: data }, SHOP),
+    object('ConfigMap', 'b', { data }, SHOP),
+  ];
+  const document = web('Deployment', {
+    envFrom: [{ secretRef: { name: 'a' } }, { configMapRef: { name: 'b' }, prefix: 'B' }],
+  });
+  const restart = { spec: { template: { metadata: { annotations: { restartedAt: 'x' } } } } };
+  for (const isFromFiles of [false, true]) {
+    const shop = await Shop.of();
+    const values = () => {
+      const { env, secrets } = shop.web.spec.task.container;
+      return [...env, ...secrets.map(({ id }) => atob(shop.store.get('secret', id).spec.data))].sort();
+    };
+    await shop.deployFiles('shop', [...sources({ PW: 'old', GONE: 'gone' }), document]);
+    await shop.run(60);
+    const old = values();
+    await shop.deployFiles('shop', [
+      ...sources({ PW: 'new', MORE: 'more' }),
+      withValue(document, ['spec', 'template', 'spec', 'hostname'], 'h'),
+    ]);
+    await shop.undo();
+    await shop.keep();
+    await shop.patch({ spec: { replicas: 2 } });
+    await shop.update({ 'task.container.init': true });
+    await shop.keep();
+    assert.deepEqual(values(), old);
+    await (isFromFiles ? shop.deployFiles('shop', [document]) : shop.patch(restart));
+    assert.deepEqual(
+      [values(), await shop.listed()],
+      [['BMORE=more', 'BPW=new', 'more', 'new'], 'task.container.init'],
+    );
+  }
+});
+
+test('a read waits until the object has followed, but not for long', async () => {
   const shop = await Shop.of();
-  await shop.update({ 'task.container.image': 'app:2', 'task.container.init': true });
+  shop.log.nowMs = shop.readerClock.nowMs();
+  await shop.update({ 'task.container.image': 'app:2' });
+  const [read] = await Promise.all([shop.get('Deployment', 'web'), setImmediate().then(() => shop.keep())]);
+  assert.equal(at(read, `${MAIN}.image`), 'app:2');
+  await shop.update({ 'task.container.image': 'app:3' });
+  await Promise.all([
+    shop.get('Deployment', 'web'),
+    setImmediate().then(() => shop.readerClock.advance(3_000)),
+  ]);
+});
+
+test("a service keeps the labels of its workload's selector", async () => {
+  const shop = await Shop.of();
+  for (const value of ['other', undefined])
+    await assert.rejects(shop.update({ 'task.container.labels.app': value }), /selects its pods by/);
+});
+
+test('many changed workloads follow in several commits', async () => {
+  const shop = new Shop(LEVEL_0_4);
+  await shop.deployFiles(
+    'shop',
+    Array.from({ length: 12 }, (_, n) => running('Deployment', `w${n}`, 'app:1')),
+  );
+  for (const one of Array.from(shop.store.all('service')))
+    shop.replace(withValue(one, ['spec', 'task', 'container', 'image'], 'app:2'));
+  assert.equal(reflectionActions(shop.context, 'shop').length, 5);
   await shop.keep();
-  await assert.rejects(shop.patch(web(), { type: 'apply' }), /conflict with "swarmd".*image/);
-  await shop.patch(web(), { type: 'apply', query: 'fieldManager=test&force=true' });
-  assert.partialDeepStrictEqual(shop.web.spec.task.container, { image: 'app:1', init: true });
+  for (const one of await shop.list('Deployment')) assert.equal(at(one, `${MAIN}.image`), 'app:2');
 });
 
 test('a manifest that has caught up gets its field back', async () => {
@@ -268,10 +417,10 @@ test('overrides outlast a replacement of the object, and go with `none`', async 
   const shop = await Shop.of();
   await shop.update({
     'task.container.init': true,
-    'task.container.labels.app': 'x',
+    'task.container.labels.note': 'a b',
     'task.container.dir': '/x',
   });
-  assert.equal(await shop.listed(), 'task.container.init, task.container.labels.app');
+  assert.equal(await shop.listed(), 'task.container.init, task.container.labels.note');
   assert.match((await shop.put(web())).warnings.join(), /keeps what was changed.*swarmd.overrides=none/);
   assert.equal(shop.web.spec.task.container.init, true);
   await shop.patch({ metadata: { annotations: { 'swarmd.overrides': 'none' } } });

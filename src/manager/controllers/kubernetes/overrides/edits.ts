@@ -1,6 +1,6 @@
 /**
  * How a workload's document states a field of its service.
- * An edit is only a proposal: reflect.ts takes it if the translator then derives the service's value.
+ * An edit is only a proposal: reflect.ts takes it if the translator then derives another value for that field.
  */
 import { compact, omitEmptyList } from '../../../../base/compact.ts';
 import { withValue } from '../../../../kubernetes/schema/json.ts';
@@ -24,6 +24,7 @@ const LABEL =
 const PULL_POLICIES: Members = { always: 'Always', missing: 'IfNotPresent', never: 'Never' };
 
 const seconds = (ms: number | undefined): number | undefined => ms && Math.round(ms / 1_000);
+
 function withValues(object: unknown, values: Values = {}): Members {
   return Object.entries(values).reduce(
     (one, [path, value]) => withValue(one, path.split('.'), value),
@@ -102,6 +103,12 @@ function editPod(pod: Members, path: string, specs: Specs): Members {
   const ofPod = name === undefined ? podValues(task.container)[field] : undefined;
   if (ofPod !== undefined) return withValues(pod, ofPod);
 
+  const isAlone = podContainers(specs.derived.task).length === 0;
+  const userAt = (...keys: string[]): unknown =>
+    valueAt(pod, 'spec', ...keys, 'securityContext', 'runAsUser');
+  if (field === 'user' && isAlone && userAt() !== undefined && userAt('containers', '0') === undefined)
+    return { ...pod, spec: withValues(pod['spec'], userValues(task.container)) };
+
   const others = new Set<unknown>(podContainers(specs.derived.task).map((one) => one.name));
   const edit = (stated: unknown): unknown => {
     const own = valueAt(stated, 'name');
@@ -160,15 +167,13 @@ function containerValues(
     return resourceValues(stated, field, key, member.limits, specs);
   if (field === 'probes')
     return { [`${key}Probe`]: probeOf(valueAt(container.probes, key) as Probe | undefined) };
-  if (field === 'env') {
+  const isRemovedFile =
+    (field === 'secrets' || field === 'configs') &&
+    ![...container.secrets, ...container.configs].some(({ file }) => file.name === key);
+  if (field === 'env' || isRemovedFile) {
     const line = container.env.findLast((one) => one.startsWith(`${key}=`));
     return variableValues(stated, key, line && escaped(line.slice(key.length + 1)), specs.isRollback);
   }
-  const [user, group] =
-    /^\d+(?::\d+)?$/
-      .exec(container.user ?? '')?.[0]
-      .split(':')
-      .map(Number) ?? [];
   const capabilities = (all?: readonly string[]): unknown =>
     omitEmptyList(all?.map((one) => one.replace(/^CAP_/, '')));
   const values: Record<string, Values> = {
@@ -179,13 +184,21 @@ function containerValues(
     dir: { workingDir: container.dir },
     tty: { tty: container.tty },
     openStdin: { stdin: container.openStdin },
-    user: { 'securityContext.runAsUser': user, 'securityContext.runAsGroup': group },
+    user: userValues(container),
     readOnly: { 'securityContext.readOnlyRootFilesystem': container.readOnly },
     privileged: { 'securityContext.privileged': container.privileged },
     capabilityAdd: { 'securityContext.capabilities.add': capabilities(container.capabilityAdd) },
     capabilityDrop: { 'securityContext.capabilities.drop': capabilities(container.capabilityDrop) },
   };
   return values[field];
+}
+
+/** Kubernetes has only numbers, and only root's is known. */
+function userValues({ user = '' }: ContainerSpec): Values {
+  const [uid, gid] = user
+    .split(':')
+    .map((one) => (one === 'root' ? 0 : /^\d+$/.test(one) ? Number(one) : undefined));
+  return { 'securityContext.runAsUser': uid, 'securityContext.runAsGroup': uid === undefined ? uid : gid };
 }
 
 function variableValues(

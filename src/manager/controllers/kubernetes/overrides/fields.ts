@@ -89,6 +89,11 @@ export function differingPaths(a: FieldDigests, b: FieldDigests): string[] {
     .sort();
 }
 
+/** With '' for a field that is absent. */
+export function digestsAt(fields: FieldDigests, paths: readonly string[]): FieldDigests | undefined {
+  return paths.length === 0 ? undefined : Object.fromEntries(paths.map((path) => [path, fields[path] ?? '']));
+}
+
 /** `fields`, with what `source` has or lacks at these paths. */
 export function withDigests(
   fields: FieldDigests,

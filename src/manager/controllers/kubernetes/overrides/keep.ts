@@ -1,6 +1,7 @@
 /**
  * An override is a field in which a workload's service differs from its baseline: what was last derived.
- * Invariant: a derivation keeps an override, unless it changes that very field (ADR 150).
+ * Invariant: a derivation keeps an override, unless it changes that very field, or is a rollout and the
+ * override is an earlier value of a Secret or ConfigMap (ADR 150).
  */
 import { compact } from '../../../../base/compact.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
@@ -10,31 +11,37 @@ import { OWN_CALLER } from '../../../../model/access/caller.ts';
 import { type Members, membersAt, valueAt } from '../../../../model/kubernetes/document.ts';
 import {
   type Baseline,
+  DERIVED_LABEL,
   documentOf,
   type FieldDigests,
   type KubernetesObject,
   OVERRIDES_ANNOTATION,
 } from '../../../../model/kubernetes/objects.ts';
-import { type Service, STACK_IMAGE_LABEL } from '../../../../model/objects.ts';
+import { isRollback, type Service, STACK_IMAGE_LABEL } from '../../../../model/objects.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import { parseServiceSpec } from '../../../../model/validation/service.ts';
 import { ANNOTATIONS_LABEL } from '../../../../model/workload/rollout.ts';
+import { countersOf } from '../../../records/stacks/kubernetes-objects.ts';
 import { namedSpec } from '../../../records/stacks/snapshot.ts';
 import type { StateView } from '../../../state/view.ts';
 import { lastFiles } from '../drafts.ts';
-import { differingPaths, digestOf, fieldsOf, withDigests, withFields } from './fields.ts';
+import { templateOf } from '../surroundings.ts';
+import { differingPaths, digestOf, digestsAt, fieldsOf, withDigests, withFields } from './fields.ts';
 
 const ANNOTATIONS = ['metadata', 'annotations'];
 const NONE = 'none';
 const LISTED_MAX = 50;
 const IMAGE = 'task.container.image';
 const PLATFORMS = 'task.placement.platforms';
+const FILE = /\.container\.(?:secrets|configs|keptSources|liveDirectories)\./;
+const VARIABLE = /\.container\.env\./;
 
 /** These only follow from other fields, so users are not told of them. */
 export const IMPLIED: ReadonlySet<string> = new Set([
   PLATFORMS,
   `labels.${STACK_IMAGE_LABEL}`,
   `task.container.labels.${ANNOTATIONS_LABEL}`,
+  'task.container.keptSources.env',
   'job.templateDigest',
 ]);
 
@@ -67,6 +74,17 @@ export function showsAll({ fields, shown }: Baseline, running: FieldDigests): bo
   return baselineOf(fields, running).shown === shown;
 }
 
+/** Whether it is a workload whose service has changes that it does not show. */
+export function isLagging(
+  view: StateView,
+  { baseline, counters, service: name = '' }: KubernetesObject,
+): boolean {
+  const service = view.byName('service', name);
+  if (service === undefined || service.spec.selector !== undefined) return false;
+  if (baseline === undefined || !deepEqual(counters, countersOf(service))) return true;
+  return !showsAll(baseline, runningFields(view, service));
+}
+
 function listText(paths: readonly string[]): string {
   const listed = paths.filter((path) => !IMPLIED.has(path));
   return [...listed.slice(0, LISTED_MAX), ...(listed.length > LISTED_MAX ? ['and more'] : [])].join(', ');
@@ -80,6 +98,31 @@ export function withList(document: Members, paths: readonly string[]): Members {
   if ((listIn(document) ?? NONE) === (text || NONE)) return document;
   const all = withValue(membersAt(document, ...ANNOTATIONS), [OVERRIDES_ANNOTATION], text || undefined);
   return withValue(document, ANNOTATIONS, Object.keys(all).length === 0 ? undefined : all);
+}
+
+export function isOutdated({ baseline }: KubernetesObject, running: FieldDigests, path: string): boolean {
+  return baseline?.outdated?.[path] === (running[path] ?? '');
+}
+
+/** Those of these overrides in which a rollback has left an earlier value of a Secret or ConfigMap. */
+export function outdatedPaths(
+  view: StateView,
+  object: KubernetesObject,
+  service: Service,
+  overrides: readonly string[],
+): string[] {
+  const running = runningFields(view, service);
+  const listed = String(listIn(documentOf(object))).split(', ');
+  const isReturned = (path: string): boolean =>
+    isRollback(service.updateStatus) && !listed.includes(path) && (FILE.test(path) || VARIABLE.test(path));
+  const paths = overrides.filter((path) => isOutdated(object, running, path) || isReturned(path));
+  if (paths.length === 0) return [];
+  // A file that no object derives has another digest here.
+  const ofDerived = fieldsOf(namedSpec(view, service.spec), (kind, name) => {
+    const spec = view.byName(kind, name)?.spec;
+    return spec && DERIVED_LABEL in spec.labels ? spec.data : undefined;
+  });
+  return paths.filter((path) => ofDerived[path] === running[path]);
 }
 
 /** A non-admin who changes a service's tasks has written its object: what that waits for needs their rights. */
@@ -128,7 +171,19 @@ export function keepOverrides(view: StateView, rederivation: Rederivation): Kept
     overrides.filter((path) => rederivation.isCopied(path)),
   );
   const stays = (path: string): boolean => fields[path] === base[path];
-  const paths = overrides.filter((path) => stays(path) && (path !== PLATFORMS || stays(IMAGE)));
+  const isShown = showsAll(before.baseline, running);
+  // Until the document has followed, a variable may be one that it will state.
+  const settled = overrides.filter(
+    (path) => isShown || !VARIABLE.test(path) || isOutdated(before, running, path),
+  );
+  const outdated = outdatedPaths(view, before, service, settled);
+  const isRollout =
+    isFromFiles || (object.kind !== 'Pod' && !deepEqual(templateOf(before), templateOf(object)));
+  const ends = (path: string): boolean =>
+    isRollout && outdated.includes(path) && !rederivation.isCopied(path);
+  const paths = overrides.filter(
+    (path) => stays(path) && !ends(path) && (path !== PLATFORMS || stays(IMAGE)),
+  );
   const amend = (one: ServiceSpec): ServiceSpec => withFields(one, namedSpec(view, service.spec), paths);
 
   const text = listText(paths);
@@ -138,15 +193,29 @@ export function keepOverrides(view: StateView, rederivation: Rederivation): Kept
   if (checked?.ok === false)
     throw invalidArgument(`${notice}, which does not fit: ${checked.reason}; ${advice}`);
 
-  const baseline = showsAll(before.baseline, running)
-    ? baselineOf(fields, withDigests(fields, running, paths))
-    : { fields, shown: '' };
+  const replaced = before.baseline.replaced ?? {};
+  const undone = listText([
+    ...Object.keys(replaced).filter((path) => !stays(path) && (fields[path] ?? '') === replaced[path]),
+    ...overrides.filter((path) => stays(path) && ends(path)),
+  ]);
+  const baseline = compact({
+    ...(isShown ? baselineOf(fields, withDigests(fields, running, paths)) : { fields, shown: '' }),
+    outdated: digestsAt(
+      running,
+      outdated.filter((path) => paths.includes(path)),
+    ),
+    replaced: digestsAt(replaced, Object.keys(replaced).filter(stays)),
+  });
   const document = withList(JSON.parse(object.json) as Members, paths);
   const json = deepEqual(document, JSON.parse(before.json)) ? before.json : JSON.stringify(document);
   return {
     object: { ...object, baseline, json, ...compact({ fromFiles: lastFiles(object, json) }) },
-    // Whoever states the whole object expects to get just that.
-    warnings: text !== '' && (isFromFiles || stated === undefined) ? [`${notice}; ${advice}`] : [],
+    warnings: [
+      // Whoever states the whole object expects to get just that.
+      text !== '' && (isFromFiles || stated === undefined) && `${notice}; ${advice}`,
+      undone !== '' &&
+        `${object.kind} ${object.name} undoes an update or rollback of service ${spec.name} (${undone})`,
+    ].filter((one) => one !== false),
     amend,
   };
 }

@@ -7,9 +7,6 @@
 import { compact } from '../../../../base/compact.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import { withValue } from '../../../../kubernetes/schema/json.ts';
-import { MANAGED_FIELDS, OWN_MANAGER, trackUpdate } from '../../../../kubernetes/schema/managers.ts';
-import { normalize } from '../../../../kubernetes/schema/normalize.ts';
-import { shapeOfKind } from '../../../../kubernetes/schema/shapes.ts';
 import { utcText } from '../../../../model/cron.ts';
 import { type KubernetesDocument, type Members, valueAt } from '../../../../model/kubernetes/document.ts';
 import { scalableKinds } from '../../../../model/kubernetes/kinds.ts';
@@ -21,12 +18,16 @@ import { kubernetesIndex } from '../../../state/kubernetes-index.ts';
 import type { StateView } from '../../../state/view.ts';
 import type { DeploymentContext } from '../../stacks/deployment.ts';
 import { lastFiles } from '../drafts.ts';
+import { withAuthors, withReturned } from './authors.ts';
 import { withField } from './edits.ts';
-import { differingPaths, withDigests } from './fields.ts';
+import { differingPaths, digestsAt, withDigests } from './fields.ts';
 import {
   baselineOf,
   IMPLIED,
+  isLagging,
   isOfTask,
+  isOutdated,
+  outdatedPaths,
   runningFields,
   showsAll,
   withList,
@@ -39,10 +40,13 @@ const RESTARTED_AT = [...TEMPLATE, 'metadata', 'annotations', 'kubectl.kubernete
 /** Each trial derives the whole stack. */
 const TEMPLATE_TRIALS_MAX = 3;
 const EDIT_TRIALS_MAX = 12;
+/** After so many, other workloads wait for the next commit, so that the leader does not stall. */
+const COMMIT_TRIALS_MAX = 6;
 
 const isOfContainers = (path: string): boolean => isOfTask(path) && !path.startsWith('task.placement.');
 
 interface Subject {
+  readonly view: StateView;
   readonly object: KubernetesObject;
   readonly service: Service;
   readonly running: FieldDigests;
@@ -55,28 +59,31 @@ export function laggingObjects(view: StateView, stack: string): KubernetesObject
   return view
     .derived(kubernetesIndex)
     .ofStack(stack)
-    .filter(({ baseline, counters, service: name = '' }) => {
-      const service = view.byName('service', name);
-      if (service === undefined || service.spec.selector !== undefined) return false;
-      if (baseline === undefined || !deepEqual(counters, countersOf(service))) return true;
-      return !showsAll(baseline, runningFields(view, service));
-    });
+    .filter((one) => isLagging(view, one));
 }
 
 export function reflectionActions(context: DeploymentContext, stack: string): Action[] {
   const { view } = context;
   const [trials, nowMs] = [new Trials(context, stack), context.nowMs()];
   return laggingObjects(view, stack).flatMap((object) => {
+    if (trials.count >= COMMIT_TRIALS_MAX) return [];
     const service = view.byName('service', object.service ?? '') as Service;
     const attempt = (document: Members): Trial | undefined => trials.of(object, service, document);
-    const changes = reflection({ object, service, running: runningFields(view, service), nowMs, attempt });
+    const changes = reflection({
+      view,
+      object,
+      service,
+      running: runningFields(view, service),
+      nowMs,
+      attempt,
+    });
     const next = { ...withUpdaterRights(view, object), ...changes };
     return objectWrite(view, next, new Map([[service.spec.name, service]]), nowMs);
   });
 }
 
 function reflection(subject: Subject): Partial<KubernetesObject> {
-  const { object, running, attempt } = subject;
+  const { view, object, service, running, attempt } = subject;
   const stored = JSON.parse(object.json) as KubernetesDocument;
   const counted = withCounters(stored, subject);
   const generation = object.generation + 1;
@@ -87,14 +94,26 @@ function reflection(subject: Subject): Partial<KubernetesObject> {
   const after = before && closestTrial(subject, base, before, attempt(counted) ?? before);
   const { fields, isAhead } =
     before && after ? rebased(base, running, before, after) : { fields: base, isAhead: false };
-  const edited = withManager(stored, after?.document ?? stored, subject.nowMs);
-  const document = withList(edited, differingPaths(fields, running));
-  const baseline = baselineOf(fields, running);
+  const isReturn = isRollback(service.updateStatus) && object.writtenAs === undefined;
+  const edit = { stored, edited: (after?.document ?? stored) as KubernetesDocument, isReturn };
+  const overrides = differingPaths(fields, running);
+  const document = withList(withAuthors(edit, subject.nowMs), overrides);
+  const replaced = object.baseline?.replaced ?? {};
+  const followed = differingPaths(base, fields).filter((path) => base[path] !== running[path]);
+  const baseline = compact({
+    ...baselineOf(fields, running),
+    outdated: digestsAt(running, outdatedPaths(view, object, service, overrides)),
+    replaced: digestsAt({ ...base, ...replaced }, [...followed, ...Object.keys(replaced)]),
+  });
   if (deepEqual(document, stored)) return { baseline, ...(object.baseline && { generation }) };
   const json = JSON.stringify(document);
+  const last = lastFiles(object, json)?.json;
   return {
     ...{ baseline, generation, json, writtenAs: writtenDigest(object) },
-    ...compact({ fromFiles: lastFiles(object, json), isAhead: isAhead || undefined }),
+    ...compact({
+      fromFiles: last === undefined ? last : { json: withReturned(last, edit) },
+      isAhead: isAhead || undefined,
+    }),
   };
 }
 
@@ -127,7 +146,13 @@ function closestTrial(subject: Subject, base: FieldDigests, before: Trial, start
       (path) =>
         base[path] !== running[path] || (isOfContainers(path) && fields[path] !== before.fields[path]),
     );
-  const distance = (trial: Trial): number => open(trial).filter(isOfTask).length;
+  // Secrets and ConfigMaps may have changed too, which must not favour a template without them.
+  const weight = (path: string, { fields }: Trial): number =>
+    !/\.container\.(?:env|secrets|configs)\./.test(path) ? 1e6 : fields[path] === undefined ? 1e3 : 1;
+  const distance = (trial: Trial): number =>
+    open(trial)
+      .filter(isOfTask)
+      .reduce((sum, path) => sum + weight(path, trial), 0);
   const isBack = isRollback(service.updateStatus);
   let best = start;
   for (const { json } of (isBack && object.templates?.slice(-1 - TEMPLATE_TRIALS_MAX, -1).reverse()) || []) {
@@ -141,12 +166,16 @@ function closestTrial(subject: Subject, base: FieldDigests, before: Trial, start
       (one, path) => withField(one, path, { running: service.spec, derived, isRollback: isBack }),
       document,
     );
-  const proposed = open(best).filter((path) => !IMPLIED.has(path) && !deepEqual(edited([path]), document));
+  const proposed = open(best).filter(
+    (path) =>
+      !IMPLIED.has(path) && !isOutdated(object, running, path) && !deepEqual(edited([path]), document),
+  );
   // One edit that the translator refuses must not keep the others out.
   const together = attempt(edited(proposed));
   const confirmed = (together ? proposed : proposed.slice(0, EDIT_TRIALS_MAX)).filter((path) => {
     const trial = together ?? attempt(edited([path]));
-    return trial !== undefined && trial.fields[path] === running[path];
+    // An inexact value stays an override. But the old one goes, so that a manifest can ask for it again.
+    return trial !== undefined && trial.fields[path] !== best.fields[path];
   });
   return attempt(edited(confirmed)) ?? best;
 }
@@ -174,18 +203,4 @@ function rebased(
     fields: withDigests(base, after.fields, settled),
     isAhead: changed.some(follows) || !deepEqual(before.others, after.others),
   };
-}
-
-/** swarmd becomes the manager of the edited fields, so a server-side apply undoes them only by force. */
-function withManager(stored: KubernetesDocument, edited: Members, nowMs: number): Members {
-  if (valueAt(stored, ...MANAGED_FIELDS) === undefined || deepEqual(stored, edited)) return edited;
-  const [before, after] = [normalize(stored), normalize(edited as KubernetesDocument)];
-  const writer = {
-    manager: OWN_MANAGER,
-    apiVersion: after.apiVersion,
-    subresource: '',
-    time: utcText(nowMs),
-  };
-  const tracked = trackUpdate(before, after, shapeOfKind(stored.kind), writer);
-  return withValue(edited, MANAGED_FIELDS, valueAt(tracked, ...MANAGED_FIELDS));
 }

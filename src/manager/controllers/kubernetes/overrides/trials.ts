@@ -34,6 +34,11 @@ export class Trials {
     this.#objects = objectsAfter(context, stack, { writes: [], removals: [] }, undefined);
   }
 
+  /** How often the stack has been derived. */
+  get count(): number {
+    return this.#derived.size;
+  }
+
   /** Undefined if the translator refuses the document. */
   of(object: KubernetesObject, service: Service, document: Members): Trial | undefined {
     const view = this.#view;

@@ -5,6 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import { isObject } from '../../../../base/is-object.ts';
+import { withNewForms } from '../../../../model/kubernetes/alternatives.ts';
 import { type KubernetesDocument, type Members, membersAt } from '../../../../model/kubernetes/document.ts';
 import { workloadKinds } from '../kinds.ts';
 
@@ -43,7 +44,8 @@ export function applyDocument(
   // The versions of the other kinds differ in shape.
   if (live.apiVersion !== files.apiVersion && !workloadKinds.has(files.kind))
     return { ...files, metadata: merge(live.metadata, last?.metadata, files.metadata, []) as never };
-  return merge(withoutStringData(live), last && withoutStringData(last), files, []) as KubernetesDocument;
+  const merged = merge(withoutStringData(live), last && withoutStringData(last), files, []);
+  return withNewForms(live, merged as KubernetesDocument);
 }
 
 /** What {@link applyDocument} needs as `last`. Of data it needs only the keys, and a second copy would not fit a log entry. */
