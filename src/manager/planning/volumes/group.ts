@@ -12,7 +12,7 @@ import { liveVolumes, managedVolumesOn } from '../../state/managed-volumes.ts';
 import { newMemo } from '../../state/memo.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
-import { isOutdatedOn, mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { isOutdatedOn, mountKey, mountKeys, mountKeysOn } from '../../state/volume-holds.ts';
 import { newTask } from '../replacement/task-factory.ts';
 import { holderOf, locatesData, ownerOf, namedRecords } from '../../state/volume-locations.ts';
 import { Groups } from '../replacement/groups.ts';
@@ -175,9 +175,22 @@ function contentsOf(view: StateView, nodeId: NodeId): Contents {
   return { present, users, idle: formerMounts(view, nodeId).map((names) => names.filter(isIdle)) };
 }
 
-/** The group of these volumes of the node, which may have been removed. */
-export function volumeGroup(view: StateView, names: readonly string[], nodeId: NodeId): VolumeGroup {
-  const { present, users, idle } = contents(view, nodeId, () => contentsOf(view, nodeId));
+/**
+ * The group of these volumes of the node, which may have been removed.
+ * @param fixed data that never leaves the node, and so joins a group only if it is listed here.
+ */
+export function volumeGroup(
+  view: StateView,
+  names: readonly string[],
+  nodeId: NodeId,
+  fixed: readonly string[] = [],
+): VolumeGroup {
+  const { present, users: all, idle } = contents(view, nodeId, () => contentsOf(view, nodeId));
+  const withFixed = (user: LinkedUser): LinkedUser => {
+    const mounted = mountKeysOn(view, user.task, nodeId).filter((key) => fixed.includes(key));
+    return { ...user, links: new Set([...user.links, ...mounted]) };
+  };
+  const users = fixed.length === 0 ? all : all.map(withFixed);
   const links = new Set(names.map(mountKey));
   const shared = view.get('node', nodeId)?.description.volumes?.other ?? [];
   const found = new Set<LinkedUser>();
@@ -189,6 +202,12 @@ export function volumeGroup(view: StateView, names: readonly string[], nodeId: N
       for (const next of user.links) if (!shared.includes(next)) links.add(next);
     }
   }
-  const linked = present.filter((name) => links.has(mountKey(name)));
+  const linked = [...present, ...fixed].filter((name) => links.has(mountKey(name)));
   return { nodeId, names: [...new Set([...names, ...linked])].sort(), users: [...found] };
+}
+
+/** The volumes that are named after the node. A backup takes them at one moment with their tasks' other data. */
+export function nodeNamedOn(view: StateView, nodeId: NodeId): string[] {
+  const node = view.get('node', nodeId);
+  return node === undefined ? [] : [...namedAfter(view, node).keys()];
 }

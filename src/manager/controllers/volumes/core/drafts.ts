@@ -14,7 +14,7 @@ import { foreignVolume } from '../../../admission/names.ts';
 import { ProposedState } from '../../../admission/proposed-state.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { chooseDestination, destinationRefusal } from '../../../planning/volumes/destination.ts';
-import { formerMounts, volumeGroup } from '../../../planning/volumes/group.ts';
+import { formerMounts, nodeNamedOn, volumeGroup } from '../../../planning/volumes/group.ts';
 import {
   backupsOf,
   lastGoodBackup,
@@ -85,8 +85,8 @@ export function timeText(at: number, nowMs: number): string {
   return `${utcText(at)} (${age} old)`;
 }
 
-function namesOfGroup({ view, volume }: Drafting): readonly string[] {
-  return volumeGroup(view, [volume.name], volume.nodeId).names;
+function namesOfGroup({ view, volume }: Drafting, fixed?: readonly string[]): readonly string[] {
+  return volumeGroup(view, [volume.name], volume.nodeId, fixed).names;
 }
 
 /** Leaving out a partner that is managed under the machine's former node would split the capture, so this refuses. */
@@ -97,10 +97,10 @@ function adoptPartner({ view, nowMs, random }: Drafting, name: string, node: Clu
 }
 
 /** The volume and those that its tasks use with it, as far as they exist. */
-export function groupOf(drafting: Drafting): ManagedVolume[] {
+export function groupOf(drafting: Drafting, fixed?: readonly string[]): ManagedVolume[] {
   const { view, volume } = drafting;
   const node = view.get('node', volume.nodeId);
-  return namesOfGroup(drafting).flatMap((name) => {
+  return namesOfGroup(drafting, fixed).flatMap((name) => {
     if (name === volume.name) return volume;
     const place = { name, nodeId: volume.nodeId };
     if (isContested(view, place)) return [];
@@ -340,12 +340,15 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   if (cause === 'user') notes.push(...finalNotes(view, volume, backup));
   const isOwnerLost = isLost(view.get('node', volume.nodeId));
   const backupIds = new Map([[volume.id, backup.id]]);
-  const group = groupOf(drafting);
+  const staysOnOwner = choice.to === volume.nodeId || (choice.to === undefined && !isOwnerLost);
+  const nodeNamed = nodeNamedOn(view, volume.nodeId);
+  const group = groupOf(drafting, staysOnOwner ? nodeNamed : []);
   // Once volumes are deleted, only the capture shows which belong together.
   const unused = managedVolumesOn(view, volume.nodeId).filter(
     (one) =>
       one.removed === volume.removed &&
       !one.isHostPath &&
+      (staysOnOwner || !nodeNamed.includes(one.name)) &&
       !(one.awaitsRecovery && one.recovered?.users) &&
       !group.some(({ name }) => name === one.name) &&
       !runningUser(view, one),
@@ -371,7 +374,6 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
       ),
     );
   }
-  const staysOnOwner = choice.to === volume.nodeId || (choice.to === undefined && !isOwnerLost);
   if (staysOnOwner) reject(nodeRefusal(view, volume.nodeId, volume.hostname));
   if (!staysOnOwner) notes.push(...unreportedNotes(drafting));
   for (const name of leftOut(drafting, volumes)) {

@@ -6,7 +6,7 @@ import type { ManagedVolume, OperationKind } from '../../../../model/volumes/obj
 import type { CapturePolicy, CopiesPolicy, EffectiveBackup } from '../../../../model/volumes/policy.ts';
 import { isDue, surelyDueAt } from '../../../state/deadline.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
-import { recordsOn, volumeGroup } from '../../../planning/volumes/group.ts';
+import { nodeNamedOn, recordsOn, volumeGroup } from '../../../planning/volumes/group.ts';
 import { lastGoodBackup, openOperations } from '../../../state/managed-volumes.ts';
 import type { PlanTime } from '../../../state/planner.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -144,7 +144,8 @@ function importDueAt(view: StateView, volume: ManagedVolume, target: string, now
 }
 
 function groupCapture(view: StateView, { name, nodeId }: ManagedVolume): CapturePolicy {
-  const group = volumeGroup(view, [name], nodeId).names.map((one) => ({ name: one, nodeId }));
+  const { names } = volumeGroup(view, [name], nodeId, nodeNamedOn(view, nodeId));
+  const group = names.map((one) => ({ name: one, nodeId }));
   return captureOf(
     view,
     group.filter((one) => policyOf(view, one)?.backup !== undefined),

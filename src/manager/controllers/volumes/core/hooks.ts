@@ -16,9 +16,10 @@ export function hookOutcome(
 ): HookOutcome | undefined {
   const mounts = (task: Task): boolean =>
     !isOneOff(task.serviceAnnotations) && mountKeysOn(view, task, nodeId).includes(mountKey(name));
-  const users = [...volumeGroup(view, [name], nodeId).users.map(({ task }) => task), ...prepared].filter(
-    mounts,
-  );
+  const users = [
+    ...volumeGroup(view, [name], nodeId, [name]).users.map(({ task }) => task),
+    ...prepared,
+  ].filter(mounts);
   if (users.length === 0) return backupsOf(view, id)[0]?.preBackup && 'skipped';
   const hooked = users.filter((task) => hasBackupHook(task, 'preBackup'));
   if (hooked.length === 0) return undefined;

@@ -37,6 +37,7 @@ import { awaitsDefault, policyOf, captureOf, defaultTarget } from '../../../stat
 import { cancelAdvice } from '../../../state/volume-commands.ts';
 import { isByDefault } from './queue.ts';
 import { stayingBinds } from '../../../state/directories.ts';
+import { nodeNamedOn } from '../../../planning/volumes/group.ts';
 
 export type VolumeRequest = VolumeChoice & { readonly cause?: VolumeOperation['cause'] } & (
     | { readonly kind: 'backup'; readonly target?: string | undefined }
@@ -233,7 +234,7 @@ function draftBackup(drafting: Drafting, requested: string | undefined): Draft {
     throw invalidArgument(
       `volume ${volume.name} has no x-backup in a deployed service; ${only ? `name a target with --to${second ? '' : ` ${only.id}`}` : 'create a target with "swarmd backup-target create", and name it with --to'}`,
     );
-  const group = groupOf(drafting).filter(
+  const group = groupOf(drafting, nodeNamedOn(view, volume.nodeId)).filter(
     (one) => one === volume || !(policyOf(view, one)?.noBackup ?? hasVanished(view, one, drafting.nowMs)),
   );
   const volumes = group.filter((one) => stated(volume) === undefined || stated(one) !== undefined);

@@ -15,7 +15,7 @@ import { readinessOf } from '../../../planning/dependencies/readiness.ts';
 import { slotsOf } from '../../../planning/orchestrator/slots.ts';
 import { dirtyCheck } from '../../../planning/update/dirty.ts';
 import { sharerIndex } from '../../../state/sharer-index.ts';
-import { volumeGroup } from '../../../planning/volumes/group.ts';
+import { nodeNamedOn, volumeGroup } from '../../../planning/volumes/group.ts';
 import { isBackedUp, objectParts } from '../../../records/stacks/kubernetes-objects.ts';
 import { createRevisions, revisionsOf } from '../../../records/stacks/revisions.ts';
 import { deployedServices, objectsOf } from '../../../records/stacks/snapshot.ts';
@@ -83,9 +83,11 @@ export function planStackBackup(
   const id = newId(random);
   // No group tells which tasks write upcoming data, and two parts must not pause the same task.
   const undivided = new Set(all.flatMap(({ nodeId, isUpcoming }) => (isUpcoming ? nodeId : [])));
-  const groups = Map.groupBy(volumes, ({ name, nodeId }) =>
-    undivided.has(nodeId) ? nodeId : `${nodeId} ${volumeGroup(view, [name], nodeId).names[0]}`,
-  );
+  const paths = volumes.flatMap(({ name, isHostPath }) => (isHostPath ? name : []));
+  const groups = Map.groupBy(volumes, ({ name, nodeId }) => {
+    if (undivided.has(nodeId)) return nodeId;
+    return `${nodeId} ${volumeGroup(view, [name], nodeId, [...paths, ...nodeNamedOn(view, nodeId)]).names[0]}`;
+  });
   const parts = Array.from(groups.values(), (group): PlannedRequest => {
     const first = { ...(group[0] as ManagedVolume), stack };
     const drafting = { view, volume: first, cause: 'user', nowMs, random } as const;

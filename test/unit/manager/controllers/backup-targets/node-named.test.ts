@@ -167,3 +167,31 @@ test('a volume that its replica had left is restored on request', async () => {
   await site.type(command);
   assert.equal(site.nodes.disk('a').volumes.get('g-a'), 'n1');
 });
+
+test("they are backed up and restored in place at one moment with their task's other volumes", async () => {
+  const labels = { 'com.docker.stack.namespace': 'shop' };
+  const site = await new NamedSite(['n1', 'n2']).fill(['data', 'x-{{.Node.Hostname}}'], {
+    ...pinnedTo('n1'),
+    labels,
+  });
+  const captures = () =>
+    Array.from(
+      Map.groupBy(site.view.all('volumeBackup'), (one) => one.operationId).values(),
+      (one) => one.length,
+    );
+  await site.run((await site.call('stack.backup', { stack: 'shop' })).id);
+  assert.deepEqual(captures(), [2, 2]);
+
+  const { volumes } = site.nodes.disk('n1');
+  const saved = new Map(volumes);
+  for (const restore of [
+    () => site.call('volume.restore', { name: 'data' }),
+    () => site.call('stack.restore', { stack: 'shop', into: 'shop' }),
+  ]) {
+    for (const name of saved.keys()) volumes.set(name, 'later');
+    await site.run((await restore()).id);
+    await site.wait();
+    for (const [name, content] of saved) assert.equal(volumes.get(name), content, name);
+  }
+  assert.doesNotMatch(site.recover().join(), /disagree/);
+});
