@@ -156,7 +156,9 @@ test("an image's volume binds before its node reports it, even if another has an
       Config: { Labels: { 'com.docker.swarm.service.id': 'svc' } },
       HostConfig: {},
       NetworkSettings: {},
-      Mounts: [{ Type: 'volume', Name: `swarmd-anonymous-${owner}-1-ab`, Destination: '/data' }],
+      Mounts: [
+        { Type: 'volume', Name: `swarmd-anonymous-${owner}-1-ab`, Source: '/v', Destination: '/data' },
+      ],
     } as never);
     cluster.apply([
       { kind: 'report-task', id, nodeId: cluster.node('n3').id, status: { ...status, container } },
