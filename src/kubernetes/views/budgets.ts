@@ -5,7 +5,7 @@
 import { compact } from '../../base/compact.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
 import { scalableKinds } from '../../model/kubernetes/kinds.ts';
-import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
+import { type KubernetesObject, listedOverrides } from '../../model/kubernetes/objects.ts';
 import { CONTROLLER_LABEL } from '../../model/kubernetes/pod-metadata.ts';
 import type { Task } from '../../model/objects.ts';
 import { slotKey } from '../../model/slots/slot.ts';
@@ -19,7 +19,14 @@ import { type Pod, PodSet } from './pod-set.ts';
 import { podLabels } from './pods.ts';
 import { selectorAt } from './policies.ts';
 import { templatesOf } from './templates.ts';
-import { condition, pendingConditions, servedDocument, storedView, type View } from './view.ts';
+import {
+  condition,
+  overriddenConditions,
+  pendingConditions,
+  servedDocument,
+  storedView,
+  type View,
+} from './view.ts';
 import { replicasOf, type Workload } from './workloads.ts';
 
 type Counts = Record<'disruptionsAllowed' | 'currentHealthy' | 'desiredHealthy' | 'expectedPods', number>;
@@ -66,8 +73,12 @@ function countsOf(budget: KubernetesObject, covered: readonly Workload[]): Count
       currentHealthy += selected.filter(({ isReady }) => isReady).length;
     }
   }
+  const [only] = covered.length === 1 ? covered : [];
+  const isOverridden =
+    only && isOfService(budget, only.object) && listedOverrides(only.object).includes('disruptionBudget');
+  const limits = isOverridden ? only.service?.spec.disruptionBudget : servedDocument(budget)['spec'];
   const [minAvailable, maxUnavailable] = ['minAvailable', 'maxUnavailable'].map(
-    (key) => parseTaskCount(textAt(servedDocument(budget), 'spec', key)) ?? undefined,
+    (key) => parseTaskCount(textAt(limits, key)) ?? undefined,
   );
   const hasLimit = (minAvailable ?? maxUnavailable) !== undefined;
   const desiredHealthy = hasLimit
@@ -84,6 +95,10 @@ export function budgetView(object: KubernetesObject, covered: readonly Workload[
   const conditions = [
     { ...condition('DisruptionAllowed', isAllowed, object.meta.createdAt, reason), message: '' },
     ...pendingConditions(object),
+    ...overriddenConditions(
+      covered.map((one) => one.object),
+      'disruptionBudget',
+    ),
   ];
   return storedView(object, { status: { observedGeneration: object.generation, ...counts, conditions } });
 }

@@ -15,7 +15,7 @@ import {
 } from '../../stacks/formats/kubernetes/label-selector.ts';
 import { scaleOf } from '../schema/scale.ts';
 import { labelsAt, textAt } from './fields.ts';
-import { condition, pendingConditions, storedView, type View } from './view.ts';
+import { condition, overriddenConditions, pendingConditions, storedView, type View } from './view.ts';
 import { replicasOf, type Workload } from './workloads.ts';
 
 export function selectorAt(value: unknown, ...keys: readonly string[]): LabelSelector {
@@ -51,7 +51,11 @@ export function autoscalerView(object: KubernetesObject, target: Workload | unde
     lastScaleTime: last && utcText(last.at),
     currentReplicas: target?.pods?.total.active,
     desiredReplicas: target === undefined ? 0 : replicasOf(target),
-    conditions: [active, ...pendingConditions(object)],
+    conditions: [
+      active,
+      ...pendingConditions(object),
+      ...overriddenConditions(target ? [target.object] : [], 'autoscale'),
+    ],
   });
   return storedView(object, { status }, service?.id);
 }

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import { compact } from '../../base/compact.ts';
 import { utcText } from '../../model/cron.ts';
 import { type KubernetesDocument, type Members, membersAt } from '../../model/kubernetes/document.ts';
-import { documentOf, type KubernetesObject } from '../../model/kubernetes/objects.ts';
+import { documentOf, type KubernetesObject, listedOverrides } from '../../model/kubernetes/objects.ts';
 import { precedence } from '../../manager/state/kubernetes-index.ts';
 import { normalize } from '../schema/normalize.ts';
 import { withChanges } from '../../model/kubernetes/pod-metadata.ts';
@@ -94,4 +94,12 @@ export function pendingConditions({ pending = [], meta }: KubernetesObject): Mem
   return pending.length === 0
     ? []
     : [condition('Pending', true, meta.updatedAt, 'Waiting', pending.join('; '))];
+}
+
+/** For an autoscaler or budget whose `setting` has been changed in the service of one of these workloads. */
+export function overriddenConditions(workloads: readonly KubernetesObject[], setting: string): Members[] {
+  const changed = workloads.find((one) => listedOverrides(one).includes(setting));
+  if (changed === undefined) return [];
+  const message = `other values are in effect; see: swarmd service inspect ${changed.service}`;
+  return [condition('Overridden', true, changed.meta.updatedAt, 'ServiceChanged', message)];
 }

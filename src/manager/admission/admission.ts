@@ -13,7 +13,7 @@ import { refuseMaskedValues } from './masked-values.ts';
 import { checkServiceSecurity } from './pod-security.ts';
 import { type AdmissionCheck, type Proposal, proposalOf } from './proposal.ts';
 import { refuseWaitingSharers } from './waiting-sharers.ts';
-import { checkSelectedLabels } from './selected-labels.ts';
+import { checkWorkloadChanges } from './workload-changes.ts';
 import { specChecks } from './spec-checks.ts';
 import { checkRoutes } from './route-claims.ts';
 import { checkVolumeClaims } from './volume-claims.ts';
@@ -22,7 +22,7 @@ import { checkVolumeClaims } from './volume-claims.ts';
 const checks: readonly AdmissionCheck[] = [
   checkConfinement,
   checkServiceSecurity,
-  checkSelectedLabels,
+  checkWorkloadChanges,
   refuseChangedLaunches,
   refuseWaitingSharers,
   refuseMaskedValues,

@@ -47,6 +47,7 @@ import {
 } from '../calls/service-specs.ts';
 import { type ReadContext, viewOf, nodesWithWarnings } from '../calls/views/services.ts';
 import type { Handlers } from './handler.ts';
+import { sameTemplateWarnings } from '../admission/workload-changes.ts';
 import { higherKeepWarnings } from '../planning/update/policy-warnings.ts';
 import { defaultTarget } from '../state/volume-policy.ts';
 
@@ -154,7 +155,10 @@ async function rollbackService(
   const next = startRollback(current, context.nowMs(), defaultTarget(context.view));
   if (!next.ok) throw failedPrecondition(next.reason);
   requireFreePorts(context.view, next.value.spec, current.id);
-  const kept = higherKeepWarnings(context.view, [current.previousSpec ?? current.spec], [next.value.spec]);
+  const kept = [
+    ...higherKeepWarnings(context.view, [current.previousSpec ?? current.spec], [next.value.spec]),
+    ...sameTemplateWarnings(context.view, current.spec, next.value.spec),
+  ];
   const result = await replace(context, current, next.value, signal);
   return kept.length === 0 ? result : { ...result, warnings: [...(result.warnings ?? []), ...kept] };
 }

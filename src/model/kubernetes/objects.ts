@@ -23,6 +23,11 @@ export const DERIVED_LABEL = 'swarmd.derived';
 /** Names the fields of a workload's service that other commands have changed, and its document cannot show. */
 export const OVERRIDES_ANNOTATION = 'swarmd.overrides';
 
+export function listedOverrides(object: KubernetesObject): string[] {
+  const text = membersAt(documentOf(object), 'metadata', 'annotations')[OVERRIDES_ANNOTATION];
+  return typeof text === 'string' && text !== 'none' ? text.split(', ') : [];
+}
+
 /** The digests of a service's fields, by their paths. */
 export type FieldDigests = Readonly<Record<string, string>>;
 

@@ -374,6 +374,68 @@ test("a service keeps the labels of its workload's selector", async () => {
     await assert.rejects(shop.update({ 'task.container.labels.app': value }), /selects its pods by/);
 });
 
+test('a Pod gets no replicas', async () => {
+  const shop = await Shop.of('Pod', LEVEL_0_4, object('Pod', 'web', { spec: podSpec() }));
+  await assert.rejects(shop.update({ 'mode.replicas': 2 }), /use a Deployment/);
+  for (const replicas of [0, 1]) await shop.update({ 'mode.replicas': replicas });
+});
+
+test("a service's new image gets its login from the workload's pull secrets", async () => {
+  const shop = await Shop.of();
+  const config = JSON.stringify({ auths: { 'registry.test': { username: 'a', password: 'b' } } });
+  await shop.put(object('Secret', 'pull', { stringData: { '.dockerconfigjson': config } }));
+  await shop.patch(inPod({ imagePullSecrets: [{ name: 'pull' }] }));
+  await shop.update({ 'task.container.image': 'registry.test/app:1' });
+  const { specVersion } = shop.web;
+  await shop.keep();
+  assert.ok(shop.store.get('credential', shop.web.id)?.auths['registry.test']);
+  assert.equal(shop.web.specVersion, specVersion);
+});
+
+test('a rollback that leaves the template says so', async () => {
+  const shop = await Shop.of();
+  const said = async () =>
+    JSON.stringify(await shop.call('service.rollback', { ref: shop.web.id, version: shop.web.meta.version }));
+  await shop.put(site(1));
+  assert.match(await said(), /undoes only a change of a ConfigMap/);
+  await shop.patch({ spec: { paused: true } });
+  assert.match(await said(), /undoes only a change outside/);
+  await shop.patch(inMain({ image: 'app:2' }));
+  assert.doesNotMatch(await said(), /undoes only/);
+});
+
+test('an autoscaler and a budget say that their service has other values', async () => {
+  const shop = await Shop.of(
+    'Deployment',
+    LEVEL_0_4,
+    web('Deployment', { resources: { requests: { cpu: '1' } } }),
+  );
+  const scaler = (maxReplicas: number) =>
+    object('HorizontalPodAutoscaler', 'web', {
+      spec: { scaleTargetRef: { kind: 'Deployment', name: 'web' }, maxReplicas },
+    });
+  await shop.put(scaler(4));
+  await shop.put(
+    object('PodDisruptionBudget', 'web', {
+      apiVersion: 'policy/v1',
+      spec: { selector: { matchLabels: { app: 'web' } }, minAvailable: 1 },
+    }),
+  );
+  await shop.update({ 'autoscale.max': 6, disruptionBudget: undefined });
+  await shop.keep();
+  for (const kind of ['HorizontalPodAutoscaler', 'PodDisruptionBudget'])
+    assert.match(JSON.stringify(await shop.get(kind, 'web')), /Overridden/);
+  assert.equal(at(await shop.get('PodDisruptionBudget', 'web'), 'status.desiredHealthy'), 0);
+  assert.match((await shop.put(scaler(5))).warnings.join(), /undoes.*autoscale/);
+});
+
+test('a workload that is created from an export warns of the overrides that it lacks', async () => {
+  const shop = new Shop(LEVEL_0_4);
+  const exported = withValue(web(), ['metadata', 'annotations', 'swarmd.overrides'], 'task.container.init');
+  assert.match((await shop.put(exported)).warnings.join(), /runs without.*task.container.init/);
+  assert.equal(await shop.listed(), '');
+});
+
 test('many changed workloads follow in several commits', async () => {
   const shop = new Shop(LEVEL_0_4);
   await shop.deployFiles(

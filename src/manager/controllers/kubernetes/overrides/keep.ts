@@ -15,6 +15,7 @@ import {
   documentOf,
   type FieldDigests,
   type KubernetesObject,
+  listedOverrides,
   OVERRIDES_ANNOTATION,
 } from '../../../../model/kubernetes/objects.ts';
 import { isRollback, type Service, STACK_IMAGE_LABEL } from '../../../../model/objects.ts';
@@ -112,7 +113,7 @@ export function outdatedPaths(
   overrides: readonly string[],
 ): string[] {
   const running = runningFields(view, service);
-  const listed = String(listIn(documentOf(object))).split(', ');
+  const listed = listedOverrides(object);
   const isReturned = (path: string): boolean =>
     isRollback(service.updateStatus) && !listed.includes(path) && (FILE.test(path) || VARIABLE.test(path));
   const paths = overrides.filter((path) => isOutdated(object, running, path) || isReturned(path));
@@ -151,17 +152,34 @@ export interface Kept {
   readonly amend: (spec: ServiceSpec) => ServiceSpec;
 }
 
+/** An export names the overrides, but does not have their values. */
+function missingWarnings(
+  object: KubernetesObject,
+  before: KubernetesObject | undefined,
+  service: string,
+): string[] {
+  const had = before ? listedOverrides(before) : [];
+  const text = listText(listedOverrides(object).filter((path) => !had.includes(path)));
+  if (text === '') return [];
+  return [
+    `${object.kind} ${object.name} runs without the settings that ${OVERRIDES_ANNOTATION} names (${text}); set them with: swarmd service update ${service}`,
+  ];
+}
+
 /** Throws if the overrides do not fit the new spec. */
 export function keepOverrides(view: StateView, rederivation: Rederivation): Kept {
   const { object, spec, contents, isFromFiles } = rederivation;
   const derived = specFields(view, spec, contents);
   const [before, service] = [view.get('kubernetesObject', object.id), view.byName('service', spec.name)];
+  const listing = (paths: readonly string[], baseline: Baseline): KubernetesObject => {
+    const document = withList(JSON.parse(object.json) as Members, paths);
+    const json =
+      before && deepEqual(document, JSON.parse(before.json)) ? before.json : JSON.stringify(document);
+    return { ...object, baseline, json, ...compact({ fromFiles: lastFiles(object, json) }) };
+  };
+  const missing = missingWarnings(object, before, spec.name);
   if (before?.baseline === undefined || service === undefined)
-    return {
-      object: { ...object, baseline: baselineOf(derived, derived) },
-      warnings: [],
-      amend: (one) => one,
-    };
+    return { object: listing([], baselineOf(derived, derived)), warnings: missing, amend: (one) => one };
   const [base, running] = [before.baseline.fields, runningFields(view, service)];
   const [listed = NONE, stated] = [before, object].map((one) => listIn(documentOf(one)));
   const overrides = stated === NONE && listed !== NONE ? [] : differingPaths(base, running);
@@ -196,7 +214,14 @@ export function keepOverrides(view: StateView, rederivation: Rederivation): Kept
   const replaced = before.baseline.replaced ?? {};
   const undone = listText([
     ...Object.keys(replaced).filter((path) => !stays(path) && (fields[path] ?? '') === replaced[path]),
-    ...overrides.filter((path) => stays(path) && ends(path)),
+    ...overrides.filter((path) =>
+      stays(path)
+        ? ends(path)
+        : fields[path] !== running[path] &&
+          listedOverrides(before).includes(path) &&
+          !outdated.includes(path) &&
+          !(path in replaced),
+    ),
   ]);
   const baseline = compact({
     ...(isShown ? baselineOf(fields, withDigests(fields, running, paths)) : { fields, shown: '' }),
@@ -206,11 +231,10 @@ export function keepOverrides(view: StateView, rederivation: Rederivation): Kept
     ),
     replaced: digestsAt(replaced, Object.keys(replaced).filter(stays)),
   });
-  const document = withList(JSON.parse(object.json) as Members, paths);
-  const json = deepEqual(document, JSON.parse(before.json)) ? before.json : JSON.stringify(document);
   return {
-    object: { ...object, baseline, json, ...compact({ fromFiles: lastFiles(object, json) }) },
+    object: listing(paths, baseline),
     warnings: [
+      ...missing,
       // Whoever states the whole object expects to get just that.
       text !== '' && (isFromFiles || stated === undefined) && `${notice}; ${advice}`,
       undone !== '' &&

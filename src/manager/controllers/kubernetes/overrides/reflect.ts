@@ -201,6 +201,6 @@ function rebased(
   ];
   return {
     fields: withDigests(base, after.fields, settled),
-    isAhead: changed.some(follows) || !deepEqual(before.others, after.others),
+    isAhead: changed.some(follows) || before.auth !== after.auth || !deepEqual(before.others, after.others),
   };
 }

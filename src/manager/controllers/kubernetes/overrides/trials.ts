@@ -17,6 +17,7 @@ export interface Trial {
   readonly spec: ServiceSpec;
   readonly fields: FieldDigests;
   readonly derivation: string | undefined;
+  readonly auth: string | undefined;
   /** The stack's other services. */
   readonly others: readonly ServiceSpec[];
 }
@@ -54,6 +55,7 @@ export class Trials {
       spec,
       fields: specFields(view, spec, derived.contents),
       derivation: own.derivation,
+      auth: own.auth,
       others,
     };
   }
