@@ -1,8 +1,10 @@
 /** The changes of a Kubernetes workload's service that its object cannot show, or its users do not expect. */
+import { compact } from '../../base/compact.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { invalidArgument, type SwarmdError } from '../../base/errors.ts';
 import { membersAt } from '../../model/kubernetes/document.ts';
-import { documentOf, type KubernetesObject } from '../../model/kubernetes/objects.ts';
+import { documentOf, type KubernetesObject, listedOverrides } from '../../model/kubernetes/objects.ts';
+import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { isSameProgram } from '../../model/task-currency.ts';
 import { kubernetesIndex } from '../state/kubernetes-index.ts';
@@ -31,16 +33,26 @@ function problemOf(owner: KubernetesObject, before: ServiceSpec, after: ServiceS
   return lost && `selects its pods by the container label ${lost}; keep that label, and add another`;
 }
 
+/** The service with a rollback target that has the current NetworkPolicies and budget, whose objects stay. */
+export function withCurrentPolicies(view: StateView, service: Service): Service {
+  const { spec, previousSpec } = service;
+  const owner = view.derived(kubernetesIndex).ownerOf(spec.name);
+  if (owner?.baseline === undefined || previousSpec === undefined) return service;
+  const source = (path: string): ServiceSpec => (listedOverrides(owner).includes(path) ? previousSpec : spec);
+  const [{ networkPolicy }, { disruptionBudget }] = [source('networkPolicy'), source('disruptionBudget')];
+  return { ...service, previousSpec: compact({ ...previousSpec, networkPolicy, disruptionBudget }) };
+}
+
 /** A rollback undoes the last change of any kind, whereas Kubernetes' returns to the last template. */
 export function sameTemplateWarnings(view: StateView, before: ServiceSpec, after: ServiceSpec): string[] {
   const owner = view.derived(kubernetesIndex).ownerOf(before.name);
   const isSame =
     isSameProgram(before.task, after.task) && deepEqual(before.task.placement, after.task.placement);
-  if (owner?.templates === undefined || !isSame || deepEqual(before, after)) return [];
+  if (owner?.templates === undefined || !isSame) return [];
   const undone = deepEqual(before.task, after.task)
-    ? 'a change outside the pod template'
-    : 'a change of a ConfigMap or Secret, until the next rollout';
+    ? 'nothing in the pod template'
+    : 'only a change of a ConfigMap or Secret, until the next rollout';
   return [
-    `this undoes only ${undone}; for the earlier template: kubectl rollout undo -n ${owner.namespace} ${owner.kind.toLowerCase()}/${owner.name}`,
+    `this undoes ${undone}; for the earlier template: kubectl rollout undo -n ${owner.namespace} ${owner.kind.toLowerCase()}/${owner.name}`,
   ];
 }

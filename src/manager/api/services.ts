@@ -47,7 +47,7 @@ import {
 } from '../calls/service-specs.ts';
 import { type ReadContext, viewOf, nodesWithWarnings } from '../calls/views/services.ts';
 import type { Handlers } from './handler.ts';
-import { sameTemplateWarnings } from '../admission/workload-changes.ts';
+import { sameTemplateWarnings, withCurrentPolicies } from '../admission/workload-changes.ts';
 import { higherKeepWarnings } from '../planning/update/policy-warnings.ts';
 import { defaultTarget } from '../state/volume-policy.ts';
 
@@ -152,7 +152,11 @@ async function rollbackService(
 ): Promise<ServiceView & Warned> {
   const current = findService(context.view, params.ref);
   requireVersion(current, params.version);
-  const next = startRollback(current, context.nowMs(), defaultTarget(context.view));
+  const next = startRollback(
+    withCurrentPolicies(context.view, current),
+    context.nowMs(),
+    defaultTarget(context.view),
+  );
   if (!next.ok) throw failedPrecondition(next.reason);
   requireFreePorts(context.view, next.value.spec, current.id);
   const kept = [

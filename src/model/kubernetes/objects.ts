@@ -36,7 +36,7 @@ export interface Baseline {
   readonly fields: FieldDigests;
   /** The digest of the differences that the object shows. */
   readonly shown: string;
-  /** The differences that are earlier values of Secrets and ConfigMaps. They end with the next rollout. */
+  /** The differences that are earlier values of other objects. They end with the next rollout. */
   readonly outdated?: FieldDigests;
   /** What clients had stated in the fields in which the document has followed the service; '' for nothing. */
   readonly replaced?: FieldDigests;

@@ -199,6 +199,14 @@ test('in any order of changes, the object shows the service, and a write changes
       [
         'Deployment',
         [
+          ['task.placement.constraints', 1, false],
+          ['task.container.user', 1, true],
+          ['rollback', 1, false],
+        ],
+      ],
+      [
+        'Deployment',
+        [
           ['lostConfigMap', 1, false],
           ['scale', 3, false],
           ['stackRollback', 2, true],
@@ -399,9 +407,9 @@ test('a rollback that leaves the template says so', async () => {
   await shop.put(site(1));
   assert.match(await said(), /undoes only a change of a ConfigMap/);
   await shop.patch({ spec: { paused: true } });
-  assert.match(await said(), /undoes only a change outside/);
+  assert.match(await said(), /undoes nothing in/);
   await shop.patch(inMain({ image: 'app:2' }));
-  assert.doesNotMatch(await said(), /undoes only/);
+  assert.doesNotMatch(await said(), /undoes/);
 });
 
 test('an autoscaler and a budget say that their service has other values', async () => {
@@ -434,6 +442,26 @@ test('a workload that is created from an export warns of the overrides that it l
   const exported = withValue(web(), ['metadata', 'annotations', 'swarmd.overrides'], 'task.container.init');
   assert.match((await shop.put(exported)).warnings.join(), /runs without.*task.container.init/);
   assert.equal(await shop.listed(), '');
+});
+
+test('a NetworkPolicy outlasts a rollback, or returns with the rollout after an automatic one', async () => {
+  const shop = await Shop.of();
+  const policy = (type: string) =>
+    object('NetworkPolicy', type.toLowerCase(), {
+      apiVersion: 'networking.k8s.io/v1',
+      spec: { podSelector: {}, policyTypes: [type] },
+    });
+  for (const [type, back] of [
+    ['Ingress', RETURNS.rollback],
+    ['Egress', RETURNS.automaticRollback],
+  ] as const) {
+    await shop.put(policy(type));
+    const { networkPolicy } = shop.web.spec;
+    await back(shop, 0);
+    assert.equal(await shop.listed(), type === 'Egress' ? 'networkPolicy' : '');
+    await shop.patch(inMain({ args: [type] }));
+    assert.deepEqual(shop.web.spec.networkPolicy, networkPolicy);
+  }
 });
 
 test('many changed workloads follow in several commits', async () => {

@@ -185,7 +185,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ...higherKeepWarnings(view, stated, plan.definition.services),
       ...hostnameWarnings(view, [...written.values()]),
       ...(request.restored ? [] : secretWarnings(view, request, [...written.values()], plan.secrets)),
-      ...(parts === null || isOfBackup ? [] : undoneWriteWarnings(view, stack, parts)),
+      ...(parts === null ? [] : undoneWriteWarnings(view, stack, parts, isOfBackup)),
       ...(parts ?? []).flatMap((part) => restoredSecurityWarnings(view, part)),
     ],
   };

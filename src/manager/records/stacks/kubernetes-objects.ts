@@ -240,14 +240,24 @@ function restoredParts(view: StateView, parts: readonly ObjectPart[]): ObjectPar
   );
 }
 
-/** What a return to the revision of these parts undoes of kubectl's work. Throws for Helm's, whose record would be wrong. */
-export function undoneWriteWarnings(view: StateView, stack: string, parts: readonly ObjectPart[]): string[] {
+/**
+ * What a return to the revision of these parts undoes of kubectl's work. Throws for Helm's, whose record would
+ * be wrong, unless a backup brings that record back too.
+ */
+export function undoneWriteWarnings(
+  view: StateView,
+  stack: string,
+  parts: readonly ObjectPart[],
+  isOfBackup: boolean,
+): string[] {
+  const isOfHelm = (one: KubernetesObject): boolean =>
+    isHelmRecord(one) || helmReleaseOf(documentOf(one)) !== undefined;
   const changed = restoredParts(view, parts).flatMap(({ name, object }) => {
     const stored = view.get('kubernetesObject', name);
     return stored === undefined || writtenDigest(stored) === writtenDigest(object) ? [] : stored;
   });
   const ofApi = (all: KubernetesObject[]): KubernetesObject[] =>
-    all.filter((one) => one.fromFiles === undefined);
+    all.filter((one) => one.fromFiles === undefined && !(isOfBackup && isOfHelm(one)));
   const undone = { removes: ofApi(laterObjects(view, stack, parts)), reverts: ofApi(changed) };
   for (const one of Object.values(undone).flat()) {
     const release = helmReleaseOf(documentOf(one));

@@ -1,7 +1,7 @@
 /**
  * An override is a field in which a workload's service differs from its baseline: what was last derived.
  * Invariant: a derivation keeps an override, unless it changes that very field, or is a rollout and the
- * override is an earlier value of a Secret or ConfigMap (ADR 150).
+ * override is an earlier value of another object (ADR 150).
  */
 import { compact } from '../../../../base/compact.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
@@ -35,6 +35,7 @@ const LISTED_MAX = 50;
 const IMAGE = 'task.container.image';
 const PLATFORMS = 'task.placement.platforms';
 const FILE = /\.container\.(?:secrets|configs|keptSources|liveDirectories)\./;
+const POLICY = /^(?:networkPolicy|disruptionBudget|autoscale)$/;
 const VARIABLE = /\.container\.env\./;
 
 /** These only follow from other fields, so users are not told of them. */
@@ -105,7 +106,7 @@ export function isOutdated({ baseline }: KubernetesObject, running: FieldDigests
   return baseline?.outdated?.[path] === (running[path] ?? '');
 }
 
-/** Those of these overrides in which a rollback has left an earlier value of a Secret or ConfigMap. */
+/** Those of these overrides in which a rollback has left an earlier value of another object, such as a Secret. */
 export function outdatedPaths(
   view: StateView,
   object: KubernetesObject,
@@ -115,7 +116,9 @@ export function outdatedPaths(
   const running = runningFields(view, service);
   const listed = listedOverrides(object);
   const isReturned = (path: string): boolean =>
-    isRollback(service.updateStatus) && !listed.includes(path) && (FILE.test(path) || VARIABLE.test(path));
+    isRollback(service.updateStatus) &&
+    !listed.includes(path) &&
+    [FILE, POLICY, VARIABLE].some((one) => one.test(path));
   const paths = overrides.filter((path) => isOutdated(object, running, path) || isReturned(path));
   if (paths.length === 0) return [];
   // A file that no object derives has another digest here.

@@ -143,8 +143,7 @@ function closestTrial(subject: Subject, base: FieldDigests, before: Trial, start
   // Not a difference that the next derivation is to remove, such as the new value of a borrowed ConfigMap.
   const open = ({ fields }: Trial): string[] =>
     differingPaths(fields, running).filter(
-      (path) =>
-        base[path] !== running[path] || (isOfContainers(path) && fields[path] !== before.fields[path]),
+      (path) => base[path] !== running[path] || (isOfTask(path) && fields[path] !== before.fields[path]),
     );
   // Secrets and ConfigMaps may have changed too, which must not favour a template without them.
   const weight = (path: string, { fields }: Trial): number =>

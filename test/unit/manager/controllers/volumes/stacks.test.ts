@@ -364,6 +364,11 @@ test("a chart's stack gets Helm's record back, and its reach after a removal", a
   await site.run((await site.call('stack.backup', { stack: 'lab' })).id);
   await record('update', 1, 'superseded');
   await record('create', 2, 'deployed');
+  await write('create', 'Service', 'db', { spec: { selector: { app: 'db' }, ports: [{ port: 80 }] } });
+  const notes = JSON.stringify(await site.call('stack.restore', { stack: 'lab', dryRun: true }));
+  assert.deepEqual(notes.match(/this \w+ what kubectl[^"]*/g), [
+    'this removes what kubectl wrote: Service db',
+  ]);
   await site.restore({ stack: 'lab' });
   assert.deepEqual(state(), before);
   await site.call('stack.remove', { stack: 'lab' });
