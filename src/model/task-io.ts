@@ -31,6 +31,8 @@ export interface LogRecord {
   readonly bytes?: string;
   /** No newline followed: long lines are split, and output may end in the middle of a line. */
   readonly partial?: true;
+  /** A terminal ended the line with CR LF. `line` and `bytes` have neither. */
+  readonly crlf?: true;
   /** With `details`, what the log driver stored beside the line: `key=value,key=value`, escaped as in a URL. */
   readonly attributes?: string;
 }

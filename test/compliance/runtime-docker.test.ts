@@ -517,7 +517,7 @@ function engineTests(): void {
       const lines: string[] = [];
       const request = { taskId: task.id, follow: true, tail: null, sinceMs: null };
       for await (const record of eachRecord(runtime.logs(request, signal()))) lines.push(record.line);
-      assert.deepEqual(lines, ['one\r', 'two\r']);
+      assert.deepEqual(lines, ['one', 'two']);
     });
 
     test('a port published on the node is reported', async () => {

@@ -14,6 +14,7 @@ export interface LogOptions {
   readonly exited: (signal: AbortSignal) => Promise<void>;
 }
 
+const CRLF = Buffer.from('\r\n');
 const NEWLINE = Buffer.from('\n');
 
 /** With nanoseconds: clients cut the line after a prefix of this width. */
@@ -26,13 +27,13 @@ export async function* logText(options: LogOptions): AsyncGenerator<Buffer, unde
   let left = options.limitBytes;
   /** The streams whose last line is not complete. */
   const open = new Set<string>();
-  const partsOf = ({ stream, atMs, line, bytes, partial }: LogRecord): Buffer[] => {
+  const partsOf = ({ stream, atMs, line, bytes, partial, crlf }: LogRecord): Buffer[] => {
     const startsLine = !open.delete(stream);
     if (partial === true) open.add(stream);
     return [
       ...(options.hasTimestamps && startsLine ? [Buffer.from(timestampOf(atMs))] : []),
       bytes === undefined ? Buffer.from(line) : Buffer.from(bytes, 'base64'),
-      ...(partial === true ? [] : [NEWLINE]),
+      ...(partial === true ? [] : [crlf ? CRLF : NEWLINE]),
     ];
   };
   for await (const records of recordsOf(options)) {

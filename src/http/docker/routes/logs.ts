@@ -115,8 +115,8 @@ function detailsOf(
 }
 
 /** The bytes that the task wrote, including the newline if there was one. */
-function bytesOf({ line, bytes, partial }: LogRecord): Buffer {
-  const end = partial === true ? '' : '\n';
+function bytesOf({ line, bytes, partial, crlf }: LogRecord): Buffer {
+  const end = partial === true ? '' : crlf ? '\r\n' : '\n';
   return bytes === undefined
     ? Buffer.from(line + end)
     : Buffer.concat([Buffer.from(bytes, 'base64'), Buffer.from(end)]);

@@ -11,6 +11,7 @@ import type { AttributeReader } from './log-attributes.ts';
 
 interface Frame {
   readonly stream: LogStream;
+  readonly crlf?: boolean;
   readonly payload: Buffer;
 }
 
@@ -56,7 +57,11 @@ function takeTerminalLines(
       continue;
     }
     if (newline < 0) return { frames, rest: buffer.subarray(start) };
-    frames.push({ stream: 'stdout', payload: buffer.subarray(start, newline + 1) });
+    frames.push({
+      stream: 'stdout',
+      payload: buffer.subarray(start, newline + 1),
+      crlf: buffer[newline - 1] === 13,
+    });
     start = newline + 1;
   }
 }
@@ -97,7 +102,7 @@ export class EngineLines {
   }
 
   /** The record of a frame; null if it precedes the resume position. */
-  read({ stream, payload }: Frame): LogRecord | null {
+  read({ stream, payload, crlf }: Frame): LogRecord | null {
     const partial = payload.at(-1) !== 10;
     const end = partial ? payload.length : payload.length - 1;
     const stamp = payload.toString('latin1', 0, STAMP_LENGTH);
@@ -107,7 +112,13 @@ export class EngineLines {
     const count = stamp === this.#last.stamp ? this.#last.count + 1 : 1;
     this.#last = { stamp, count };
     const start = prefixLength(payload, this.#attributes !== undefined);
-    const record = logRecord(stream, atMs, payload.subarray(Math.min(end, start), end), partial);
+    const line = logRecord(
+      stream,
+      atMs,
+      payload.subarray(Math.min(end, start), crlf ? end - 1 : end),
+      partial,
+    );
+    const record = crlf ? { ...line, crlf } : line;
     const attributes = this.#attributes?.(payload.toString('latin1', STAMP_LENGTH + 1, start - 1));
     return attributes ? { ...record, attributes } : record;
   }

@@ -36,6 +36,7 @@ import { waitFor } from '../../../../support/wait.ts';
 import { MASK } from '../../../../../src/model/access/value-search.ts';
 import { CONCEALED_LABEL } from '../../../../../src/model/variables/concealed.ts';
 import { attributeReader } from '../../../../../src/worker/runtime/docker/log-attributes.ts';
+import { logFrames } from '../../../../../src/http/docker/routes/logs.ts';
 
 test('engine addresses', () => {
   assert.equal(engineAddress('unix:///run/d.sock').socketPath, '/run/d.sock');
@@ -275,7 +276,11 @@ test('log frames are reassembled from arbitrary chunks', async () => {
   const lines = await recordsOf(logBatches(cutInto(tty, 5), true, null));
   assert.deepEqual(
     lines.map(({ line }) => line),
-    ['one\r', 'two'],
+    ['one', 'two'],
+  );
+  assert.match(
+    logFrames({ records: lines } as never, { stdout: true } as never, true).toString(),
+    /^one\r\ntwo/,
   );
 });
 
