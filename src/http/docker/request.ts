@@ -73,3 +73,10 @@ export function readBody<T extends object>(request: DockerRequest, decoder: Deco
   }
   return decodeBody(decoder, request.body);
 }
+
+/** Whether all managers know what came with this feature level. A worker cannot tell. */
+export async function hasLevel(swarm: SwarmCalls, level: number, signal: AbortSignal): Promise<boolean> {
+  const { role, featureLevel } = await swarm.info(signal);
+  // A new cluster starts at the level of its first manager.
+  return role === 'none' || (featureLevel?.cluster ?? 0) >= level;
+}

@@ -50,6 +50,7 @@ import type { Handlers } from './handler.ts';
 import { sameTemplateWarnings, withCurrentPolicies } from '../admission/workload-changes.ts';
 import { higherKeepWarnings } from '../planning/update/policy-warnings.ts';
 import { defaultTarget } from '../state/volume-policy.ts';
+import { isStoppedService } from '../../model/stack/stopped.ts';
 
 export async function createService(
   context: ApiContext,
@@ -95,7 +96,10 @@ export async function updateService(
   const { service, actions } =
     params.start === true
       ? startedAgain(context.view, next)
-      : { service: withRepetition(context, current, next), actions: [] };
+      : {
+          service: params.recordUnchanged === true ? withRepetition(context, current, next) : next,
+          actions: [],
+        };
   const held = skipDependencies(context.view, service, params.skipDependencies);
   const sparing = skipDependants(context.view, current, held, params.skipDependants);
   const result = await replace(context, current, sparing, signal, [...credentials, ...actions]);
@@ -159,12 +163,14 @@ async function rollbackService(
   );
   if (!next.ok) throw failedPrecondition(next.reason);
   requireFreePorts(context.view, next.value.spec, current.id);
-  const kept = [
+  const starts = isStoppedService(current.spec) && !isStoppedService(next.value.spec);
+  const warnings = [
     ...higherKeepWarnings(context.view, [current.previousSpec ?? current.spec], [next.value.spec]),
+    ...(starts ? [`${current.spec.name} was stopped, and the rollback starts it again`] : []),
     ...sameTemplateWarnings(context.view, current.spec, next.value.spec),
   ];
   const result = await replace(context, current, next.value, signal);
-  return kept.length === 0 ? result : { ...result, warnings: [...(result.warnings ?? []), ...kept] };
+  return warnings.length === 0 ? result : { ...result, warnings: [...(result.warnings ?? []), ...warnings] };
 }
 
 async function promoteService(

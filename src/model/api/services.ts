@@ -41,6 +41,7 @@ export const serviceContracts = {
         version: number;
         spec: ServiceSpec;
         start?: boolean;
+        recordUnchanged?: boolean;
         skipDependencies?: readonly string[];
         skipDependants?: readonly string[];
       } & WithRegistryAuth &

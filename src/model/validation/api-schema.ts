@@ -258,6 +258,10 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       skipDependencies,
       skipDependants,
       once,
+      recordUnchanged: z
+        .boolean()
+        .describe("If nothing changes, still emit an event and show an update in Docker's API.")
+        .optional(),
       start: z
         .boolean()
         .describe('Also start the replicas that have ended and are not restarted.')

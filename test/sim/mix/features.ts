@@ -20,6 +20,7 @@ const themeActions: readonly ActionName[] = [
   'sicken',
   'upOne',
   'replaceIngress',
+  'repeatUpdate',
   'stackRestore',
   'setDefault',
   'moveTarget',
@@ -69,6 +70,7 @@ const actionNames = [
   'evacuate',
   'pin',
   'replaceIngress',
+  'repeatUpdate',
   ...dataActionNames,
 ] as const;
 export type ActionName = (typeof actionNames)[number];

@@ -25,6 +25,7 @@ import { checkRemoval } from './promises/removals.ts';
 import { cook, maybe, type Patch, type Recipe } from './recipe.ts';
 import { Repository, SOURCE } from './repository.ts';
 import {
+  ENGINE_NETWORKS,
   FILES,
   NETWORK,
   newRecipe,
@@ -107,6 +108,15 @@ export class Operator {
     Record<Exclude<ActionName, keyof DataActions>, (name: string) => Promise<unknown>>
   > = {
     update: (name) => this.#update(name, this.#released(name)),
+    // As an image updater does through Docker's API.
+    repeatUpdate: async (ref) => {
+      const { meta, spec } = await this.#call('service.inspect', { ref });
+      await this.#call(
+        'service.update',
+        { ref, version: meta.version, spec, recordUnchanged: true },
+        this.#anyCaller(),
+      );
+    },
     reconfigure: (name) => this.#update(name, this.#reconfigured(name)),
     scale: (name) => this.#scale(name, this.#dice.below(6)),
     bounce: async (name) => {
@@ -301,12 +311,17 @@ export class Operator {
       this.#call('network.create', {
         spec: { name: PROJECT_NETWORK, subnet, labels: { [PROJECT_LABEL]: 'true' } },
       }),
+      ...this.#engineNetworks().map((one) => this.#call('network.create', { spec: one })),
       ...FILES.flatMap((name) => [this.#createFile('secret', name), this.#createFile('config', name)]),
       ...nodes.map((node) => this.#setNode(node, { labels: { zone: this.#dice.oneOf('a', 'a', 'b') } })),
       ...(this.#features.actions.includes('quota') ? [this.#setQuota()] : []),
     ];
     await Promise.all(steps.map((step) => step.catch(ignoreRefusal)));
     for (const name of SERVICES) await this.#create(name).catch(ignoreRefusal);
+  }
+
+  #engineNetworks(): readonly (typeof ENGINE_NETWORKS)[number][] {
+    return this.#features.settings.includes('engineNetwork') ? ENGINE_NETWORKS : [];
   }
 
   #subject(name: string): Subject {
@@ -387,7 +402,7 @@ export class Operator {
       FILES.filter((name) => this.#ledger.store?.byName(table, name));
     const none = { secrets: [], configs: [] };
     const external = {
-      networks: [NETWORK, PROJECT_NETWORK],
+      networks: [NETWORK, PROJECT_NETWORK, ...this.#engineNetworks().map(({ name }) => name)],
       secrets: existing('secret'),
       configs: existing('config'),
     };

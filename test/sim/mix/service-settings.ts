@@ -31,6 +31,11 @@ import { NO_HOME } from '../../../src/model/volumes/directories.ts';
 export const STACK = 'shop';
 export const NETWORK = 'net' as NetworkId;
 export const PROJECT_NETWORK = 'project-net' as NetworkId;
+/** The networks that each node's engine configures. */
+export const ENGINE_NETWORKS = [
+  { name: 'bridge' as NetworkId, driver: 'bridge', defaultBridge: true },
+  { name: 'lan' as NetworkId, driver: 'bridge', configFrom: 'lan-config' },
+] as const;
 export const FILES = ['one', 'two'] as const;
 export const TARGET: BackupTarget = {
   id: 'offsite',
@@ -229,6 +234,7 @@ export const themeSettings = {
       `${name}-adjusted`,
       dice.chance(500) ? { noBackup: true } : { backup: { exclude: ['tmp'] } },
     ),
+  engineNetwork: (dice) => task({ networks: [{ target: dice.oneOf(...ENGINE_NETWORKS).name }] }),
   soleReplica: (dice) => ({
     labels: { ...OF_PROJECT, ...(dice.chance(100) && { [VIRTUAL_IP_LABEL]: 'true' }) },
     mode: { replicas: 1 },

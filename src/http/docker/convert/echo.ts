@@ -10,7 +10,7 @@ import { isObject } from '../../../base/is-object.ts';
 import { tryParseJson } from '../../../base/json.ts';
 import type { DockerEcho } from '../../../model/spec.ts';
 import { decode, type Decoder } from '../go-json.ts';
-import type { SwarmCalls } from '../request.ts';
+import { hasLevel, type SwarmCalls } from '../request.ts';
 
 type Members = Readonly<Record<string, unknown>>;
 
@@ -75,8 +75,5 @@ export async function withEcho<T extends DockerEcho>(
   const { dockerEcho: _former, ...rest } = spec;
   const dockerEcho = JSON.stringify(echo);
   if (dockerEcho === '{}') return rest as T;
-  const { role, featureLevel } = await swarm.info(signal);
-  // A new cluster starts at the level of its first manager.
-  const level = (role === 'none' ? ECHO_FEATURE_LEVEL : featureLevel?.cluster) ?? 0;
-  return (level >= ECHO_FEATURE_LEVEL ? { ...rest, dockerEcho } : rest) as T;
+  return ((await hasLevel(swarm, ECHO_FEATURE_LEVEL, signal)) ? { ...rest, dockerEcho } : rest) as T;
 }

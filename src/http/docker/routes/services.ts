@@ -12,6 +12,7 @@ import { serviceText, serviceToDocker } from '../convert/objects.ts';
 import {
   type DockerResponse,
   type DockerRequest,
+  hasLevel,
   flag,
   objectVersion,
   param,
@@ -27,6 +28,7 @@ import { serviceRules } from '../convert/substitute-rules.ts';
 import { substituted } from '../convert/substitutes.ts';
 import { omitEmptyObject } from '../convert/values.ts';
 import { forVersion, keptForVersion } from '../versions.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime'] as const;
 
@@ -192,9 +194,10 @@ export async function updateService(
   checkVariableTemplates(read, current.spec);
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, { ...serviceEcho(body, read), ...echo }, swarm, request.signal);
+  const recorded = (await hasLevel(swarm, LEVEL_0_4, signal)) && { recordUnchanged: true };
   const { warnings = [] } = await swarm.call(
     'service.update',
-    { ref, version, spec, ...credentialsOf(request) },
+    { ref, version, spec, ...recorded, ...credentialsOf(request) },
     signal,
   );
   return { status: 200, body: { Warnings: warningsFor(spec, [current.spec], [...unused, ...warnings]) } };

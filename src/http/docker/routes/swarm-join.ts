@@ -8,20 +8,15 @@ import { withEcho } from '../convert/echo.ts';
 import { DockerError, SWARM_LOCKED } from '../errors.ts';
 import { type DockerResponse, type DockerRequest, readBody, type SwarmCalls } from '../request.ts';
 import { initRequest, joinRequest } from '../schema.ts';
-import { changeCluster, withSettings } from './swarm.ts';
-import { compact, omitZero } from '../convert/values.ts';
+import { changeCluster, clusterWarnings, withIgnored, withSettings } from './swarm.ts';
+import { compact, omitEmptyObject, omitZero } from '../convert/values.ts';
 import { largeIntegersOf } from '../convert/large-integers.ts';
-import { swarmRules, type SwarmSettings } from '../convert/substitute-rules.ts';
-import { substituted } from '../convert/substitutes.ts';
+import type { SwarmSettings } from '../convert/substitute-rules.ts';
 import type { Decoded } from '../go-json.ts';
 import { omitEmptyList } from '../../../base/compact.ts';
 
 const ALREADY_MEMBER =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.';
-const NOTHING_TO_RECOVER =
-  'ForceNewCluster has no effect: the node had no cluster, so the new cluster is empty';
-const NO_OWN_ROOT =
-  'a root certificate must name the id of its cluster; create the cluster first, then run "docker swarm ca --rotate"';
 
 /** The docker CLI's default, which is treated as unset so that the daemon's own option applies. */
 const CLI_DEFAULT_LISTEN = '0.0.0.0:2377';
@@ -59,26 +54,29 @@ export async function initSwarm(swarm: SwarmCalls, request: DockerRequest): Prom
   if (!force) await requireNoCluster(swarm, signal);
   const settings = swarmSettingsOf(body);
   const large = largeIntegersOf(initRequest, request.body);
-  const requested = (stored: ClusterSpec): Promise<ClusterSpec> =>
-    withSettings(stored, settings, large, swarm, signal);
+  const hasRoot = omitZero(body.Spec?.CAConfig?.SigningCACert) !== undefined;
+  const requested = async (stored: ClusterSpec, isEmpty = false): Promise<ClusterSpec> => {
+    const ignored = { SigningCACert: hasRoot, ForceNewCluster: isEmpty };
+    return await withIgnored(
+      await withSettings(stored, settings, large, swarm, signal),
+      ignored,
+      swarm,
+      signal,
+    );
+  };
   const fresh: ClusterSpec = {
     ...defaultClusterSpec,
     defaultAddressPool: omitEmptyList(body.DefaultAddrPool) ?? defaultClusterSpec.defaultAddressPool,
     subnetSize: omitZero(body.SubnetSize) ?? defaultClusterSpec.subnetSize,
   };
   const echo = { ForceRotate: omitZero(body.Spec?.CAConfig?.ForceRotate) };
-  const spec = await requested(await withEcho(fresh, echo, swarm, signal));
+  const spec = await requested(await withEcho(fresh, echo, swarm, signal), force);
   const recovered = force ? await recover(swarm, body, signal) : null;
   const { nodeId } =
     recovered ?? (await swarm.call('node.init', { ...nodeSettingsOf(body), force: false, spec }, signal));
   await untilRegistered(swarm, signal);
-  if (recovered !== null) await changeCluster(swarm, signal, requested);
-  const { warnings } = substituted(swarmRules, settings);
-  return {
-    status: 200,
-    body: nodeId,
-    warnings: warnings.concat(force && recovered === null ? NOTHING_TO_RECOVER : []),
-  };
+  const stored = recovered === null ? spec : await changeCluster(swarm, signal, requested);
+  return { status: 200, body: nodeId, warnings: clusterWarnings({ spec: stored }) };
 }
 
 /** Continues the node's cluster with this node as its only manager. Null if the node has no data of a cluster. */
@@ -91,17 +89,21 @@ async function recover(swarm: SwarmCalls, node: NodeSettings, signal: AbortSigna
   }
 }
 
-/** The docker CLI always sends `AutoLockManagers`, and its `false` must not decrypt a recovered cluster. */
+/** Go's clients send empty values for what the user did not set. Those must not reset a recovered cluster. */
 function swarmSettingsOf({
   Spec = {},
   AutoLockManagers,
   DataPathPort,
 }: Decoded<typeof initRequest>): SwarmSettings {
-  if (omitZero(Spec.CAConfig?.SigningCACert) !== undefined) throw new DockerError(400, NO_OWN_ROOT);
-  const { EncryptionConfig, ...rest } = Spec;
+  const { EncryptionConfig, TaskDefaults, Labels } = Spec;
   const locks = AutoLockManagers === true || EncryptionConfig?.AutoLockManagers === true;
   return compact<SwarmSettings>({
-    Spec: locks ? { ...rest, EncryptionConfig: { AutoLockManagers: true } } : rest,
+    Spec: compact<SwarmSettings['Spec']>({
+      ...Spec,
+      Labels: omitEmptyObject(Labels),
+      TaskDefaults: TaskDefaults?.LogDriver?.Name ? TaskDefaults : undefined,
+      EncryptionConfig: locks ? { AutoLockManagers: true } : undefined,
+    }),
     DataPathPort: omitZero(DataPathPort),
   });
 }

@@ -3,7 +3,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
 import type { ClusterView } from '../../../model/api.ts';
-import { DATA_PATH_PORT } from '../../../model/defaults.ts';
+import { CERTIFICATE_LIFETIME_MS_MAX, DATA_PATH_PORT } from '../../../model/defaults.ts';
 import type { ClusterSpec } from '../../../model/spec.ts';
 import { decodedEcho, echoOf, withEcho } from '../convert/echo.ts';
 import { commonFields } from '../convert/objects.ts';
@@ -22,9 +22,9 @@ import { compact, omitEmptyObject, omitZero, milliseconds, nanoseconds } from '.
 import { largeEcho, type LargeIntegers, largeIntegersOf, widened } from '../convert/large-integers.ts';
 import { raftSettings, swarmRules, type SwarmSettings } from '../convert/substitute-rules.ts';
 import { asSent, substituted } from '../convert/substitutes.ts';
-import { counter, struct } from '../go-json.ts';
+import { counter, list, struct, text } from '../go-json.ts';
+import { omitEmptyList } from '../../../base/compact.ts';
 
-const NINETY_DAYS_MS = 90 * 86_400_000;
 const CONFLICT_ATTEMPTS = 5;
 const SWARM_NAME = 'default';
 
@@ -37,7 +37,7 @@ export function clusterSpecToDocker(spec: ClusterSpec): DockerSwarmSpec {
     Raft: raftSettings,
     Dispatcher: { HeartbeatPeriod: nanoseconds(spec.heartbeatMs) ?? 0 },
     CAConfig: {
-      NodeCertExpiry: nanoseconds(spec.certificateLifeMs ?? NINETY_DAYS_MS) ?? 0,
+      NodeCertExpiry: nanoseconds(spec.certificateLifeMs ?? CERTIFICATE_LIFETIME_MS_MAX) ?? 0,
       ...(rotationCounter(spec) === 0 ? {} : { ForceRotate: rotationCounter(spec) }),
     },
     TaskDefaults:
@@ -65,7 +65,7 @@ export function clusterSpecFromDocker(spec: DockerSwarmSpec, stored: ClusterSpec
   if (expiryMs !== undefined && expiryMs < 3_600_000) {
     throw managerError('InvalidArgument', 'minimum certificate expiry time is: 1h0m0s');
   }
-  const lifetimeMs = stored.certificateLifeMs ?? NINETY_DAYS_MS;
+  const lifetimeMs = stored.certificateLifeMs ?? CERTIFICATE_LIFETIME_MS_MAX;
   return compact<ClusterSpec>({
     ...stored,
     labels: spec.Labels ?? stored.labels,
@@ -104,9 +104,32 @@ function settingsOf(spec: ClusterSpec): SwarmSettings {
   return asSent(swarmRules, settings, echoOf(spec)['Sent']);
 }
 
+const initWarnings = {
+  ForceNewCluster:
+    'ForceNewCluster has no effect: the node had no cluster, so the new cluster is empty. If you expected your services, check the --data-dir of the daemon',
+  SigningCACert:
+    'SigningCACert has no effect at init: the cluster made its own root certificate. To replace it, run "docker swarm ca --rotate"',
+} as const;
+const ignoredEcho = struct('echo', { Ignored: list(text) });
+
+/** Notes which fields of an init request had no effect, without their values. The next settings end the note. */
+export function withIgnored(
+  spec: ClusterSpec,
+  fields: Readonly<Record<keyof typeof initWarnings, boolean>>,
+  swarm: SwarmCalls,
+  signal: AbortSignal,
+): Promise<ClusterSpec> {
+  const names = Object.entries(fields).flatMap(([name, isIgnored]) => (isIgnored ? name : []));
+  return withEcho(spec, { ...echoOf(spec), Ignored: omitEmptyList(names) }, swarm, signal);
+}
+
 /** The settings without effect. The responses of `/swarm` have no place for warnings, so `/info` has them. */
-export function clusterWarnings({ spec }: ClusterView): readonly string[] {
-  return substituted(swarmRules, settingsOf(spec)).warnings;
+export function clusterWarnings({ spec }: Pick<ClusterView, 'spec'>): readonly string[] {
+  const { Ignored = [] } = decodedEcho(ignoredEcho, spec);
+  const ofInit = Object.entries(initWarnings).flatMap(([name, warning]) =>
+    Ignored.includes(name) ? warning : [],
+  );
+  return [...substituted(swarmRules, settingsOf(spec)).warnings, ...ofInit];
 }
 
 /** The cluster without its tokens, as in `/info`. */
@@ -147,7 +170,7 @@ export async function withSettings(
   const earlier = echoOf(stored);
   const { body, sent } = substituted(swarmRules, settings, earlier['Sent']);
   const Large = omitEmptyObject({ ...decodedEcho(largeEcho, stored).Large, ...large });
-  const echo = { ...earlier, Sent: omitEmptyObject(sent), Large };
+  const echo = { ...earlier, Sent: omitEmptyObject(sent), Large, Ignored: undefined };
   return await withEcho(clusterSpecFromDocker(body.Spec, stored), echo, swarm, signal);
 }
 
@@ -201,14 +224,14 @@ export async function changeCluster(
   swarm: SwarmCalls,
   signal: AbortSignal,
   change: (stored: ClusterSpec) => Promise<ClusterSpec>,
-): Promise<void> {
+): Promise<ClusterSpec> {
   for (let attempt = 1; ; attempt++) {
     const { meta, spec: stored } = await swarm.call('cluster.inspect', {}, signal);
     const spec = await change(stored);
-    if (deepEqual(spec, stored)) return;
+    if (deepEqual(spec, stored)) return spec;
     try {
       await swarm.call('cluster.update', { version: meta.version, spec }, signal);
-      return;
+      return spec;
     } catch (error) {
       // A rotation or a recovery itself changes the cluster object.
       const isConflict = hasCode(error, 'CONFLICT');

@@ -11,10 +11,11 @@ import { exactNumber, parseExactly } from '../../../../src/http/docker/exact-jso
 import type { DockerRequest, SwarmCalls } from '../../../../src/http/docker/request.ts';
 import { initSwarm } from '../../../../src/http/docker/routes/swarm-join.ts';
 import { matchesTaskFilter, withoutTaskFilter } from '../../../../src/http/docker/task-filter.ts';
-import type { Service, UpdateStatus } from '../../../../src/model/objects.ts';
+import type { Cluster, Service, UpdateStatus } from '../../../../src/model/objects.ts';
 import { TASK_LABEL } from '../../../../src/model/slots/kept-container.ts';
 import { type ApiNode, startApiNode } from '../../../support/api-node.ts';
 import { aCluster, aService, aServiceSpec } from '../../../support/fixtures/builders.ts';
+import { stopped } from '../../../../src/model/stack/stopped.ts';
 
 interface Read {
   readonly Version: { readonly Index: number };
@@ -71,6 +72,8 @@ test('an update without a change has an event and a PreviousSpec, which is what 
   assert.match(String(Warnings), /nothing was rolled back.*swarmd service rollback same/);
   assert.equal(stored('same').spec.task.container.image, 'app:2');
   await post('/swarmd/v1/service.rollback', { ref: 'same', version: stored('same').meta.version });
+  const { meta, spec } = stored('same');
+  await post('/swarmd/v1/service.update', { ref: 'same', version: meta.version, spec });
   assert.partialDeepStrictEqual(await get('/services/same'), {
     Spec: at('app:1'),
     PreviousSpec: at('app:2'),
@@ -213,13 +216,14 @@ test('ForceNewCluster applies the settings, on a fresh node too, and never turns
   const calls = new Map<string, object>();
   let role = 'none';
   let isFresh = true;
+  const kept = { autolock: true, labels: { c: 'd' }, logDriver: { name: 'syslog', options: {} } };
   const swarm = {
     info: async () => ({ role, managers: [{}] }),
     call: async (method: string, params: { force?: boolean }) => {
       calls.set(method, params);
       if (params.force && role === 'none')
         throw new SwarmdError('FAILED_PRECONDITION', 'no identity', { details: { isFresh } });
-      return method === 'node.inspect' ? { status: { state: 'ready' } } : aCluster({ autolock: true });
+      return method === 'node.inspect' ? { status: { state: 'ready' } } : aCluster(kept);
     },
   } as unknown as SwarmCalls;
   const headers = { 'content-type': 'application/json' };
@@ -228,10 +232,23 @@ test('ForceNewCluster applies the settings, on a fresh node too, and never turns
   const { warnings } = await init({ ForceNewCluster: true, SubnetSize: 26, DataPathPort: 4242 });
   assert.match(String(warnings), /Open 4790\/udp.*ForceNewCluster has no effect/);
   assert.partialDeepStrictEqual(calls.get('node.init'), { force: false, spec: { subnetSize: 26 } });
-  await assert.rejects(init({ Spec: { CAConfig: { SigningCACert: 'x' } } }), /create the cluster first/);
+  await init({ ForceNewCluster: true, Spec: { CAConfig: { SigningCACert: 'PEM', SigningCAKey: 'PEM' } } });
+  assert.doesNotMatch(JSON.stringify([...calls]), /PEM/);
+  const [cluster] = api.log.store.all('cluster');
+  const { dockerEcho } = (calls.get('node.init') as Cluster).spec;
+  await post('/swarmd/v1/cluster.update', {
+    version: cluster?.meta.version,
+    spec: { ...cluster?.spec, dockerEcho },
+  });
+  assert.match(String((await get('/info')).Warnings), /--data-dir.*SigningCACert has no effect/);
+  await update('/swarm', {});
+  assert.equal((await get('/info')).Warnings, null);
   isFresh = false;
   await assert.rejects(init({ ForceNewCluster: true }), /no identity/);
   role = 'manager';
+  const Orchestration = { TaskHistoryRetentionLimit: 9 };
+  await init({ ForceNewCluster: true, Spec: { Labels: {}, TaskDefaults: {}, Orchestration } });
+  assert.partialDeepStrictEqual(calls.get('cluster.update'), { spec: kept });
   await init({
     ForceNewCluster: true,
     Spec: { Labels: { a: 'b' }, EncryptionConfig: { AutoLockManagers: false } },
@@ -250,4 +267,15 @@ test('the filter is-task goes by labels, and the engine gets neither it nor the 
   const ids = (value: string): string[] =>
     all.filter((one) => matchesTaskFilter(new Map([['is-task', [value]]]), one)).map(({ Id }) => Id);
   assert.deepEqual([ids('true'), ids('0')], [['task'], ['plain']]);
+});
+
+test('a rollback says that it starts a stopped service', async () => {
+  await post('/services/create', service('idle'));
+  await update('/services/idle', service('idle', { ForceUpdate: 1 }));
+  const { meta, spec } = stored('idle');
+  await post('/swarmd/v1/service.update', { ref: 'idle', version: meta.version, spec: stopped(spec) });
+  assert.match(
+    String((await update('/services/idle', {}, '&rollback=previous')).Warnings),
+    /starts it again/,
+  );
 });
