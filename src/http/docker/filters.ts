@@ -60,3 +60,12 @@ export function matchesLabels(
     return equals === -1 || labels[name] === expected.slice(equals + 1);
   });
 }
+
+/** Undefined if the filter is not set. */
+export function booleanFilter(filters: Filters, key: string): boolean | undefined {
+  const values = filters.get(key);
+  if (values === undefined) return undefined;
+  const isTrue = values.includes('true') || values.includes('1');
+  if (isTrue !== (values.includes('false') || values.includes('0'))) return isTrue;
+  throw new DockerError(400, `invalid filter '${key}=[${values.join(' ')}]'`);
+}

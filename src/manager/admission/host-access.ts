@@ -32,7 +32,6 @@ import { limitSettings, placementSettings } from '../../model/settings/placement
 import { endpointSettings, serviceSettings } from '../../model/settings/service.ts';
 import { restartSettings, taskSettings } from '../../model/settings/task.ts';
 import { updateSettings } from '../../model/settings/update.ts';
-import { DEFAULT_BRIDGE } from '../../model/network/predefined-networks.ts';
 import { RUN_LABELS } from '../../model/workload/run-labels.ts';
 
 /** Every container has these, so adding one back after `cap_drop: [ALL]` gains nothing. */
@@ -243,7 +242,7 @@ const networkRules: Rules<NetworkSpec, null> = {
   encrypted: 'safe',
   configFrom: () => [need('network-options')],
   // Containers that belong to no stack are on it.
-  defaultBridge: () => [need('network', DEFAULT_BRIDGE)],
+  defaultBridge: () => [need('network-driver', 'default-bridge')],
 };
 
 const fileRules: Rules<SecretSpec & ConfigSpec, null> = {

@@ -123,8 +123,10 @@ export function foreignReferences(state: ProposedState, spec: ServiceSpec): Need
   const object = (kind: 'network' | 'secret' | 'config', id: string): Need[] => {
     const found = state.get(kind, id)?.spec;
     if (found === undefined || stackOf(found) === stack) return [];
-    // `host` has its own grant, and `none` connects to nothing.
-    return 'driver' in found && ['host', 'null'].includes(found.driver) ? [] : [need(kind, found.name)];
+    // `host` and `bridge` have their own grants, and `none` connects to nothing.
+    return 'driver' in found && (found.defaultBridge === true || ['host', 'null'].includes(found.driver))
+      ? []
+      : [need(kind, found.name)];
   };
   const service = (name: string): Need[] => {
     const found = state.services().get(name);

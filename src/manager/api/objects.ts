@@ -51,8 +51,10 @@ export async function removeNetwork(
   rejectIfInUse('network', network.spec.name, context.view, (service) =>
     taskSpecsInUse(service).some(({ networks }) => networks.some(({ target }) => target === network.id)),
   );
-  const containers = [...context.view.all('node')].flatMap(({ containers: all = [] }) =>
-    all.filter(({ networkId }) => networkId === network.id).map(({ container }) => container),
+  const containers = [...context.view.all('node')].flatMap(({ containers: all = [], description }) =>
+    all
+      .filter(({ networkId }) => networkId === network.id)
+      .map(({ container, names }) => `${names?.[0] ?? container} on ${description.hostname}`),
   );
   if (containers.length > 0) {
     throw failedPrecondition(
@@ -103,7 +105,7 @@ export const objectHandlers = {
   },
   'network.remove': { run: removeNetwork, visibility: { params: own('network') }, repeated: null },
   'reference.list': {
-    run: ({ view, caller }, { kind }) => listReferences(view, caller, kind),
+    run: ({ view, caller }, { kind, withRollbacks }) => listReferences(view, caller, kind, withRollbacks),
     visibility: 'self-filtered',
   },
 } satisfies Handlers;

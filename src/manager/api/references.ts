@@ -18,11 +18,28 @@ function idsUsedBy(service: Service, kind: ReferenceKind): readonly string[] {
   ];
 }
 
-export function listReferences(view: StateView, caller: Authority, kind: ReferenceKind): References[] {
+/** The ids of the networks of deployed stacks, and of those that an earlier spec or revision names. */
+function keptNetworks(view: StateView): string[] {
+  const external = new Set([...view.all('revision')].flatMap((one) => one.external.networks));
+  const ofStacks = [...view.all('network')].filter(
+    ({ spec }) => external.has(spec.name) || view.get('stack', spec.labels[STACK_LABEL] ?? '') !== undefined,
+  );
+  const previous = [...view.all('service')].flatMap((one) =>
+    one.pendingDelete ? [] : (one.previousSpec?.task.networks ?? []),
+  );
+  return [...ofStacks.map(({ id }) => id), ...previous.map(({ target }) => target)];
+}
+
+export function listReferences(
+  view: StateView,
+  caller: Authority,
+  kind: ReferenceKind,
+  withRollbacks = false,
+): References[] {
   const isOwn = ({ spec }: { readonly spec: Annotations }): boolean =>
     isInScope(caller, spec.labels[STACK_LABEL]);
   const users = new Map<string, Set<string>>();
-  const others = new Set<string>();
+  const others = new Set<string>(withRollbacks ? keptNetworks(view) : []);
   for (const service of view.all('service')) {
     if (service.pendingDelete) continue;
     // Published ports put a service on the ingress network, which its spec does not name.

@@ -61,7 +61,7 @@ export const grantKinds = {
   port: 'NUMBER',
   address: 'IP',
   subnet: 'CIDR',
-  'network-driver': ['macvlan', 'ipvlan'],
+  'network-driver': ['macvlan', 'ipvlan', 'default-bridge'],
   'network-options': null,
   'forward-auth': 'HOST',
   network: 'NAME',

@@ -85,9 +85,13 @@ export const resourceContracts = {
 
   ...about('reference', {
     /** Unused objects are omitted. */
-    'reference.list': onManager<{ kind: ReferenceKind } & AtTime, References[]>('viewer', 'read', {
-      readsPast: true,
-    }),
+    'reference.list': onManager<{ kind: ReferenceKind; withRollbacks?: boolean } & AtTime, References[]>(
+      'viewer',
+      'read',
+      {
+        readsPast: true,
+      },
+    ),
   }),
 
   ...about('image', {

@@ -3,6 +3,7 @@ import type { NetworkDriver, NetworkSpec } from '../../../model/spec.ts';
 import { DockerError } from '../errors.ts';
 import type { DockerNetworkCreate } from '../schema.ts';
 import { compact, omitZero } from './values.ts';
+import { MTU_OPTION } from '../../../model/defaults.ts';
 
 const drivers = ['overlay', 'host', 'bridge', 'macvlan', 'ipvlan', 'null'] as const;
 
@@ -56,4 +57,17 @@ function rejectUnsupported(body: DockerNetworkCreate, fours: number, sixes: numb
   if ((ipam.Config ?? []).some((config) => Object.keys(config.AuxiliaryAddresses ?? {}).length > 0)) {
     throw new DockerError(400, 'auxiliary addresses are not supported by swarmd; set an IP range');
   }
+}
+
+/**
+ * Whether it is an option of Docker's drivers that means nothing to an overlay, such as the VXLAN id in a network's
+ * description. Other unknown options are refused: one may be a misspelt `encrypted`.
+ */
+export function isIgnoredOption({ driver }: NetworkSpec, name: string): boolean {
+  return (
+    driver === 'overlay' &&
+    name.startsWith('com.docker.network.') &&
+    name !== MTU_OPTION &&
+    !/encrypt/i.test(name)
+  );
 }

@@ -9,6 +9,7 @@ import { endpointToDocker, isJobMode, portToDocker, shownServiceSpec } from './s
 import { shownPreviousSpec, shownUpdateStatus } from './last-update.ts';
 import { genericToDocker } from './task-spec.ts';
 import { omitEmptyObject, timestamp } from './values.ts';
+import { isIgnoredOption } from './network.ts';
 
 const networkEcho = struct('echo', {
   Options: map(text),
@@ -169,11 +170,12 @@ export function networkToDocker(network: Network): object {
 }
 
 function networkOptions({ spec, vni }: Network): Readonly<Record<string, string>> {
+  const echoed = Object.entries(decodedEcho(networkEcho, spec).Options ?? {});
   return {
     ...(spec.encrypted === undefined ? {} : { encrypted: spec.encrypted ? '' : 'false' }),
     ...spec.driverOptions,
     ...(vni === 0 ? {} : { 'com.docker.network.driver.overlay.vxlanid_list': String(vni) }),
-    ...decodedEcho(networkEcho, spec).Options,
+    ...Object.fromEntries(echoed.filter(([name]) => isIgnoredOption(spec, name))),
   };
 }
 

@@ -17,9 +17,9 @@ export async function describeNetwork(
   if (engine === null || assigned === undefined || engineName === undefined) return described;
   const carrier = await engine.find<EngineNetwork>(networkPath(engineName), request.version, request.signal);
   if (carrier === null) return described;
-  const { Containers, IPAM } = carrier;
+  const { Containers, IPAM, Options } = carrier;
   if (assigned.driver !== undefined)
-    return { ...described, Containers, ...(assigned.configFrom && { IPAM }) };
+    return { ...described, Containers, ...(assigned.configFrom && { IPAM, Options }) };
   return {
     ...described,
     Containers,

@@ -40,6 +40,7 @@ export interface EngineNetwork {
   readonly Scope?: string;
   readonly ConfigOnly?: boolean;
   readonly Labels?: Labels | null;
+  readonly Options?: Labels | null;
   readonly IPAM?: { readonly Config?: readonly { readonly Gateway?: string }[] | null };
   readonly Containers?: Readonly<Record<string, { readonly Name: string; readonly EndpointID: string }>>;
 }

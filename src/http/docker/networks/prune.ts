@@ -24,6 +24,13 @@ export async function pruneNetworks(context: NetworkContext): Promise<DockerResp
   const path = `/networks?filters=${encodeURIComponent('{"type":["custom"],"scope":["local"]}')}`;
   const local = (await engine?.find<EngineNetwork[]>(path, version, signal)) ?? [];
   const deleted: string[] = [];
+  for (const one of local) {
+    if (isCarrier(one) || one.ConfigOnly || !matches(one.Labels ?? {}, Date.parse(one.Created ?? '')))
+      continue;
+    // The engine refuses if a container runs on it.
+    if (await engine?.remove(networkPath(one.Id), version, signal)) deleted.push(one.Name);
+  }
+  // These come last, because they need the managers.
   for (const { id, spec, meta } of await unusedNetworks(context)) {
     if (!matches(spec.labels, meta.createdAt)) continue;
     try {
@@ -33,21 +40,15 @@ export async function pruneNetworks(context: NetworkContext): Promise<DockerResp
       if (!hasCode(error, 'FAILED_PRECONDITION') && !hasCode(error, 'NOT_FOUND')) throw error;
     }
   }
-  for (const one of local) {
-    if (isCarrier(one) || one.ConfigOnly || !matches(one.Labels ?? {}, Date.parse(one.Created ?? '')))
-      continue;
-    // The engine refuses if a container runs on it.
-    if (await engine?.remove(networkPath(one.Id), version, signal)) deleted.push(one.Name);
-  }
   return { status: 200, body: { NetworksDeleted: deleted.length === 0 ? null : deleted } };
 }
 
-/** The cluster networks without a service or a container. A worker knows of none. */
+/** The cluster networks that no service, container, stack or rollback needs. A worker knows of none. */
 export async function unusedNetworks(context: NetworkContext): Promise<Network[]> {
   try {
     const references = await context.swarm.call(
       'reference.list',
-      { kind: 'network' },
+      { kind: 'network', withRollbacks: true },
       context.request.signal,
     );
     const used = new Set(references.map(({ id }) => id));

@@ -6,8 +6,8 @@ import type { Network } from '../../../model/objects.ts';
 import { withEcho } from '../convert/echo.ts';
 import { DockerError, managerError, NOT_A_MANAGER } from '../errors.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
-import { type Filters, matchesLabels, matchesOne, parseFilters } from '../filters.ts';
-import { networkFromDocker } from '../convert/network.ts';
+import { booleanFilter, type Filters, matchesLabels, matchesOne, parseFilters } from '../filters.ts';
+import { isIgnoredOption, networkFromDocker } from '../convert/network.ts';
 import { networkToDocker } from '../convert/objects.ts';
 import { decodeBody } from '../go-json.ts';
 import { describeNetwork } from '../networks/inspect.ts';
@@ -28,7 +28,7 @@ import { type DockerNetworkCreate, networkCreate } from '../schema.ts';
 import { nameProblem } from '../convert/service-checks.ts';
 import { compact, omitEmptyObject, omitZero } from '../convert/values.ts';
 import type { NetworkSpec } from '../../../model/spec.ts';
-import { MTU_OPTION } from '../../../model/defaults.ts';
+import { attachRefusal } from '../../../model/attached-container.ts';
 
 const filterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'] as const;
 
@@ -53,15 +53,10 @@ export async function listNetworks(context: NetworkContext): Promise<Iterable<ob
 }
 
 async function danglingFilter(context: NetworkContext, filters: Filters): Promise<(one: Network) => boolean> {
-  const value = filters.get('dangling')?.join();
-  if (value === undefined) return () => true;
-  if (!['true', '1', 'false', '0'].includes(value))
-    throw new DockerError(
-      400,
-      `invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`,
-    );
+  const wanted = booleanFilter(filters, 'dangling');
+  if (wanted === undefined) return () => true;
   const unused = new Set((await unusedNetworks(context)).map(({ id }) => id));
-  return ({ id }) => unused.has(id) === ['true', '1'].includes(value);
+  return ({ id }) => unused.has(id) === wanted;
 }
 
 /**
@@ -89,12 +84,17 @@ export async function resolveTargets(
         ? ((await engine?.json(networkPath(target), version, signal)) as EngineNetwork | null)
         : { Id: target, Name: target };
     if (!local || isCarrier(local)) throw networkNotFound(target);
-    const spec = builtinNetwork(local.Name);
-    if (spec === null || spec.driver === 'null') throw notForServices(local.Name);
+    const spec = builtinForServices(local.Name);
+    if (spec === null) throw notForServices(local.Name);
     const existing = networks.find((one) => one.spec.name === spec.name);
     resolved.set(target, (existing ?? (await swarm.call('network.create', { spec }, signal))).id);
   }
   return resolved;
+}
+
+function builtinForServices(name: string): NetworkSpec | null {
+  const spec = builtinNetwork(name);
+  return spec?.driver === 'null' ? null : spec;
 }
 
 function notForServices(name: string): DockerError {
@@ -146,7 +146,7 @@ export async function inspectNetwork(context: NetworkContext): Promise<DockerRes
   const found = await findNetwork(context, ref, scope);
   if (found.kind === 'cluster') return { status: 200, body: await describeNetwork(context, found.network) };
   // `docker service create --network host` looks in the swarm's scope before the cluster has an object for it.
-  if (scope === 'swarm' && ['host', 'bridge'].includes(ref)) {
+  if (scope === 'swarm' && builtinForServices(ref) !== null) {
     const local = (await localNetwork(context, ref)) ?? { Name: ref, Id: ref, Driver: ref };
     return { status: 200, body: { ...local, Scope: scope } };
   }
@@ -203,24 +203,14 @@ async function createClusterNetwork(context: NetworkContext): Promise<DockerResp
     throw new DockerError(404, `configuration network "${configFrom}" does not exist`);
   const { id } = await swarm.call('network.create', { spec }, request.signal);
   const names = Object.keys(ignored).join(', ');
-  return {
-    status: 201,
-    body: { Id: id, Warning: names && `these options have no effect in swarmd: ${names}` },
-  };
+  const refusal = spec.attachable ? attachRefusal(spec) : null;
+  const Warning = refusal ?? (names && `these options have no effect in swarmd: ${names}`);
+  return { status: 201, body: { Id: id, Warning } };
 }
 
-/**
- * Takes out the options of Docker's drivers that mean nothing to an overlay, such as the VXLAN id in a network's
- * description. Other unknown options are refused: one may be a misspelt `encrypted`.
- */
 function splitOptions(spec: NetworkSpec): [ignored: NetworkSpec['driverOptions'], used: NetworkSpec] {
-  const isIgnored = (name: string): boolean =>
-    spec.driver === 'overlay' &&
-    name.startsWith('com.docker.network.') &&
-    name !== MTU_OPTION &&
-    !/encrypt/i.test(name);
   const { ignored = [], used = [] } = Object.groupBy(Object.entries(spec.driverOptions), ([name]) =>
-    isIgnored(name) ? 'ignored' : 'used',
+    isIgnoredOption(spec, name) ? 'ignored' : 'used',
   );
   return [Object.fromEntries(ignored), { ...spec, driverOptions: Object.fromEntries(used) }];
 }
@@ -246,5 +236,22 @@ export async function removeNetwork(context: NetworkContext): Promise<DockerResp
   const twin = await clusterNetwork(context, ref);
   if (twin?.spec.name === ref && !isBuiltinNetwork(twin.spec))
     throw new DockerError(400, `network ${ref} is ambiguous (2 matches found based on name); use its id`);
+  await requireUnusedConfiguration(context, ref);
   return null;
+}
+
+/** The engine cannot tell, because a carrier has a copy of the settings. As in Swarm, only this node's use counts. */
+async function requireUnusedConfiguration(
+  { engine, request, node }: NetworkContext,
+  ref: string,
+): Promise<void> {
+  const users = [...node().networks.values()].filter(({ configFrom }) => configFrom !== undefined);
+  if (users.length === 0) return;
+  const local = await engine?.find<EngineNetwork>(networkPath(ref), request.version, request.signal);
+  const user = users.find(({ configFrom }) => configFrom === local?.Name);
+  if (user !== undefined)
+    throw new DockerError(
+      403,
+      `configuration network "${user.configFrom}" is in use by network ${user.name}`,
+    );
 }

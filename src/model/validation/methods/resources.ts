@@ -124,7 +124,14 @@ function operationShapes(once: z.ZodType<string | null>) {
 export const resourceShapes = (once: z.ZodType<string | null>) => ({
   'reference.list': {
     summary: 'Lists the services that use each network, secret or config.',
-    parameters: { kind: z.enum(['network', 'secret', 'config']).describe('The kind of the objects.'), at },
+    parameters: {
+      kind: z.enum(['network', 'secret', 'config']).describe('The kind of the objects.'),
+      withRollbacks: z
+        .boolean()
+        .describe('Also set `hasOthers` for the networks that a stack or a rollback needs.')
+        .optional(),
+      at,
+    },
   },
   'volume.list': {
     summary: 'Lists named volumes, with the services that mount them and the nodes that have them.',

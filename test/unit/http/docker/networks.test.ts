@@ -17,7 +17,9 @@ import type { AssignedNetwork } from '../../../../src/model/session/messages.ts'
 import { withCarried } from '../../../../src/network/carried-networks.ts';
 import { engineNetworkName } from '../../../../src/network/plan/networks.ts';
 import { type ApiNode, startApiNode } from '../../../support/api-node.ts';
-import { aNode } from '../../../support/fixtures/builders.ts';
+import { aNode, aServiceSpec } from '../../../support/fixtures/builders.ts';
+import { STACK_LABEL } from '../../../../src/model/meta.ts';
+import { removeNetwork } from '../../../../src/http/docker/routes/networks.ts';
 
 let directory: string;
 let engine: Server;
@@ -189,9 +191,26 @@ test('connecting a created container again replaces its settings, or keeps them 
 });
 
 test('prune and the filters tell used networks from unused ones', async () => {
-  for (const name of ['idle', 'idle2', 'joined', 'served']) await overlay(name, { Labels: { name } });
+  for (const name of ['idle', 'idle2', 'joined', 'served', 'former', 'outer'])
+    await overlay(name, { Labels: { name } });
   await create({ NetworkMode: 'joined' });
-  await ok('POST', '/services/create', service('web', [{ Target: 'served' }]));
+  await ok('POST', '/services/create', service('web', [{ Target: 'former' }]));
+  const version = node.log.store.byName('service', 'web')?.meta.version;
+  await ok('POST', `/services/web/update?version=${version}`, service('web', [{ Target: 'served' }]));
+  const none = { secrets: [], configs: [] };
+  const labels = { [STACK_LABEL]: 'shop' };
+  for (const external of [['outer'], []]) {
+    const services = [{ ...aServiceSpec(`shop_v${external.length}`), labels }];
+    const definition = {
+      name: 'shop',
+      services,
+      networks: [{ name: 'shop_own', labels }],
+      ...none,
+      external: { ...none, networks: external },
+      versioned: none,
+    };
+    await ok('POST', '/swarmd/v1/stack.apply', { stack: 'shop', definition });
+  }
   const list = async (filters: object): Promise<string[]> =>
     (await ok<EngineNetwork[]>('GET', filtered('/networks', { ...filters, scope: ['swarm'] })))
       .map(({ Name }) => Name)
@@ -204,7 +223,7 @@ test('prune and the filters tell used networks from unused ones', async () => {
     NetworksDeleted: null,
   });
   assert.deepEqual(await ok('POST', filtered('/networks/prune', { 'label!': ['name=idle2'] })), {
-    NetworksDeleted: ['idle', 'plain'],
+    NetworksDeleted: ['plain', 'idle'],
   });
 });
 
@@ -244,7 +263,7 @@ test('an admin replaces the ingress network while nothing needs it', async () =>
   await refused(/^400.*no ingress network is present/, 'POST', '/services/create', web);
   await ok('POST', '/networks/create', ingress);
   await ok('POST', '/services/create', web);
-  await refused(/^400.*service \w+ depends on it/, 'DELETE', '/networks/other');
+  await refused(/^400.*service \w+ depends on it; .* of web/, 'DELETE', '/networks/other');
   assert.deepEqual(
     assigned().map(({ name }) => name),
     ['other'],
@@ -256,7 +275,10 @@ test('the engine configures `bridge` and a network from a config-only one, for a
   await refused(/^404/, 'POST', '/networks/create', { ...lan, ConfigFrom: { Network: 'plain' } });
   for (const bad of [{ Driver: 'overlay' }, { Options: { parent: 'eth0' } }])
     await refused(/^400.*configFrom/, 'POST', '/networks/create', { ...lan, ...bad });
-  await ok('POST', '/networks/create', lan);
+  assert.match(
+    JSON.stringify(await ok('POST', '/networks/create', { ...lan, Attachable: true })),
+    /not manually attachable/,
+  );
   for (const Target of ['lan', 'bridge']) await ok('POST', '/services/create', service(Target, [{ Target }]));
   node.plan();
   const { store } = node.log;
@@ -275,9 +297,17 @@ test('the engine configures `bridge` and a network from a config-only one, for a
     'bridge',
     'conf',
   ]);
+  const context = {
+    swarm: { call: async () => null },
+    engine: { json: async () => null, find: async () => local[1] },
+    request: { params: { id: 'e2' } },
+    node: () => ({ networks: new Map(received.map((one) => [one.id, one])) }),
+  };
+  await assert.rejects(removeNetwork(context as never), /"conf" is in use by network lan/);
   node.caller = { ...node.caller, role: 'deployer' };
   await refused(/^403/, 'POST', '/networks/create', { ...lan, Name: 'own', Driver: 'bridge' });
-  await refused(/^403/, 'POST', '/services/create', service('own', [{ Target: 'bridge' }]));
+  const own = { ...service('shop_own', [{ Target: 'bridge' }]), Labels: { [STACK_LABEL]: 'shop' } };
+  await refused(/^403.*network-driver=default-bridge/, 'POST', '/services/create', own);
 });
 
 test("an option of Docker's without meaning is returned, with a warning", async () => {
@@ -290,4 +320,12 @@ test("an option of Docker's without meaning is returned, with a warning", async 
     Driver: 'overlay',
     Options: { encrypt: '' },
   });
+});
+
+test('a forged echo shows no option that has a meaning', async () => {
+  const dockerEcho = JSON.stringify({
+    Options: { encrypted: '', parent: 'eth0', 'com.docker.network.driver.mtu': '9' },
+  });
+  await ok('POST', '/swarmd/v1/network.create', { spec: { name: 'forged', dockerEcho } });
+  assert.doesNotMatch(JSON.stringify(await ok('GET', '/networks/forged')), /encrypted|parent|mtu/);
 });
