@@ -193,8 +193,9 @@ function askerOf(names: Names, client: ContainerClient, name: string): Asker {
 
 function targetsOf(names: Names, client: QueryClient, name: string): readonly NameTarget[] {
   if (client.kind === 'host') return names.host.targets(name);
-  const { own, stack = '' } = client.client ?? {};
-  if (own === undefined) return sharedTargets(names, client, name);
+  const { own, links, stack = '' } = client.client ?? {};
+  if (own === undefined)
+    return sharedTargets(names, client, links?.find(({ alias }) => alias === name)?.name ?? name);
   const self = own.find((one) => one.names.includes(name));
   if (self !== undefined) {
     // A server may bind to its name, or check its health by it, so a starting task gets nothing but itself.

@@ -39,6 +39,7 @@ export interface DnsClient {
   /** Of a pod. */
   readonly namespace?: string;
   readonly own?: readonly OwnNames[];
+  readonly links?: readonly Link[];
   /**
    * Who resolves names outside the cluster: the host's name servers, nobody, or the listed ones. If none of the listed ones
    * answers, or the list is empty, the response is SERVFAIL, and the client's resolver tries its other servers itself.
@@ -46,6 +47,12 @@ export interface DnsClient {
   readonly upstreams: 'host' | 'none' | readonly string[];
   /** While this link to the client's network namespace exists, the engine's resolver in there replaces `upstreams`. */
   readonly namespaceLink?: string;
+}
+
+/** For one client, `alias` means `name`. Both are canonical. */
+export interface Link {
+  readonly alias: string;
+  readonly name: string;
 }
 
 export interface DnsSettings {

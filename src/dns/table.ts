@@ -27,7 +27,7 @@ import { OfferedNames } from './offered-names.ts';
 import { updateIndexes, RecordIndex } from './record-index.ts';
 import { addressesIn, addressesOf, containerNames, containersOn, type NameTarget } from './record-names.ts';
 import { primaryName, SelectorNames } from './selector-names.ts';
-import type { OwnNames } from './settings.ts';
+import type { Link, OwnNames } from './settings.ts';
 import { ownerOf } from '../model/canary/endpoints.ts';
 import { placeOf } from '../model/slots/slot.ts';
 
@@ -35,6 +35,7 @@ import { placeOf } from '../model/slots/slot.ts';
 export interface KnownClient {
   readonly networkIds: readonly string[];
   readonly own?: readonly OwnNames[];
+  readonly links?: readonly Link[];
   readonly stack: string;
   readonly namespace?: string;
 }

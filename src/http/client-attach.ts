@@ -10,7 +10,7 @@ const POLL_MS = 50;
 
 type ConnectParams = ApiParams<'network.connect'>;
 
-/** Calls `connect`, and retries without DNS names if the manager is 0.1.0, which does not support them. */
+/** Calls `connect`, and retries without what an older manager rejects: the options, then the DNS names. */
 export async function connectWithNames(
   connect: (params: ConnectParams) => Promise<unknown>,
   params: ConnectParams,
@@ -19,6 +19,8 @@ export async function connectWithNames(
     await connect(params);
   } catch (error) {
     if (unsupportedPart(error) !== 'parameter') throw error;
+    const { options, ...older } = params;
+    if (options !== undefined) return await connectWithNames(connect, older);
     const { ref, node, container, address } = params;
     await connect({ ref, node, container, address });
   }

@@ -1,5 +1,6 @@
 /** What swarmd reads from the engine's inspect output of a standalone container on an attachable network. */
 import type { NetworkSpec } from './spec.ts';
+import { traitsOf } from './workload/traits.ts';
 
 /** Holds the `ndots` option of a container, which the engine must not see (`engineDnsOptions`). */
 export const NDOTS_LABEL = 'swarmd.dns.ndots';
@@ -24,10 +25,12 @@ export function aliasesIn([name, ...others]: readonly string[], hostname: string
 }
 
 /** Why only tasks can join the network; null if any container can. */
-export function attachRefusal({ name, attachable, driver }: NetworkSpec): string | null {
-  if (attachable && driver === 'overlay') return null;
-  const flags = driver === 'overlay' ? '--attachable' : '--driver overlay --attachable';
-  return `network ${name} not manually attachable; create it with ${flags} for containers that are not tasks`;
+export function attachRefusal(spec: NetworkSpec): string | null {
+  const refusal = `network ${spec.name} not manually attachable`;
+  if (spec.driver !== 'overlay')
+    return `${refusal}; only an overlay can be. Create a ${spec.driver} network without --scope swarm for containers that are not tasks`;
+  if (spec.attachable || traitsOf(spec).actsAsBridge) return null;
+  return `${refusal}; create it with --attachable for containers that are not tasks`;
 }
 
 /** The engine's names of the container's networks. */

@@ -8,14 +8,12 @@ import { toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
 import { ContainerResolver } from './container-resolver.ts';
-import type { EngineNetworks } from './engine-networks.ts';
+import type { EngineEndpoint, EngineNetworks } from './engine-networks.ts';
 import { engineNetworkName } from './plan/networks.ts';
 import { bareAddress, taskMac } from './plan/family.ts';
 
-interface Attachment {
+interface Attachment extends EngineEndpoint {
   readonly network: string;
-  readonly container: string;
-  readonly address: string;
   readonly gateway: string;
 }
 
@@ -61,11 +59,14 @@ export class AttachedContainers {
     const desired = new Map<string, Attachment>();
     for (const network of networks) {
       const name = engineNetworkName(network);
-      for (const { container, address } of network.containers ?? []) {
+      for (const { container, address, address6, options } of network.containers ?? []) {
         desired.set(`${name} ${container} ${address}`, {
+          ...options,
           network: name,
           container,
           address: bareAddress(address),
+          ...(address6 !== undefined && { address6: bareAddress(address6) }),
+          mac: taskMac(bareAddress(address)),
           gateway: bareAddress(network.gateway),
         });
       }
@@ -81,11 +82,11 @@ export class AttachedContainers {
     for (const key of this.#gone.keys()) if (!desired.has(key)) this.#gone.delete(key);
     for (const [key, one] of desired) {
       if (this.#gone.has(key) || (this.#attached.has(key) && !check)) continue;
-      const { network, container, address } = one;
+      const { network, gateway: _gateway, ...endpoint } = one;
+      const { container } = one;
       await this.#try(key, async () => {
         // Before the engine shows the connection, because a client may start the container right then.
         const failure = await this.#openResolver(container, signal);
-        const endpoint = { container, address, mac: taskMac(address) };
         if ((await this.#engine.connect(network, endpoint, signal)) === 'gone')
           this.#gone.set(key, container);
         else if (failure !== null && !this.#attached.has(key)) this.#warnAboutDns(container, failure);

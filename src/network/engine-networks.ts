@@ -5,6 +5,7 @@
  * Only networks with the label `swarmd.network` are listed or removed. Calls are idempotent as far as the engine
  * allows.
  */
+import type { EndpointOptions } from '../model/network/attachments.ts';
 
 /** The desired configuration of an engine network. Addresses are IPv4 unless their name ends in 6. */
 export interface EngineNetworkSpec {
@@ -55,6 +56,13 @@ export interface ContainerDns {
   readonly pid: number;
 }
 
+export interface EngineEndpoint extends EndpointOptions {
+  readonly container: string;
+  readonly address: string;
+  readonly address6?: string;
+  readonly mac: string;
+}
+
 /** Networks of one container engine. Errors are SwarmdErrors: UNAVAILABLE when it cannot be reached, else RUNTIME. */
 export interface EngineNetworks {
   /** Creates the network. Rejects with RUNTIME if its name, subnet or bridge is taken. */
@@ -62,11 +70,7 @@ export interface EngineNetworks {
   /** Every network with the label `swarmd.network`. */
   list(signal: AbortSignal): Promise<EngineNetwork[]>;
   /** Connects a container to the named network, unless it is already connected. `gone`: there is no such container. */
-  connect(
-    network: string,
-    endpoint: { readonly container: string; readonly address: string; readonly mac: string },
-    signal: AbortSignal,
-  ): Promise<'connected' | 'gone'>;
+  connect(network: string, endpoint: EngineEndpoint, signal: AbortSignal): Promise<'connected' | 'gone'>;
   /** Null: there is no such container. Absent without an engine. */
   containerDns?(container: string, signal: AbortSignal): Promise<ContainerDns | null>;
   /** Disconnects a container. Succeeds if it does not exist or is not connected. */

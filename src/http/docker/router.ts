@@ -152,9 +152,7 @@ export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptio
           read(request, reply),
           engineFor(options, request),
         );
-        for (const warning of response.warnings ?? [])
-          options.log.warn('a setting has no effect', { warning });
-        return send(reply, response);
+        return send(reply, withLoggedWarnings(options, response));
       },
     });
   }
@@ -231,7 +229,7 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
     (serve: (context: NetworkContext, url: string) => Promise<DockerResponse | null>) =>
     async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> => {
       const response = await serve(contextOf(request, reply), request.url);
-      if (response !== null) return send(reply, response);
+      if (response !== null) return send(reply, withLoggedWarnings(options, response));
       if (engine === null) throw new DockerError(503, NO_ENGINE);
       return await proxyToEngine(options, engine, request, reply);
     };
@@ -396,6 +394,11 @@ function readBytes(app: FastifyInstance): void {
 
 /** No charset, because the docker CLI compares the whole header value. */
 const JSON_TYPE = 'application/json';
+
+function withLoggedWarnings({ log }: { readonly log: Logger }, response: DockerResponse): DockerResponse {
+  for (const warning of response.warnings ?? []) log.warn('a setting has no effect', { warning });
+  return response;
+}
 
 function send(reply: FastifyReply, { status, body }: DockerResponse): FastifyReply {
   const response = reply.status(status).headers(serverHeaders);

@@ -251,19 +251,29 @@ export const networkCreate = struct('network.CreateRequest', {
 });
 
 /** The body of `/networks/ID/connect` and `/networks/ID/disconnect`. */
+const endpointSettings = struct('network.EndpointSettings', {
+  IPAMConfig: struct('network.EndpointIPAMConfig', {
+    IPv4Address: text,
+    IPv6Address: text,
+    LinkLocalIPs: texts,
+  }),
+  Aliases: texts,
+  Links: texts,
+  DriverOpts: map(text),
+  GwPriority: int64,
+  MacAddress: text,
+});
+
 export const networkConnect = struct('network.ConnectOptions', {
   Container: text,
-  EndpointConfig: struct('network.EndpointSettings', {
-    IPAMConfig: struct('network.EndpointIPAMConfig', { IPv4Address: text }),
-    Aliases: texts,
-  }),
+  EndpointConfig: endpointSettings,
 });
 
 /** The fields of a container create request that can name a cluster network. */
 export const containerCreate = struct('container.CreateRequest', {
   HostConfig: struct('container.HostConfig', { NetworkMode: text }),
   NetworkingConfig: struct('network.NetworkingConfig', {
-    EndpointsConfig: map(struct('network.EndpointSettings', {})),
+    EndpointsConfig: map(endpointSettings),
   }),
 });
 

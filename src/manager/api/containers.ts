@@ -11,11 +11,15 @@ import { findNetwork, findNode } from '../calls/lookup.ts';
 import type { Handlers } from './handler.ts';
 import { buildPools } from '../planning/allocator/network-pools.ts';
 import { attachRefusal } from '../../model/attached-container.ts';
+import { LEVEL_0_4 } from '../../base/feature-level.ts';
+import { clusterLevel } from '../state/feature-levels.ts';
 
 /** Limit on manual attachments per node. */
 const CONTAINERS_MAX = 1_000;
 /** Limit on names, and on name servers, per attachment. */
 const DNS_ENTRIES_MAX = 64;
+/** Limit on the options of an attachment, in characters of JSON. */
+const OPTIONS_LENGTH_MAX = 8_192;
 
 /** Retries on a conflict: the allocator writes the same node object for every container that was connected before. */
 export async function connectContainer(
@@ -29,7 +33,15 @@ export async function connectContainer(
 
 function connection(
   context: ApiContext,
-  { ref, node: nodeRef, container, address, names = [], nameservers = [] }: ApiParams<'network.connect'>,
+  {
+    ref,
+    node: nodeRef,
+    container,
+    address,
+    names = [],
+    nameservers = [],
+    options,
+  }: ApiParams<'network.connect'>,
 ): Action {
   const network = findNetwork(context.view, ref);
   const node = findNode(context.view, nodeRef);
@@ -68,6 +80,10 @@ function connection(
         ? trial.reason
         : `the address ${address} is in use on network ${name}; a container keeps its address until it is disconnected or removed`,
     );
+  if (JSON.stringify(options ?? {}).length > OPTIONS_LENGTH_MAX)
+    throw invalidArgument(
+      `the links and driver options are too long: give at most ${OPTIONS_LENGTH_MAX} characters`,
+    );
   const asked = address === null ? {} : { asked: address };
   const added = {
     container,
@@ -75,6 +91,7 @@ function connection(
     address: '',
     ...asked,
     ...dnsSettings(names, nameservers),
+    ...(options && clusterLevel(context.view) >= LEVEL_0_4 && { options }),
   };
   return withContainers(node, [...containers, added]);
 }

@@ -7,6 +7,7 @@ import type { Network, Secret, Config } from '../objects.ts';
 import type { ReferenceKind, References } from '../resource-api.ts';
 import type { NetworkSpec, SecretSpec, Labels, ConfigSpec, Placement } from '../spec.ts';
 import { about, onDaemon, onLeader, onManager } from './contract.ts';
+import type { EndpointOptions } from '../network/attachments.ts';
 
 export const resourceContracts = {
   ...about('network', {
@@ -32,6 +33,7 @@ export const resourceContracts = {
         address: string | null;
         names?: readonly string[];
         nameservers?: readonly string[];
+        options?: EndpointOptions;
       },
       null
     >('admin', 'change', { locks: 'containers' }),

@@ -22,6 +22,14 @@ export interface FormerAddress extends LastingAddress {
   readonly isVirtual?: true;
 }
 
+/** The settings of a container's connection that only its own node uses. */
+export interface EndpointOptions {
+  /** `NAME:ALIAS`: this container resolves the alias as it would the name. */
+  readonly links?: readonly string[];
+  readonly driverOptions?: Readonly<Record<string, string>>;
+  readonly gatewayPriority?: number;
+}
+
 /** A standalone container that is attached to an attachable network. */
 export interface AttachedContainer extends NetworkAttachment {
   /** Id on the node's engine. */
@@ -32,4 +40,6 @@ export interface AttachedContainer extends NetworkAttachment {
   readonly names?: readonly string[];
   /** Its own name servers (`--dns`). */
   readonly nameservers?: readonly string[];
+  /** From feature level 9. */
+  readonly options?: EndpointOptions;
 }

@@ -434,6 +434,14 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       address: stringOrNull('IPv4 address; null for any.'),
       names: array('DNS names on the network, starting with the container name.').optional(),
       nameservers: array("The container's configured name servers.").optional(),
+      options: z
+        .strictObject({
+          links: z.array(z.string()).exactOptional(),
+          driverOptions: z.record(z.string(), z.string()).exactOptional(),
+          gatewayPriority: z.int().exactOptional(),
+        })
+        .describe('Settings of the connection, as in Docker. Ignored until all managers run 0.4.0.')
+        .optional(),
     },
   },
   'network.disconnect': {

@@ -131,12 +131,20 @@ function attachedClients(networks: Networks, engineServers: readonly string[]): 
   return [...Map.groupBy(places, ([{ container }]) => container)].map(([container, own]) => {
     const joined = own.map(([, network]) => network);
     const servers = own.find(([{ nameservers }]) => nameservers !== undefined)?.[0].nameservers ?? [];
+    // The engine resolves only the links to containers of this node.
+    const links = own
+      .flatMap(([{ options }]) => options?.links ?? [])
+      .map((link) => {
+        const [name = '', alias = name] = link.split(':').map(canonicalName);
+        return { alias, name };
+      });
     return {
       addresses: own.map(([{ address }]) => bareAddress(address)),
       networkIds: joined.map(({ id }) => id),
       stack: '',
       upstreams: upstreamsOf(servers, joined, networks, engineServers),
       namespaceLink: namespaceLink(container),
+      ...(links.length > 0 && { links }),
     };
   });
 }

@@ -20,6 +20,8 @@ import { type Container, type Endpoint, recordOf, requestedOf } from './descript
 import { type EngineContext, findNetwork, isNamedBy, listCarriers } from './lookup.ts';
 import { type DockerResponse, readBody } from '../request.ts';
 import { networkConnect } from '../schema.ts';
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { endpointWarnings, optionsOf } from './endpoint-options.ts';
 
 /** A node that reports a failure gets the time for two more attempts. One that is only busy gets far more. */
 const FAILING_WAIT_MS = 20_000;
@@ -61,8 +63,9 @@ export async function changeConnection(
   const ref = await clusterRef(context, context.request.params['id'] ?? '', verb === 'connect');
   if (ref === null) return null;
   const { Container: container = '', EndpointConfig } = readBody(context.request, networkConnect);
-  if (verb === 'connect') await connectContainer(context, ref, container, EndpointConfig);
-  else await disconnectContainer(context, ref, container);
+  if (verb === 'connect')
+    return { status: 200, warnings: await connectContainer(context, ref, container, EndpointConfig) };
+  await disconnectContainer(context, ref, container);
   return { status: 200 };
 }
 
@@ -82,18 +85,20 @@ async function requireContainer(context: EngineContext, ref: string): Promise<In
   return found;
 }
 
-/** As in Docker, connecting a container again replaces its aliases and address, unless it runs. */
+/** As in Docker, connecting a container again replaces its settings, unless it runs. Returns warnings. */
 export async function connectContainer(
   context: EngineContext,
   ref: string,
   container: string,
   endpoint: Endpoint | null | undefined,
-): Promise<void> {
+): Promise<string[]> {
   const found = await requireContainer(context, container);
   const asked = endpoint?.IPAMConfig?.IPv4Address || undefined;
   const network = joinedNetwork(context, ref);
   const former = network && recordOf(context.node(), network.id, found.Id);
+  const options = optionsOf(endpoint ?? {});
   const wanted = {
+    ...(options && { options }),
     ...(asked && { asked }),
     names: containerNames(found, endpoint?.Aliases ?? []),
     nameservers: (requestedOf(found) === null ? former?.nameservers : found.HostConfig?.Dns?.slice(1)) ?? [],
@@ -107,24 +112,40 @@ export async function connectContainer(
   } catch (error) {
     if (!hasCode(error, 'ALREADY_EXISTS') || former === undefined || found.State?.Running !== false)
       throw error;
-    if (former.asked === asked && former.names?.join() === wanted.names.join()) return;
-    await disconnectContainer(context, ref, found.Id);
-    await join(context, ref, found.Id, wanted).catch(async (refusal: unknown) => {
-      await join(context, ref, found.Id, former);
-      throw refusal;
-    });
+    if (!deepEqual([former.asked, former.names, former.options], [asked, wanted.names, options])) {
+      await disconnectContainer(context, ref, found.Id);
+      await join(context, ref, found.Id, wanted).catch(async (refusal: unknown) => {
+        await join(context, ref, found.Id, former);
+        throw refusal;
+      });
+    }
   }
+  const record = recordOf(context.node(), joinedNetwork(context, ref)?.id ?? ref, found.Id);
+  return record === undefined ? [] : endpointWarnings(endpoint ?? {}, record);
 }
 
 async function join(
   context: EngineContext,
   ref: string,
   container: string,
-  { asked, names = [], nameservers = [] }: Pick<ContainerRecord, 'asked' | 'names' | 'nameservers'>,
+  {
+    asked,
+    names = [],
+    nameservers = [],
+    options,
+  }: Pick<ContainerRecord, 'asked' | 'names' | 'nameservers' | 'options'>,
 ): Promise<void> {
   const { swarm, request } = context;
   const { nodeId: node } = await swarm.info(request.signal);
-  const params = { ref, node, container, address: asked ?? null, names, nameservers };
+  const params = {
+    ref,
+    node,
+    container,
+    address: asked ?? null,
+    names,
+    nameservers,
+    ...(options && { options }),
+  };
   await connectWithNames((one) => swarm.call('network.connect', one, request.signal), params);
   try {
     await awaitEngine(context, ref, container, 'join');
@@ -158,7 +179,9 @@ async function awaitEngine(
     const network = joinedNetwork(context, ref);
     const failure = context.node().failure(network?.id ?? ref, id);
     if (waitedMs > (failure === undefined ? BUSY_WAIT_MS : FAILING_WAIT_MS)) {
-      const reason = failure ?? "it took too long; see the log of this node's swarmd";
+      const reason =
+        failure?.replaceAll(/\bsw-[\w.-]+/g, (name) => context.node().carried.get(name)?.name ?? name) ??
+        "it took too long; see the log of this node's swarmd";
       throw new DockerError(
         503,
         `the container could not ${change} network ${network?.name ?? ref}: ${reason}`,

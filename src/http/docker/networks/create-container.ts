@@ -127,6 +127,8 @@ async function onDefaultBridge(
     HostConfig: {
       ...body.HostConfig,
       NetworkMode: 'default',
+      // They are in the endpoint too. Here the engine would look for them on the default bridge.
+      ...(body.HostConfig?.Links && { Links: null }),
       Dns: [...(gateway === undefined ? [] : [gateway]), ...(Dns ?? [])],
       DnsOptions: engineDnsOptions(options),
     },
@@ -153,9 +155,11 @@ async function create(
   const response = await engine.post(url, body, request.version, request.signal);
   if (response.status !== 201) return response;
   const id = idOf(response);
+  const created = response.body as { readonly Warnings?: readonly string[] | null };
+  const warnings: string[] = [];
   for (const [index, join] of joins.entries()) {
     try {
-      await connect(context, id, join);
+      warnings.push(...(await connect(context, id, join)));
       if (index > 0 || !leavesBridge) continue;
       const path = `${networkPath(DEFAULT_BRIDGE)}/disconnect`;
       await engine.post(path, { Container: id, Force: true }, request.version, request.signal);
@@ -165,15 +169,16 @@ async function create(
       throw asBadRequest(error, join.name);
     }
   }
-  return response;
+  if (warnings.length === 0) return response;
+  return { ...response, body: { ...created, Warnings: [...(created.Warnings ?? []), ...warnings] } };
 }
 
-async function connect(context: EngineContext, id: string, { name, ref, endpoint }: Join): Promise<void> {
+async function connect(context: EngineContext, id: string, { name, ref, endpoint }: Join): Promise<string[]> {
   if (ref !== null) return await connectContainer(context, ref, id, endpoint);
   const { version, signal } = context.request;
   const body = { Container: id, EndpointConfig: endpoint };
   const response = await context.engine.post(`${networkPath(name)}/connect`, body, version, signal);
-  if (response.status === 200) return;
+  if (response.status === 200) return [];
   const { message = `cannot connect to network ${name}` } = (response.body ?? {}) as { message?: string };
   throw new DockerError(response.status, message);
 }

@@ -7,7 +7,11 @@
  */
 import { tryParseJson } from '../../../base/json.ts';
 import { aliasesIn, NDOTS_LABEL } from '../../../model/attached-container.ts';
-import { INGRESS_ENGINE_PREFIX, parseEngineName } from '../../../model/network/engine-names.ts';
+import {
+  INGRESS_ENGINE_PREFIX,
+  NETWORK_LABEL,
+  parseEngineName,
+} from '../../../model/network/engine-names.ts';
 import type { NodeNetworks } from '../../../model/network/node-networks.ts';
 import { DEFAULT_BRIDGE } from '../../../model/network/predefined-networks.ts';
 import type { ContainerRecord } from '../../../model/session/messages.ts';
@@ -28,13 +32,22 @@ export interface Requested {
 
 export interface HostConfig {
   NetworkMode?: string;
+  Links?: readonly string[] | null;
   Dns?: readonly string[] | null;
   DnsOptions?: readonly string[] | null;
 }
 
 export interface Endpoint {
   readonly NetworkID?: string;
-  readonly IPAMConfig?: { readonly IPv4Address?: string } | null;
+  readonly IPAMConfig?: {
+    readonly IPv4Address?: string;
+    readonly IPv6Address?: string;
+    readonly LinkLocalIPs?: readonly string[] | null;
+  } | null;
+  readonly Links?: readonly string[] | null;
+  readonly DriverOpts?: Readonly<Record<string, string>> | null;
+  readonly GwPriority?: number;
+  readonly MacAddress?: string;
   readonly Aliases?: readonly string[] | null;
   readonly DNSNames?: readonly string[] | null;
 }
@@ -85,6 +98,8 @@ function present(container: Container, carriers: ReadonlyMap<string, Carrier>, n
   // The container of an ended task outlives its carriers.
   const carrierOf = (name: string): Omit<Carrier, 'engineName'> | null =>
     carriers.get(name) ?? (TASK_LABEL in labels ? parseEngineName(name) : null);
+  const main = carrierOf(labels[NETWORK_LABEL] ?? '');
+  if (main !== null) labels[NETWORK_LABEL] = main.name;
   const endpoints = Object.entries(settings?.Networks ?? {});
   if (settings?.Networks)
     settings.Networks = Object.fromEntries(

@@ -60,8 +60,18 @@ export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetwo
         throw engineError('the networks of the engine could not be listed', error, signal);
       }
     },
-    async connect(network, { container, address, mac }, signal) {
-      const endpoint = { IPAMConfig: { IPv4Address: address }, MacAddress: mac };
+    async connect(
+      network,
+      { container, address, address6, mac, links, driverOptions, gatewayPriority },
+      signal,
+    ) {
+      const endpoint = {
+        IPAMConfig: { IPv4Address: address, IPv6Address: address6 },
+        MacAddress: mac,
+        Links: links && [...links],
+        DriverOpts: driverOptions,
+        GwPriority: gatewayPriority,
+      };
       try {
         const body = { Container: container, EndpointConfig: endpoint };
         await docker.getNetwork(network).connect(body);

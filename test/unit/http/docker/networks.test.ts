@@ -20,6 +20,7 @@ import { type ApiNode, startApiNode } from '../../../support/api-node.ts';
 import { aNode, aServiceSpec } from '../../../support/fixtures/builders.ts';
 import { STACK_LABEL } from '../../../../src/model/meta.ts';
 import { removeNetwork } from '../../../../src/http/docker/routes/networks.ts';
+import { PROJECT_LABEL } from '../../../../src/model/stack/project.ts';
 
 let directory: string;
 let engine: Server;
@@ -328,4 +329,32 @@ test('a forged echo shows no option that has a meaning', async () => {
   });
   await ok('POST', '/swarmd/v1/network.create', { spec: { name: 'forged', dockerEcho } });
   assert.doesNotMatch(JSON.stringify(await ok('GET', '/networks/forged')), /encrypted|parent|mtu/);
+});
+
+test("a container joins a project's network with its options, and is warned of those without effect", async () => {
+  await overlay('back', { Attachable: false, Labels: { [PROJECT_LABEL]: 'true' } });
+  const body = (back: object): object => ({ NetworkingConfig: { EndpointsConfig: { back } } });
+  const DriverOpts = { 'com.docker.network.endpoint.ifname': 'lan0' };
+  const unused = { MacAddress: '02:11:11:11:11:11', IPAMConfig: { IPv6Address: 'fd00::9' } };
+  const used = { Links: ['db:sql'], DriverOpts, GwPriority: 5 };
+  const { Warnings } = await ok<{ Warnings: string[] }>(
+    'POST',
+    '/containers/create',
+    body({ ...used, ...unused }),
+  );
+  assert.match(Warnings.join('\n'), /^the MAC address .*\nthe address fd00::9 .*$/);
+  assert.deepEqual(assigned()[0]?.containers?.[0]?.options, {
+    links: ['db:sql'],
+    driverOptions: DriverOpts,
+    gatewayPriority: 5,
+  });
+  for (const bad of [{ Links: [1] }, { Links: ['x'.repeat(9_000)] }, { MacAddress: 1 }])
+    await refused(/^400/, 'POST', '/containers/create', body(bad));
+});
+
+test("a container's events name no carrier", () => {
+  const line = (Attributes: object): Buffer =>
+    Buffer.from(`${JSON.stringify({ Type: 'container', Actor: { Attributes } })}\n`);
+  const own = line({ 'swarmd.network': 'sw-back-0a1b2c3d', 'swarmd.requested': '{}' });
+  assert.deepEqual(withClusterEvents(own, new Map(), NO_NETWORKS), line({ 'swarmd.network': 'back' }));
 });
