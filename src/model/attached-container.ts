@@ -1,4 +1,5 @@
 /** What swarmd reads from the engine's inspect output of a standalone container on an attachable network. */
+import type { AttachedContainer } from './network/attachments.ts';
 import type { NetworkSpec } from './spec.ts';
 import { traitsOf } from './workload/traits.ts';
 
@@ -36,4 +37,9 @@ export function attachRefusal(spec: NetworkSpec): string | null {
 /** The engine's names of the container's networks. */
 export function networksOf(container: InspectedContainer | null): string[] {
   return Object.keys(container?.NetworkSettings?.Networks ?? {});
+}
+
+/** For messages. Only the engine of its node knows a container's id. */
+export function describeContainer({ container, names }: AttachedContainer, hostname: string): string {
+  return `${names?.[0] ?? container} on ${hostname}`;
 }

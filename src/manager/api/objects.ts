@@ -17,6 +17,7 @@ import { required } from '../calls/required.ts';
 import type { Handlers } from './handler.ts';
 import { listReferences } from './references.ts';
 import { ingressRemoval } from '../admission/ingress.ts';
+import { describeContainer } from '../../model/attached-container.ts';
 
 type Labelled = { readonly spec: { readonly labels: Readonly<Record<string, string>> } };
 
@@ -54,7 +55,7 @@ export async function removeNetwork(
   const containers = [...context.view.all('node')].flatMap(({ containers: all = [], description }) =>
     all
       .filter(({ networkId }) => networkId === network.id)
-      .map(({ container, names }) => `${names?.[0] ?? container} on ${description.hostname}`),
+      .map((one) => describeContainer(one, description.hostname)),
   );
   if (containers.length > 0) {
     throw failedPrecondition(

@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { recordTypes, resolveName } from '../../../src/dns/resolve.ts';
-import { NameTable } from '../../../src/dns/table.ts';
+import { type KnownClient, NameTable } from '../../../src/dns/table.ts';
 import type { NetworkId, NodeId } from '../../../src/model/ids.ts';
 import { withPeers } from '../../../src/model/network/peers.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
+import { dnsClients } from '../../../src/network/plan/resolvers.ts';
 
 const own = network('My.App', 4097, {
   id: 'abcdefgh1234' as NetworkId,
@@ -43,8 +44,8 @@ table.update(
   }),
 );
 
-function lookUp(name: string, type: number = recordTypes.A): string {
-  const asker = { kind: 'container', networkId: app.id, address: '10.16.1.9', client: null } as const;
+function lookUp(name: string, type: number = recordTypes.A, client: KnownClient | null = null): string {
+  const asker = { kind: 'container', networkId: app.id, address: '10.16.1.9', client } as const;
   const found = resolveName(table, asker, { name, type }, seededRandom(1));
   if (found.kind !== 'answer') return found.kind;
   return found.records
@@ -101,4 +102,16 @@ test('an alias that is a real domain hides only its addresses and mail servers',
   assert.equal(lookUp('_imap._tcp.example.com', recordTypes.SRV), 'forward');
   assert.equal(lookUp('example.com', recordTypes.AAAA), '');
   assert.equal(lookUp('example.com', recordTypes.MX), '');
+});
+
+test('a link leads to a service or to a container of another node, for its own container only', () => {
+  const containers = [
+    { container: 'c1', address: '10.16.1.9/24', options: { links: ['Solo:Far', 'web:site'] } },
+  ];
+  const [client = null] = dnsClients([], new Map([[app.id, { ...app, containers }]]), []);
+  assert.deepEqual(
+    ['far', 'site'].map((name) => lookUp(name, recordTypes.A, client)),
+    ['10.16.1.21', '10.16.1.100'],
+  );
+  assert.equal(lookUp('far'), 'forward');
 });

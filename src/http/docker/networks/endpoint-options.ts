@@ -21,9 +21,7 @@ export function endpointWarnings(asked: Endpoint, { address6 = '', options }: Co
   const { MacAddress: mac, IPAMConfig: ipam } = asked;
   const [given6 = ''] = address6.split('/');
   const warnings: string[] = [];
-  // A copy of a container comes with the derived address of its original.
-  if (mac && !mac.startsWith('02:42:'))
-    warnings.push(`the MAC address ${mac} has no effect: an overlay derives it from the IPv4 address`);
+  if (mac) warnings.push(`the MAC address ${mac} has no effect on an overlay`);
   if (ipam?.IPv6Address && parseIpAddress(ipam.IPv6Address)?.value !== parseIpAddress(given6)?.value)
     warnings.push(
       `the address ${ipam.IPv6Address} has no effect: an overlay derives it from the IPv4 address`,

@@ -15,6 +15,7 @@ import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
 import { removal } from '../../calls/service-specs.ts';
 import { dependentClaims, objectRelease, withDeletions } from '../kubernetes/claims/removal.ts';
+import { describeContainer } from '../../../model/attached-container.ts';
 
 /** Deletes the stack's record, source, revisions and objects of Kubernetes, except claims with data. */
 export function forgetStack(view: StateView, stack: string, nowMs: number): Action[] {
@@ -90,9 +91,9 @@ function outsideUsers(view: StateView, stack: string): Map<string, string[]> {
     for (const id of new Set([...fileIdsOf(tasks), ...routeFileIds(spec), ...networks]))
       users.getOrInsert(id, []).push(`service ${spec.name}`);
   }
-  for (const { containers = [] } of view.all('node'))
-    for (const { networkId, container } of containers)
-      users.getOrInsert(networkId, []).push(`container ${container}`);
+  for (const { containers = [], description } of view.all('node'))
+    for (const one of containers)
+      users.getOrInsert(one.networkId, []).push(`container ${describeContainer(one, description.hostname)}`);
   for (const { id, spec } of view.all('network'))
     if (spec.ingress) users.getOrInsert(id, []).push('published ports');
   return users;

@@ -148,6 +148,7 @@ test('an overlay shows its containers to admins, and its carrier to nobody', asy
     assert.deepEqual(await ok('GET', filtered('/containers/json', { network: [ref] })), [
       { network: [ref, carrier] },
     ]);
+  await refused(/in use by c\d+ on vm;/, 'DELETE', '/networks/back');
   await refused(/^404/, 'GET', '/networks/back?scope=local');
   for (const ref of [carrier, `e-${Id}`]) {
     for (const method of ['GET', 'DELETE']) await refused(/^404/, method, `/networks/${ref}`);
