@@ -121,28 +121,28 @@ async function labelPod(ledger: Ledger, call: Call, service: string, caller?: Ca
   await call('kubernetes.write', { ...pod, verb: 'update', document, podMetadata }, caller);
 }
 
-/** An update that cannot be pulled, and then the loss of the old pods. */
+/** An update that cannot be pulled, then the loss of the old pods, and perhaps a switch to `OnDelete`. */
 async function stallRollout(ledger: Ledger, call: Call): Promise<void> {
   const { dice, time } = ledger.world;
-  const name = `stalled-${dice.below(1_000_000)}`;
+  const number = dice.below(1_000_000);
+  const name = `stalled-${number}`;
   const write = { kind: 'StatefulSet', namespace: NAMESPACE, name, dryRun: false };
-  for (const [verb, command] of [
-    ['create', 'run'],
-    ['update', 'unpullable'],
-  ] as const) {
-    const pod = podSpec({ command: [command], env: [{ name: 'VERSION', value: verb }] });
-    await call('kubernetes.write', {
-      ...write,
-      verb,
-      document: workload(write.kind, name, {}, pod) as KubernetesDocument,
-    });
+  const apply = async (verb: 'create' | 'update', command: string, spec: object = {}): Promise<void> => {
+    const pod = podSpec({ command: [command], env: [{ name: 'VERSION', value: command }] });
+    const document = workload(write.kind, name, spec, pod) as KubernetesDocument;
+    await call('kubernetes.write', { ...write, verb, document });
     await time.sleep(3_000, null, 'client');
-  }
+  };
+  await apply('create', 'run');
+  await apply('update', 'unpullable');
   const tasks = await call('task.list', { service: `${NAMESPACE}_${name}`, node: null, stack: null });
   for (const { id } of tasks.filter(keepsRunning)) {
     ledger.removedTasks.add(id);
     await call('task.remove', { ref: id });
   }
+  if (number % 2 === 0) return;
+  await time.sleep(3_000, null, 'client');
+  await apply('update', 'unpullable', { updateStrategy: { type: 'OnDelete' } });
 }
 
 /** Gives a replica a fresh start: its claim is deleted, and then its pod. */

@@ -84,12 +84,15 @@ function mayRun({ identity, task: latest }: ServiceSpec, { slot, spec }: Task): 
 
 /**
  * Under `on-delete` a task stays as it was created: with the version of that time, unless it restarted an
- * older one.
+ * older one, or replaced an old replica while an update was rolling.
  */
-function isHeld({ rollout }: ServiceSpec, { task, specs: [then] }: TaskRecord): boolean {
+function isHeld(ledger: Ledger, { rollout }: ServiceSpec, { task, specs: [then] }: TaskRecord): boolean {
   if (rollout?.strategy !== 'on-delete') return rollout?.paused === true;
   const wasHeld = then.rollout?.paused === true || then.dependsOn !== undefined || then.canary !== undefined;
-  return mayRun(then, task) || wasHeld || task.origin?.kind === 'ended';
+  const wasRolling = (then.rollout?.strategy ?? 'rolling') === 'rolling' && then.mode.kind === 'replicated';
+  const replaced = task.origin && ledger.records.get(task.origin.taskId)?.task;
+  const keptVersion = wasRolling && replaced?.specVersion === task.specVersion;
+  return mayRun(then, task) || wasHeld || keptVersion || task.origin?.kind === 'ended';
 }
 
 /** Whether the volume was deleted from the node's machine, or may have been by a reinstallation. */
@@ -166,7 +169,7 @@ export function unsettled(ledger: Ledger, store: Store, state: Healed): string[]
   for (const service of state.services) {
     const isOutdated = (task: Task): boolean => {
       const record = ledger.records.get(task.id);
-      return !mayRun(service.spec, task) && !(record !== undefined && isHeld(service.spec, record));
+      return !mayRun(service.spec, task) && !(record !== undefined && isHeld(ledger, service.spec, record));
     };
     const wanted = views.filter(({ serviceId }) => serviceId === service.id);
     const found = [
