@@ -5,7 +5,7 @@ import { type KubernetesDocument, listAt, valueAt } from '../../model/kubernetes
 import type { ChannelPurpose, TaskChannel } from '../../model/task-io.ts';
 import { readChannelParams } from '../../model/validation/task-io-schema.ts';
 import { badRequest, notFound } from '../schema/status.ts';
-import { logText } from '../streams/logs.ts';
+import { LOG_PROTOCOLS, logText, serveLog } from '../streams/logs.ts';
 import {
   FORWARD_PROTOCOLS,
   serveForwarding,
@@ -106,6 +106,10 @@ export async function log(call: Call): Promise<Reply> {
     read: (one, until) => endpoint.serviceLogs(one, until, caller),
     exited: (until) => exitOf(call, container, until),
   });
+  if (call.upgrade !== null) {
+    const handshake = negotiate(call.upgrade, LOG_PROTOCOLS);
+    return { serve: () => serveLog(handshake, chunks) };
+  }
   if (params.follow) return { contentType: 'text/plain', chunks };
   // A node that cannot be read then gives an error status instead of an empty log.
   const first = await chunks.next();

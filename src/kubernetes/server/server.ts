@@ -60,6 +60,12 @@ function locationOf({ url = '' }: IncomingMessage): Pick<Exchange, 'path' | 'que
   return { path, query: new URLSearchParams(query) };
 }
 
+/** A log that offers no subprotocol of WebSocket is sent as plain text. */
+function isUpgraded(request: IncomingMessage): boolean {
+  const { path } = locationOf(request);
+  return UPGRADED.test(path) || (path.endsWith('/log') && 'sec-websocket-protocol' in request.headers);
+}
+
 export class KubernetesServer {
   readonly #options: HttpServerOptions;
   readonly #tls: TlsOptions;
@@ -97,7 +103,7 @@ export class KubernetesServer {
       // Otherwise the quiet watch of a client that vanished would last until its time is over.
       keepAlive: true,
       keepAliveInitialDelay: 60_000,
-      shouldUpgradeCallback: (request: IncomingMessage) => UPGRADED.test(locationOf(request).path),
+      shouldUpgradeCallback: isUpgraded,
     };
     this.#server = secureServer(settings, tls, (request, response) => {
       if (admitPipelined(request, response))

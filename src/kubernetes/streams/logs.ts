@@ -2,6 +2,7 @@
 import { hasCode, SwarmdError } from '../../base/errors.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import type { LogRecord } from '../../model/task-io.ts';
+import { accept, type Handshake, send, type Subprotocols } from './upgrade.ts';
 
 export interface LogOptions {
   /** Its `ref` is the id of a task. */
@@ -16,6 +17,17 @@ export interface LogOptions {
 
 const CRLF = Buffer.from('\r\n');
 const NEWLINE = Buffer.from('\n');
+
+const BASE64_PROTOCOL = 'base64.binary.k8s.io';
+export const LOG_PROTOCOLS: Subprotocols = { websocket: ['binary.k8s.io', BASE64_PROTOCOL], 'spdy/3.1': [] };
+
+/** Sends the log over WebSocket, as consoles in a browser read it. */
+export async function serveLog(handshake: Handshake, chunks: AsyncIterable<Buffer>): Promise<void> {
+  const stream = (await accept(handshake)).resume();
+  for await (const chunk of chunks)
+    await send(stream, handshake.subprotocol === BASE64_PROTOCOL ? chunk.toString('base64') : chunk);
+  stream.end();
+}
 
 /** With nanoseconds: clients cut the line after a prefix of this width. */
 function timestampOf(atMs: number): string {

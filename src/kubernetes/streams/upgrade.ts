@@ -59,7 +59,11 @@ export async function accept({ transport, subprotocol, upgrade }: Handshake): Pr
     socket.once('close', () => reject(gone()));
     const server = new WebSocketServer({ ...options, handleProtocols: () => subprotocol });
     server.handleUpgrade(request, socket, head, (webSocket) => {
-      const stream = createWebSocketStream(webSocket, { readableObjectMode: true, readableHighWaterMark: 2 });
+      const stream = createWebSocketStream(webSocket, {
+        readableObjectMode: true,
+        readableHighWaterMark: 2,
+        decodeStrings: false,
+      });
       probe(() => webSocket.pong());
       // The default has no status code, which clients report as an error.
       stream._final = (done) => {
@@ -72,7 +76,7 @@ export async function accept({ transport, subprotocol, upgrade }: Handshake): Pr
 }
 
 /** Resolves once the bytes have left the stream's buffer. */
-export function send(stream: Duplex, bytes: Uint8Array): Promise<void> {
+export function send(stream: Duplex, bytes: Uint8Array | string): Promise<void> {
   return new Promise((resolve, reject) => {
     stream.write(bytes, (error) => (error ? reject(error) : resolve()));
   });

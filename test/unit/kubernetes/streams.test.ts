@@ -1,20 +1,22 @@
 /** What the real clients cannot be made to send or show: broken frames, a log's last lines, and odd warnings. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { validateHeaderValue } from 'node:http';
-import { type Duplex, duplexPair, PassThrough } from 'node:stream';
+import { createServer, validateHeaderValue } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { type Duplex, duplexPair, PassThrough, Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { constants, deflateSync } from 'node:zlib';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { warningHeaders } from '../../../src/kubernetes/server/replies.ts';
-import { logText } from '../../../src/kubernetes/streams/logs.ts';
+import { LOG_PROTOCOLS, logText, serveLog } from '../../../src/kubernetes/streams/logs.ts';
 import { serveSpdy, type SpdyStream } from '../../../src/kubernetes/streams/spdy.ts';
 import { DICTIONARY } from '../../../src/kubernetes/streams/spdy-headers.ts';
 import type { ServiceLogBatch } from '../../../src/model/api.ts';
 import { parsePorts, serveChannels } from '../../../src/kubernetes/streams/port-forward.ts';
 import { FrameChannel } from '../../../src/worker/runtime/frame-channel.ts';
 import type { ChannelFrame } from '../../../src/model/task-io.ts';
+import { negotiate } from '../../../src/kubernetes/streams/upgrade.ts';
 
 const hex = (digits: string): Buffer => Buffer.from(digits.replaceAll(' ', ''), 'hex');
 
@@ -138,4 +140,19 @@ test('each port has a channel for data and one for its error, and both begin wit
   const received = (await client.end().toArray()) as Buffer[];
   assert.deepEqual(received, ['00 5100', '01 5100', '02 bb01', '03 bb01', '01 6e6f', '02 dd'].map(hex));
   await served;
+});
+
+test('a log goes over WebSocket as bytes, or as text in base64', async () => {
+  await using server = createServer().on('upgrade', (request, socket, head) => {
+    void serveLog(negotiate({ request, socket, head }, LOG_PROTOCOLS), Readable.from([Buffer.from('hi')]));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const messages: unknown[] = [];
+  for (const protocol of LOG_PROTOCOLS.websocket) {
+    const client = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`, protocol);
+    client.binaryType = 'arraybuffer';
+    client.addEventListener('message', ({ data }) => messages.push(data));
+    await once(client, 'close');
+  }
+  assert.deepEqual(messages, [new TextEncoder().encode('hi').buffer, 'aGk=']);
 });
