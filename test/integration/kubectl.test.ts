@@ -146,12 +146,15 @@ metadata: {name: once}
 spec:
   completionMode: Indexed
   completions: 2
-  podFailurePolicy: {rules: [{action: FailJob, onExitCodes: {operator: In, values: [42]}}]}
-  successPolicy: {rules: [{succeededCount: 1}]}
+  podFailurePolicy: {rules: [{action: Ignore, onExitCodes: {operator: In, values: [42]}}]}
+  successPolicy: {rules: [{succeededCount: 1}, {succeededIndexes: "0"}]}
   template: {spec: {restartPolicy: Never, containers: [{name: main, image: "app:1"}]}}
 `;
   const { stderr } = await admin('create --dry-run=server -f -', job);
-  assert.match(stderr, /^Warning: .*podFailurePolicy: ignored: .*\nWarning: .*successPolicy: ignored: /);
+  assert.match(
+    stderr,
+    /^Warning: .*podFailurePolicy.rules\S+ ignored: .*\nWarning: .*successPolicy.rules\S+ ignored: /,
+  );
 });
 
 test('kubectl shows what swarmd lacks', async () => {

@@ -1,11 +1,12 @@
 /** The status of Jobs and CronJobs, and the runs of a CronJob as Jobs. */
 import { compact } from '../../base/compact.ts';
+import { rangesText } from '../../base/number-ranges.ts';
 import { utcText } from '../../model/cron.ts';
 import { type Members, membersAt } from '../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
-import { JOB_FAILURE_MESSAGES, type JobResult, jobResults } from '../../model/status/job-status.ts';
+import { JOB_END_MESSAGES, type JobResult, jobResults } from '../../model/status/job-status.ts';
 import { labelsAt, textAt, unlessEmpty } from './fields.ts';
-import { NO_PODS } from './pod-set.ts';
+import { NO_PODS, type Pod } from './pod-set.ts';
 import {
   condition,
   controlledBy,
@@ -47,31 +48,61 @@ function resultsOf({ service, pods }: Workload): JobResult[] {
   return jobResults(service, needsTasks ? pods.pods.values().map(({ task }) => task) : []);
 }
 
-function resultConditions({ outcome, reason = 'BackoffLimitExceeded', endedAt = 0 }: JobResult): Members[] {
+function resultConditions({
+  outcome,
+  rule,
+  reason = 'BackoffLimitExceeded',
+  endedAt = 0,
+}: JobResult): Members[] {
   const both = (types: readonly string[], why: string, message: string): Members[] =>
     types.map((type) => ({
       ...condition(type, true, endedAt, why, message),
       lastProbeTime: utcText(endedAt),
     }));
-  if (outcome === 'failed') return both(['FailureTarget', 'Failed'], reason, JOB_FAILURE_MESSAGES[reason]);
+  if (outcome === 'failed')
+    return both(['FailureTarget', 'Failed'], rule ?? reason, JOB_END_MESSAGES[rule ?? reason]);
+  const message = rule === undefined ? 'all of its pods have succeeded' : JOB_END_MESSAGES[rule];
   return outcome === 'complete'
-    ? both(['SuccessCriteriaMet', 'Complete'], 'CompletionsReached', 'all of its pods have succeeded')
+    ? both(['SuccessCriteriaMet', 'Complete'], rule ?? 'CompletionsReached', message)
     : [];
 }
 
-function runStatus({ pods }: Workload, run: JobResult | undefined, more: readonly Members[] = []): Members {
+/** They follow from the pods, so they lack the indexes whose pods have been deleted. */
+function indexesOf({ pods }: Workload, run: JobResult | undefined, spec: Members): Members {
+  if (spec['completionMode'] !== 'Indexed' || pods === undefined) return {};
+  const own = [...pods.pods.values().filter(({ group }) => group === run?.iteration)];
+  const textOf = (matches: (pod: Pod) => boolean): string =>
+    rangesText(own.filter(matches).map(({ task }) => task.slot));
+  const isLastAttempt = ({ state, task }: Pod): boolean => state === 'failed' && task.finished === true;
+  return compact({
+    completedIndexes: textOf(({ state }) => state === 'succeeded') || undefined,
+    failedIndexes: spec['backoffLimitPerIndex'] === undefined ? undefined : textOf(isLastAttempt),
+  });
+}
+
+function runStatus(
+  workload: Workload,
+  run: JobResult | undefined,
+  spec: Members,
+  more: readonly Members[] = [],
+): Members {
+  const { pods } = workload;
   const { active, terminating, ready, succeeded, failed } = (run && pods?.tallyOf(run.iteration)) ?? NO_PODS;
   const time = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : utcText(ms));
+  // Whoever waits for `Complete` may rely on it that no pod still writes.
+  const isStopping = run?.rule === 'SuccessPolicy' && active + terminating > 0;
+  const results = (run ? resultConditions(run) : []).filter(({ type }) => !isStopping || type !== 'Complete');
   return compact({
-    conditions: unlessEmpty([...(run ? resultConditions(run) : []), ...more]),
+    conditions: unlessEmpty([...results, ...more]),
     startTime: time(run?.startedAt),
-    completionTime: run?.outcome === 'complete' ? time(run.endedAt) : undefined,
+    completionTime: run?.outcome === 'complete' && !isStopping ? time(run.endedAt) : undefined,
     active: active || undefined,
     succeeded: (run?.outcome === undefined ? succeeded : run.succeeded) || undefined,
     // The pod that used up the limit may have been lost with its node, or have restarted in place.
     failed: Math.max(failed, run?.failed ?? 0, Number(run?.reason === 'BackoffLimitExceeded')) || undefined,
     terminating,
     ready,
+    ...indexesOf(workload, run, spec),
   });
 }
 
@@ -79,7 +110,7 @@ export function jobView(workload: Workload): View {
   const { object, service } = workload;
   const job = servedDocument(object);
   const isSuspended = textAt(job, 'spec', 'suspend') === 'true';
-  const status = runStatus(workload, resultsOf(workload).at(-1), [
+  const status = runStatus(workload, resultsOf(workload).at(-1), membersAt(job, 'spec'), [
     ...(isSuspended
       ? [condition('Suspended', true, object.meta.updatedAt, 'JobSuspended', 'Job suspended')]
       : []),
@@ -116,7 +147,7 @@ function runView(workload: Workload, run: JobResult): View {
     kind: job.kind,
     metadata,
     spec,
-    status: runStatus(workload, run),
+    status: runStatus(workload, run, spec),
   };
   return derivedView(object, document, service?.id);
 }

@@ -72,7 +72,14 @@ function controllerOf({ owner, template, group }: Pod): Reference {
   return owner.kind === 'CronJob' ? jobOfRun(owner, group) : referenceTo(servedDocument(owner));
 }
 
-function addedLabels({ owner, template, name, ordinal }: Pod, controller: Reference): Record<string, string> {
+/** A label and an annotation. */
+function completionIndex({ owner, ordinal }: Pod): Record<string, string> {
+  const hasIndex = ordinal !== undefined && owner.kind !== 'StatefulSet';
+  return hasIndex ? { 'batch.kubernetes.io/job-completion-index': String(ordinal) } : {};
+}
+
+function addedLabels(pod: Pod, controller: Reference): Record<string, string> {
+  const { owner, template, name, ordinal } = pod;
   switch (owner.kind) {
     case 'Deployment':
       return { 'pod-template-hash': template.hash };
@@ -89,10 +96,7 @@ function addedLabels({ owner, template, name, ordinal }: Pod, controller: Refere
       };
     case 'Job':
     case 'CronJob':
-      return {
-        ...jobLabels(controller),
-        ...(ordinal !== undefined && { 'batch.kubernetes.io/job-completion-index': String(ordinal) }),
-      };
+      return { ...jobLabels(controller), ...completionIndex(pod) };
     default:
       return {};
   }
@@ -125,7 +129,10 @@ function metadataOf(pod: Pod): KubernetesDocument['metadata'] {
     ...deletion,
     labels: podLabels(pod, controller),
     annotations: unlessEmpty(
-      withChanges(labelsAt(template, 'metadata', 'annotations'), task.podMetadata?.annotations),
+      withChanges(
+        { ...labelsAt(template, 'metadata', 'annotations'), ...completionIndex(pod) },
+        task.podMetadata?.annotations,
+      ),
     ),
     ownerReferences: controlledBy(controller),
   });
@@ -136,7 +143,7 @@ function specOf({ owner, template, node, name, ordinal }: Pod): Members {
     ...membersAt(template.template, 'spec'),
     ...(node && { nodeName: node.description.hostname }),
   };
-  if (owner.kind !== 'StatefulSet') return spec;
+  if (owner.kind !== 'StatefulSet') return ordinal === undefined ? spec : { hostname: name, ...spec };
   const set = servedDocument(owner);
   const claims = new Set(
     listAt(set, 'spec', 'volumeClaimTemplates').map((claim) => textAt(claim, 'metadata', 'name')),
@@ -259,5 +266,6 @@ export function podView(pod: Pod): View {
 /** A stored Pod while it has no task. */
 export function podWithoutTask(object: KubernetesObject): View {
   const conditions = unlessEmpty(pendingConditions(object));
-  return storedView(object, { status: compact({ phase: 'Pending', conditions }) });
+  const { spec } = servedDocument(object);
+  return storedView(object, { status: compact({ phase: 'Pending', conditions, qosClass: qosClass(spec) }) });
 }

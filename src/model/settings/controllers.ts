@@ -27,6 +27,11 @@ export const controllerSettings = {
     value: options<JobConfig>({
       members: {
         failureLimit: { key: 'failure_limit', value: integer(0) },
+        failOn: { key: 'fail_on', value: nonEmptyText },
+        failIndexOn: { key: 'fail_index_on', value: nonEmptyText },
+        failedIndexLimit: { key: 'failed_index_limit', value: integer(0) },
+        successIndexes: { key: 'success_indexes', value: nonEmptyText },
+        successCount: { key: 'success_count', value: integer(1) },
         deadlineMs: { key: 'deadline', value: duration() },
         suspended: { key: 'suspended', value: boolean },
         ttlMs: { key: 'ttl', value: duration() },

@@ -169,6 +169,9 @@ export const serviceUses: readonly Use<ServiceSpec>[] = [
       routes.some((route) => hasNewerOptions(route) || route.compress !== undefined),
   }),
   ...usesAt<ServiceSpec>(LEVEL_0_4, {
+    'a rule that ends a job early': ({ job = {} }) =>
+      (job.failOn ?? job.failIndexOn ?? job.failedIndexLimit ?? job.successIndexes ?? job.successCount) !==
+      undefined,
     'opting out of backups': ({ volumePolicies = [] }) => volumePolicies.some(({ noBackup }) => noBackup),
     'a backup to the default target': ({ volumePolicies = [] }) =>
       volumePolicies.some(({ backup }) => backup !== undefined && backup.to === undefined),

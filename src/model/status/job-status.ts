@@ -2,6 +2,7 @@
 import type { JobFailure, JobRecord, Service, Task } from '../objects.ts';
 import { hasFailed, isLive } from '../task-state.ts';
 import { exceededDeadline } from './texts.ts';
+import type { JobRule } from './service-status.ts';
 
 export interface JobResult extends Omit<JobRecord, 'settings'> {
   readonly active: number;
@@ -9,10 +10,13 @@ export interface JobResult extends Omit<JobRecord, 'settings'> {
   readonly failed: number;
 }
 
-export const JOB_FAILURE_MESSAGES: Readonly<Record<JobFailure, string>> = {
+export const JOB_END_MESSAGES: Readonly<Record<JobFailure | JobRule, string>> = {
   BackoffLimitExceeded: 'it has reached its limit of failures',
   DeadlineExceeded: 'it was active for longer than its deadline',
   FailedIndexes: 'some of its indexes have no attempt left',
+  PodFailurePolicy: 'a task ended with an exit code that allows no other attempt',
+  MaxFailedIndexesExceeded: 'too many of its indexes have no attempt left',
+  SuccessPolicy: 'enough of its indexes have succeeded',
 };
 
 /** Whether the task counts as a failed attempt. One that was removed or displaced while it ran does not. */
@@ -64,8 +68,17 @@ export function jobResults(service: Service, all: Iterable<Task>): JobResult[] {
   ];
 }
 
+function currentRun({ jobRuns, jobIteration = 0 }: Service): JobRecord | undefined {
+  return jobRuns?.find(({ iteration }) => iteration === jobIteration);
+}
+
+/** Whether a rule has completed the current run, so that it needs no more completions. */
+export function hasSucceededEarly(service: Service): boolean {
+  return currentRun(service)?.rule === 'SuccessPolicy';
+}
+
 /** Why the current run of a job with `spec.job` has failed; null if it has not. */
-export function runFailure({ jobRuns, jobIteration = 0 }: Service): string | null {
-  const reason = jobRuns?.find(({ iteration }) => iteration === jobIteration)?.reason;
-  return reason === undefined ? null : JOB_FAILURE_MESSAGES[reason];
+export function runFailure(service: Service): string | null {
+  const { reason, rule } = currentRun(service) ?? {};
+  return reason === undefined ? null : JOB_END_MESSAGES[rule ?? reason];
 }

@@ -9,6 +9,7 @@ import type { Service, Task } from '../objects.ts';
 import { countsAsRunning } from '../slots/task-phase.ts';
 import { hasEnded, isActive } from '../task-state.ts';
 import { isJob } from '../workload/service-mode.ts';
+import { hasSucceededEarly } from './job-status.ts';
 
 export interface SlotTally {
   readonly done: number;
@@ -64,8 +65,10 @@ export function jobProgress(service: ServiceView, tasks: readonly Task[]): JobPr
   const completed = own.filter((task) => fillsSlot(service, task));
   const done =
     mode.kind === 'replicated-job' ? new Set(completed.map(({ slot }) => slot)).size : completed.length;
-  const desired = mode.kind === 'replicated-job' ? mode.totalCompletions : service.taskCounts.desired;
-  const active = own.filter((task) => !hasEnded(task)).length;
+  const all = mode.kind === 'replicated-job' ? mode.totalCompletions : service.taskCounts.desired;
+  const isEarly = hasSucceededEarly(service);
+  const desired = isEarly ? done : all;
+  const active = own.filter((task) => !hasEnded(task) && !isEarly).length;
   const { state } = rolloutVerdict({}, { done, desired, hasSurplus: active > 0 });
   // A global job desires nothing until its tasks have been created.
   return { own, done, desired, active, isComplete: state === 'converged' && desired > 0 };

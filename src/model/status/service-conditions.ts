@@ -43,7 +43,7 @@ import { holdsNewTasks } from './dependency-status.ts';
 import { canaryHealth } from '../canary/conditions.ts';
 import { stableService } from '../canary/status.ts';
 import { isSpared } from '../workload/update-policy.ts';
-import { runFailure } from './job-status.ts';
+import { hasSucceededEarly, runFailure } from './job-status.ts';
 import { rolloutStall } from './rollout-status.ts';
 import { pendingCause } from './task-origin.ts';
 import { isGlobal, isJob } from '../workload/service-mode.ts';
@@ -427,9 +427,10 @@ function jobHealth(evidence: Evidence): HealthCondition {
   if (lastRun?.outcome === 'failed') return degraded('LastRunFailed', 'failed in its last run');
   const failure = runFailure(service);
   if (failure !== null) return degraded('TaskFailed', `failed: ${failure}`, 'fix the cause and run it again');
-  if (scheduleStatus === undefined && abandoned.length > 0)
+  if (scheduleStatus === undefined && abandoned.length > 0 && !hasSucceededEarly(service))
     return degraded('TaskFailed', 'failed, and is not started again', 'fix the cause and run it again');
   const isOver =
+    hasSucceededEarly(service) ||
     lastRun?.endedAt !== undefined ||
     (spec.mode.kind === 'replicated-job'
       ? taskCounts.completed >= spec.mode.totalCompletions

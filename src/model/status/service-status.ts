@@ -43,6 +43,7 @@ export interface JobRun {
 
 /** Why a run failed, in Kubernetes' words. */
 export type JobFailure = 'BackoffLimitExceeded' | 'DeadlineExceeded' | 'FailedIndexes';
+export type JobRule = 'PodFailurePolicy' | 'MaxFailedIndexesExceeded' | 'SuccessPolicy';
 
 /** A run of a job with `spec.job`. Times are the leader's, in wall-clock milliseconds. */
 export interface JobRecord extends Omit<JobRun, 'startedAt'> {
@@ -54,6 +55,8 @@ export interface JobRecord extends Omit<JobRun, 'startedAt'> {
   readonly succeeded?: number;
   readonly failed?: number;
   readonly reason?: JobFailure;
+  /** The rule that ended it early. It refines `reason`, whose values released clients know. */
+  readonly rule?: JobRule;
   /** A scheduled run keeps the settings that it began with. */
   readonly settings?: {
     readonly mode: Extract<ServiceMode, { readonly kind: 'replicated-job' }>;

@@ -4,6 +4,16 @@
 export interface JobConfig {
   /** More failed tasks and restarts in place than this fail the run. Absent: only the restart policy limits them. */
   readonly failureLimit?: number;
+  /** Exit codes of the main container, such as `1,3-5`, that fail the run at once. */
+  readonly failOn?: string;
+  /** Exit codes after which the task's index gets no other attempt. */
+  readonly failIndexOn?: string;
+  /** More indexes without an attempt left than this fail the run at once. */
+  readonly failedIndexLimit?: number;
+  /** The run is complete once these indexes, such as `0,2-4`, have succeeded. */
+  readonly successIndexes?: string;
+  /** The run is complete once this many indexes have succeeded: of `successIndexes`, if that is set. */
+  readonly successCount?: number;
   /** The run fails once it has been active for this long. Resuming starts the time again. */
   readonly deadlineMs?: number;
   /** The run's tasks are stopped, and no other starts. What has completed stays so. */

@@ -212,7 +212,16 @@ export const controllerSettings = {
   }),
   jobLimits: (dice) => ({
     job: {
-      failureLimit: maybe(dice, dice.below(3)),
+      ...maybe(
+        dice,
+        dice.oneOf<object>(
+          { failureLimit: 0 },
+          { failureLimit: 1, successCount: 1 },
+          { failureLimit: 2, failOn: '1' },
+          { failureLimit: 2, successIndexes: '0' },
+          { failIndexOn: '1', failedIndexLimit: 1 },
+        ),
+      ),
       deadlineMs: maybe(dice, dice.oneOf(6_000, 90_000)),
       suspended: dice.chance(150) || undefined,
       ttlMs: dice.chance(200) ? 30_000 : undefined,

@@ -1,7 +1,16 @@
 /** Finds the dependency that holds a service back (docs/guides/workloads/dependencies.md). */
 import type { Service, Task } from '../../../src/model/objects.ts';
 import type { ServiceDependency } from '../../../src/model/stack/dependencies.ts';
-import { type Healed, isGlobal, isJob, isPaused, isWanted, serviceNamed, tasksOf } from './state.ts';
+import {
+  hasSucceededEarly,
+  type Healed,
+  isGlobal,
+  isJob,
+  isPaused,
+  isWanted,
+  serviceNamed,
+  tasksOf,
+} from './state.ts';
 import { eligibleNodes } from './rules.ts';
 
 /** The name of a direct or indirect dependency that is not ready; null if there is none. */
@@ -41,6 +50,7 @@ function meets(state: Healed, service: Service, { condition }: ServiceDependency
     return condition !== 'completed' && state.tasks.some((task) => isSelected(task) && state.serves(task));
   }
   if (scheduleStatus !== undefined && scheduleStatus.lastRun === undefined) return condition !== 'completed';
+  if (hasSucceededEarly(state, service)) return true;
   // A rollback holds the change that was waiting for it.
   if (updateStatus !== undefined && updateStatus.state !== 'completed' && !isJob(service)) return false;
   const good = tasksOf(state, service.id).filter(

@@ -6,6 +6,7 @@ import { groupOf } from './groups.ts';
 import { mayMoveWithData } from './placement.ts';
 import { eligibleNodes, hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
+  hasSucceededEarly,
   hasEnded,
   type Healed,
   isGang,
@@ -243,7 +244,8 @@ function jobShortfalls(state: Healed, service: Service, inherited: Blocker): Sho
     Suspended: job?.suspended === true,
     JobFailed: run?.outcome === 'failed' && mayHaveFailed(state, service),
     JobComplete:
-      mode.kind === 'replicated-job' && new Set(done.map(({ slot }) => slot)).size >= mode.totalCompletions,
+      hasSucceededEarly(state, service) ||
+      (mode.kind === 'replicated-job' && new Set(done.map(({ slot }) => slot)).size >= mode.totalCompletions),
   };
   const blocker = Object.entries(blockers).find(([, holds]) => holds)?.[0] ?? inherited;
   return [{ what: `has ${active.length} tasks that run or have completed`, blocker }];

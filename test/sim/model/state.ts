@@ -99,6 +99,29 @@ export function isGang(service: Service | undefined): boolean {
   return service?.spec.mode.kind === 'replicated-job' && service.spec.mode.gang === true;
 }
 
+/** Whether the run is recorded as complete, and a rule of its job allows that. The mix lists only one index. */
+export function hasMetSuccessRule(
+  { id, jobRuns = [] }: Service,
+  iteration: number,
+  tasks: readonly Task[],
+  specsOf: (task: Task) => readonly ServiceSpec[],
+): boolean {
+  const run = jobRuns.find((one) => one.iteration === iteration);
+  if (run?.outcome !== 'complete') return false;
+  const done = tasks.filter(
+    (task) =>
+      task.serviceId === id && (task.jobIteration ?? 0) === iteration && task.status.state === 'complete',
+  );
+  const slots = new Set(done.map(({ slot }) => String(slot)));
+  return (run.settings ? [run.settings] : done.flatMap(specsOf)).some(
+    ({ job }) => slots.has(job?.successIndexes ?? '') || slots.size >= (job?.successCount ?? Infinity),
+  );
+}
+
+export function hasSucceededEarly(state: Healed, service: Service): boolean {
+  return hasMetSuccessRule(service, service.jobIteration ?? 0, state.history, (task) => state.specsOf(task));
+}
+
 export function isPaused(service: Service | undefined): boolean {
   return service?.updateStatus?.state.endsWith('paused') === true;
 }

@@ -4,6 +4,7 @@ import { awaitsMove } from './homes.ts';
 import { groupOf, linkedServices, providerNames } from './groups.ts';
 import { hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
+  hasMetSuccessRule,
   isGang,
   isGlobal,
   isJob,
@@ -271,6 +272,7 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
     taskDeadline: before.nowMs >= (task.activeSince ?? Infinity) + taskDeadlineMs,
     runEnded:
       job?.suspended === true ||
+      hasMetSuccessRule(service, task.jobIteration ?? 0, before.tasks, () => [service.spec]) ||
       service.jobRuns?.some(
         (run) => run.iteration === (task.jobIteration ?? 0) && run.outcome === 'failed',
       ) === true,

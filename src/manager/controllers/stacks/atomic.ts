@@ -11,7 +11,7 @@ import {
   rolloutVerdict,
   fillsSlot,
 } from '../../../model/status/rollout-verdict.ts';
-import { runFailure } from '../../../model/status/job-status.ts';
+import { hasSucceededEarly, runFailure } from '../../../model/status/job-status.ts';
 import { rolloutStall } from '../../../model/status/rollout-status.ts';
 import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
@@ -154,7 +154,7 @@ function failureOf(
   since: number,
 ): string | null {
   // A scheduled job has nothing to start until its next run.
-  if (service.spec.schedule !== undefined) return null;
+  if (service.spec.schedule !== undefined || hasSucceededEarly(service)) return null;
   const limit = runFailure(service) ?? rolloutStall(service);
   if (limit !== null)
     return `${limit}${reasonOf(all.findLast(hasFailed) ?? all.findLast((one) => !isUp(one)))}`;
@@ -204,6 +204,7 @@ function tallySlots(view: StateView, service: Service, tasks: readonly Task[]): 
   );
   const done = new Set(healthy.map((task) => slotKey(service, task)));
   if (mode.kind === 'replicated') return { done: done.size, desired: mode.replicas };
+  if (hasSucceededEarly(service)) return { done: done.size, desired: done.size };
   if (mode.kind === 'replicated-job') return { done: done.size, desired: mode.totalCompletions };
   const verdictOf = nodeVerdict(view, service);
   const nodes = [...view.all('node')].filter((node) => isNodeUp(node) && verdictOf(node) === 'run');

@@ -1,7 +1,7 @@
 /** Decides whether one service, by its own tasks and update, meets the condition of a dependency. */
 import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
 import { isRollback, type Service, type Task } from '../../../model/objects.ts';
-import { runFailure } from '../../../model/status/job-status.ts';
+import { hasSucceededEarly, runFailure } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { DependencyCondition } from '../../../model/stack/dependencies.ts';
@@ -50,6 +50,7 @@ export function readinessOf(
     return isExternal(service.spec.selector) ? READY : readinessOfSelection(view, service, condition);
   if (scheduleStatus !== undefined && scheduleStatus.lastRun === undefined)
     return condition === 'completed' ? { state: 'waiting', goal: 'complete its first run' } : READY;
+  if (hasSucceededEarly(service)) return READY;
   // Ready canaries may wait for days, and the old tasks serve meanwhile.
   if (service.canaryStatus?.state === 'ready')
     return readinessOfTasks(view, stableService(service), condition, nowMs);

@@ -20,6 +20,7 @@ import { type PlanBuilder, updateService, wakeBy } from './plan-builder.ts';
 import { removeAllTasks } from './replicated.ts';
 import { isRunning, withRunEnded } from './schedules.ts';
 import { byCreation } from '../../../model/slots/slot.ts';
+import { exceedsFailedIndexes, failedWith, meetsSuccessRule } from './job-rules.ts';
 
 /** Kubernetes' defaults. */
 const KEPT = { complete: 3, failed: 1 } as const;
@@ -112,8 +113,13 @@ function planRun(
     failed,
     ...(reason === undefined ? { outcome: 'complete' } : { outcome: 'failed', reason }),
   });
+  if (succeeded < mode.totalCompletions && failedWith(view, tasks, job.failOn).length > 0)
+    return { ...ended('BackoffLimitExceeded'), rule: 'PodFailurePolicy' };
   const isExhausted = failed + restartsInPlace(tasks) > (job.failureLimit ?? Infinity);
   if (isExhausted && succeeded < mode.totalCompletions) return ended('BackoffLimitExceeded');
+  if (exceedsFailedIndexes(view, tasks, job))
+    return { ...ended('FailedIndexes'), rule: 'MaxFailedIndexesExceeded' };
+  if (meetsSuccessRule(tasks, job)) return { ...ended(), rule: 'SuccessPolicy' };
   if (latest.job.suspended === true && (succeeded === 0 || succeeded < mode.totalCompletions)) {
     for (const task of tasks) if (task.status.state !== 'complete') stopTask(builder, view, task, 'surplus');
     return run;
@@ -125,10 +131,22 @@ function planRun(
     ? Infinity
     : surelyDueAt(startedAt, job.deadlineMs ?? Infinity, builder.context);
   if (nowMs >= dueMs) return ended('DeadlineExceeded');
-  if (!planSlots(own, tasks, mode))
+  if (!planSlots(own, giveUpIndexes(builder, view, tasks, job), mode))
     return ended(job.failureLimit === undefined ? 'FailedIndexes' : 'BackoffLimitExceeded');
   if (dueMs < Infinity) wakeBy(builder, dueMs);
   return awaitsDependencies ? run : { ...run, startedAt };
+}
+
+/** Gives up the indexes whose exit codes allow no other attempt. Returns the tasks as they are after that. */
+function giveUpIndexes(
+  builder: PlanBuilder,
+  view: StateView,
+  tasks: readonly Task[],
+  job: JobConfig,
+): Task[] {
+  const last = new Set(failedWith(view, tasks, job.failIndexOn));
+  for (const task of last) stopTask(builder, view, task, 'ended', { finished: true });
+  return tasks.map((task) => (last.has(task) ? { ...task, desiredState: 'shutdown', finished: true } : task));
 }
 
 /** The failures of containers that did not end their task. */

@@ -4,6 +4,7 @@ import { hasStaticAddress, overlapObstacle } from '../../workload/exclusivity.ts
 import { isZero } from '../../workload/rollout-limits.ts';
 import type { TaskCount } from '../../workload/rollout.ts';
 import type { Problems } from '../schema.ts';
+import { isRangesText, RANGES_RULE } from '../../../base/number-ranges.ts';
 
 export function checkRollout(spec: ServiceSpec, problems: Problems): void {
   checkLimits(spec, 'update', problems);
@@ -26,6 +27,10 @@ function checkControllers({ rollout, job, mode, canary, schedule }: ServiceSpec,
     problems.push(
       'job.overlap: only scheduled runs can overlap; add a schedule. To pause a CronJob, use --suspend',
     );
+  for (const key of ['failOn', 'failIndexOn', 'successIndexes'] as const) {
+    const text = job?.[key];
+    if (text !== undefined && !isRangesText(text)) problems.push(`job.${key}: ${RANGES_RULE}`);
+  }
 }
 
 function checkShare(count: TaskCount | undefined, path: string, problems: Problems): void {

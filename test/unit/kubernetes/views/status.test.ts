@@ -327,6 +327,7 @@ test('a stored Pod is its task', async () => {
   const pod = object('Pod', 'one', { spec: podSpec({ image: 'once' }, { restartPolicy: 'Never' }) });
   const { document } = await cluster.put(pod);
   assert.deepEqual(await cluster.rows('Pod', 'Name', 'Status'), ['one Pending']);
+  assert.equal(at(await cluster.get('Pod', 'one'), 'status.qosClass'), 'BestEffort');
   const take = cluster.watch('Pod', cluster.store.index);
   await cluster.run(5);
   assert.match(

@@ -27,6 +27,7 @@ import { compact } from '../../../../base/compact.ts';
 export interface Pod {
   /** Without its placement and restart policy. */
   readonly task: TaskSpec;
+  readonly mainName: string;
   readonly ports: readonly ContainerPort[];
   readonly hostPorts: readonly PortConfig[];
   readonly claims: ReadonlySet<Claim>;
@@ -95,7 +96,7 @@ export function readPod(pod: PodContext, mayExit: boolean): Pod {
     }),
   };
   reportPullSecrets(pod, task);
-  return { task, ports, hostPorts: readHostPorts(pod), claims: volumes.claims };
+  return { task, mainName: main.name, ports, hostPorts: readHostPorts(pod), claims: volumes.claims };
 }
 
 function readOptions(

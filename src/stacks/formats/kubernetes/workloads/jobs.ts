@@ -36,9 +36,6 @@ export function readJob(
   if (suspend?.boolean() === true && isQueued)
     suspend.ignore('there is no Kueue to admit the job, so it starts at once');
   const isHeld = parallelism === 0 || (suspend?.boolean() === true && !isQueued);
-  spec.get('podFailurePolicy')?.ignore('every failure is retried and counts against backoffLimit');
-  spec.get('successPolicy')?.ignore('the job completes only when every index has succeeded');
-  spec.get('maxFailedIndexes')?.ignore('the other indexes run on, however many have failed');
   const replacement = spec.get('podReplacementPolicy');
   if (replacement?.text() !== 'Failed') replacement?.withoutEffect('a pod is replaced once it has stopped');
   const manager = spec.get('managedBy');

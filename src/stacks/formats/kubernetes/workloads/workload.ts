@@ -17,6 +17,7 @@ import { type Pod, readPod } from '../pod/pod.ts';
 import { ORDINAL, TASK_ID, type Text } from '../pod/text.ts';
 import type { Claim } from '../storage/claims.ts';
 import { readController, readClaimRetention } from './controllers.ts';
+import { readJobPolicies } from './job-policies.ts';
 import { readJob, readSchedule } from './jobs.ts';
 import { readPodDeadline, withAnnotations } from './template.ts';
 import { compact } from '../../../../base/compact.ts';
@@ -52,6 +53,13 @@ export function readWorkload(manifest: Manifest, key: string, sources: Sources):
   const job = isJob ? readJob(manifest, controller, restart) : undefined;
   if (kind === 'StatefulSet') readClaimRetention(controller, sources.stack.cluster?.level);
   const pod = readPod(context, isJob || policy !== 'Always');
+  const policies =
+    job &&
+    readJobPolicies(controller, {
+      pod: context,
+      mainName: pod.mainName,
+      mayRetry: job.restart.condition !== 'none',
+    });
   const hasOwnDisk = pod.claims.values().some(({ local }) => local?.isForOneNode === true);
   const spec: ServiceSpec = {
     ...defaultServiceSpec,
@@ -67,7 +75,7 @@ export function readWorkload(manifest: Manifest, key: string, sources: Sources):
     endpoint: { mode: 'dnsrr', ports: pod.hostPorts },
     ...(job === undefined
       ? readController(manifest, controller, hasOwnDisk)
-      : { mode: job.mode, job: job.job }),
+      : { mode: job.mode, job: { ...job.job, ...policies } }),
     ...compact({
       schedule: kind === 'CronJob' ? readSchedule(outer) : undefined,
       taskDeadlineMs: readPodDeadline(podSpec, isJob || kind === 'Pod'),

@@ -1,6 +1,7 @@
 /** Every field in the spec of a workload, by Kubernetes' published schemas, takes effect or is warned of. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { type Definition, published } from '../../../../../src/kubernetes/schema/published.ts';
 import { deploy, object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
 import { KubernetesCluster } from '../../../../support/fixtures/kubernetes-cluster.ts';
@@ -42,6 +43,9 @@ const HONOURED: Readonly<Record<string, Values>> = {
     completionMode: 'Indexed',
     completions: 3,
     parallelism: 2,
+    maxFailedIndexes: 1,
+    podFailurePolicy: { rules: [{ action: 'FailJob', onExitCodes: { operator: 'In', values: [42] } }] },
+    successPolicy: { rules: [{ succeededCount: 1 }] },
     suspend: true,
     ttlSecondsAfterFinished: 30,
   },
@@ -58,9 +62,6 @@ const HONOURED: Readonly<Record<string, Values>> = {
 const WARNED: Readonly<Record<string, Values>> = {
   Job: {
     managedBy: 'example.com/queue',
-    maxFailedIndexes: 1,
-    podFailurePolicy: { rules: [{ action: 'FailJob', onExitCodes: { operator: 'In', values: [42] } }] },
-    successPolicy: { rules: [{ succeededCount: 1 }] },
   },
 };
 /** These have tests of their own, but for the last: a task is always replaced only once it has ended. */
@@ -102,7 +103,7 @@ for (const [kind, honoured] of Object.entries(HONOURED)) {
       for (const [path, value] of Object.entries(known)) {
         const document = manifest(kind, path, value, isScheduled);
         const files = deploy([document]);
-        const api = await new KubernetesCluster().put(document);
+        const api = await new KubernetesCluster(LEVEL_0_4).put(document);
         if (path in honoured) assert.notDeepEqual(files.service('app'), plain, path);
         for (const text of [files.warnings, api.warnings.join('\n')])
           assert.equal(text.includes(`spec.${path}: ignored: `), path in warned, `${path}: ${text}`);

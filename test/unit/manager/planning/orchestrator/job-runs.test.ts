@@ -13,6 +13,7 @@ import type { JobConfig } from '../../../../../src/model/workload/job-config.ts'
 import { type FakeCluster, withImage } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster } from '../../../../support/fixtures/rollout.ts';
+import { jobProgress } from '../../../../../src/model/status/rollout-verdict.ts';
 
 const MINUTE = 60_000;
 const task = makeTaskSpec({
@@ -51,6 +52,41 @@ test('failures count for the whole job, beyond the task history, and the rest is
   cluster.advance(MINUTE);
   assert.deepEqual([outcomes(cluster), results(cluster)[0]?.failed], [['BackoffLimitExceeded'], 14]);
   assert.deepEqual(cluster.tasks().filter(isLive), []);
+});
+
+test('an exit code decides between another attempt, the end of the index, and that of the run', () => {
+  const cluster = jobCluster({ failOn: '40-42', failIndexOn: '2' }, completions(3));
+  cluster.settle();
+  const exit = (exitCode: number): number[] => {
+    const { id, nodeId, status: before } = up(cluster)[0] as Task;
+    const members = [
+      { name: '', state: 'ended', isReady: false, restarts: 0, run: { startedAt: 0, exitCode } },
+    ] as const;
+    const status = { ...before, state: 'failed', members } as const;
+    cluster.apply([{ kind: 'report-task', id, nodeId: nodeId as NodeId, status }]);
+    cluster.advance(MINUTE);
+    return up(cluster).map(({ slot }) => slot);
+  };
+  assert.deepEqual([exit(1), exit(2), exit(41)], [[0, 1, 2], [1, 2], []]);
+  assert.equal(results(cluster)[0]?.rule, 'PodFailurePolicy');
+});
+
+test('a run that a rule completes stops its other tasks, and is complete for all who wait', () => {
+  const cluster = jobCluster({ successIndexes: '2' }, { ...completions(9, 2), name: 'migrate' });
+  cluster.create(
+    {
+      name: 'web',
+      dependsOn: [{ service: 'migrate', condition: 'completed', required: true, restart: false }],
+    },
+    'web',
+  );
+  cluster.fate = ({ slot }) => (slot === 1 ? 'run' : 'complete');
+  cluster.advance(MINUTE);
+  assert.deepEqual([outcomes(cluster), cluster.tasks().length, up(cluster)], [['complete'], 3, []]);
+  assert.deepEqual(cluster.tasks('web').map(isUp), [true]);
+  const job = { ...cluster.service(), taskCounts: { running: 0, desired: 0, completed: 2 } };
+  assert.equal(serviceConditions(job, cluster.tasks(), [], cluster.nowMs)[0].reason, 'Complete');
+  assert.ok(jobProgress(job, cluster.tasks()).isComplete);
 });
 
 test('restarts in place count as failures', () => {
