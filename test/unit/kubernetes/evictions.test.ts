@@ -199,3 +199,10 @@ for (const [name, owner, matchLabels, limit, outcomes] of [
       [1, 0, undefined],
     );
   });
+
+test('an eviction from a node that is down says that the pod may still run', async () => {
+  const { cluster, tasks, evict } = await start(workload('StatefulSet', 'db'));
+  cluster.changeNodes((node) => ({ ...node, status: { ...node.status, state: 'down' } }));
+  await cluster.run(2);
+  assert.match(JSON.stringify(await evict(tasks[0])), /is down, so its pods may run/);
+});

@@ -9,7 +9,7 @@ import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { leaderlessWarning, outlastsRestarts } from '../../../model/workload/fence-warnings.ts';
 import { nodeMismatch } from '../orchestrator/constraint-enforcer.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
-import { isDrained } from '../orchestrator/node-fit.ts';
+import { isDrained, isLost } from '../orchestrator/node-fit.ts';
 import { isAvailable } from '../orchestrator/slots.ts';
 import { withCompanions } from '../replacement/companions.ts';
 import { isStoppedService } from '../../../model/stack/stopped.ts';
@@ -152,6 +152,10 @@ export function nodeStopWarnings(
 /** For a pod that is about to be evicted. */
 export function evictionWarnings(view: StateView, task: Task, nowMs: number): string[] {
   const node = view.get('node', task.nodeId);
+  if (node !== undefined && isLost(node))
+    return [
+      `node ${node.description.hostname} is down, so its pods may run until it returns, and one with a local volume stays pending`,
+    ];
   if (node === undefined || !isAvailable(view, task)) return [];
   if (withoutRoom(view, [task], nowMs).length === 0)
     return node.spec.availability === 'active' ? [] : leavingWarnings([task], node);
