@@ -34,7 +34,7 @@ import type { Queueing, RpcConnection, RpcHandlers, KeepaliveConnection } from '
 import { installedBuild } from '../system/program.ts';
 import { Agent } from '../worker/agent.ts';
 import { WakeRequests } from '../worker/connection/wake-requests.ts';
-import { stuckWarning } from '../worker/core/local-task.ts';
+import { stuckWarning, heldNetworks } from '../worker/core/local-task.ts';
 import type { NodeImages } from '../worker/images/node-images.ts';
 import { engineAddress } from '../worker/runtime/docker/engine.ts';
 import { defaultKeepTimes } from '../worker/runtime/docker/garbage-collector.ts';
@@ -69,6 +69,7 @@ import { isLoopback } from '../model/network/ip-address.ts';
 import { type ReadSyncs, SlownessMonitor } from '../worker/slowness-monitor.ts';
 import { parseTarget, socketAddressOf } from '../http/target.ts';
 import type { NodeNetworks } from '../model/network/node-networks.ts';
+import { networkErrors } from '../network/status.ts';
 
 export interface WorkerAssemblyDependencies {
   readonly clock: Clock;
@@ -496,7 +497,7 @@ export class WorkerAssembly {
       ),
       this.#dataPlane.problem,
       this.#capabilities.mode === 'overlay' ? '' : unreachableTasksWarning(this.#routing),
-      ...this.#networks.status().map(({ error }) => error),
+      ...networkErrors(this.#networks.status(), this.#agent.tasks().flatMap(heldNetworks)),
       ...this.#networks.problems,
       ...this.#monitor.warnings,
       stuckWarning(this.#agent.tasks()),

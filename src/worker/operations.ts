@@ -24,6 +24,7 @@ import {
   type WorkerEffect,
   type WorkerEvent,
   stopsOnceIdle,
+  heldNetworks,
 } from './core/local-task.ts';
 import { splitPod } from './core/pod.ts';
 import { mayBeginAnew } from './core/resume.ts';
@@ -472,9 +473,8 @@ export class OperationRunner {
   }
 }
 
-function isOnRemovedNetwork({ task, status }: LocalTask, { network }: AssignmentTables): boolean {
-  if (task === null || isTerminalState(status.state)) return false;
-  return task.networks.some(({ networkId }) => !network.has(networkId));
+function isOnRemovedNetwork(local: LocalTask, { network }: AssignmentTables): boolean {
+  return heldNetworks(local).some((id) => !network.has(id));
 }
 
 function required(task: Task | null): Task {

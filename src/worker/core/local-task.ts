@@ -15,6 +15,7 @@ import { isBetweenRuns, isStarting, wholeMember } from '../../model/status/resta
 import type { PortFault } from '../../model/routes/port-faults.ts';
 import type { Mount, RuntimeKind } from '../../model/spec.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
+import { isTerminalState } from '../../model/task-state.ts';
 
 /** A task's state as reported by its runtime, plus the results of its probes. */
 export interface Observation {
@@ -302,4 +303,11 @@ export function stuckWarning(tasks: readonly LocalTask[]): string {
   if (first === undefined) return '';
   const others = more.length === 0 ? '' : ` and ${more.length} more`;
   return `task ${first.id}${others} cannot be stopped or removed (retrying): ${first.stuck}`;
+}
+
+/** The networks that the task holds in the engine, also while it stops. */
+export function heldNetworks({ task, status }: LocalTask): string[] {
+  return task === null || isTerminalState(status.state)
+    ? []
+    : task.networks.map(({ networkId }) => networkId);
 }
