@@ -206,3 +206,16 @@ test('an eviction from a node that is down says that the pod may still run', asy
   await cluster.run(2);
   assert.match(JSON.stringify(await evict(tasks[0])), /is down, so its pods may run/);
 });
+
+test("a DaemonSet's status counts a cordoned node through an update", async () => {
+  const agent = (image: string) => workload('DaemonSet', 'agent', {}, podSpec({ image }));
+  const { cluster, tasks } = await start(agent('app:1'));
+  cluster.changeNodes((node) =>
+    node.id === tasks[0].nodeId ? { ...node, spec: { ...node.spec, availability: 'pause' } } : node,
+  );
+  await cluster.put(agent('app:2'));
+  await cluster.run(90);
+  const { status } = await cluster.get('DaemonSet', 'agent');
+  for (const key of ['desiredNumberScheduled', 'updatedNumberScheduled', 'numberAvailable'])
+    assert.equal(at(status, key), tasks.length, key);
+});
