@@ -36,10 +36,10 @@ export function ingressRemoval(view: StateView, { id }: Network): Action[] {
   const service = [...view.all('service')].find((one) => !one.pendingDelete && uses(one));
   if (service !== undefined) {
     const advice = needsIngressNetwork(service.spec)
-      ? `remove the ingress ports and routes of ${service.spec.name}`
-      : `wait until the old tasks of ${service.spec.name} have stopped`;
+      ? ''
+      : `; wait until the old tasks of ${service.spec.name} have stopped`;
     throw failedPrecondition(
-      `ingress network cannot be removed because service ${service.id} depends on it; ${advice}`,
+      `ingress network cannot be removed because service ${service.id} depends on it${advice}`,
     );
   }
   const node = [...view.all('node')].find(needsPeers);

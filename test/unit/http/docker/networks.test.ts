@@ -265,11 +265,14 @@ test('an admin replaces the ingress network while nothing needs it', async () =>
   await refused(/^400.*no ingress network is present/, 'POST', '/services/create', web);
   await ok('POST', '/networks/create', ingress);
   await ok('POST', '/services/create', web);
-  await refused(/^400.*service \w+ depends on it; .* of web/, 'DELETE', '/networks/other');
+  await refused(/^400.*service \w+ depends on it"/, 'DELETE', '/networks/other');
   assert.deepEqual(
     assigned().map(({ name }) => name),
     ['other'],
   );
+  const version = node.log.store.byName('service', 'web')?.meta.version;
+  await ok('POST', `/services/web/update?version=${version}`, service('web', []));
+  await refused(/wait until the old tasks of web/, 'DELETE', '/networks/other');
 });
 
 test('the engine configures `bridge` and a network from a config-only one, for admins and on new workers', async () => {
