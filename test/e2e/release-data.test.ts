@@ -61,6 +61,14 @@ function flatten({ tables, outcomes = [] }: StoreContents, release: Release): Ob
       failure: { ...failure, count: failure.count > 0, retryAt: failure.retryAt > meta.createdAt },
     };
   });
+  // A workload gets a baseline (ADR 150). Its document, generation and version must stay.
+  const kubernetesObject = (tables.kubernetesObject ?? []).map(
+    ({ meta, baseline: _baseline, counters: _counters, documentVersion = meta.version, ...rest }) => ({
+      ...rest,
+      documentVersion,
+      createdAt: meta.createdAt,
+    }),
+  );
   // Reading the state is itself recorded, and so are unlocking and restoring it. 0.1.0 has no such table.
   const audit = (tables.audit ?? []).filter(
     ({ packed }) => !/"(cluster.snapshot|node.unlock|snapshot.restore)"/.test(packed),
@@ -73,6 +81,7 @@ function flatten({ tables, outcomes = [] }: StoreContents, release: Release): Ob
       audit,
       cluster,
       framework,
+      kubernetesObject,
       volume,
       node,
       outcome: outcomes,

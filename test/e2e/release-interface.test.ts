@@ -113,15 +113,18 @@ function interfaceTests(release: Release): void {
     const ports = ['ServiceSpec', 'StackDefinition.properties.services.items'].map(
       (spec) => `.components.schemas.${spec}.properties.routes.items.properties.targetPort.minimum`,
     );
+    // A corrected result: an overlay showed no containers.
+    const containers = 'GET /networks/:id .Containers';
     const formerBounds: Record<Release, readonly string[]> = {
       '0.1.0': [`${least} 1`],
       '0.2.0': [`${ports[0]} 1`, `${name}{0,62}$`, `${ports[1]} 1`],
       '0.3.0': [],
     };
-    assert.deepEqual(
-      missingFacts(served.released, served.current),
-      formerBounds[release].map((fact) => `description: ${fact}`),
-    );
+    assert.deepEqual(missingFacts(served.released, served.current), [
+      ...formerBounds[release].map((fact) => `description: ${fact}`),
+      `docker: ${containers} null`,
+    ]);
+    assert.ok(served.current['docker']?.includes(`${containers} object`));
     for (const port of ports) assert.ok(served.current['description']?.includes(`${port} 0`));
     assert.ok(served.current['description']?.includes(`${least} 0`));
     assert.ok(served.current['description']?.includes(`${name}{0,159}$`));
