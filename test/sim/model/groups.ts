@@ -66,6 +66,28 @@ export function restingSharers(state: State, group: readonly Task[]): Task[] {
     .filter((one) => providerNames(one).some((name) => isMember(providerOf(state, one, name))));
 }
 
+/** The first task of the next run of each job that provides for the task's group, but has no task to join. */
+export function awaitedRuns(state: State, task: Task): Task[] {
+  const names = groupOf(state, task).flatMap(providerNames);
+  return state.services
+    .filter(({ spec }) => spec.mode.kind === 'replicated-job' && names.includes(spec.name))
+    .filter((job) => currentTasks(state, job).length === 0)
+    .map(({ id, spec, specVersion }) => ({
+      id: `next-${id}` as Task['id'],
+      meta: task.meta,
+      serviceId: id,
+      serviceAnnotations: spec,
+      slot: 0,
+      nodeId: '',
+      spec: spec.task,
+      specVersion,
+      status: task.status,
+      desiredState: 'running',
+      networks: [],
+      endpointPorts: spec.endpoint.ports,
+    }));
+}
+
 /** The other services that sharing connects the task's service to, whatever their slots. */
 export function linkedServices(state: State, { serviceId }: Pick<Task, 'serviceId'>): Service[] {
   const uses = (a: Service, b: Service): boolean =>

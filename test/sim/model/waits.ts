@@ -4,7 +4,7 @@
  */
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import { mountsOf } from './homes.ts';
-import { groupOf, providerNames, providerOf } from './groups.ts';
+import { awaitedRuns, groupOf, providerNames, providerOf } from './groups.ts';
 import { hasPlace } from './placement.ts';
 import {
   hasEnded,
@@ -21,6 +21,7 @@ import {
   slotMates,
   type State,
   tasksOf,
+  withTasks,
 } from './state.ts';
 import { graceEnd, graceLimit } from './stops.ts';
 import { dependencyBlocker } from './dependencies.ts';
@@ -114,8 +115,9 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
   );
   if (isSuperseded && isPaused(service) && task.status.error === '') return 'UpdatePaused';
   if (!hasPlace(state, task)) return 'Unschedulable';
-  // The task says that no node takes it, but one does.
-  if (task.status.error !== '') return null;
+  // The task says that no node takes it, but one does, unless that lacks room for a provider's next run.
+  if (task.status.error !== '')
+    return hasPlace(withTasks(state, awaitedRuns(state, task)), task) ? null : 'Unschedulable';
   const cannotProvide = (name: string): boolean => {
     const provider = providerOf(state, task, name);
     if (provider === undefined || provider.spec.runtime !== 'docker' || isStuck(provider)) return true;
