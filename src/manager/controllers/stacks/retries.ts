@@ -3,6 +3,7 @@
  * Invariant: no spec changes, so a retry makes no revision and keeps every rollback target.
  */
 import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
+import { hasSucceededEarly } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
@@ -120,7 +121,9 @@ function wouldSpread(view: StateView, service: Service, nowMs: number): boolean 
   );
 }
 
-function hasGivenUp(view: StateView, { id, jobIteration }: Service): boolean {
+function hasGivenUp(view: StateView, service: Service): boolean {
+  if (hasSucceededEarly(service)) return false;
+  const { id, jobIteration } = service;
   return [...view.tasksOfService(id)].some(
     (task) => task.jobIteration === jobIteration && task.finished === true && hasFailed(task),
   );

@@ -69,3 +69,15 @@ test('a policy waits for the upgrade of all managers', async () => {
   const { warnings } = await new ReadCluster(LEVEL_0_3).put(job({ maxFailedIndexes: 1 }));
   assert.match(warnings.join(), /ignored: .* until all managers are upgraded/);
 });
+
+test('"up" does not repeat a Job that has met its success policy after an index failed', async () => {
+  const cluster = new ReadCluster(LEVEL_0_4);
+  cluster.crashes = ({ slot }) => slot === 0;
+  const files = [job({ backoffLimitPerIndex: 0, successPolicy: { rules: [{ succeededCount: 1 }] } })];
+  await cluster.deployFiles('shop', files);
+  await cluster.run(30);
+  const { jobRuns, jobIteration } = cluster.service('shop_task');
+  assert.partialDeepStrictEqual(jobRuns, [{ outcome: 'complete', failed: 1 }]);
+  await cluster.deployFiles('shop', files, { retry: true });
+  assert.equal(cluster.service('shop_task').jobIteration, jobIteration);
+});
