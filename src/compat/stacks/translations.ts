@@ -18,6 +18,7 @@ import {
   withSetting,
 } from '../../model/settings/entries.ts';
 import type { ContainerSpec, Probe, Probes, ServiceSpec } from '../../model/spec.ts';
+import { JOB_RULES } from '../../model/workload/job-config.ts';
 import { ANNOTATIONS_LABEL } from '../../model/workload/rollout.ts';
 import { normalForm } from '../../stacks/plan/equivalent.ts';
 import { mapServiceFiles } from '../../stacks/plan/resolve.ts';
@@ -118,6 +119,13 @@ function comparable(spec: ServiceSpec, contentOf: ContentOf): ServiceSpec {
   return mapServiceFiles(plain, (kind, { name }) => ({ id: '', name: contentOf(kind, name) ?? name }));
 }
 
+/** 0.3.0 did not read a Job's policies, so they are no sign that its files have changed. */
+function withoutJobRules(spec: ServiceSpec): ServiceSpec {
+  if (spec.job?.templateDigest === undefined) return spec;
+  const kept = Object.entries(spec.job).filter(([key]) => !JOB_RULES.some((rule) => rule === key));
+  return { ...spec, job: Object.fromEntries(kept) };
+}
+
 const programOf = ({ task }: ServiceSpec): unknown => ({ ...task, placement: null });
 const digestOf = (value: unknown): string =>
   createHash('sha256').update(JSON.stringify(value)).digest('base64url');
@@ -140,7 +148,7 @@ export function keepFormerTasks(
   const reduced = withoutAdditions(derived.spec);
   const [is, was] = [comparable(reduced, derived.contentOf), comparable(running.spec, running.contentOf)];
   if (!deepEqual(programOf(is), programOf(was))) return null;
-  const whole = comparable(derived.spec, derived.contentOf);
+  const whole = comparable(withoutJobRules(derived.spec), derived.contentOf);
   const template = derived.spec.job?.templateDigest;
   const now = { spec: digestOf(whole), task: digestOf(programOf(whole)), ...compact({ template }) };
   const task = { ...running.spec.task, placement: reduced.task.placement };

@@ -17,6 +17,7 @@ import {
   LEVEL_0_4,
 } from '../../base/feature-level.ts';
 import { hasHookCommands } from '../workload/hook-commands.ts';
+import { JOB_RULES } from '../workload/job-config.ts';
 import { usesTraffic } from '../autoscale.ts';
 import { clusterDigestsOf } from '../images/reference.ts';
 import { isBound } from '../network/port-addresses.ts';
@@ -169,9 +170,7 @@ export const serviceUses: readonly Use<ServiceSpec>[] = [
       routes.some((route) => hasNewerOptions(route) || route.compress !== undefined),
   }),
   ...usesAt<ServiceSpec>(LEVEL_0_4, {
-    'a rule that ends a job early': ({ job = {} }) =>
-      (job.failOn ?? job.failIndexOn ?? job.failedIndexLimit ?? job.successIndexes ?? job.successCount) !==
-      undefined,
+    'a rule that ends a job early': ({ job = {} }) => JOB_RULES.some((key) => job[key] !== undefined),
     'opting out of backups': ({ volumePolicies = [] }) => volumePolicies.some(({ noBackup }) => noBackup),
     'a backup to the default target': ({ volumePolicies = [] }) =>
       volumePolicies.some(({ backup }) => backup !== undefined && backup.to === undefined),

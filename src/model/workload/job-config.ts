@@ -29,5 +29,14 @@ export interface JobConfig {
   readonly templateDigest?: string;
 }
 
+/** The rules that end a run, or one of its indexes, early. */
+export const JOB_RULES = [
+  'failOn',
+  'failIndexOn',
+  'failedIndexLimit',
+  'successIndexes',
+  'successCount',
+] as const;
+
 /** The most runs of a job that overlap, and the most that are kept with each outcome. */
 export const JOB_RUNS_MAX = 100;
