@@ -1,10 +1,8 @@
 /** The changes of a Kubernetes workload's service that its object cannot show, or its users do not expect. */
-import { compact } from '../../base/compact.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { invalidArgument, type SwarmdError } from '../../base/errors.ts';
 import { membersAt } from '../../model/kubernetes/document.ts';
-import { documentOf, type KubernetesObject, listedOverrides } from '../../model/kubernetes/objects.ts';
-import type { Service } from '../../model/objects.ts';
+import { documentOf, type KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { isSameProgram } from '../../model/task-currency.ts';
 import { kubernetesIndex } from '../state/kubernetes-index.ts';
@@ -31,16 +29,6 @@ function problemOf(owner: KubernetesObject, before: ServiceSpec, after: ServiceS
   const [was, is] = [before.task.container.labels, after.task.container.labels];
   const lost = Object.keys(selected).find((key) => was[key] === selected[key] && is[key] !== was[key]);
   return lost && `selects its pods by the container label ${lost}; keep that label, and add another`;
-}
-
-/** The service with a rollback target that has the current NetworkPolicies and budget, whose objects stay. */
-export function withCurrentPolicies(view: StateView, service: Service): Service {
-  const { spec, previousSpec } = service;
-  const owner = view.derived(kubernetesIndex).ownerOf(spec.name);
-  if (owner?.baseline === undefined || previousSpec === undefined) return service;
-  const source = (path: string): ServiceSpec => (listedOverrides(owner).includes(path) ? previousSpec : spec);
-  const [{ networkPolicy }, { disruptionBudget }] = [source('networkPolicy'), source('disruptionBudget')];
-  return { ...service, previousSpec: compact({ ...previousSpec, networkPolicy, disruptionBudget }) };
 }
 
 /** A rollback undoes the last change of any kind, whereas Kubernetes' returns to the last template. */

@@ -47,7 +47,8 @@ import {
 } from '../calls/service-specs.ts';
 import { type ReadContext, viewOf, nodesWithWarnings } from '../calls/views/services.ts';
 import type { Handlers } from './handler.ts';
-import { sameTemplateWarnings, withCurrentPolicies } from '../admission/workload-changes.ts';
+import { sameTemplateWarnings } from '../admission/workload-changes.ts';
+import { withCurrentPolicies } from '../planning/update/current-policies.ts';
 import { higherKeepWarnings } from '../planning/update/policy-warnings.ts';
 import { defaultTarget } from '../state/volume-policy.ts';
 import { isStoppedService } from '../../model/stack/stopped.ts';

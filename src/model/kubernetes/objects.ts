@@ -109,7 +109,7 @@ export interface KubernetesObject extends ObjectName {
   readonly service?: string;
   /** Identifies that derivation. A service is written only when it changes. */
   readonly derivation?: string;
-  /** A workload has both, from feature level 9. */
+  /** A workload or Service has both, from feature level 9. */
   readonly baseline?: Baseline;
   readonly counters?: Counters;
   /** Set while the document has edits that follow its service: the digest of `json` before them. */

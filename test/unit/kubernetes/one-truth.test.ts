@@ -8,7 +8,7 @@ import { LEVEL_0_3, LEVEL_0_4 } from '../../../src/base/feature-level.ts';
 import { withValue } from '../../../src/kubernetes/schema/json.ts';
 import { patch } from '../../../src/kubernetes/server/writes.ts';
 import { reflectionActions } from '../../../src/manager/controllers/kubernetes/overrides/reflect.ts';
-import { automaticRollback } from '../../../src/manager/planning/update/start.ts';
+import { failureAction } from '../../../src/manager/planning/update/failure-action.ts';
 import { LOCAL_ADMIN } from '../../../src/model/access/caller.ts';
 import { valueAt } from '../../../src/model/kubernetes/document.ts';
 import type { Service } from '../../../src/model/objects.ts';
@@ -42,7 +42,7 @@ class Shop extends ReadCluster {
   }
 
   get web(): Service {
-    return this.service('shop_web');
+    return this.service(this.kind === 'Service' ? 'shop_web-svc' : 'shop_web');
   }
 
   async patch(body: object, options: Parameters<typeof callOf>[3] = {}, subresource = ''): Promise<void> {
@@ -61,6 +61,25 @@ class Shop extends ReadCluster {
   async undo(): Promise<void> {
     if (this.web.previousSpec)
       await this.call('service.rollback', { ref: this.web.id, version: this.web.meta.version });
+  }
+
+  upgrade(): void {
+    this.changeNodes((node) => ({ ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } }));
+    this.log.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  }
+
+  /** As if a task of an update had failed whose failure action is a rollback. */
+  fail(): void {
+    const { nowMs } = this.log;
+    const next = failureAction(
+      { context: { nowMs }, notes: [] } as never,
+      this.store,
+      this.web,
+      { state: 'updating', startedAt: nowMs, message: '' },
+      { failureAction: 'rollback', maxFailureRatio: 0 } as never,
+      { failures: 1, lastFailed: { id: 'task' } } as never,
+    );
+    if (next?.spec !== this.web.spec) this.replace(next);
   }
 
   /** As the leader's own controllers write. */
@@ -123,7 +142,7 @@ const CHANGES: Record<string, Step> = {
 };
 const RETURNS: Record<string, Step> = {
   rollback: (shop) => shop.undo(),
-  automaticRollback: (shop) => shop.replace(automaticRollback(shop.web, 'task', shop.log.nowMs)),
+  automaticRollback: (shop) => shop.fail(),
   stackRollback: (shop, n) =>
     shop.rollBack(Math.max(2, (shop.store.get('stack', 'shop')?.revision ?? 0) - n)),
 };
@@ -444,23 +463,108 @@ test('a workload that is created from an export warns of the overrides that it l
   assert.equal(await shop.listed(), '');
 });
 
-test('a NetworkPolicy outlasts a rollback, or returns with the rollout after an automatic one', async () => {
-  const shop = await Shop.of();
-  const policy = (type: string) =>
-    object('NetworkPolicy', type.toLowerCase(), {
-      apiVersion: 'networking.k8s.io/v1',
-      spec: { podSelector: {}, policyTypes: [type] },
-    });
-  for (const [type, back] of [
-    ['Ingress', RETURNS.rollback],
-    ['Egress', RETURNS.automaticRollback],
-  ] as const) {
-    await shop.put(policy(type));
-    const { networkPolicy } = shop.web.spec;
+const denial = (matchLabels: object) =>
+  object('NetworkPolicy', 'deny', {
+    apiVersion: 'networking.k8s.io/v1',
+    spec: { podSelector: { matchLabels }, policyTypes: ['Ingress'] },
+  });
+
+test('a NetworkPolicy and a budget outlast a rollback', async () => {
+  const budget = object('PodDisruptionBudget', 'web', {
+    apiVersion: 'policy/v1',
+    spec: { selector: { matchLabels: { app: 'web' } }, minAvailable: 1 },
+  });
+  for (const back of [RETURNS.rollback, RETURNS.automaticRollback]) {
+    const shop = await Shop.of();
+    const { task } = shop.web.spec;
+    const policies = [denial({}), budget].map((one) => withValue(one, ['metadata', 'namespace'], 'shop'));
+    await shop.deployFiles('shop', [...policies, web('Deployment', { image: 'bad:1' })]);
+    const { spec } = shop.web;
+    assert.ok(spec.networkPolicy && spec.disruptionBudget);
     await back(shop, 0);
-    assert.equal(await shop.listed(), type === 'Egress' ? 'networkPolicy' : '');
-    await shop.patch(inMain({ args: [type] }));
-    assert.deepEqual(shop.web.spec.networkPolicy, networkPolicy);
+    const { networkPolicy, disruptionBudget } = spec;
+    assert.partialDeepStrictEqual(shop.web.spec, { networkPolicy, disruptionBudget, task });
+    assert.equal(await shop.listed(), '');
+  }
+});
+
+test('the labels that a rollback brings back get their NetworkPolicy', async () => {
+  const shop = await Shop.of();
+  const label = (tier: string) => shop.patch({ spec: { template: { metadata: { labels: { tier } } } } });
+  await label('a');
+  await shop.put(denial({ tier: 'a' }));
+  const { networkPolicy } = shop.web.spec;
+  assert.ok(networkPolicy);
+  await label('b');
+  await RETURNS.automaticRollback(shop, 0);
+  assert.deepEqual([await shop.listed(), shop.web.spec.networkPolicy], ['', networkPolicy]);
+});
+
+test("a manifest gets back the pod's user in one of several containers", async () => {
+  for (const apply of APPLIES) {
+    const document = web();
+    Object.assign(at(document, 'spec.template.spec') as object, {
+      securityContext: { runAsUser: 1000 },
+      initContainers: [{ name: 'init', image: 'init:1' }],
+    });
+    const shop = await Shop.of('Deployment', LEVEL_0_4, document);
+    await apply(shop, document);
+    const users = () =>
+      ['', 'initContainers.0.'].map((one) => at(shop.web.spec.task, `${one}container.user`));
+    for (const uid of [5, 6]) {
+      await shop.update({ 'task.container.user': `${uid}:7` });
+      assert.equal(await shop.shown(`${MAIN}.securityContext.runAsUser`), uid);
+    }
+    await shop.patch({ spec: { replicas: 2 } });
+    assert.deepEqual(users(), ['6:7', '1000']);
+    assert.match(JSON.stringify(await apply(shop, document)), /undoes.*task.container.user/);
+    assert.deepEqual([await shop.listed(), users()], ['', ['1000', '1000']]);
+  }
+});
+
+test('a Service names and keeps the changes of its service', async () => {
+  for (const type of ['ClusterIP', 'NodePort', 'LoadBalancer']) {
+    const shop = Object.assign(await Shop.of(), { kind: 'Service' });
+    const spec = { type, selector: { app: 'web' }, ports: [{ port: 80 }] };
+    const put = (metadata: object) => shop.put(object('Service', 'web', { spec }, metadata));
+    await put({});
+    assert.equal(await shop.listed(), '');
+    const { ports } = shop.web.spec.endpoint;
+    const more = [...ports, { targetPort: 80, publishedPort: 8099, protocol: 'tcp', publishMode: 'ingress' }];
+    await shop.update({ 'endpoint.ports': more });
+    assert.equal(await shop.listed(), 'endpoint.ports.80/tcp/ingress');
+    assert.match((await put({ labels: { a: 'b' } })).warnings.join(), /keeps what was changed/);
+    assert.partialDeepStrictEqual(shop.web.spec.endpoint.ports, [{ publishedPort: 8099 }]);
+    await put({ annotations: { 'swarmd.overrides': 'none' } });
+    assert.equal(shop.web.spec.endpoint.ports.length, ports.length);
+    assert.doesNotMatch(JSON.stringify(shop.web.spec.endpoint), /8099/);
+  }
+});
+
+test('a Service that nobody has changed names nothing, also after the upgrade', async () => {
+  const base = { selector: { app: 'web' }, ports: [{ port: 80 }] };
+  const specs = {
+    routed: base,
+    headless: { ...base, clusterIP: 'None' },
+    node: { ...base, type: 'NodePort', sessionAffinity: 'ClientIP' },
+    balanced: { ...base, type: 'LoadBalancer' },
+    outside: { type: 'ExternalName', externalName: 'db.test' },
+    manual: { ports: base.ports },
+  };
+  const ingress = object('Ingress', 'web', {
+    apiVersion: 'networking.k8s.io/v1',
+    spec: { defaultBackend: { service: { name: 'routed', port: { number: 80 } } } },
+  });
+  for (const level of [LEVEL_0_3, LEVEL_0_4]) {
+    const shop = await Shop.of('Deployment', level);
+    for (const [name, spec] of Object.entries(specs)) await shop.put(object('Service', name, { spec }));
+    await shop.put(ingress);
+    await shop.run(5);
+    const before = [...shop.store.all('service')];
+    if (level === LEVEL_0_3) shop.upgrade();
+    await shop.keep();
+    assert.doesNotMatch(JSON.stringify(await shop.list('Service')), /swarmd.overrides/);
+    assert.deepEqual([...shop.store.all('service')], before);
   }
 });
 
@@ -579,8 +683,7 @@ test('what was changed under 0.3.0 shows after the upgrade, which writes no serv
   await shop.put(running('Deployment', 'api', 'api:1'));
   await shop.update({ 'task.container.image': 'app:2', 'task.container.init': true });
   const before = shop.web;
-  shop.changeNodes((node) => ({ ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } }));
-  shop.log.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  shop.upgrade();
   assert.deepEqual(
     [await shop.shown(`${MAIN}.image`), await shop.listed()],
     ['app:2', 'task.container.init'],

@@ -15,6 +15,7 @@ import { addResponses, NO_RESPONSES } from '../../../model/routes/traffic.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import { withAudit } from '../../records/audit/changes.ts';
 import type { Action, Change, Proposer } from '../../state/actions.ts';
+import { withCurrentPolicies } from '../../planning/update/current-policies.ts';
 import type { StateView } from '../../state/view.ts';
 import { Poll } from '../traffic/poll.ts';
 import type { TrafficSampler } from '../traffic/sampler.ts';
@@ -152,7 +153,7 @@ function withVerdict(view: StateView, service: Service, { kind, reason }: Verdic
   const { canaryStatus: status, updateStatus } = service;
   if (status?.state !== 'ready' || updateStatus === undefined) return service;
   if (kind === 'rollback') {
-    const rejected = rejectCanaries(service, reason, nowMs, defaultTarget(view));
+    const rejected = rejectCanaries(withCurrentPolicies(view, service), reason, nowMs, defaultTarget(view));
     if (rejected === null) return service;
     // Canaries of a paused update are not ready, which ends their analysis.
     const unready: Service = {

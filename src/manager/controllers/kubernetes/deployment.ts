@@ -217,7 +217,7 @@ function prepareChange(
       const isFromFiles = isWritten && Boolean(request.manifests);
       const stated = specToWrite(change, object, spec, running, isFromFiles);
       const kept = withFormerTasks(view, object, stated, running, contents);
-      if (kept.spec !== undefined && spec.selector === undefined && clusterLevel(view) >= LEVEL_0_4) {
+      if (kept.spec !== undefined && clusterLevel(view) >= LEVEL_0_4) {
         const keepsTask = kept.former !== undefined || stated.task.waitsFor !== spec.task.waitsFor;
         const isCopied = (path: string): boolean =>
           path === 'dependsOn' ? !request.manifests : keepsTask && isOfTask(path);

@@ -4,6 +4,7 @@ import { isRollback, type Service, type UpdateStatus } from '../../../model/obje
 import { rollsBack, type UpdatePolicy } from '../../../model/workload/update-policy.ts';
 import { updateFailureText } from '../../../model/status/texts.ts';
 import { automaticRefusal } from '../../admission/spec-checks.ts';
+import { withCurrentPolicies } from './current-policies.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import type { UpdateProgress } from './progress.ts';
 import { automaticRollback } from './start.ts';
@@ -47,7 +48,12 @@ export function failureAction(
   const fields = { service: service.spec.name, task, failures: progress.failures, slots };
   const rollback = isRollback(status);
   if (rollsBack(policy) && !rollback) {
-    const rolledBack = automaticRollback(service, task, builder.context.nowMs, defaultTarget(view));
+    const rolledBack = automaticRollback(
+      withCurrentPolicies(view, service),
+      task,
+      builder.context.nowMs,
+      defaultTarget(view),
+    );
     if (rolledBack !== null) {
       const next = rollBackOrPause(view, service, rolledBack, {
         ...status,

@@ -4,6 +4,7 @@ import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { isStoppedService, STOP_LABELS, stopped, withoutStop } from '../../../model/stack/stopped.ts';
 import { automaticRefusal } from '../../admission/spec-checks.ts';
+import { withCurrentPolicies } from './current-policies.ts';
 import type { StateView } from '../../state/view.ts';
 import { fallbackTask } from '../replacement/trial.ts';
 import { withRestorableRoutes } from './restored-routes.ts';
@@ -21,7 +22,7 @@ export function stoppedAtGoodVersion(
   const stops = isStoppedService(spec) || (mode.kind === 'replicated' && mode.replicas === 0);
   if (!stops || fallbackTask(view, current) === undefined) return null;
   if (!deepEqual({ ...withoutStop(spec), mode }, { ...withoutStop(current.spec), mode })) return null;
-  const undone = rolledBack(current, '', nowMs, defaultTarget(view));
+  const undone = rolledBack(withCurrentPolicies(view, current), '', nowMs, defaultTarget(view));
   const good = undone && withRestorableRoutes(view, current, undone);
   if (good === null || automaticRefusal(view, current, good) !== null) return null;
   const idle = isStoppedService(spec) ? stopped(good.spec) : { ...good.spec, mode };

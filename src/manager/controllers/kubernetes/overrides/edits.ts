@@ -45,6 +45,7 @@ export function withField(document: Members, path: string, specs: Specs): Member
   const [, label] = /^labels\.(.*)/s.exec(path) ?? [];
   if (label !== undefined)
     return withLabel(document, ['metadata', 'labels'], label, valueAt(specs.running.labels, label));
+  if (kind === 'Service') return document;
   const controller = kind === 'CronJob' ? 'spec.jobTemplate.spec' : 'spec';
   if (!path.startsWith('task.'))
     return withValues(document, workloadValues(kind, controller, specs.running)[path]);

@@ -76,13 +76,13 @@ export function showsAll({ fields, shown }: Baseline, running: FieldDigests): bo
   return baselineOf(fields, running).shown === shown;
 }
 
-/** Whether it is a workload whose service has changes that it does not show. */
+/** Whether its service has changes that it does not show. */
 export function isLagging(
   view: StateView,
   { baseline, counters, service: name = '' }: KubernetesObject,
 ): boolean {
   const service = view.byName('service', name);
-  if (service === undefined || service.spec.selector !== undefined) return false;
+  if (service === undefined) return false;
   if (baseline === undefined || !deepEqual(counters, countersOf(service))) return true;
   return !showsAll(baseline, runningFields(view, service));
 }
