@@ -124,7 +124,7 @@ function interfaceTests(release: Release): void {
       ...formerBounds[release].map((fact) => `description: ${fact}`),
       `docker: ${containers} null`,
     ]);
-    assert.ok(served.current['docker']?.includes(`${containers} object`));
+    assert.ok(served.current['docker']?.some((fact) => fact.startsWith(`${containers}.`)));
     for (const port of ports) assert.ok(served.current['description']?.includes(`${port} 0`));
     assert.ok(served.current['description']?.includes(`${least} 0`));
     assert.ok(served.current['description']?.includes(`${name}{0,159}$`));
