@@ -500,7 +500,7 @@ test('the labels that a rollback brings back get their NetworkPolicy', async () 
   assert.deepEqual([await shop.listed(), shop.web.spec.networkPolicy], ['', networkPolicy]);
 });
 
-test("a manifest gets back the pod's user in one of several containers", async () => {
+test("a manifest with the pod's user keeps one container's user and hardening, as after a patch", async () => {
   for (const apply of APPLIES) {
     const document = web();
     Object.assign(at(document, 'spec.template.spec') as object, {
@@ -517,8 +517,14 @@ test("a manifest gets back the pod's user in one of several containers", async (
     }
     await shop.patch({ spec: { replicas: 2 } });
     assert.deepEqual(users(), ['6:7', '1000']);
-    assert.match(JSON.stringify(await apply(shop, document)), /undoes.*task.container.user/);
-    assert.deepEqual([await shop.listed(), users()], ['', ['1000', '1000']]);
+    await shop.patch(inMain({ securityContext: { readOnlyRootFilesystem: true } }));
+    await apply(shop, document);
+    assert.deepEqual([await shop.listed(), users()], ['', ['6:7', '1000']]);
+    assert.deepEqual(await shop.shown(`${MAIN}.securityContext`), {
+      runAsUser: 6,
+      runAsGroup: 7,
+      readOnlyRootFilesystem: true,
+    });
   }
 });
 

@@ -1,12 +1,6 @@
 /** Records whose fields the edits of a document are. That decides which of them the next apply removes. */
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import {
-  childOf,
-  difference,
-  type FieldSet,
-  isEmpty,
-  union,
-} from '../../../../kubernetes/schema/field-set.ts';
+import { childOf, difference, isEmpty, union } from '../../../../kubernetes/schema/field-set.ts';
 import { withValue } from '../../../../kubernetes/schema/json.ts';
 import { LAST_APPLIED_PATH, lastApplied } from '../../../../kubernetes/schema/apply.ts';
 import {
@@ -19,9 +13,8 @@ import {
 import { normalize } from '../../../../kubernetes/schema/normalize.ts';
 import { shapeOfKind } from '../../../../kubernetes/schema/shapes.ts';
 import { utcText } from '../../../../model/cron.ts';
-import { type KubernetesDocument, type Members, valueAt } from '../../../../model/kubernetes/document.ts';
+import type { KubernetesDocument, Members } from '../../../../model/kubernetes/document.ts';
 import { applyDocument } from '../../../../stacks/formats/kubernetes/apply/merge.ts';
-import { podUserPath, userEdits, withUsers } from './inherited-user.ts';
 
 export interface Edit {
   readonly stored: KubernetesDocument;
@@ -30,11 +23,11 @@ export interface Edit {
   readonly isReturn: boolean;
 }
 
-/** The text of a manifest that was last applied, with the edits that count as its own. */
+/** The text of a manifest that was last applied, with what has returned. */
 export function withReturned(last: string, { stored, edited, isReturn }: Edit): string {
+  if (!isReturn) return last;
   const manifest = JSON.parse(last) as KubernetesDocument;
-  const users = valueAt(manifest, ...podUserPath(stored.kind)) === undefined ? [] : userEdits(stored, edited);
-  const { spec } = isReturn ? applyDocument(edited, stored, manifest) : withUsers(manifest, users);
+  const { spec } = applyDocument(edited, stored, manifest);
   return deepEqual(spec, manifest['spec']) ? last : JSON.stringify({ ...manifest, spec });
 }
 
@@ -42,10 +35,8 @@ export function withReturned(last: string, { stored, edited, isReturn }: Edit): 
 export function withAuthors(edit: Edit, nowMs: number): Members {
   if (deepEqual(edit.stored, edit.edited)) return edit.edited;
   const [document, last] = [withFieldManagers(edit, nowMs), lastApplied(edit.stored)];
-  if (last === undefined) return document;
-  const text = JSON.stringify(last);
-  const next = withReturned(text, edit);
-  return next === text ? document : withValue(document, LAST_APPLIED_PATH, `${next}\n`);
+  if (last === undefined || !edit.isReturn) return document;
+  return withValue(document, LAST_APPLIED_PATH, `${withReturned(JSON.stringify(last), edit)}\n`);
 }
 
 function withFieldManagers({ stored, edited, isReturn }: Edit, nowMs: number): Members {
@@ -63,24 +54,7 @@ function withFieldManagers({ stored, edited, isReturn }: Edit, nowMs: number): M
     ({ operation, subresource, fields }) =>
       operation === 'Apply' && subresource === '' && !isEmpty(childOf(fields, 'f:spec')),
   );
-  if (!isReturn || applier === undefined) {
-    const lackedBy = (document: Members): FieldSet =>
-      objectChanges(after, document as KubernetesDocument, shape).removed;
-    const removals = userEdits(stored, edited).map((one) => ({ ...one, value: undefined }));
-    const users = lackedBy(withUsers(after, removals));
-    const ofPod = lackedBy(withValue(after, podUserPath(stored.kind), undefined));
-    const all = afterUpdate(managers, changes, writer);
-    const owner = all.findLast(
-      ({ operation, fields }) =>
-        operation === 'Apply' && !isEmpty(ofPod) && isEmpty(difference(ofPod, fields)),
-    );
-    return withManagers(
-      edited,
-      owner
-        ? all.map((one) => ({ ...one, fields: (one === owner ? union : difference)(one.fields, users) }))
-        : all,
-    );
-  }
+  if (!isReturn || applier === undefined) return withManagers(edited, afterUpdate(managers, changes, writer));
   const { removed: added } = objectChanges(after, before, shape);
   return withManagers(
     edited,
