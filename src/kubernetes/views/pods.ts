@@ -130,7 +130,7 @@ function metadataOf(pod: Pod): KubernetesDocument['metadata'] {
     labels: podLabels(pod, controller),
     annotations: unlessEmpty(
       withChanges(
-        { ...labelsAt(template, 'metadata', 'annotations'), ...completionIndex(pod) },
+        withChanges(labelsAt(template, 'metadata', 'annotations'), unlessEmpty(completionIndex(pod))),
         task.podMetadata?.annotations,
       ),
     ),

@@ -73,7 +73,9 @@ export function UnprotectedData({
 }): JSX.Element {
   const { query, all } = useVolumes(null, false);
   const transient =
-    query.data?.transient?.filter((one) => one.needsWarning && services.some(({ id }) => id === one.serviceId)) ?? [];
+    query.data?.transient?.filter(
+      (one) => one.needsWarning && services.some(({ id }) => id === one.serviceId),
+    ) ?? [];
   const { message, remedy } = transientWarning(transient);
   const isOwn = (one: NodeVolume): boolean =>
     unprotectedOf(one)?.stack === stack || services.some(({ id }) => one.volume.serviceIds.includes(id));
