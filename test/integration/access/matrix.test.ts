@@ -125,7 +125,8 @@ for (const name of callerNames) {
       } else
         assert.deepEqual(
           engine.received.map(({ headers }) => headers.authorization),
-          [undefined],
+          // The engine's own prune would remove the bridges of overlays.
+          sample.path.includes('/networks/prune') ? [] : [undefined],
           seen,
         );
     }
