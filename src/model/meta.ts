@@ -12,5 +12,15 @@ export const NEW_META: Meta = { version: 0, createdAt: 0, updatedAt: 0 };
 
 export type Labels = Readonly<Record<string, string>>;
 
+/** Null removes a key. */
+export type LabelChanges = Readonly<Record<string, string | null>>;
+
+export function withChanges(labels: Labels, changes: LabelChanges | undefined): Labels {
+  if (changes === undefined) return labels;
+  return Object.fromEntries(
+    Object.entries({ ...labels, ...changes }).filter(([, value]) => value !== null),
+  ) as Labels;
+}
+
 /** Label that groups the objects of a stack. */
 export const STACK_LABEL = 'com.docker.stack.namespace';

@@ -6,7 +6,8 @@ import {
   membersAt,
   valueAt,
 } from '../../model/kubernetes/document.ts';
-import type { LabelChanges, PodMetadata } from '../../model/kubernetes/pod-metadata.ts';
+import type { LabelChanges } from '../../model/meta.ts';
+import type { PodMetadata } from '../../model/kubernetes/pod-metadata.ts';
 import { without } from '../schema/json.ts';
 import { normalize } from '../schema/normalize.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';

@@ -9,7 +9,6 @@ import {
   valueAt,
 } from '../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
-import { withChanges } from '../../model/kubernetes/pod-metadata.ts';
 import type { Task } from '../../model/objects.ts';
 import { waitingFor } from '../../model/status/conditions.ts';
 import { pendingCause } from '../../model/status/task-origin.ts';
@@ -34,6 +33,7 @@ import {
   type View,
 } from './view.ts';
 import { awaitsImage } from '../../model/workload/run-labels.ts';
+import { withChanges } from '../../model/meta.ts';
 
 /** Of the pods of one name, a StatefulSet's next one appears once the last has stopped. */
 const ORDER = { terminating: 1, active: 2, succeeded: 3, failed: 4 } as const;

@@ -6,8 +6,8 @@ import { type KubernetesDocument, type Members, membersAt } from '../../model/ku
 import { documentOf, type KubernetesObject, listedOverrides } from '../../model/kubernetes/objects.ts';
 import { precedence } from '../../manager/state/kubernetes-index.ts';
 import { normalize } from '../schema/normalize.ts';
-import { withChanges } from '../../model/kubernetes/pod-metadata.ts';
 import { unlessEmpty } from './fields.ts';
+import { withChanges } from '../../model/meta.ts';
 
 export interface View {
   readonly document: KubernetesDocument;

@@ -1,10 +1,10 @@
 /** Which tasks a selector service selects, and at which of their ports. */
-import { withChanges } from '../kubernetes/pod-metadata.ts';
 import { targetPortsOf } from '../routes/route.ts';
 import { STACK_LABEL, type Task } from '../objects.ts';
 import type { Labels, PortConfig, PortProtocol, ServiceSpec } from '../spec.ts';
 import { taskOrdinal } from '../workload/identity.ts';
 import { type ExposedPort, isExternal, type SelectorPort } from './selector.ts';
+import { withChanges } from '../meta.ts';
 
 /** A service's spec, or as much of it as a task records. */
 export type Selectable = Pick<ServiceSpec, 'labels' | 'task'>;
