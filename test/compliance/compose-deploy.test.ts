@@ -218,7 +218,9 @@ function compare(name: string, result: DeployResult, work: () => StackPlan): voi
   const wantedServices = byName(bodies('/services/create').map(serviceOfRequest));
   assert.deepEqual(plain(byName(services)), plain(wantedServices), `${name}: services`);
   const wantedNetworks = byName(bodies('/networks/create').map(networkOfRequest));
-  assert.deepEqual(plain(byName(plan.networks)), plain(wantedNetworks), `${name}: networks`);
+  // A swarm has the network `bridge` from its start, and swarmd records it at its first use.
+  const networks = plan.networks.filter(({ defaultBridge }) => !defaultBridge);
+  assert.deepEqual(plain(byName(networks)), plain(wantedNetworks), `${name}: networks`);
   for (const [path, specs] of [
     ['/secrets/create', plan.secrets],
     ['/configs/create', plan.configs],

@@ -96,7 +96,9 @@ export class Declarations {
 
   network(name: string): string {
     const spec = this.#ownNetworks.get(name);
-    return spec === undefined ? this.#networks.external(name) : this.#networks.own(name, networkKeys(spec));
+    return spec === undefined || spec.defaultBridge
+      ? this.#networks.external(name)
+      : this.#networks.own(name, networkKeys(spec));
   }
 
   /** Whether the mount's labels and driver come from a declaration of the stack. */
