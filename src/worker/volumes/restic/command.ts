@@ -22,7 +22,7 @@ export interface CreateOptions extends CallOptions {
   readonly like?: Repository | undefined;
 }
 
-export interface Command extends Pick<Run, 'patience' | 'mayLack' | 'isEnough'> {
+export interface Command extends Pick<Run, 'retryPolicy' | 'mayLack' | 'isEnough'> {
   readonly args: readonly string[];
   readonly access: Access;
   readonly source?: Repository | undefined;

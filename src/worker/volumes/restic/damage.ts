@@ -37,7 +37,7 @@ export async function openRepository(
   repository: Repository,
   options: CallOptions,
 ): Promise<void> {
-  await run(repository, { args: ['cat', 'config'], access: 'read', patience: 'none' }, options).catch(
+  await run(repository, { args: ['cat', 'config'], access: 'read', retryPolicy: 'none' }, options).catch(
     (error: unknown) => {
       if (!hasExited(error, EXIT_FATAL)) throw error;
       const code = error.code === 'RUNTIME' ? 'UNAVAILABLE' : error.code;
@@ -217,7 +217,7 @@ export class Examination {
   #run(command: Omit<Command, 'access'>): Promise<void> {
     return this.#runner.run(
       this.#repository,
-      { ...command, access: 'read', patience: 'full' },
+      { ...command, access: 'read', retryPolicy: 'full' },
       this.#options,
     );
   }

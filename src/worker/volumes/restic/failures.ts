@@ -31,7 +31,7 @@ const COMPLAINTS_MAX = 3;
  * - `once-working`: before its first output, no work is lost by giving up early.
  * - `full`: it works in silence.
  */
-export type Patience = 'none' | 'once-working' | 'full';
+export type RetryPolicy = 'none' | 'once-working' | 'full';
 
 /** Whether restic ended by itself, with one of these codes. */
 export function hasExited(error: unknown, ...codes: readonly number[]): error is SwarmdError {
@@ -45,7 +45,7 @@ export function wordsOf({ details }: SwarmdError): string {
 
 export class Failures {
   readonly #secrets: readonly string[];
-  readonly #patience: Patience;
+  readonly #retryPolicy: RetryPolicy;
   readonly #startMs: number;
   /** The first and the last few. */
   #lines: string[] = [];
@@ -57,9 +57,9 @@ export class Failures {
   /** The paths that restic could not process; null if not all are known. */
   files: Set<string> | null = new Set();
 
-  constructor(secrets: readonly string[], patience: Patience, startMs: number) {
+  constructor(secrets: readonly string[], retryPolicy: RetryPolicy, startMs: number) {
     this.#secrets = secrets.filter((secret) => secret !== '');
-    this.#patience = patience;
+    this.#retryPolicy = retryPolicy;
     this.#startMs = startMs;
   }
 
@@ -94,8 +94,8 @@ export class Failures {
     const complaints = (this.#complaints ??= { count: 0, firstMs: nowMs, lastMs: -Infinity });
     if (nowMs - complaints.lastMs >= COMPLAINT_GAP_MS) complaints.count++;
     complaints.lastMs = nowMs;
-    if (this.#patience === 'none' && nowMs - this.#startMs >= RETRY_MS_MAX) return true;
-    const isWorking = this.#patience === 'full' || this.#progress !== undefined;
+    if (this.#retryPolicy === 'none' && nowMs - this.#startMs >= RETRY_MS_MAX) return true;
+    const isWorking = this.#retryPolicy === 'full' || this.#progress !== undefined;
     return complaints.count >= COMPLAINTS_MAX && (!isWorking || nowMs - complaints.firstMs >= RETRY_MS_MAX);
   }
 

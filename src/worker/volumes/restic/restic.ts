@@ -304,7 +304,7 @@ export class Restic {
   ): Promise<void> {
     if (snapshots.length === 0) return;
     const args = ['forget', ...snapshots.map(checkedId), ...(options.prunes ? ['--prune'] : [])];
-    await this.#write(repository, { args, access: 'write', patience: 'full' }, options);
+    await this.#write(repository, { args, access: 'write', retryPolicy: 'full' }, options);
   }
 
   /** Returns the damage or ''. Rejects if the repository cannot be read. `skipsData`: packs need only have their size. */
@@ -378,7 +378,7 @@ export class Restic {
     command: Command,
     { signal, onProgress, owner }: CallOptions,
   ): Promise<void> {
-    const { args, access, source, volume = {}, activity, mayLack, patience, cache } = command;
+    const { args, access, source, volume = {}, activity, mayLack, retryPolicy, cache } = command;
     const needs: Needs[] = [
       { user: owner },
       { args: access === 'read' ? [...args, '--no-lock'] : args, env: { RESTIC_PROGRESS_FPS: '2' } },
@@ -408,7 +408,7 @@ export class Restic {
       secrets,
       output: command.output,
       mayLack,
-      patience,
+      retryPolicy,
       isEnough: command.isEnough,
       isReader: access === 'read',
       onLine,
@@ -426,7 +426,7 @@ export class Restic {
     } catch (error) {
       const isWrite = access !== 'read';
       // After a failed check the repository is opened, which finds the cause.
-      const isCheck = !isWrite && (cache !== undefined || patience === 'full');
+      const isCheck = !isWrite && (cache !== undefined || retryPolicy === 'full');
       if (isCheck || 'directory' in repository) throw error;
       throw await withCause(error, { repository, isWrite, root: run.root, clock, signal });
     }

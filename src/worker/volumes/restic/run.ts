@@ -7,7 +7,7 @@ import { onAbort } from '../../../base/abort.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
 import { CONFINED, confinedCommand, EXIT_UNAVAILABLE, type Needs } from './confine.ts';
-import { EXIT_INCOMPLETE, Failures, type Patience } from './failures.ts';
+import { EXIT_INCOMPLETE, Failures, type RetryPolicy } from './failures.ts';
 
 /** For an interrupted restic to remove its lock. */
 const STOP_GRACE_MS = 2_000;
@@ -20,7 +20,7 @@ export interface Run {
   /** What errors start with. */
   readonly name: string;
   readonly secrets: readonly string[];
-  readonly patience?: Patience | undefined;
+  readonly retryPolicy?: RetryPolicy | undefined;
   /** It takes no lock, so it can be killed at once. */
   readonly isReader?: boolean;
   /** Ends it after a line of output. That is a success unless it has written to its standard error. */
@@ -58,7 +58,7 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe', run.output ? 'pipe' : 'ignore'],
   }) as ChildProcessByStdio<null, Readable, Readable>;
-  const failures = new Failures(run.secrets, run.patience ?? 'once-working', clock.monotonicMs());
+  const failures = new Failures(run.secrets, run.retryPolicy ?? 'once-working', clock.monotonicMs());
   const { pid } = child;
   if (pid === undefined) {
     failures.add(errorMessage((await once(child, 'error'))[0]), clock.monotonicMs());
