@@ -83,13 +83,16 @@ export class ProposedState {
   /** Nothing is granted outside stacks. */
   isGranted(stack: string, needed: Grant | null): boolean {
     if (needed === null || stack === '') return false;
-    const grants = this.#grants.getOrInsertComputed(stack, () =>
+    return this.grantsOf(stack).some((grant) => covers(grant, needed));
+  }
+
+  grantsOf(stack: string): readonly Grant[] {
+    return this.#grants.getOrInsertComputed(stack, () =>
       this.#all('grant')
         .filter(({ id }) => matchesPattern(id, stack))
         .flatMap(({ allows }) => allows.map(parseGrant))
         .flatMap((grant) => (grant.ok ? [grant.value] : [])),
     );
-    return grants.some((grant) => covers(grant, needed));
   }
 
   ungranted(stack: string, needs: readonly Need[]): Need[] {

@@ -1,5 +1,6 @@
 /** The API methods of grants. */
 import { invalidArgument, SwarmdError } from '../../base/errors.ts';
+import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import { matchesPattern, stackPatternProblem } from '../../model/access/caller.ts';
 import {
   type Grant,
@@ -22,6 +23,7 @@ import { commitLatest } from '../calls/commit.ts';
 import type { ApiContext, StackContext } from '../calls/context.ts';
 import { commitPrepared } from '../controllers/stacks/staging.ts';
 import type { Action } from '../state/actions.ts';
+import { requireLevel } from '../state/feature-levels.ts';
 import { required } from '../calls/required.ts';
 import type { Handlers } from './handler.ts';
 
@@ -51,6 +53,8 @@ async function addGrants(
   const { view } = context;
   const grants = parseRequest(params);
   if (grants.length === 0) throw invalidArgument('give at least one grant');
+  for (const { kind } of grants)
+    if (kind === 'build' || kind === 'base-image') requireLevel(view, LEVEL_0_4, `the grant ${kind}`);
   const stored = (): readonly string[] => view.get('grant', params.stack)?.allows ?? [];
   const build = (): Action[] => {
     const allows = [...new Set([...stored(), ...grants.map(grantText)])].sort();

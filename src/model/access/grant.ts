@@ -49,6 +49,8 @@ export const grantKinds = {
   'security-opt': ['seccomp', 'apparmor', 'selinux', 'credential-spec'],
   'host-namespace': ['network', 'pid', 'ipc'],
   process: null,
+  build: null,
+  'base-image': 'NAME',
   runtime: 'NAME',
   sysctl: 'NAME',
   priority: null,
