@@ -236,6 +236,11 @@ export const importRules: readonly ImportRule[] = [
   { files: STACK_PLANS, mayImport: [...LEAVES, ...STACK_PLANS], pure: true },
   { files: COMPOSE, mayImport: [...LEAVES, ...STACK_PLANS, ...COMPOSE], pure: true },
   { files: ['stacks/formats/**'], mayImport: [...LEAVES, ...STACK_PLANS, 'stacks/compose/**'], pure: true },
+  // The planner of projects also runs in a browser, and reaches files and the cluster only through its ports.
+  {
+    files: ['projects/**'],
+    mayImport: [...LEAVES, 'projects/**', 'stacks/**', 'registry/{pin-images,resolve-image}.ts'],
+  },
   {
     files: ['http/**'],
     mayImport: [...LEAVES, 'registry/lookup-cache.ts'],
@@ -280,6 +285,7 @@ export const importRules: readonly ImportRule[] = [
       'rpc/**',
       'stacks/compose/**',
       'stacks/formats/**',
+      'projects/**',
       'daemon/**',
       'host/install/**',
       'outgoing/**',
@@ -317,6 +323,7 @@ export const importRules: readonly ImportRule[] = [
       'stacks/compose/**',
       'stacks/formats/**',
       'stacks/plan/**',
+      'projects/**',
       'registry/pin-images.ts',
       'presentation/**',
       'http/wire.ts',
