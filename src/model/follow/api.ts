@@ -1,6 +1,7 @@
 /** The API methods that make a stack follow a git repository. `stack.inspect` and `stack.list` return its state. */
 import type { Forecast } from '../forecast.ts';
 import type { StackChanges } from '../stack/api.ts';
+import type { Attempt } from './attempt.ts';
 import type { Commit } from './source.ts';
 
 export interface SourceResult {
@@ -10,4 +11,16 @@ export interface SourceResult {
   readonly changes: StackChanges | null;
   /** Only of a dry run, and only if priorities are in use. */
   readonly forecast?: Forecast;
+  /** Set if the call did not wait: the number to give to `source.attempt`. */
+  readonly attempt?: number;
+}
+
+export interface AttemptProgress {
+  readonly attempt: Attempt;
+  /** The output since the call's offset. */
+  readonly log: string;
+  /** What the next call passes. It is not a length. */
+  readonly offset: number;
+  /** Whether output before `log` was dropped. */
+  readonly isCut: boolean;
 }

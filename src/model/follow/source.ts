@@ -2,8 +2,18 @@
 import type { Caller } from '../access/caller.ts';
 import type { ResolveMode } from '../image-origin.ts';
 import type { Meta } from '../meta.ts';
+import type { Attempt } from './attempt.ts';
 
 export const SOURCE_INTERVAL_MS = 60_000;
+/** The default `atomicTimeoutMs` of a project. */
+export const ROLLOUT_TIMEOUT_MS = 600_000;
+
+/** The flags of `up` that apply to each commit, and that `stack deploy` lacks. */
+export interface ProjectSettings {
+  readonly backup: boolean;
+  readonly traefikLabels: boolean;
+  readonly monitorMs?: number;
+}
 
 export interface SourceSpec {
   /** Never contains a password. */
@@ -24,6 +34,8 @@ export interface SourceSpec {
   readonly resolveImage: ResolveMode;
   /** Rolls a commit back if a service fails, or is not up after this time. */
   readonly atomicTimeoutMs?: number;
+  /** Set by `up --follow`: the files have Compose's meaning, and every commit is atomic. */
+  readonly project?: ProjectSettings;
 }
 
 export interface Commit {
@@ -31,7 +43,7 @@ export interface Commit {
   readonly subject: string;
 }
 
-/** The last commit that the cluster accepted. */
+/** The last commit that the cluster accepted. Its id is empty until a project's first one is. */
 export interface AppliedCommit extends Commit {
   /** By the leader's wall clock, milliseconds. */
   readonly at: number;
@@ -42,8 +54,17 @@ export interface AppliedCommit extends Commit {
 
 /** Why the stack is not at the repository's latest commit. */
 export interface SourceProblem {
-  /** `FetchFailed` and `Refused` are retried with backoff; the others when there is another commit. */
-  readonly reason: 'FetchFailed' | 'Refused' | 'InvalidFiles' | 'TooLarge' | 'HistoryRewritten';
+  /** The first four are retried with backoff; the others when there is another commit. */
+  readonly reason:
+    | 'FetchFailed'
+    | 'Refused'
+    | 'BuildInterrupted'
+    | 'BackupFailed'
+    | 'InvalidFiles'
+    | 'TooLarge'
+    | 'HistoryRewritten'
+    | 'BuildFailed'
+    | 'RolloutFailed';
   /** May have several lines. */
   readonly message: string;
   /** Empty if the latest commit is unknown. */
@@ -64,6 +85,8 @@ export interface FollowedSource {
   readonly registryAuth: Readonly<Record<string, string>>;
   /** Digests of the definition in the applied commit, and of the revision that it became. They cover secrets. */
   readonly digests: { readonly files: string; readonly revision: string };
+  /** Signs the calls of its push hook. No view has it. */
+  readonly hookSecret?: string;
 }
 
 export interface SourceView extends Pick<FollowedSource, 'spec' | 'applied' | 'problem'> {
@@ -71,6 +94,8 @@ export interface SourceView extends Pick<FollowedSource, 'spec' | 'applied' | 'p
   readonly state: 'synced' | 'drifted' | 'rolled-back' | 'failed';
   /** How the stack differs from the applied commit. */
   readonly drift: readonly string[];
+  /** The newest attempt, which may be in progress. */
+  readonly latest?: Attempt;
 }
 
 export function shortCommit(id: string): string {

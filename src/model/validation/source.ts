@@ -2,7 +2,7 @@
 import * as z from 'zod';
 import { POLL_INTERVAL_MS_MAX, POLL_INTERVAL_MS_MIN } from '../follow/auto-update.ts';
 import { isRefName, isRepositoryPath, parseGitUrl } from '../follow/git-names.ts';
-import { SOURCE_INTERVAL_MS, type SourceSpec } from '../follow/source.ts';
+import { SOURCE_INTERVAL_MS, type ProjectSettings, type SourceSpec } from '../follow/source.ts';
 import { resolveModes } from '../image-origin.ts';
 import { list, number, object, parse, type Parsed, type Problems, resultOf, text } from './schema.ts';
 
@@ -26,6 +26,11 @@ export const sourceSpecSchema = object<SourceSpec>({
   strict: z.boolean().default(false),
   resolveImage: z.enum(resolveModes).default('always'),
   atomicTimeoutMs: number(1).optional(),
+  project: object<ProjectSettings>({
+    backup: z.boolean().default(false),
+    traefikLabels: z.boolean().default(false),
+    monitorMs: number(0).optional(),
+  }).optional(),
 });
 
 export function parseSourceSpec(value: unknown): Parsed<SourceSpec> {

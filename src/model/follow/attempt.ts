@@ -1,0 +1,60 @@
+/** The record of one attempt to deploy a commit of a followed repository. */
+import type { Meta } from '../meta.ts';
+import type { Commit, SourceProblem } from './source.ts';
+
+/** Records that a stack keeps. */
+export const ATTEMPTS_MAX = 25;
+/** The characters at the end of a log that its record keeps. */
+export const STORED_LOG_LENGTH_MAX = 32_768;
+
+/** `building` includes fetching and planning. `unchanged`: there was nothing to deploy. */
+export type AttemptState =
+  | 'building'
+  | 'backing-up'
+  | 'deploying'
+  | 'deployed'
+  | 'unchanged'
+  | 'failed'
+  | 'rolled-back'
+  | 'superseded';
+
+export interface Attempt {
+  /** Counts from 1 in each stack. The leader's own retries keep the number. */
+  readonly number: number;
+  /** Its subject is empty until it is fetched. */
+  readonly commit: Commit;
+  readonly state: AttemptState;
+  /** By the leader's wall clock, milliseconds. */
+  readonly startedAt: number;
+  readonly appliedAt?: number;
+  readonly endedAt?: number;
+  /** The stack's revision once the commit was applied. */
+  readonly revision?: number;
+  /** The services that it created, changed or ran again. */
+  readonly changed?: readonly string[];
+  readonly problem?: SourceProblem;
+  /** The command that restores the backup that was taken first. */
+  readonly undo?: string;
+}
+
+/** The end of an attempt's output. Positions count characters from the start of the whole output. */
+export interface AttemptLog {
+  readonly text: string;
+  /** The position after `text`. */
+  readonly end: number;
+  /** How often the attempt was started again, and the position at which it last was. */
+  readonly restarts: number;
+  readonly restartedAt: number;
+}
+
+export interface StoredAttempt extends Attempt {
+  /** `STACK/NUMBER`. */
+  readonly id: string;
+  readonly meta: Meta;
+  readonly stack: string;
+  readonly log: AttemptLog;
+}
+
+export function isOpen({ state }: Pick<Attempt, 'state'>): boolean {
+  return state === 'building' || state === 'backing-up' || state === 'deploying';
+}
