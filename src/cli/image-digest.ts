@@ -17,7 +17,7 @@ import {
 } from '../registry/resolve-image.ts';
 import type { SwarmdCommand } from './command.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
-import { listPushed } from './commands/image/pushed.ts';
+import { listPushed } from '../builds/pushed.ts';
 import { endpointOf } from './connection/host.ts';
 import { mayCall } from './connection/permitted.ts';
 import { printError } from './output/format.ts';

@@ -268,6 +268,10 @@ export const importRules: readonly ImportRule[] = [
       'stacks/formats/kubernetes/kinds.ts',
     ],
   },
+  {
+    files: ['builds/**'],
+    mayImport: [...LEAVES, 'builds/**', 'stacks/compose/**', 'registry/**', 'system/**'],
+  },
   { files: ['client/**'], mayImport: [...LEAVES, 'http/client.ts'] },
   { files: ['host/install/**'], mayImport: [...LEAVES, 'system/**', 'data-plane/stop.ts'] },
   { files: ['host/remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'host/install/**'] },
@@ -286,6 +290,7 @@ export const importRules: readonly ImportRule[] = [
       'stacks/compose/**',
       'stacks/formats/**',
       'projects/**',
+      'builds/**',
       'daemon/**',
       'host/install/**',
       'outgoing/**',
@@ -364,12 +369,8 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],
   aws4: ['worker/volumes/restic/**'],
   'tar-fs': ['cli/**'],
-  'tar-stream': [
-    'worker/runtime/artifacts/entries.ts',
-    'worker/images/archive.ts',
-    'cli/commands/image/context.ts',
-  ],
-  '@balena/dockerignore': ['cli/commands/image/context.ts'],
+  'tar-stream': ['worker/runtime/artifacts/entries.ts', 'worker/images/archive.ts', 'builds/context.ts'],
+  '@balena/dockerignore': ['builds/context.ts'],
   yauzl: ['worker/runtime/artifacts/entries.ts'],
   zod: [
     'model/validation/**',

@@ -3,9 +3,10 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
-import { inBuildOrder, withSkippedBuilds } from '../../../src/cli/commands/image/build.ts';
-import { buildxCommand } from '../../../src/cli/commands/image/builders.ts';
-import { contextPaths } from '../../../src/cli/commands/image/context.ts';
+import { inBuildOrder } from '../../../src/builds/order.ts';
+import { withSkippedBuilds } from '../../../src/builds/plan.ts';
+import { buildxCommand } from '../../../src/builds/builders.ts';
+import { contextPaths } from '../../../src/builds/context.ts';
 import type { StackPlan } from '../../../src/stacks/compose/load-stack.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { dependenciesFirst, inBuildOrder } from '../../../src/cli/commands/image/build.ts';
-import { baseImages, withPlatformArgs } from '../../../src/cli/commands/image/dockerfile.ts';
+import { dependenciesFirst, inBuildOrder } from '../../../src/builds/order.ts';
+import { baseImages, withPlatformArgs } from '../../../src/builds/dockerfile.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 test('builds follow depends_on, and base images come first in any case', () => {

@@ -1,10 +1,8 @@
 /** Reaches the engine of the daemon that a command talks to, through the daemon's Docker API. */
 import { mkdtemp, rm } from 'node:fs/promises';
-import { type IncomingMessage, request } from 'node:http';
 import { createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { pipeline } from 'node:stream/promises';
 import type { SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote } from '../../connection/host.ts';
@@ -52,39 +50,4 @@ export async function withEngineSocket<T>(
 export async function enginePlatform(cli: CliEnv, command: SwarmdCommand): Promise<string> {
   const { body } = await cli.queryEngine(endpointOf(command, cli), '/version', {}, cli.interrupt);
   return `linux/${(body as { Arch?: string } | null)?.Arch ?? ''}`;
-}
-
-export interface EngineRequest {
-  readonly socketPath: string;
-  readonly path: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  /** A tar archive. */
-  readonly body?: AsyncIterable<Uint8Array> | undefined;
-  readonly signal: AbortSignal;
-}
-
-/** POSTs a build or a load, and passes on the engine's output. Throws an Error with the engine's reason. */
-export async function postToEngine(
-  { body, headers, ...target }: EngineRequest,
-  onOutput: (text: string) => void,
-): Promise<void> {
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    const all = { ...headers, 'content-type': 'application/x-tar', connection: 'keep-alive' };
-    const call = request({ ...target, method: 'POST', headers: all, agent: false }, resolve);
-    call.on('error', reject);
-    if (body === undefined) call.end();
-    else pipeline(body, call).catch(reject);
-  });
-  let failure =
-    response.statusCode === 200 ? null : `the engine responded with status ${response.statusCode}`;
-  for await (const line of createInterface({ input: response, crlfDelay: Infinity })) {
-    if (!line.startsWith('{')) continue;
-    const { stream, status, id, progress, error, message } = JSON.parse(line) as Record<string, string>;
-    failure = error ?? message ?? failure;
-    if (stream !== undefined) onOutput(stream);
-    else if (status !== undefined && progress === undefined)
-      onOutput(`${id === undefined ? '' : `${id}: `}${status}\n`);
-  }
-  if (failure !== null) throw new Error(failure.trim());
-  if (!response.complete) throw new Error('the connection to the engine broke off');
 }

@@ -3,9 +3,10 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { postToEngine } from '../../../builds/engine-post.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
-import { enginePlatform, postToEngine, withEngineSocket } from './engine-socket.ts';
+import { enginePlatform, withEngineSocket } from './engine-socket.ts';
 
 export async function upload(cli: CliEnv, command: SwarmdCommand, images: readonly string[]): Promise<void> {
   const platform = await enginePlatform(cli, command);

@@ -15,7 +15,7 @@ import { isRemote } from '../../connection/host.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
-import { listPushed } from '../image/pushed.ts';
+import { listPushed } from '../../../builds/pushed.ts';
 import { clusterLevel } from '../stack/managers.ts';
 import { newVolumeLines } from './binds/new-volumes.ts';
 import { bindReader } from './binds/reader.ts';

@@ -6,7 +6,8 @@ import { fullName, type Run, type SwarmdCommand, UsageError } from '../../comman
 import { endpointOf, isRemote, withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
-import { buildImages, keepBuiltImages } from '../image/build.ts';
+import { buildImages } from '../image/build.ts';
+import { keepBuiltImages } from '../../../builds/plan.ts';
 import { prepareBinds } from '../stack/binds.ts';
 import { PROFILE } from '../stack/compose-files.ts';
 import { REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';

@@ -2,7 +2,8 @@
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
-import { buildImages, keepBuiltImages, withSkippedBuilds } from '../image/build.ts';
+import { buildImages } from '../image/build.ts';
+import { keepBuiltImages, withSkippedBuilds } from '../../../builds/plan.ts';
 import { prepareBinds } from './binds.ts';
 import { ENV_FILE, FILES_FLAG, PROFILE, type StackFiles } from './compose-files.ts';
 import { readStack } from './manifests.ts';

@@ -6,7 +6,7 @@ import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine } from '../../output/format.ts';
 import { hasChanges, withComposeKeys } from '../../../presentation/stack-changes.ts';
-import { keepBuiltImages } from '../image/build.ts';
+import { keepBuiltImages } from '../../../builds/plan.ts';
 import type { StackFiles } from './compose-files.ts';
 import { requireFiles, withStackFiles } from './deploy.ts';
 import { deployOptionsOf, withResolveFlag } from './deploy-options.ts';

@@ -1,4 +1,4 @@
-/** Reads the `build` sections of services. Building is up to the command line (cli/commands/image/). */
+/** Reads the `build` sections of services. src/builds/ builds them. */
 import { SwarmdError } from '../../../base/errors.ts';
 import { imageReferenceProblem } from '../../../model/image-reference.ts';
 import { composeError } from '../compose-error.ts';

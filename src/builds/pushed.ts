@@ -1,13 +1,14 @@
 /** Finds out which of the images that a command names were pushed to the cluster. */
-import type { ImageView } from '../../../model/images/objects.ts';
-import { unsupportedPart } from '../../../model/unsupported.ts';
-import type { ApiConnection } from '../../context.ts';
+import type { ImageView } from '../model/images/objects.ts';
+import { unsupportedPart } from '../model/unsupported.ts';
+import type { ApiMethod, ApiParams, ApiResult } from '../model/api.ts';
+
+export interface ApiCaller {
+  call<M extends ApiMethod>(method: M, params: ApiParams<M>): Promise<ApiResult<M>>;
+}
 
 /** The cluster's images that the caller sees or `include` names; none on a daemon that predates them. */
-export async function listPushed(
-  api: ApiConnection,
-  include: readonly string[],
-): Promise<readonly ImageView[]> {
+export async function listPushed(api: ApiCaller, include: readonly string[]): Promise<readonly ImageView[]> {
   try {
     return await api.call('image.list', { include });
   } catch (error) {

@@ -2,14 +2,19 @@
 import { spawn } from 'node:child_process';
 import { stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { errorMessage } from '../../../base/errors.ts';
-import { type BuildRecipe, isRemoteContext } from '../../../stacks/compose/service/build.ts';
-import type { CliEnv } from '../../context.ts';
-import { proxyBuildArgs } from '../../../registry/docker-config.ts';
-import { registryAuthFor } from '../../registry-auth.ts';
+import { errorMessage } from '../base/errors.ts';
+import { type BuildRecipe, isRemoteContext } from '../stacks/compose/service/build.ts';
+import { type DockerUser, proxyBuildArgs } from '../registry/docker-config.ts';
 import { PACKED_DOCKERFILE, packContext, readIgnored } from './context.ts';
-import { postToEngine } from './engine-socket.ts';
+import { postToEngine } from './engine-post.ts';
 import { baseImages, readDockerfile, withPlatformArgs } from './dockerfile.ts';
+
+/** Whose variables, Docker configuration and logins a build has. */
+export interface BuildUser extends DockerUser {
+  readonly signal: AbortSignal;
+  /** The `X-Registry-Auth` value for an image. */
+  registryAuth(image: string): string | undefined;
+}
 
 export interface BuildJob {
   readonly image: string;
@@ -22,14 +27,14 @@ export interface BuildJob {
 }
 
 /** Builds and tags an image. Throws an Error that says why it could not. */
-export type Builder = (cli: CliEnv, job: BuildJob) => Promise<void>;
+export type Builder = (user: BuildUser, job: BuildJob) => Promise<void>;
 
 const INSTALL_BUILDX = 'install the docker command and its buildx plugin on this machine';
 
 /** BuildKit if it is installed, unless `DOCKER_BUILDKIT=0` turns it off. */
-export async function chooseBuilder(cli: CliEnv): Promise<Builder> {
-  if (/^(0|false)$/i.test(cli.env['DOCKER_BUILDKIT'] ?? '')) return buildWithEngine;
-  return await runDocker(cli, ['buildx', 'version'], {}, '', () => {}).then(
+export async function chooseBuilder(user: BuildUser): Promise<Builder> {
+  if (/^(0|false)$/i.test(user.env['DOCKER_BUILDKIT'] ?? '')) return buildWithEngine;
+  return await runDocker(user, ['buildx', 'version'], {}, '', () => {}).then(
     () => buildWithBuildx,
     () => buildWithEngine,
   );
@@ -87,7 +92,7 @@ export function buildxCommand(
   return { args, env };
 }
 
-const buildWithBuildx: Builder = async (cli, job) => {
+const buildWithBuildx: Builder = async (user, job) => {
   const { args, env } = buildxCommand(job.image, job.recipe);
   const settings = {
     ...env,
@@ -99,19 +104,19 @@ const buildWithBuildx: Builder = async (cli, job) => {
     // Attestations carry the time of the build, and would make every build a new image on the engine.
     BUILDX_NO_DEFAULT_ATTESTATIONS: '1',
   };
-  await runDocker(cli, args, settings, job.recipe.dockerfileInline ?? '', (text) => job.onOutput(text));
+  await runDocker(user, args, settings, job.recipe.dockerfileInline ?? '', (text) => job.onOutput(text));
 };
 
 /** Rejects with the last error that `docker` printed. */
 function runDocker(
-  cli: CliEnv,
+  user: BuildUser,
   args: readonly string[],
   env: Readonly<Record<string, string | undefined>>,
   input: string,
   onOutput: (text: string) => void,
 ): Promise<void> {
   return new Promise((done, reject) => {
-    const child = spawn('docker', args, { env: { ...cli.env, ...env }, signal: cli.interrupt });
+    const child = spawn('docker', args, { env: { ...user.env, ...env }, signal: user.signal });
     let tail = '';
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding('utf8').on('data', (text: string) => {
@@ -137,14 +142,14 @@ function buildKitKeys({ secrets, ssh, cacheTo, additionalContexts }: BuildRecipe
 /** The classic builder would run `RUN <<EOF` as a command, or reject the line with a puzzling error. */
 const BUILDKIT_SYNTAX = /^\s*(?:RUN\s+--(?:mount|network|security)|(?:RUN|COPY|ADD)\s+(?:--\S+\s+)*<<)/im;
 
-const buildWithEngine: Builder = async (cli, job) => {
+const buildWithEngine: Builder = async (user, job) => {
   const { recipe } = job;
   const { context, dockerfileInline } = recipe;
   const isRemote = isRemoteContext(context);
   const path = dockerfileInline === undefined ? resolve(context, recipe.dockerfile) : null;
   const platforms = { BUILD: job.platform, TARGET: recipe.platform ?? job.platform };
   const { dockerfile, args: automatic } = withPlatformArgs(await readDockerfile(recipe), platforms);
-  const args = { ...automatic, ...proxyBuildArgs(cli), ...recipe.args };
+  const args = { ...automatic, ...proxyBuildArgs(user), ...recipe.args };
   const [needed] = [
     ...buildKitKeys(recipe),
     ...(isRemote && dockerfileInline !== undefined ? ['dockerfile_inline with a URL'] : []),
@@ -169,9 +174,9 @@ const buildWithEngine: Builder = async (cli, job) => {
   const request = {
     socketPath: job.socketPath,
     path: `/build?${query.toString()}`,
-    headers: { 'X-Registry-Config': registryConfig(cli, baseImages(dockerfile, args)) },
+    headers: { 'X-Registry-Config': registryConfig(user, baseImages(dockerfile, args)) },
     body: isRemote ? undefined : packContext(context, await readIgnored(context, path), dockerfile),
-    signal: cli.interrupt,
+    signal: user.signal,
   };
   await postToEngine(request, (text) => job.onOutput(text)).catch((cause: unknown) => {
     const reason = errorMessage(cause);
@@ -182,10 +187,10 @@ const buildWithEngine: Builder = async (cli, job) => {
 };
 
 /** The user's logins for the registries of the base images. */
-function registryConfig(cli: CliEnv, images: readonly string[]): string {
+function registryConfig(user: BuildUser, images: readonly string[]): string {
   const logins: Record<string, unknown> = {};
   for (const image of images) {
-    const { registryAuth } = registryAuthFor(cli, image);
+    const registryAuth = user.registryAuth(image);
     if (registryAuth === undefined) continue;
     const login = JSON.parse(Buffer.from(registryAuth, 'base64url').toString()) as { serveraddress: string };
     logins[login.serveraddress] = login;

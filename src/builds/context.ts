@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import library from '@balena/dockerignore';
 import { pack } from 'tar-stream';
-import { systemErrorCode } from '../../../base/errors.ts';
+import { systemErrorCode } from '../base/errors.ts';
 
 /** The package is CommonJS and exports the function itself; its typings declare a default export. */
 const dockerignore = library as unknown as typeof library.default;

@@ -1,9 +1,9 @@
 /** What a build has to know of its Dockerfile: the images that it uses, and BuildKit's platform arguments. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { imageReferenceProblem } from '../../../model/image-reference.ts';
-import { type BuildRecipe, isRemoteContext } from '../../../stacks/compose/service/build.ts';
-import { substitute } from '../../../stacks/compose/substitute.ts';
+import { imageReferenceProblem } from '../model/image-reference.ts';
+import { type BuildRecipe, isRemoteContext } from '../stacks/compose/service/build.ts';
+import { substitute } from '../stacks/compose/substitute.ts';
 
 /** Empty if only the engine can fetch it. */
 export async function readDockerfile(recipe: BuildRecipe): Promise<string> {
