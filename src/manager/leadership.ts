@@ -11,7 +11,7 @@ import { OWN_CALLER } from '../model/access/caller.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { RaftMember, RaftStatus } from '../raft/types.ts';
 import { reapIdentities } from './access/identity-reaper.ts';
-import type { StackContext } from './calls/context.ts';
+import type { CallAs, StackContext } from './calls/context.ts';
 import { finishDemotion, keepAsManager } from './cluster/membership/roles.ts';
 import { retireForceRemoved, retirements } from './cluster/membership/force-removed.ts';
 import { recordingRollbacks, withAudit } from './records/audit/changes.ts';
@@ -74,6 +74,7 @@ export interface LeadershipDependencies extends Omit<DispatcherDependencies, 'st
   /** @see ControlLoopDependencies */
   readonly tasksPerIteration?: number | undefined;
   readonly repositories?: Repositories;
+  readonly callAs?: CallAs;
   readonly archive?: ClusterArchive;
 }
 
@@ -145,7 +146,7 @@ export class Leadership {
       withoutPlanning,
     };
     this.frameworks = new FrameworkLeader(this.stacks, dependencies);
-    const { repositories, archive, raft } = dependencies;
+    const { repositories, callAs, archive, raft } = dependencies;
     const checkpoint = () => takeCheckpoint(stateMachine, raft.status());
     this.saver = archive && new ClusterSaver(this.stacks, { ...dependencies, archive, checkpoint });
     const planTime = (): PlanTime => this.#loop.time();
@@ -161,7 +162,7 @@ export class Leadership {
     });
     const raiser = new LevelRaiser(dependencies);
     this.#controllers = [
-      new Following({ ...this.stacks, connectionOf, repositories }, dependencies),
+      new Following({ ...this.stacks, connectionOf, repositories, callAs }, dependencies),
       new StackSupervisor(this.stacks, dependencies),
       new KubernetesKeeper(this.stacks, dependencies),
       new AuditPruner({ view: store, proposer, clock }),

@@ -420,6 +420,7 @@ export class Manager {
       ownNode: this.#options.self.nodeId as NodeId,
       isLeaving: (raftId) => this.#leaving.has(raftId),
       withLocks: (claims, run) => this.#writes.run(claims, run),
+      callAs: (...call) => this.#callLocal(...call),
       alerts: this.#alerts,
       logClock: this.#logClock,
     });
@@ -469,6 +470,7 @@ export class Manager {
       withoutPlanning: (run) => this.#leadership?.stacks.withoutPlanning(run) ?? run(),
       connectionOf: (nodeId) => this.#leadership?.dispatcher.connectionOf(nodeId) ?? null,
       repositories: this.#dependencies.repositories,
+      callAs: (...call) => this.#callLocal(...call),
       autoscaling: () => this.#leadership?.autoscaler.views() ?? new Map(),
       volumeProgress: (id) => this.#leadership?.volumes.progressOf(id) ?? null,
       leaderMeasurements: () => this.watches.measurements(),

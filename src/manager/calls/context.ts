@@ -38,12 +38,16 @@ export interface StackContext extends ApiContext {
   withoutPlanning<T>(run: () => Promise<T>): Promise<T>;
 }
 
+export type CallAs = (caller: Caller, method: string, params: unknown, signal: AbortSignal) => Promise<unknown>;
+
 /** The dependencies of following repositories and image tags. */
 export interface FollowContext extends StackContext {
   /** The connection of a node's worker to this leader; null if there is none. */
   connectionOf(nodeId: NodeId): RpcConnection | null;
   /** Absent in the simulator. */
   readonly repositories?: Repositories | undefined;
+  /** Runs an API method on this manager, with the caller's rights. Absent in tests of one method. */
+  readonly callAs?: CallAs | undefined;
 }
 
 /** The dependencies of methods that need more than the replicated state. */
