@@ -14,6 +14,7 @@ import { checkServiceSecurity } from './pod-security.ts';
 import { type AdmissionCheck, type Proposal, proposalOf } from './proposal.ts';
 import { refuseWaitingSharers } from './waiting-sharers.ts';
 import { checkWorkloadChanges } from './workload-changes.ts';
+import { checkSourceValues } from './source-values.ts';
 import { specChecks } from './spec-checks.ts';
 import { checkRoutes } from './route-claims.ts';
 import { checkVolumeClaims } from './volume-claims.ts';
@@ -21,6 +22,7 @@ import { checkVolumeClaims } from './volume-claims.ts';
 /** In order; the first refusal ends the call. */
 const checks: readonly AdmissionCheck[] = [
   checkConfinement,
+  checkSourceValues,
   checkServiceSecurity,
   checkWorkloadChanges,
   refuseChangedLaunches,

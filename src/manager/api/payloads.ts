@@ -7,18 +7,16 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { configIdsOf, neededSecretIdsOf } from '../../model/file-references.ts';
-import { PAYLOADS_BYTES_MAX } from '../../model/defaults.ts';
 import { newId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
 import type { Config, Secret, Service } from '../../model/objects.ts';
-import { noRoomText } from '../../model/status/texts.ts';
 import { parseConfigSpec, parseSecretSpec } from '../../model/validation/objects.ts';
 import { withheld } from '../../model/payloads.ts';
 import { shownPayload } from '../access/shown.ts';
 import { inScope, listOf, own, seen } from '../access/visibility.ts';
 import { retainPayload } from '../records/stacks/revisions.ts';
 import type { Action } from '../state/actions.ts';
-import { payloadsLength } from '../state/payload-length.ts';
+import { requireRoom } from '../state/payload-length.ts';
 import type { StateView } from '../state/view.ts';
 import { commit, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
@@ -66,7 +64,7 @@ function handlersOf<T extends Secret | Config>({
   const create: KindHandlers<T>['create']['run'] = async (context, params, signal) => {
     const spec = required(parse(params.spec));
     requireFreeName(context.view, table, spec.name);
-    requireRoom(context.view, spec.data);
+    requireRoom(context.view, spec.data.length);
     return await write(context, 'create', { id: newId(context.random), meta: NEW_META, spec } as T, signal);
   };
   const update: KindHandlers<T>['update']['run'] = async (
@@ -112,15 +110,6 @@ function handlersOf<T extends Secret | Config>({
     update: { run: update, visibility: { params: own(table), result: shownPayload }, repeated },
     remove: { run: remove, visibility: { params: own(table) }, repeated: null },
   };
-}
-
-/** Throws RESOURCE_EXHAUSTED if the payload would exceed the cluster's total limit. */
-function requireRoom(view: StateView, data: string): void {
-  const bytes = ((payloadsLength(view) + data.length) / 4) * 3;
-  if (bytes <= PAYLOADS_BYTES_MAX) return;
-  throw new SwarmdError('RESOURCE_EXHAUSTED', noRoomText(bytes, PAYLOADS_BYTES_MAX), {
-    details: { bytes, limit: PAYLOADS_BYTES_MAX },
-  });
 }
 
 /** Strips the payload. Reads never return a secret's, and those of configs can be too large for a list. */

@@ -1,4 +1,7 @@
 /** Measures secrets, configs, objects of Kubernetes and staged chunks, the only objects that can be individually large. */
+import { SwarmdError } from '../../base/errors.ts';
+import { PAYLOADS_BYTES_MAX } from '../../model/defaults.ts';
+import { noRoomText } from '../../model/status/texts.ts';
 import type { StateView } from './view.ts';
 
 /** The payload length of a secret or config, which is nearly its whole size, or the size of a chunk; 0 for other objects. */
@@ -22,4 +25,13 @@ export function payloadsLength(view: StateView): number {
   for (const table of ['secret', 'config', 'part', 'kubernetesObject'] as const)
     for (const object of view.all(table)) characters += payloadLength(object);
   return characters;
+}
+
+/** Throws RESOURCE_EXHAUSTED if this much more base64 would exceed the cluster's total limit. */
+export function requireRoom(view: StateView, addedLength: number): void {
+  const bytes = ((payloadsLength(view) + addedLength) / 4) * 3;
+  if (bytes <= PAYLOADS_BYTES_MAX) return;
+  throw new SwarmdError('RESOURCE_EXHAUSTED', noRoomText(bytes, PAYLOADS_BYTES_MAX), {
+    details: { bytes, limit: PAYLOADS_BYTES_MAX },
+  });
 }

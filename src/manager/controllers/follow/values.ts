@@ -1,0 +1,132 @@
+/**
+ * Stores the values of a followed stack in one secret of that stack (ADR 161).
+ * Invariants:
+ * - Values never pass between an admin's source and a non-admin's. A non-admin could read an admin's values through
+ *   another repository, and a non-admin's values could make an admin's source mount the host.
+ * - A value is only dropped by a change that names it.
+ */
+import { Buffer } from 'node:buffer';
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import type { Caller } from '../../../model/access/caller.ts';
+import {
+  changeValues,
+  NO_VALUES,
+  type SourceValues,
+  valueNames,
+  VALUES_BYTES_MAX,
+  VALUES_LABEL,
+  VALUES_MAX,
+} from '../../../model/follow/values.ts';
+import { newId, type SecretId } from '../../../model/ids.ts';
+import { NEW_META } from '../../../model/meta.ts';
+import { type Secret, STACK_LABEL } from '../../../model/objects.ts';
+import { parseValuesChange } from '../../../model/validation/source-values.ts';
+import type { ApiContext } from '../../calls/context.ts';
+import { requireFreeName } from '../../calls/lookup.ts';
+import { required } from '../../calls/required.ts';
+import type { Action } from '../../state/actions.ts';
+import { requireRoom } from '../../state/payload-length.ts';
+import type { StateView } from '../../state/view.ts';
+
+const secretName = (stack: string): string => `${stack}_git.values`;
+const ownerOf = (by: Caller | undefined): string => (by === undefined ? 'admin' : 'deployer');
+
+function secretOf(view: StateView, stack: string): Secret | undefined {
+  const secret = view.byName('secret', secretName(stack));
+  const labels = secret?.spec.labels ?? {};
+  return labels[STACK_LABEL] === stack && VALUES_LABEL in labels ? secret : undefined;
+}
+
+/** The stack's values, whoever set them. They are validated again, because `secret create` can write the secret. */
+export function keptValues(view: StateView, stack: string): SourceValues {
+  const secret = secretOf(view, stack);
+  if (secret === undefined) return NO_VALUES;
+  try {
+    const { values } = JSON.parse(Buffer.from(secret.spec.data, 'base64').toString()) as { values: unknown };
+    return changeValues(NO_VALUES, required(parseValuesChange(values)));
+  } catch {
+    throw failedPrecondition(
+      `secret ${secret.spec.name} does not contain a stack's values; run "swarmd stack unfollow ${stack}" and remove the secret`,
+    );
+  }
+}
+
+/** The values for the commits of a source that `by` set, which is undefined for an admin. */
+export function storedValues(view: StateView, stack: string, by: Caller | undefined): SourceValues {
+  const isOwn = secretOf(view, stack)?.spec.labels[VALUES_LABEL] === ownerOf(by);
+  return isOwn ? keptValues(view, stack) : NO_VALUES;
+}
+
+/** Changes whenever the values change. */
+export function valuesVersion(view: StateView, stack: string): string {
+  return secretOf(view, stack)?.id ?? '';
+}
+
+/** The values after the change `given`, for a source that `by` sets. */
+export function nextValues(
+  view: StateView,
+  stack: string,
+  by: Caller | undefined,
+  given: unknown = {},
+): SourceValues {
+  const change = required(parseValuesChange(given));
+  const values = changeValues(storedValues(view, stack, by), change);
+  const kept = valueNames(keptValues(view, stack));
+  const lost = (['variables', 'files'] as const).flatMap((kind) =>
+    kept[kind].filter((name) => !Object.hasOwn(values[kind], name) && change[kind]?.[name] !== null),
+  );
+  if (lost.length > 0)
+    throw failedPrecondition(
+      `stack ${stack} keeps values for the source of ${by === undefined ? 'a non-admin' : 'an admin'}, which your source cannot use: ${lost.join(', ')}; give them again with -e and --secret-file`,
+    );
+  requireStorable(values);
+  return values;
+}
+
+function requireStorable({ variables, files }: SourceValues): void {
+  const sizes = [
+    ...Object.entries(variables).map((pair) => Buffer.byteLength(JSON.stringify(pair))),
+    ...Object.entries(files).map(
+      ([path, { data }]) => Buffer.byteLength(JSON.stringify(path)) + Buffer.byteLength(data, 'base64'),
+    ),
+  ];
+  if (sizes.length > VALUES_MAX || sizes.reduce((sum, size) => sum + size, 0) > VALUES_BYTES_MAX)
+    throw new SwarmdError(
+      'RESOURCE_EXHAUSTED',
+      `a stack keeps at most ${VALUES_MAX} values of ${VALUES_BYTES_MAX / 1024} KiB in all; commit large files, or use an external secret`,
+    );
+  // In this order, what lies in a directory comes right after it.
+  const paths = Object.keys(files)
+    .map((path) => `${path}/`)
+    .sort();
+  const parent = paths.find((path, index) => paths[index + 1]?.startsWith(path));
+  if (parent !== undefined)
+    throw invalidArgument(`${parent.slice(0, -1)} cannot be both a file and a directory; remove one of them`);
+}
+
+/** The actions that store the result of {@link nextValues}; none if nothing changes. */
+export function valueActions(
+  { view, random }: Pick<ApiContext, 'view' | 'random'>,
+  stack: string,
+  by: Caller | undefined,
+  values: SourceValues,
+): Action[] {
+  const former = secretOf(view, stack);
+  const labels = { [STACK_LABEL]: stack, [VALUES_LABEL]: ownerOf(by) };
+  if (deepEqual(values, keptValues(view, stack)) && deepEqual(former?.spec.labels ?? labels, labels))
+    return [];
+  if (former === undefined) requireFreeName(view, 'secret', secretName(stack));
+  // The salt keeps `secret.update` from confirming a guess. With two lines, the secret is invalid as
+  // credentials for git, which the leader would send to a server.
+  const text = `{"salt":"${newId(random)}",\n"values":${JSON.stringify(values)}}`;
+  const data = Buffer.from(text).toString('base64');
+  requireRoom(view, data.length - (former?.spec.data.length ?? 0));
+  const spec = { name: secretName(stack), labels, data };
+  return [
+    ...(former === undefined
+      ? []
+      : [{ kind: 'delete', table: 'secret', id: former.id, expect: former.meta.version } as const]),
+    { kind: 'create', table: 'secret', object: { id: newId(random) as SecretId, meta: NEW_META, spec } },
+  ];
+}
