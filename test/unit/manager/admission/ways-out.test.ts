@@ -189,7 +189,9 @@ test('the tables try every kind of grant', () => {
   );
   // A subscription needs this one, and no spec: ../frameworks/access.test.ts tries it.
   // Nodes act on `reach`, which no spec needs: reach-grants.test.ts tries it.
-  assert.deepEqual(new Set([...tried, 'framework-role', 'reach']), new Set(Object.keys(grantKinds)));
+  // builds.test.ts tries those of builds.
+  const others = ['framework-role', 'reach', 'build', 'base-image'];
+  assert.deepEqual(new Set([...tried, ...others]), new Set(Object.keys(grantKinds)));
 });
 
 test("a copy of a bind opens neither the host's files nor another stack's secret", async () => {

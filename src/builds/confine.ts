@@ -1,0 +1,188 @@
+/**
+ * Keeps the build of a commit to what its stack may have (ADR 160).
+ * Invariant: reading the Dockerfile only proposes images. BuildKit refuses every image that was not checked here, so
+ * a Dockerfile that we misread fails, and gains nothing.
+ */
+import { createHash } from 'node:crypto';
+import { SwarmdError } from '../base/errors.ts';
+import type { BuildRights } from '../model/access/build-rights.ts';
+import { matchesPattern } from '../model/access/caller.ts';
+import { imageReferenceProblem, repositoryOf } from '../model/image-reference.ts';
+import { CLUSTER_IMAGE_PREFIX, imageName } from '../model/images/reference.ts';
+import { type BuildRecipe, isRemoteContext } from '../stacks/compose/service/build.ts';
+import { baseImages, platformArgs } from './base-images.ts';
+
+export interface BuildRequest {
+  readonly rights: BuildRights;
+  readonly image: string;
+  readonly recipe: BuildRecipe;
+  /** Its text. */
+  readonly dockerfile: string;
+  /** The engine's: `linux/amd64`. */
+  readonly platform: string;
+  /** The commit's earlier builds. */
+  readonly siblings: readonly { readonly image: string; readonly tags: readonly string[] }[];
+  /** Whether the image's registry gives it to someone who has only the stack's logins. */
+  isServed(image: string): Promise<boolean>;
+}
+
+export interface ConfinedBuild {
+  /** The name of the result on the engine. */
+  readonly image: string;
+  readonly recipe: BuildRecipe;
+  /** A source policy of BuildKit, as JSON. A builder that cannot enforce it must not run. */
+  readonly policy: string | null;
+}
+
+/** Each costs a request to a registry. */
+export const BASE_IMAGES_MAX = 50;
+const IMAGE = 'docker-image://';
+const FRONTEND = 'docker.io/docker/dockerfile';
+
+function denied(message: string): SwarmdError {
+  return new SwarmdError('PERMISSION_DENIED', message);
+}
+
+function hashOf(text: string): string {
+  return createHash('sha256').update(text).digest('hex').slice(0, 32);
+}
+
+/**
+ * BuildKit's cache is the engine's, and ignores the contents of secrets. Without these arguments, a stack with the
+ * same Dockerfile would get the layers that another stack's secret made. The host name is part of each step's key.
+ */
+function ownCache(stack: string): Record<string, string> {
+  return { BUILDKIT_CACHE_MOUNT_NS: hashOf(stack), BUILDKIT_SANDBOX_HOSTNAME: `build-${hashOf(stack)}` };
+}
+
+/** Other types read or write the node's files, or use its cloud identity. A build is the same without its cache. */
+function isRegistryCache(cache: string): boolean {
+  const types = Array.from(cache.matchAll(/(?:^|,)\W*type\s*=([^,]*)/gi), ([, type]) => type);
+  return types.every((type) => type === 'registry' || type === 'inline');
+}
+
+/** Throws PERMISSION_DENIED for a setting that the stack may not have. */
+export async function confineBuild(request: BuildRequest): Promise<ConfinedBuild> {
+  const { rights, image, recipe, siblings } = request;
+  const { stack } = rights;
+  if (!rights.isConfined) {
+    // Without secrets it shares the cache of `swarmd up`, so that a project keeps its images when it is followed.
+    const args = { ...recipe.args, ...(recipe.secrets.length > 0 && ownCache(stack)) };
+    const cacheFrom = recipe.cacheFrom.filter(isRegistryCache);
+    const cacheTo = recipe.cacheTo.filter(isRegistryCache);
+    return { image, recipe: { ...recipe, args, cacheFrom, cacheTo }, policy: null };
+  }
+  requireSettings(rights, recipe);
+  const onEngine = (name: string): string =>
+    `${CLUSTER_IMAGE_PREFIX}build:${hashOf(`${stack}/${imageName(name)}`)}`;
+  const own = new Map(
+    siblings.flatMap((one) =>
+      [one.image, ...one.tags].map((name) => [imageName(name), onEngine(one.image)] as const),
+    ),
+  );
+  const additionalContexts = contextsWith(own, recipe);
+  const frontend = frontendOf(request);
+  const allowed = [...own.values(), ...frontend, ...(await usableImages(request, own))];
+  const { BUILDKIT_SYNTAX: _replaced, ...given } = recipe.args;
+  const args = { ...given, ...ownCache(stack), ...(frontend[0] && { BUILDKIT_SYNTAX: frontend[0] }) };
+  return {
+    image: onEngine(image),
+    // An imported cache could plant layers in the engine's.
+    recipe: { ...recipe, args, additionalContexts, tags: [], cacheFrom: [], cacheTo: [] },
+    policy: sourcePolicy(allowed),
+  };
+}
+
+function requireSettings({ stack, hasHostNetwork }: BuildRights, recipe: BuildRecipe): void {
+  const { network = 'default', context, additionalContexts } = recipe;
+  if (network === 'host' && !hasHostNetwork)
+    throw denied(
+      `\`network: host\` needs a grant; an admin can allow this with: swarmd grant add ${stack} host-namespace=network`,
+    );
+  if (!['default', 'none', 'host'].includes(network)) throw denied('`network` must be default, none or host');
+  const places = Object.values(additionalContexts).filter((place) => !place.startsWith(IMAGE));
+  if ([context, ...places].some(isRemoteContext))
+    throw denied('only an admin builds from a URL; use a directory of the repository as the context');
+  // The builder takes `NAME=VALUE`, and would split such a name.
+  const odd = Object.keys({ ...recipe.args, ...additionalContexts }).find((name) => name.includes('='));
+  if (odd !== undefined) throw denied(`invalid name "${odd}": must not contain "="`);
+}
+
+/** The recipe's contexts, and those that lead the names of the commit's other images to their names on the engine. */
+function contextsWith(own: ReadonlyMap<string, string>, recipe: BuildRecipe): Record<string, string> {
+  const contexts = new Map(Array.from(own, ([name, image]) => [name.replace(/:latest$/, ''), IMAGE + image]));
+  for (const [name, place] of Object.entries(recipe.additionalContexts)) {
+    const built = place.startsWith(IMAGE) ? own.get(imageName(place.slice(IMAGE.length))) : undefined;
+    contexts.set(name, built === undefined ? place : IMAGE + built);
+  }
+  // A context of that name would replace the frontend.
+  if (contexts.keys().some((name) => name.includes('docker/dockerfile')))
+    throw denied('only an admin names an image or a context docker/dockerfile');
+  return Object.fromEntries(contexts);
+}
+
+/**
+ * The image of the frontend, if the build names any. A frontend chooses the keys of the cache, so it must be Docker's
+ * own, in a version that knows the arguments of `ownCache`. This matches more than BuildKit takes for a directive.
+ */
+function frontendOf({ dockerfile, recipe }: BuildRequest): string[] {
+  const lines = dockerfile
+    .replaceAll('\u0085', ' ')
+    .split('\n')
+    .map((line) => line.trim())
+    .filter(Boolean);
+  const end = lines.findIndex((line) => !/^(?:#|\/\/)/.test(line));
+  if (lines[end]?.startsWith('{') === true) throw denied('the Dockerfile must not be JSON');
+  const directives = (end < 0 ? lines : lines.slice(0, end)).flatMap(
+    (line) => /^(?:#|\/\/)\s*syntax\s*=\s*(\S*)/i.exec(line)?.[1] ?? [],
+  );
+  const named = recipe.args['BUILDKIT_SYNTAX'] ?? directives[0];
+  if (named === undefined) return [];
+  if (imageReferenceProblem(named) !== null || repositoryOf(named) !== FRONTEND)
+    throw denied(`only an admin builds with the frontend "${named}"; use "# syntax=docker/dockerfile:1"`);
+  // A digest could name any version, so the tag decides.
+  const isRecent = /:(?:latest|labs|1(?:\.(?:[4-9]|\d\d+)(?:\.\d+)?)?(?:-labs)?)$/.test(imageName(named));
+  return [isRecent ? imageName(named) : 'docker/dockerfile:1'];
+}
+
+/** An image that fails is only left out: it may be the name of a stage, or in a stage that is not built. */
+async function usableImages(request: BuildRequest, own: ReadonlyMap<string, string>): Promise<string[]> {
+  const { rights, recipe, dockerfile, platform } = request;
+  const automatic = platformArgs({ BUILD: platform, TARGET: recipe.platform ?? platform });
+  const contexts = Object.values(recipe.additionalContexts).flatMap((place) =>
+    place.startsWith(IMAGE) ? place.slice(IMAGE.length) : [],
+  );
+  const bases = baseImages(dockerfile, recipe.args, automatic).filter(
+    (one) => !Object.hasOwn(recipe.additionalContexts, one),
+  );
+  const named = [...new Set([...bases, ...contexts])].filter(
+    (image) =>
+      imageReferenceProblem(image) === null &&
+      !image.startsWith(CLUSTER_IMAGE_PREFIX) &&
+      !own.has(imageName(image)),
+  );
+  if (named.length > BASE_IMAGES_MAX)
+    throw new SwarmdError('RESOURCE_EXHAUSTED', `a build uses ${BASE_IMAGES_MAX} images at most`);
+  const isGranted = (image: string): boolean =>
+    rights.baseImages.some((pattern) =>
+      [image, imageName(image)].some((name) => matchesPattern(pattern, name)),
+    );
+  const verdicts = await Promise.all(
+    named.map(async (image) => isGranted(image) || (await request.isServed(image))),
+  );
+  return named.filter((_, index) => verdicts[index]);
+}
+
+/** The last rule that matches decides. BuildKit asks for a tag, and again with the digest that it found. */
+function sourcePolicy(images: readonly string[]): string {
+  const rule = (action: string, identifier: string): object => ({ action, selector: { identifier } });
+  const spellings = images.flatMap((image) => {
+    const [repository, digest] = [repositoryOf(image), image.split('@')[1]];
+    const tagged = `${repository}:${imageName(image).split(':').at(-1)}`;
+    return digest === undefined
+      ? [tagged, `${tagged}@*`]
+      : [`${repository}@${digest}`, `${tagged}@${digest}`];
+  });
+  const rules = [rule('DENY', `${IMAGE}*`), ...spellings.map((one) => rule('ALLOW', IMAGE + one))];
+  return JSON.stringify({ rules });
+}
