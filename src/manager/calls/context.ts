@@ -38,7 +38,12 @@ export interface StackContext extends ApiContext {
   withoutPlanning<T>(run: () => Promise<T>): Promise<T>;
 }
 
-export type CallAs = (caller: Caller, method: string, params: unknown, signal: AbortSignal) => Promise<unknown>;
+export type CallAs = (
+  caller: Caller,
+  method: string,
+  params: unknown,
+  signal: AbortSignal,
+) => Promise<unknown>;
 
 /** The dependencies of following repositories and image tags. */
 export interface FollowContext extends StackContext {

@@ -1,5 +1,8 @@
 /** What the leader asks of git and the compose loader. The daemon implements it. */
 import type { Result } from '../../base/result.ts';
+import type { ApiParams } from '../../model/api.ts';
+import type { SourceValues } from '../../model/follow/values.ts';
+import type { StackTarget } from '../../model/stack/api.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
 import type { StackManifests } from '../../model/stack/manifests.ts';
 import type { GitCredentials } from '../../model/follow/git-names.ts';
@@ -12,6 +15,7 @@ export interface Remote {
   readonly isProject?: boolean;
   /** The cluster's feature level, if it may be lower than this program's. */
   readonly level?: number;
+  readonly values?: SourceValues;
 }
 
 /** The stack that a commit's files describe. Its images are not pinned yet. */
@@ -27,20 +31,41 @@ export interface LoadedManifests {
   readonly warnings: readonly string[];
 }
 
-export type LoadedCommit = (LoadedFiles | LoadedManifests) & { readonly commit: Commit };
+export type LoadedCommit = (LoadedFiles | LoadedManifests) & ProjectOutcome & { readonly commit: Commit };
+
+/** What a project has besides its definition, which is placed and has its built images. */
+export interface ProjectOutcome {
+  /** Of the files as written, the bound files and the built images; not of what the cluster's state decides. */
+  readonly digest?: string;
+  /** To take just before the deployment. */
+  readonly backup?: ApiParams<'stack.backup'>;
+  readonly target?: Pick<StackTarget, 'skipDependencies' | 'skipDependants'>;
+}
+
+/** The leader's part in loading a commit. */
+export interface Planning {
+  readonly dryRun?: boolean | undefined;
+  /** A project with this digest may be returned without a plan, and must not be deployed. */
+  readonly appliedDigest?: string | undefined;
+  /** The commit was fetched. */
+  readonly onCommit?: (commit: Commit) => Promise<void> | void;
+  readonly onLog?: (text: string) => void;
+}
 
 /** Both methods reject only when their signal aborts, or if the host fails. */
 export interface Repositories {
   /** The id of the commit that the followed reference points to. */
   head(remote: Remote, signal: AbortSignal): Promise<Result<string, SourceProblem>>;
   /**
-   * Fetches the latest commit and loads its files as the stack `stack`.
+   * Fetches the latest commit and loads its files as the stack `stack`; if that is empty, with the name that they give.
    * @param ancestor a commit that it must descend from; null for any.
+   * @param planning without it, a project is only read.
    */
   load(
     remote: Remote,
     stack: string,
     ancestor: string | null,
     signal: AbortSignal,
+    planning?: Planning,
   ): Promise<Result<LoadedCommit, SourceProblem>>;
 }

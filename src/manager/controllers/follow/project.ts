@@ -8,7 +8,11 @@ import { fitEarlierVersions } from '../../../stacks/plan/project/earlier-version
 import { fitReachability } from '../../../stacks/plan/project/reachability.ts';
 import { stayWithData } from '../../../stacks/plan/project/stay-with-data.ts';
 import type { FollowContext } from '../../calls/context.ts';
-import type { LoadedFiles } from '../../calls/repositories.ts';
+import type { LoadedCommit, LoadedFiles, Planning, Remote } from '../../calls/repositories.ts';
+import type { Result } from '../../../base/result.ts';
+import type { FollowedSource, SourceProblem } from '../../../model/follow/source.ts';
+import type { SourceValues } from '../../../model/follow/values.ts';
+import { storedValues } from './values.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
@@ -17,6 +21,34 @@ import { withNewDefaults } from '../../../stacks/plan/project/defaults.ts';
 
 export function isProject(view: StateView, stack: string): boolean {
   return objectsOf(view, stack).services.some(({ spec }) => isOfProject(spec));
+}
+
+type Source = Pick<FollowedSource, 'id' | 'spec' | 'by' | 'registryAuth'>;
+
+export interface SourceLoad extends Pick<Planning, 'dryRun' | 'appliedDigest' | 'onCommit' | 'onLog'> {
+  /** A commit that the latest must descend from; null for any. */
+  readonly ancestor: string | null;
+  /** Default: the stored ones. */
+  readonly values?: SourceValues;
+}
+
+/** Fetches the latest commit and loads its files. A project is also planned, and its images are built. */
+export async function loadSource(
+  context: FollowContext,
+  source: Source,
+  remote: Remote,
+  load: SourceLoad,
+  signal: AbortSignal,
+): Promise<Result<LoadedCommit, SourceProblem>> {
+  const { view, repositories } = context;
+  if (repositories === undefined) throw failedPrecondition('this manager cannot read git repositories');
+  const { id: stack, spec, by } = source;
+  const { ancestor, values = storedValues(view, stack, by) } = load;
+  const meaning = {
+    isProject: spec.project !== undefined || isProject(view, stack),
+    level: clusterLevel(view),
+  };
+  return await repositories.load({ ...remote, ...meaning, values }, stack, ancestor, signal, load);
 }
 
 /** Throws FAILED_PRECONDITION where `up` would refuse. `by` is the non-admin who set the source. */
