@@ -23,7 +23,7 @@ const SUBJECTS: Subjects = {
   'Stacks and packages': [23, 24, 45, 46, 52, 70, 88],
   'Compose and Docker': [39, 49, 50, 96, 97, 98, 139, 140, 141, 99, 100, 142, 143, 155],
   Kubernetes: [116, 117, 118, 122, 123, 124, 145, 150, 151, 152, 153],
-  'Access and security': [15, 53, 54, 55, 56, 58, 61, 62, 109, 131],
+  'Access and security': [15, 53, 54, 55, 56, 58, 61, 62, 109, 131, 160],
   'History, metrics and alerts': [19, 57, 59, 60, 79, 138],
   'The dashboard': [21, 77, 78, 80, 94],
   'Installation and outside connections': [28, 29, 30, 102],
