@@ -1,5 +1,12 @@
 /** Formats the state of a stack that follows a git repository. */
-import { problemLines, problemText, refText, shortCommit } from '../model/follow/source.ts';
+import type { Attempt } from '../model/follow/attempt.ts';
+import {
+  problemLines,
+  problemText,
+  refText,
+  shortCommit,
+  type SourceProblem,
+} from '../model/follow/source.ts';
 import { formatDuration } from '../model/quantities.ts';
 import type { StackView } from '../model/stack/api.ts';
 
@@ -11,7 +18,7 @@ export function sourceFacts(source: StackView['source']): readonly (readonly [st
     lines.map((line) => [label, line]);
   return [
     ['Follows:', `${spec.url}, ${refText(spec)}, every ${formatDuration(spec.intervalMs)}`],
-    ['Commit:', `${shortCommit(applied.id)} ${applied.subject}`],
+    ['Commit:', applied.id === '' ? 'none yet' : `${shortCommit(applied.id)} ${applied.subject}`],
     ['Sync state:', state],
     ...each('Problem:', problem === undefined ? [] : problemLines(problem)),
     ...each('Drift:', drift),
@@ -30,4 +37,30 @@ export function sourceNotes({ id, source }: Pick<StackView, 'id' | 'source'>): s
       ? []
       : [`Stack ${id} differs from commit ${shortCommit(applied.id)}: ${drift[0]}${more}`]),
   ];
+}
+
+const FAILURES: Readonly<Record<SourceProblem['reason'], string>> = {
+  FetchFailed: 'fetch failed',
+  Refused: 'refused',
+  BuildInterrupted: 'build interrupted',
+  BackupFailed: 'backup failed',
+  InvalidFiles: 'invalid files',
+  TooLarge: 'too large',
+  HistoryRewritten: 'history rewritten',
+  BuildFailed: 'build failed',
+  RolloutFailed: 'rollout failed',
+};
+
+/** What became of a commit, in a word or two: `build failed`. */
+export function attemptOutcome({ state, problem }: Attempt): string {
+  return state === 'failed' && problem !== undefined ? FAILURES[problem.reason] : state.replace('-', ' ');
+}
+
+/** The name that Compose gives the project in a clone of the repository. */
+export function repositoryName(url: string): string {
+  const directory = url.split(/[/:]/).findLast((part) => part !== '' && part !== '.git') ?? '';
+  return directory
+    .toLowerCase()
+    .replace(/\.git$|[^a-z0-9_-]/g, '')
+    .replace(/^[_-]+/, '');
 }

@@ -71,3 +71,13 @@ export function parseGitCredentials(protocol: GitUrl['protocol'], content: strin
   const username = colon <= 0 ? TOKEN_USER : line.slice(0, colon);
   return ok({ kind: 'password', username, password: line.slice(colon + 1) });
 }
+
+/** Whether two URLs have the same host and path, as the https and ssh URLs of one repository do. */
+export function isSameRepository(first: string, second: string): boolean {
+  const placeOf = (url: string): string =>
+    url
+      .replace(/^\w+:\/\/(?:[^/]*@)?([^/]*?)(?::\d+)?\/|^(?:[^/]*@)?([^/:]+):\/?/, '$1$2/')
+      .replace(/\/?(?:\.git)?\/?$/, '')
+      .toLowerCase();
+  return placeOf(first) === placeOf(second);
+}
