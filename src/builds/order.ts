@@ -4,6 +4,7 @@ import { imageName } from '../model/images/reference.ts';
 import { withPrerequisites } from '../model/stack/dependencies.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
 import type { BuildRecipe, ServiceBuild } from '../stacks/compose/service/build.ts';
+import type { NamedImage } from '../model/images/resolve.ts';
 
 export function buildError({ file, line, key }: ServiceBuild, reason: string, cause?: unknown): SwarmdError {
   return new SwarmdError('COMPOSE', `${file}:${line}: services.${key}.build: ${reason}`, { cause });
@@ -52,3 +53,6 @@ export function inBuildOrder(
   for (const build of builds) visit(build, []);
   return ordered;
 }
+
+/** Builds the images, and makes cluster images of them. Each has the name that its build gives it. */
+export type BuildPort = (builds: readonly ServiceBuild[]) => Promise<readonly NamedImage[]>;

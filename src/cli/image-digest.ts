@@ -4,11 +4,7 @@
  * Docker CLI.
  */
 import type { ResolveMode } from '../model/image-origin.ts';
-import { exactImage, imagesOfServices } from '../model/images/resolve.ts';
-import type { Service } from '../model/objects.ts';
-import type { ServiceSpec } from '../model/spec.ts';
-import { isOfProject } from '../model/stack/project.ts';
-import { pinServices } from '../registry/pin-images.ts';
+import { exactImage } from '../model/images/resolve.ts';
 import {
   type QueryEngine,
   RESOLVE_TIMEOUT_MS,
@@ -16,11 +12,14 @@ import {
   resolveWith,
 } from '../registry/resolve-image.ts';
 import type { SwarmdCommand } from './command.ts';
-import type { ApiConnection, CliEnv } from './context.ts';
-import { listPushed } from '../builds/pushed.ts';
+import type { CliEnv } from './context.ts';
+import { listPushed } from '../projects/pushed.ts';
 import { endpointOf } from './connection/host.ts';
-import { mayCall } from './connection/permitted.ts';
+import { mayCall } from '../projects/permitted.ts';
 import { printError } from './output/format.ts';
+import type { ApiCaller, Registries } from '../projects/ports.ts';
+import { registryAuthFor } from './registry-auth.ts';
+import { timeLimit } from '../base/abort.ts';
 
 export type { ResolvedImage, ResolveMode };
 
@@ -28,7 +27,7 @@ export type { ResolvedImage, ResolveMode };
 export async function resolveImage(
   cli: CliEnv,
   command: SwarmdCommand,
-  api: ApiConnection,
+  api: ApiCaller,
   image: string,
   registryAuth?: string,
 ): Promise<ResolvedImage> {
@@ -42,58 +41,11 @@ export async function resolveImage(
   return { image };
 }
 
-/** `spec` with the image and its platforms. Platforms that came with the pinned image of `before` do not carry over to another. */
-export function withImage(spec: ServiceSpec, resolved: ResolvedImage, before?: ServiceSpec): ServiceSpec {
-  const { container, placement } = spec.task;
-  const previous = before?.task.container.image ?? '';
-  const isStale = previous.includes('@') && previous !== resolved.image;
-  const platforms = resolved.platforms ?? (isStale ? [] : placement.platforms);
-  const task = {
-    ...spec.task,
-    container: { ...container, image: resolved.image },
-    placement: { ...placement, platforms },
-  };
-  return { ...spec, task };
-}
-
-/** {@link pinServices} through the daemon's engine, with a warning for each lookup that fails. */
-export async function pinStack(
-  cli: CliEnv,
-  command: SwarmdCommand,
-  api: ApiConnection,
-  mode: ResolveMode,
-  services: readonly ServiceSpec[],
-  existing: readonly Service[],
-  registryAuthOf: (image: string) => string | undefined,
-): Promise<ServiceSpec[]> {
-  const unresolved: string[] = [];
-  const query = async (image: string): Promise<ResolvedImage> => {
-    const found = await queryRegistry(cli, command, api, image, registryAuthOf(image));
-    if (found !== null) return found;
-    unresolved.push(image);
-    const others = 'others pull it by its tag and may get different ones';
-    printError(
-      cli,
-      `warning: cannot resolve the digest of ${image}: services that run it keep their version, ${others}`,
-    );
-    return { image };
-  };
-  const pushed = await listPushed(api, imagesOfServices(services));
-  const pinned = await pinServices(mode, services, { existing, pushed }, query);
-  // Only an admin may learn which nodes have an image.
-  if (unresolved.length > 0 && services.some(isOfProject) && !(await mayCall(api, 'engine.read')))
-    printError(
-      cli,
-      `warning: ${unresolved.sort().join(', ')}: an image that was built or loaded on a node reaches the others only when an admin runs "swarmd up" or "swarmd image push"`,
-    );
-  return pinned;
-}
-
 /** Resolves `image`. Returns it unchanged if no registry applies, and null if the lookup fails. */
 async function queryRegistry(
   cli: CliEnv,
   command: SwarmdCommand,
-  api: ApiConnection,
+  api: ApiCaller,
   image: string,
   registryAuth: string | undefined,
 ): Promise<ResolvedImage | null> {
@@ -118,4 +70,23 @@ async function queryRegistry(
   }
   // A reference with a digest means the same on every node without a registry's help.
   return found ?? (image.includes('@') ? { image } : null);
+}
+
+/** Asks through the daemon's engine, with the user's credentials if the command has `--with-registry-auth`. */
+export function registriesOf(cli: CliEnv, command: SwarmdCommand, api: ApiCaller): Registries {
+  const { withRegistryAuth } = command.opts<{ withRegistryAuth?: boolean }>();
+  const authOf = (image: string): string | undefined =>
+    withRegistryAuth === true ? registryAuthFor(cli, image).registryAuth : undefined;
+  return {
+    resolve: (image) => queryRegistry(cli, command, api, image, authOf(image)),
+    has: async (image) => {
+      const auth = authOf(image);
+      const headers = auth === undefined ? {} : { 'X-Registry-Auth': auth };
+      using limit = timeLimit(cli.clock, RESOLVE_TIMEOUT_MS, undefined, cli.interrupt);
+      const response = await cli
+        .queryEngine(endpointOf(command, cli), `/distribution/${image}/json`, headers, limit.signal)
+        .catch(() => cli.interrupt.throwIfAborted());
+      return response?.status === 200;
+    },
+  };
 }

@@ -239,7 +239,13 @@ export const importRules: readonly ImportRule[] = [
   // The planner of projects also runs in a browser, and reaches files and the cluster only through its ports.
   {
     files: ['projects/**'],
-    mayImport: [...LEAVES, 'projects/**', 'stacks/**', 'registry/{pin-images,resolve-image}.ts'],
+    mayImport: [
+      ...LEAVES,
+      'projects/**',
+      'stacks/**',
+      'builds/order.ts',
+      'registry/{pin-images,resolve-image}.ts',
+    ],
   },
   {
     files: ['http/**'],

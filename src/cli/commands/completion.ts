@@ -9,7 +9,7 @@ import type { ApiConnection, CliEnv } from '../context.ts';
 import { endpointOf, withSignal } from '../connection/host.ts';
 import { listConfigs } from '../connection/lookup.ts';
 import { printLine } from '../output/format.ts';
-import { storesStacks } from './stack/managers.ts';
+import { storesStacks } from '../../projects/level.ts';
 
 const shells = ['bash', 'zsh', 'fish'] as const;
 

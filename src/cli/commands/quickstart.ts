@@ -12,7 +12,7 @@ import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import type { NodeOptions, RunningNode } from '../../daemon/types.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { readProgramFile } from '../../system/program.ts';
-import { type Run, type SwarmdCommand } from '../command.ts';
+import type { Run, SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { engineHostFrom } from '../flags/daemon.ts';
 import { waitForExit } from '../daemon/run.ts';
@@ -20,9 +20,10 @@ import { plainDeployOptions } from './stack/deploy-options.ts';
 import { applyStack } from './stack/deployment.ts';
 import { retryOnConflict } from '../../presentation/conflict-retry.ts';
 import { printError, printLine } from '../output/format.ts';
-import { loadSources, readSources } from './stack/compose-files.ts';
+import { loadSources, readSources } from '../../projects/sources.ts';
 import { reportOutcome, waitForService } from '../wait.ts';
 import { withSignal } from '../connection/host.ts';
+import { workspaceOf } from './stack/compose-files.ts';
 
 const STACK = 'hello';
 const SAMPLE_COMMAND = '__sample';
@@ -172,8 +173,11 @@ async function waitAndShow(
 async function readSample(cli: CliEnv): Promise<StackPlan> {
   const text = readProgramFile(SAMPLE_FILE);
   const files = { composeFile: [] };
-  const input = { ...(await readSources(cli, STACK, files)), sources: [{ file: SAMPLE_FILE, text }] };
-  const plan = await loadSources(cli, input, files);
+  const input = {
+    ...(await readSources(workspaceOf(cli), STACK, files)),
+    sources: [{ file: SAMPLE_FILE, text }],
+  };
+  const plan = await loadSources(workspaceOf(cli), input, files);
   const { createHash } = await import('node:crypto');
   const digest = createHash('sha256').update(text);
   const { executable } = cli;

@@ -14,7 +14,7 @@ import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts'
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { findEach, listConfigs } from '../connection/lookup.ts';
 import { columnsOf, printInspect, printLine, printList } from '../output/format.ts';
-import { fileProblem } from './stack/compose-files.ts';
+import { fileProblem } from '../../projects/files.ts';
 import { withListFlags } from './service/list.ts';
 import { humanDuration, labelsText, naturalCompare } from '../../presentation/format.ts';
 import { runForEach, runWithApi } from '../connection/run.ts';

@@ -3,6 +3,7 @@ import { styleText } from 'node:util';
 import { escapeText, escapeValue } from '../../base/control-characters.ts';
 import type { CliEnv, Terminal } from '../context.ts';
 import { renderTemplate, templateFields } from './template.ts';
+import type { ApiCaller, Cluster, Reporter } from '../../projects/ports.ts';
 
 /** A row of a listing by field name, such as `{ID: '…', Name: 'web'}`. */
 export type Row = Readonly<Record<string, string | boolean>>;
@@ -63,6 +64,14 @@ export function printLine(cli: CliEnv, line: string): void {
 /** Prints one line: a line feed in `line` is escaped. */
 export function printError(cli: CliEnv, line: string): void {
   cli.terminal.stderr.write(`${escapeValue(line)}\n`);
+}
+
+export function reporterOf(cli: CliEnv): Reporter {
+  return { report: (kind, text) => printError(cli, kind === 'progress' ? text : `${kind}: ${text}`) };
+}
+
+export function clusterOf(cli: CliEnv, api: ApiCaller): Cluster {
+  return { ...reporterOf(cli), api, clock: cli.clock, interrupt: cli.interrupt };
 }
 
 export function printWarnings(cli: CliEnv, warnings: Iterable<string> = []): void {

@@ -24,13 +24,12 @@ import type { IdsByName } from '../../stacks/plan/resolve.ts';
 import { CONFLICT_RETRIES_MAX } from '../../presentation/conflict-retry.ts';
 import { fetchIds, listConfigs } from '../../cli/connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../cli/context.ts';
-import { warnOfRootProcesses } from '../../cli/flags/process.ts';
-import { printLine, printWarnings } from '../../cli/output/format.ts';
+import { warnOfRootProcesses, warnOfLocalVolumes } from '../../projects/spec-warnings.ts';
+import { printLine, printWarnings, clusterOf, reporterOf } from '../../cli/output/format.ts';
 import { appliedLines, dryRunLines } from '../../presentation/stack-changes.ts';
-import { warnOfLocalVolumes } from '../../cli/output/volume-warning.ts';
 import { registryAuthFor } from '../../cli/registry-auth.ts';
 import type { DeployOptions } from '../../cli/commands/stack/deploy-options.ts';
-import { clusterLevel } from '../../cli/commands/stack/managers.ts';
+import { clusterLevel } from '../../projects/level.ts';
 import type { Deployed } from '../../cli/commands/stack/wait.ts';
 import { chooseVersions, withFormerValues, type StackObject } from './file-versions.ts';
 
@@ -107,8 +106,8 @@ async function compare({ cli, api, options }: Job, requested: StackDefinition): 
   if (needed.problems.length + problems.length > 0)
     throw undeployable(plan.name, [...needed.problems, ...problems]);
   printWarnings(cli, [...kept.warnings, ...needed.notes]);
-  await warnOfRootProcesses(cli, api, plan.services);
-  warnOfLocalVolumes(cli, 'compose', plan.services, services);
+  await warnOfRootProcesses(clusterOf(cli, api), plan.services);
+  warnOfLocalVolumes(reporterOf(cli), 'compose', plan.services, services);
   return {
     definition: { ...plan, services: await options.withImages(api, plan.services, services) },
     existing: services,

@@ -1,16 +1,23 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { refuse } from '../../../src/base/result.ts';
-import { type BindOptions, prepareBinds } from '../../../src/cli/commands/stack/binds.ts';
+import { prepareBinds } from '../../../src/projects/binds/prepare.ts';
 import type { ApiConnection } from '../../../src/cli/context.ts';
 import { loadStack } from '../../../src/stacks/compose/load-stack.ts';
+import { diskFiles } from '../../../src/cli/commands/stack/compose-files.ts';
 import { TestCli } from '../../support/cli.ts';
+import { clusterOf } from '../../../src/cli/output/format.ts';
 
 /** The directories that were created beside the file, and the messages, with that directory written as DIR. */
-async function prepare(t: TestContext, web: object, nodes: number, options: Partial<BindOptions> = {}) {
+async function prepare(
+  t: TestContext,
+  web: object,
+  nodes: number,
+  { isRemote = false, isDryRun = false } = {},
+) {
   const directory = mkdtempSync(join(tmpdir(), 'swarmd-binds-'));
   t.after(() => rmSync(directory, { recursive: true }));
   const text = JSON.stringify({ services: { web: { image: 'x', ...web } } }).replaceAll('DIR', directory);
@@ -28,7 +35,12 @@ async function prepare(t: TestContext, web: object, nodes: number, options: Part
   const cli = new TestCli().cliEnv((_stream, written) => {
     messages += written;
   });
-  await prepareBinds(cli, api, plan, { isRemote: false, isDryRun: false, ...options });
+  const onNode = { createDirectory: (path: string) => void mkdirSync(path, { recursive: true }) };
+  await prepareBinds(
+    { ...clusterOf(cli, api), files: diskFiles, ...(!isRemote && { onNode }) },
+    plan,
+    isDryRun,
+  );
   return { created: readdirSync(directory), messages: messages.replaceAll(directory, 'DIR') };
 }
 

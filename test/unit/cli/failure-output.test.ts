@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { waitForStack } from '../../../src/cli/commands/stack/wait.ts';
-import { warningLines } from '../../../src/cli/commands/stack/warning-lines.ts';
+import { warningLines } from '../../../src/projects/warnings.ts';
 import { withoutSecrets } from '../../../src/manager/api/streams/log-secrets.ts';
 import type { Role } from '../../../src/model/access/caller.ts';
 import type { ServiceLogsParams } from '../../../src/model/api.ts';

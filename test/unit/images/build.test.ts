@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { inBuildOrder } from '../../../src/builds/order.ts';
-import { withSkippedBuilds } from '../../../src/builds/plan.ts';
+import { withSkippedBuilds } from '../../../src/projects/builds.ts';
 import { buildxCommand } from '../../../src/builds/builders.ts';
 import { contextPaths } from '../../../src/builds/context.ts';
 import type { StackPlan } from '../../../src/stacks/compose/load-stack.ts';

@@ -8,7 +8,7 @@ import type { SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { columnsOf, type ListOptions, printError, printLine, printList } from '../../output/format.ts';
-import { requireClusterImages } from '../../../builds/plan.ts';
+import { requireClusterImages } from '../../../projects/builds.ts';
 import { upload } from './upload.ts';
 import { formatBytes } from '../../../model/quantities.ts';
 import { humanDuration, naturalCompare, shortId } from '../../../presentation/format.ts';

@@ -5,39 +5,22 @@
 import { stripVTControlCharacters } from 'node:util';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { BuildUser } from '../../../builds/builders.ts';
-import { buildError, inBuildOrder } from '../../../builds/order.ts';
-import { buildImages as buildWith, type BuildPort, previewBuilds } from '../../../builds/plan.ts';
-import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { buildError, inBuildOrder, type BuildPort } from '../../../builds/order.ts';
 import type { BuildRecipe, ServiceBuild } from '../../../stacks/compose/service/build.ts';
 import type { ImageView } from '../../../model/images/objects.ts';
 import { imageName } from '../../../model/images/reference.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { mayCall } from '../../connection/permitted.ts';
+import { mayCall } from '../../../projects/permitted.ts';
 import { printError } from '../../output/format.ts';
 
 export interface BuildOptions {
   /** Shows a build's output only if it fails. */
   readonly quiet: boolean;
-  /** Checks the `build` sections, and builds nothing. */
-  readonly dryRun?: boolean;
 }
 
 /** How much of a quiet build's output is kept for a failure. */
 const OUTPUT_CHARACTERS_MAX = 64 * 1024;
-
-/** Builds every image of `plan.builds`, pushes them, and returns the plan with their exact references. */
-export async function buildImages(
-  cli: CliEnv,
-  command: SwarmdCommand,
-  api: ApiConnection,
-  plan: StackPlan,
-  options: BuildOptions,
-): Promise<StackPlan> {
-  return options.dryRun === true
-    ? await previewBuilds(api, plan, (text) => printError(cli, text))
-    : await buildWith(api, plan, engineBuilds(cli, command, api, options));
-}
 
 export function engineBuilds(
   cli: CliEnv,

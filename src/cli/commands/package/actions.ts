@@ -28,6 +28,7 @@ import {
   printLine,
   printList,
   printWarnings,
+  reporterOf,
 } from '../../output/format.ts';
 import { checkRepositoryFlags, withCatalogue } from './catalogue.ts';
 import { asConfigRevision, copyToConfig } from '../../../compat/cli/config-revisions.ts';
@@ -42,9 +43,10 @@ import { listInstallations, readRevision } from './revisions.ts';
 import { fetchPackage, readEntry, type SourceFlags } from './source.ts';
 import { readGivenBytes } from '../stack/compose-files.ts';
 import { deployOptionsOf } from '../stack/deploy-options.ts';
-import { applyStack, reportWarnings } from '../stack/deployment.ts';
+import { applyStack } from '../stack/deployment.ts';
+import { reportWarnings } from '../../../projects/warnings.ts';
 import { requireRevision } from '../stack/history.ts';
-import { storesStacks } from '../stack/managers.ts';
+import { storesStacks } from '../../../projects/level.ts';
 import { removeStack } from '../stack/remove.ts';
 import { type Deployed, waitForStack } from '../stack/wait.ts';
 
@@ -299,7 +301,7 @@ async function deploy(
   };
   const plan = planPackage(from, stack, values, existing, systemRandom(), former);
   const options = deployOptionsOf(cli, command);
-  reportWarnings(cli, plan, options.strict);
+  reportWarnings(reporterOf(cli), plan, options.strict);
   const check = requireRevision(installation.stackRevision, 'package history');
   const apply = (): Promise<Deployed | null> =>
     applyStack(cli, api, plan, { ...options, check, package: storedRelease(release) });

@@ -3,9 +3,9 @@ import { SwarmdError } from '../../../base/errors.ts';
 import { readPackage } from '../../../stacks/compose/package/package.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { ApiConnection } from '../../context.ts';
-import { storesStacks } from '../stack/managers.ts';
+import { storesStacks } from '../../../projects/level.ts';
 import { listConfigRevisions, readConfigRevision } from '../../../compat/cli/config-revisions.ts';
-import { type Installation, type Release, type Revision } from '../../../stacks/compose/package/release.ts';
+import type { Installation, Release, Revision } from '../../../stacks/compose/package/release.ts';
 
 /** The installed packages by the name of their stack. */
 export async function listInstallations(api: ApiConnection): Promise<Map<string, Installation>> {

@@ -12,13 +12,14 @@ import {
   readPackage,
 } from '../../../stacks/compose/package/package.ts';
 import type { CliEnv } from '../../context.ts';
-import { readSourceBytes } from '../stack/compose-files.ts';
+import { readSourceBytes } from '../../../projects/sources.ts';
 import {
   type CatalogueEntry,
   checkRepositoryFlags,
   type RepositoryFlags,
   withCatalogue,
 } from './catalogue.ts';
+import { workspaceOf } from '../stack/compose-files.ts';
 
 /** Timeout for a whole download, including redirects. */
 export const FETCH_TIMEOUT_MS = 30_000;
@@ -51,7 +52,7 @@ export async function fetchPackage(cli: CliEnv, source: string, flags: SourceFla
   const file = url === null ? source : `${url.origin}${url.pathname}`;
   const content =
     url === null
-      ? await readSourceBytes(cli, source)
+      ? await readSourceBytes(workspaceOf(cli), source)
       : await download(url, file, sha256 !== undefined, cli.interrupt);
   return verifiedPackage(file, content, sha256);
 }

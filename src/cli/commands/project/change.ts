@@ -6,7 +6,7 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { compact } from '../../../base/compact.ts';
-import { clusterLevel } from '../stack/managers.ts';
+import { clusterLevel } from '../../../projects/level.ts';
 import { isStoppedService, started } from '../../../model/stack/stopped.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printWarnings } from '../../output/format.ts';

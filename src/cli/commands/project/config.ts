@@ -4,10 +4,11 @@ import { resolve } from 'node:path';
 import { errorMessage, invalidArgument } from '../../../base/errors.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
-import { printLine, printRaw } from '../../output/format.ts';
-import { reportWarnings } from '../stack/deployment.ts';
+import { printLine, printRaw, reporterOf } from '../../output/format.ts';
+import { reportWarnings } from '../../../projects/warnings.ts';
 import { keyOf, SERVICES_ARGUMENT } from './deployed.ts';
-import { loadSelection, partOf } from './selection.ts';
+import { loadSelection } from './selection.ts';
+import { partOf } from '../../../projects/load.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 
 const LISTS = ['services', 'volumes', 'networks', 'profiles', 'images'] as const;
@@ -32,7 +33,7 @@ export function registerProjectConfig(compose: SwarmdCommand, run: Run): void {
 async function config(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]): Promise<void> {
   const flags = command.opts<ConfigFlags>();
   const { input, plan, names } = await loadSelection(cli, command, keys);
-  reportWarnings(cli, plan, false);
+  reportWarnings(reporterOf(cli), plan, false);
   if (flags.quiet === true) return;
   const { services } = partOf(plan, withPrerequisites(plan.services, names));
   const selected = services.map(({ name }) => keyOf(plan.name, name));

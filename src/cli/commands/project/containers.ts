@@ -4,15 +4,8 @@ import { currentTasks, findContainer, projectContainers } from '../../../model/s
 import { originOf } from '../../../model/stack/one-off.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import {
-  type DeployedProject,
-  findDeployed,
-  hasStarted,
-  indexOf,
-  keyOf,
-  nameOf,
-  notRunning,
-} from './deployed.ts';
+import { type DeployedProject, findDeployed, hasStarted, indexOf, keyOf, notRunning } from './deployed.ts';
+import { nameOf } from '../../../projects/find.ts';
 import { isBetweenRuns } from '../../../model/status/restarts.ts';
 
 /** The task of the container that `ref` names, unless a service has that name. */

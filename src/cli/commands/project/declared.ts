@@ -3,8 +3,9 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { type DeployedProject, findDeployed, nameOf, narrowed } from './deployed.ts';
-import { findProject, type Project, type ProjectFlags } from './find-project.ts';
+import { type DeployedProject, findDeployed, narrowed } from './deployed.ts';
+import { nameOf, type Project, type ProjectFlags } from '../../../projects/find.ts';
+import { findProject } from './find-project.ts';
 
 /** Null if the files are missing or do not load, which must not prevent a stop or a removal. */
 export async function planIfLoadable(project: Project | Promise<Project> | null): Promise<StackPlan | null> {

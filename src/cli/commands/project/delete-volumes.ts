@@ -12,12 +12,12 @@ import {
   type VolumeFate,
   volumeFates,
 } from '../../../stacks/plan/project/deletion.ts';
-import { mayCall } from '../../connection/permitted.ts';
+import { mayCall } from '../../../projects/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printFailure } from '../../output/errors.ts';
-import { printLine } from '../../output/format.ts';
-import { clusterLevel } from '../stack/managers.ts';
-import { waitUntilUnreported } from './inventory.ts';
+import { printLine, clusterOf } from '../../output/format.ts';
+import { clusterLevel } from '../../../projects/level.ts';
+import { waitUntilUnreported } from '../../../projects/inventory.ts';
 import { leftoverTexts } from '../../../presentation/volumes.ts';
 
 /** While a worker removes the containers of the stack. */
@@ -98,7 +98,7 @@ export async function deleteVolumes(
       printFailure(cli, error);
     }
   }
-  await waitUntilUnreported(cli, api, deleted);
+  await waitUntilUnreported(clusterOf(cli, api), deleted);
   return deleted.length === volumes.length;
 }
 

@@ -1,6 +1,5 @@
 /** Finds the deployed services and tasks of a project by the names that its files use. */
-import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
-import { didYouMean } from '../../../base/nearest-name.ts';
+import { failedPrecondition } from '../../../base/errors.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { Task } from '../../../model/objects.ts';
 import { isLive } from '../../../model/task-state.ts';
@@ -12,6 +11,7 @@ import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { projectName } from './find-project.ts';
 import { hasStarted, keyOf } from '../../../model/stack/compose-names.ts';
+import { nameOf } from '../../../projects/find.ts';
 
 export { hasStarted, keyOf };
 
@@ -27,14 +27,6 @@ export interface DeployedProject {
   readonly services: readonly ServiceView[];
   /** The tasks of `services`, by slot, the newest first. */
   readonly tasks: readonly Task[];
-}
-
-/** The one of `names` that the files call `key`. Throws NOT_FOUND. */
-export function nameOf(stack: string, names: readonly string[], key: string): string {
-  const keys = names.map((name) => keyOf(stack, name));
-  const found = names[keys.indexOf(key)];
-  if (found !== undefined) return found;
-  throw new SwarmdError('NOT_FOUND', `no such service: ${key} (project ${stack}).${didYouMean(key, keys)}`);
 }
 
 export async function findDeployed(

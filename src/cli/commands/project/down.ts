@@ -5,22 +5,17 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
-import { loadSources } from '../stack/compose-files.ts';
+import { loadSources } from '../../../projects/sources.ts';
 import { declaredNames, planIfLoadable } from './declared.ts';
 import { removeServices, passStopHooks } from './remove.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
-import { nameOf } from './deployed.ts';
+import { nameOf, type Project, type ProjectFlags } from '../../../projects/find.ts';
 import { removeExisting } from '../stack/remove.ts';
 import { announceVolumes, deleteVolumes } from './delete-volumes.ts';
-import {
-  findProject,
-  type Project,
-  type ProjectFlags,
-  projectName,
-  withProjectFlags,
-} from './find-project.ts';
+import { findProject, projectName, withProjectFlags } from './find-project.ts';
 import { withOtherFlags } from './other-flags.ts';
 import { applyTimeout, STOP_TIMEOUT } from './stop-timeout.ts';
+import { workspaceOf } from '../stack/compose-files.ts';
 
 interface DownFlags extends ProjectFlags {
   readonly volumes?: boolean;
@@ -50,7 +45,7 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
   const name = await projectName(cli, command, project);
   const plan =
     project && flags.volumes === true
-      ? await loadSources(cli, { ...project.input, startsNothing: true }, project.files)
+      ? await loadSources(workspaceOf(cli), { ...project.input, startsNothing: true }, project.files)
       : await planIfLoadable(project);
   if (keys.length > 0)
     return await withApi(command, cli, (api) => downServices(cli, api, { stack: name, plan, keys }, flags));

@@ -9,10 +9,12 @@ import { fileKinds, splitVersion } from '../../../stacks/plan/file-versions.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { diskFiles } from '../stack/compose-files.ts';
 import { printError } from '../../output/format.ts';
 import { planIfLoadable } from './declared.ts';
-import { findProject, type ProjectFlags } from './find-project.ts';
-import { partOf } from './selection.ts';
+import { findProject } from './find-project.ts';
+import type { ProjectFlags } from '../../../projects/find.ts';
+import { partOf } from '../../../projects/load.ts';
 
 /** Says nothing if it cannot compare, as without the project's files or the right to deploy. */
 export async function warnOfEditedFiles(
@@ -34,7 +36,9 @@ export async function warnOfEditedFiles(
   if (loaded === null) return;
   try {
     const sendsFiles = loaded.relativeBinds.length > 0 && isRemote(endpointOf(command, cli));
-    const plan = sendsFiles ? await (await import('./this-machine.ts')).withSentFiles(api, loaded) : loaded;
+    const plan = sendsFiles
+      ? await (await import('../../../projects/place.ts')).withSentFiles(api, diskFiles, loaded)
+      : loaded;
     const names = (await editedServices(api, plan, specs)).map(({ name }) => name).join(', ');
     if (names !== '')
       printError(

@@ -5,11 +5,12 @@ import { runWithApi } from '../../connection/run.ts';
 import type { CliEnv } from '../../context.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
 import type { Lookup } from '../../../stacks/compose/substitute.ts';
-import { type ProjectFlags, projectVariables } from './find-project.ts';
+import { type ProjectFlags, projectVariables } from '../../../projects/find.ts';
 import { copyIn, copyOut, parseCopyEnd } from '../copy.ts';
 import { DETACH_KEYS, exec } from '../exec.ts';
 import { hasStarted, INDEX_FLAG, runningTasks } from './deployed.ts';
 import { taskToEnter } from './containers.ts';
+import { workspaceOf } from '../stack/compose-files.ts';
 
 export interface SessionFlags {
   readonly interactive: boolean;
@@ -59,7 +60,7 @@ export function registerProjectExec(compose: SwarmdCommand, run: Run): void {
     const flags = sessionFlagsOf(cli, command);
     const env = flags.env.every((entry) => entry.includes('='))
       ? flags.env
-      : withValues(await projectVariables(cli, command.opts<ProjectFlags>()), flags.env);
+      : withValues(await projectVariables(workspaceOf(cli), command.opts<ProjectFlags>()), flags.env);
     return await exec(cli, command, task.id, words, {
       ...flags,
       env,

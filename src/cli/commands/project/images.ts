@@ -10,13 +10,15 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { keyValues } from '../../flags/values.ts';
 import { printFailure } from '../../output/errors.ts';
 import { printError } from '../../output/format.ts';
-import { buildImages } from '../image/build.ts';
+import { buildImages } from '../../../projects/builds.ts';
 import { REGISTRY_AUTH } from '../stack/deploy-options.ts';
 import { hasStarted, SERVICES_ARGUMENT } from './deployed.ts';
 import { withValues } from './exec.ts';
 import { requireProjectNodes, withOneOff } from './one-off.ts';
-import { loadSelection, partOf } from './selection.ts';
+import { loadSelection } from './selection.ts';
+import { partOf } from '../../../projects/load.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
+import { plannerOf } from '../../planner.ts';
 
 interface BuildFlags {
   readonly buildArg: readonly string[];
@@ -59,7 +61,7 @@ export function registerProjectBuild(compose: SwarmdCommand, run: Run): void {
             },
     }));
     if (builds.length === 0) printError(cli, 'warning: no service to build');
-    await buildImages(cli, command, api, { ...part, builds }, { quiet: flags.quiet === true });
+    await buildImages(plannerOf(cli, command, api), { ...part, builds });
   });
 }
 

@@ -7,7 +7,7 @@ import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { isLive } from '../../../model/task-state.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
-import { clusterLevel } from '../stack/managers.ts';
+import { clusterLevel } from '../../../projects/level.ts';
 import type { DeployedProject } from './deployed.ts';
 
 function warn(cli: CliEnv, services: readonly ServiceView[], text: string): void {

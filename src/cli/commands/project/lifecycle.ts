@@ -17,7 +17,7 @@ import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { noteSharers, warnOfNewContainers, keepsNoContainer } from './lifecycle-notes.ts';
 import { findDeclared } from './declared.ts';
 import { reportStopHooks } from './stop-hooks.ts';
-import { clusterLevel } from '../stack/managers.ts';
+import { clusterLevel } from '../../../projects/level.ts';
 import { stopped } from '../../../model/stack/stopped.ts';
 import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { printError, printLine } from '../../output/format.ts';

@@ -11,9 +11,9 @@ import {
   INDEX_FLAG,
   indexOf,
   keyOf,
-  nameOf,
   SERVICES_ARGUMENT,
 } from './deployed.ts';
+import { nameOf } from '../../../projects/find.ts';
 import { hasEnded } from '../../../model/task-state.ts';
 import { containerTask } from './containers.ts';
 import { sleep } from '../../../base/clock.ts';

@@ -12,11 +12,11 @@ import { ProgressDeadline } from '../../progress-deadline.ts';
 import { POLL_MS } from '../../wait.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
 import { applyStack, plannedChanges } from '../stack/deployment.ts';
-import { clusterLevel } from '../stack/managers.ts';
+import { clusterLevel } from '../../../projects/level.ts';
 import { withLabels } from './change.ts';
 import { canStop, stopInOrder } from './lifecycle.ts';
 import { discardContainers, replacedBy } from './recreate.ts';
-import { partOf } from './selection.ts';
+import { partOf } from '../../../projects/load.ts';
 
 /** @param recreated the services that get new containers in any case; null if none may. */
 export async function createContainers(

@@ -13,7 +13,7 @@ import { serviceRow, taskName } from '../../output/rows.ts';
 import { findDeployed, hasStarted, keyOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { composeName, currentTasks, hasComposeNames } from '../../../model/stack/compose-names.ts';
-import { clusterLevel } from '../stack/managers.ts';
+import { clusterLevel } from '../../../projects/level.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { isBetweenRuns, isStarting, lastExitOf, wholeMember } from '../../../model/status/restarts.ts';
 import { findDeclared } from './declared.ts';

@@ -9,7 +9,7 @@ import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { serviceFields } from '../../../stacks/plan/fields.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
-import { clusterLevel } from '../stack/managers.ts';
+import { clusterLevel } from '../../../projects/level.ts';
 import { isUpgradedTo } from '../../../model/stack/project.ts';
 import { withNewVolumes } from '../../../stacks/plan/project/volume-generations.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -19,7 +19,8 @@ import { applyStack, plannedChanges } from '../stack/deployment.ts';
 import { waitForStack } from '../stack/wait.ts';
 import { changeService, restarted, startService, withLabels } from './change.ts';
 import { isStartable } from './deployed.ts';
-import { partOf } from './selection.ts';
+import { partOf } from '../../../projects/load.ts';
+import type { ApiCaller } from '../../../projects/ports.ts';
 
 /** Adds the labels of a timeout to the services whose tasks the deployment replaces. */
 export function withTimeout(plan: StackPlan, options: DeployOptions, timeout: Labels): DeployOptions {
@@ -37,7 +38,7 @@ export function withTimeout(plan: StackPlan, options: DeployOptions, timeout: La
 
 /** The names of the services whose tasks the plan would replace. Throws if the managers would refuse it. */
 export async function replacedServices(
-  api: ApiConnection,
+  api: ApiCaller,
   plan: StackPlan,
   options: DeployOptions,
 ): Promise<string[]> {
@@ -109,7 +110,7 @@ export async function recreate(
  * Throws first if the managers would refuse the plan, whose images must be resolved.
  */
 export async function discardContainers(
-  api: ApiConnection,
+  api: ApiCaller,
   plan: StackPlan,
   names: readonly string[],
   options: DeployOptions,

@@ -1,7 +1,6 @@
 /** `compose run`: one command in a new container of a service. It makes only the calls that the caller's role allows. */
 import { assertDefined } from '../../../base/assert.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
-import { imageName } from '../../../model/images/reference.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ObjectChange } from '../../../model/stack/api.ts';
 import { warningsOf } from '../../../model/status/texts.ts';
@@ -12,32 +11,29 @@ import { replaceBridges } from '../../../stacks/plan/project/bridges.ts';
 import { oneOffSpec } from '../../../stacks/plan/project/one-off.ts';
 import { mapServiceFiles } from '../../../stacks/plan/resolve.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
-import { endpointOf, isRemote } from '../../connection/host.ts';
-import { mayCall } from '../../connection/permitted.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError, printLine, printWarnings } from '../../output/format.ts';
+import { printError, printLine, printWarnings, reporterOf } from '../../output/format.ts';
 import { runTerminalSession } from '../../terminal-session.ts';
-import { buildImages } from '../image/build.ts';
-import { keepBuiltImages, unresolvedBuilds } from '../../../builds/plan.ts';
-import { listPushed } from '../../../builds/pushed.ts';
-import { prepareBinds } from '../stack/binds.ts';
-import { projectOptionsOf } from './moved-tags.ts';
-import { applyStack, reportWarnings } from '../stack/deployment.ts';
+import { keepBuiltImages } from '../../../projects/builds.ts';
+import { projectOptionsOf } from './options.ts';
+import { applyStack } from '../stack/deployment.ts';
+import { reportWarnings } from '../../../projects/warnings.ts';
 import { warnOfOtherFiles } from '../stack/other-files.ts';
-import { TRAEFIK_FLAG } from '../stack/traefik-labels.ts';
-import { warnOfUnshared } from './binds/unshared.ts';
+import { TRAEFIK_FLAG } from '../stack/compose-files.ts';
 import { requireUnpaused } from '../stack/paused.ts';
 import { replacedBy } from './recreate.ts';
-import { sparingOthers } from './no-deps.ts';
+import { sparingOthers } from '../../../projects/no-deps.ts';
 import { AUTO_REMOVE_LABEL, ONE_OFF_CLIENT_WAIT_MS } from '../../../model/stack/one-off.ts';
 import { withLabels } from './change.ts';
 import { hasStarted } from './deployed.ts';
 import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
 import { overridesOf, type RunFlags, variablesOf, withRunFlags } from './run-flags.ts';
-import { loadSelection, partOf, type ProjectPlan } from './selection.ts';
-import { keepWithData } from './this-machine.ts';
+import { loadSelection } from './selection.ts';
+import { partOf, type ProjectPlan } from '../../../projects/load.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
+import { plannerOf } from '../../planner.ts';
+import { prepareProject } from '../../../projects/prepare.ts';
 
 export function registerProjectRun(compose: SwarmdCommand, run: Run): void {
   const command = compose
@@ -81,7 +77,7 @@ async function runOnce(
   const variables = variablesOf(cli, flags, input.environment);
   // Rejects bad flags before anything is deployed.
   overridesOf(cli, command, specOf(plan, name), words, variables);
-  reportWarnings(cli, plan, false);
+  reportWarnings(reporterOf(cli), plan, false);
   await requireProjectNodes(api);
   // Standard output belongs to the command.
   const aside = { ...cli, terminal: { ...cli.terminal, stdout: cli.terminal.stderr, isTty: false } };
@@ -141,18 +137,16 @@ async function prepare(
   name: string,
 ): Promise<ServiceSpec> {
   const flags = command.opts<RunFlags>();
-  const endpoint = endpointOf(command, cli);
   const options = projectOptionsOf(cli, command);
   const needed = flags.deps ? withPrerequisites(whole.services, [name]) : [name];
-  const placed = await keepWithData(cli, api, endpoint, whole, { ...options, builds: flags.build === true });
-  const part = partOf(placed, needed);
-  await warnOfUnshared(cli, api, placed, part);
-  const builds = flags.build === true ? part.builds : await missingBuilds(api, part);
-  const plan = builds.length > 0 ? await buildImages(cli, command, api, part, options) : part;
-  await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: false });
+  const { plan } = await prepareProject(plannerOf(cli, command, api), whole, {
+    names: [name],
+    deps: flags.deps,
+    builds: flags.build === true ? 'all' : 'missing',
+  });
   const others = partOf(plan, needed.slice(0, -1));
   let changes: readonly ObjectChange[] = [];
-  await applyStack(cli, api, builds.length > 0 ? others : await keepBuiltImages(api, others), {
+  await applyStack(cli, api, await keepBuiltImages(api, others), {
     ...options,
     ...(await sparingOthers(api, plan.name, others.services)),
     quiet: true,
@@ -190,17 +184,6 @@ async function prepare(
   const deployed = existing.map(({ spec }) => spec);
   warnOfOtherFiles(cli, [prepared], deployed);
   return prepared;
-}
-
-async function missingBuilds(api: ApiConnection, plan: StackPlan): Promise<StackPlan['builds']> {
-  const builds = unresolvedBuilds(plan);
-  if (builds.length === 0) return [];
-  const images = builds.map(({ image }) => image);
-  const pushed = (await listPushed(api, images)).flatMap(({ names }) => names);
-  const mayBuild = await mayCall(api, 'image.push');
-  return builds.filter(
-    ({ image, hasImage }) => (mayBuild || !hasImage) && !pushed.includes(imageName(image)),
-  );
 }
 
 /** The files that a service mounts are where its first replica runs, and those of `--volume` are on the daemon's node. */

@@ -1,35 +1,30 @@
 /** `swarmd up`: builds and deploys the Compose project of the working directory. */
-import { isOneOff } from '../../../model/stack/one-off.ts';
-import { isReplacedTraefik } from '../../../model/stack/traefik-labels.ts';
-import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
-import { endpointOf, isRemote, withApi, withConnectionFlags } from '../../connection/host.ts';
-import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError } from '../../output/format.ts';
-import { buildImages } from '../image/build.ts';
-import { keepBuiltImages } from '../../../builds/plan.ts';
-import { prepareBinds } from '../stack/binds.ts';
-import { PROFILE } from '../stack/compose-files.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import type { CliEnv } from '../../context.ts';
+import { printError, reporterOf } from '../../output/format.ts';
+import { PROFILE, TRAEFIK_FLAG } from '../stack/compose-files.ts';
 import { REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
-import { deployStack, reportWarnings } from '../stack/deployment.ts';
-import { hintAtTraefikLabels, TRAEFIK_FLAG } from '../stack/traefik-labels.ts';
+import { deployStack } from '../stack/deployment.ts';
+import { reportWarnings, hintAtTraefikLabels } from '../../../projects/warnings.ts';
 import { createContainers } from './no-start.ts';
-import { skippingOthers, sparingOthers, withoutAbsentDependencies } from './no-deps.ts';
-import { warnOfUnshared } from './binds/unshared.ts';
-import { nameOf, SERVICES_ARGUMENT } from './deployed.ts';
-import { type ProjectFlags, withProjectFlags, isOn } from './find-project.ts';
+import { skippingOthers, sparingOthers } from '../../../projects/no-deps.ts';
+import { nameOf, type ProjectFlags } from '../../../projects/find.ts';
+import { SERVICES_ARGUMENT } from './deployed.ts';
+import { withProjectFlags } from './find-project.ts';
 import { withOtherFlags } from './other-flags.ts';
 import { deployMissing, recreate, renewVolumes, withTimeout } from './recreate.ts';
 import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
-import { projectOptionsOf } from './moved-tags.ts';
+import { projectOptionsOf } from './options.ts';
 import { INTERRUPTED } from './one-off.ts';
-import { loadSelection, partOf, type ProjectPlan } from './selection.ts';
-import { keepWithData, type PlacedPlan } from './this-machine.ts';
-import { withPrerequisites } from '../../../model/stack/dependencies.ts';
+import { loadSelection } from './selection.ts';
+import type { ProjectPlan } from '../../../projects/load.ts';
 import { withRecreationNotes } from './outdated.ts';
 import { withMonitor } from './monitor.ts';
 import { attaches, attachmentOf, withAttachFlags, withSingleRun } from './attached/flags.ts';
 import { awaitScaleDown } from './replicas.ts';
+import { orphanPolicy, prepareProject, warnOfOrphans } from '../../../projects/prepare.ts';
+import { plannerOf } from '../../planner.ts';
 
 interface UpFlags extends ProjectFlags {
   readonly build: boolean;
@@ -132,13 +127,10 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   const flags = command.opts<UpFlags>();
   const selection = await loadSelection(cli, command, keys, { isDeployed: true });
   const { plan: written, names, input } = selection;
-  const ignoresOrphans = isOn(input.environment('COMPOSE_IGNORE_ORPHANS'));
-  const prune =
-    flags.removeOrphans ??
-    (command.name() === 'up' && !ignoresOrphans && isOn(input.environment('COMPOSE_REMOVE_ORPHANS')));
+  const orphans = orphanPolicy(input, flags.removeOrphans ?? (command.name() === 'up' ? undefined : false));
   const options = {
     ...projectOptionsOf(cli, command),
-    prune,
+    prune: orphans === 'remove',
     detach: !flags.wait || attaches(command),
     showDiff: true,
     retry: true,
@@ -161,39 +153,24 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
     );
   const attachment = attaches(command) ? await attachmentOf(command, selection) : null;
   const loaded = flags.scale.reduce((plan, text) => scaled(command, plan, text), written);
-  reportWarnings(cli, loaded, options.strict);
-  hintAtTraefikLabels(cli, loaded, flags);
-  const endpoint = endpointOf(command, cli);
+  reportWarnings(reporterOf(cli), loaded, options.strict);
+  hintAtTraefikLabels(reporterOf(cli), loaded, flags);
   return await withApi(command, cli, async (api) => {
     const timeout = await timeoutLabels(api, loaded.name, flags.t);
-    if (!prune && !ignoresOrphans && loaded.manifests === undefined) await warnOfOrphans(cli, api, loaded);
-    const whole: PlacedPlan =
-      loaded.manifests === undefined
-        ? await keepWithData(cli, api, endpoint, loaded, { ...options, builds: flags.build })
-        : loaded;
-    const placed = flags.deps
-      ? partOf(whole, withPrerequisites(whole.services, names))
-      : await withoutAbsentDependencies(api, partOf(whole, names));
-    await warnOfUnshared(cli, api, whole, placed);
-    const built = flags.build
-      ? await buildImages(cli, command, api, placed, {
-          ...options,
-          quiet: options.quiet || flags.quietBuild === true,
-        })
-      : await keepBuiltImages(api, placed);
+    const planner = plannerOf(cli, command, api);
+    if (orphans === 'warn' && loaded.manifests === undefined) await warnOfOrphans(planner, loaded);
+    const prepared = await prepareProject(planner, loaded, {
+      names,
+      deps: flags.deps,
+      builds: flags.build ? 'all' : 'none',
+      dryRun: options.dryRun,
+      backup: flags.backup === true,
+    });
+    const { plan: built, whole, backup } = prepared;
     const renewed = flags.renewAnonVolumes === true && built.manifests === undefined ? names : [];
     const plan = await renewVolumes(cli, api, await withSingleRun(api, built, attachment), renewed);
-    await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: options.dryRun });
-    // As late as possible, because a restore loses what is written from here on.
-    using _undo = flags.backup
-      ? await (await import('../stack/backups.ts')).backUpFirst(
-          cli,
-          api,
-          plan.name,
-          await (await import('./upcoming-data.ts')).findUpcoming(api, plan, whole, isRemote(endpoint)),
-          options.dryRun,
-        )
-      : null;
+    using _undo =
+      backup && (await (await import('../stack/backups.ts')).backUpFirst(cli, api, backup, options.dryRun));
     const isForced = flags.forceRecreate === true || flags.renewAnonVolumes === true;
     const due = plan.services
       .map(({ name }) => name)
@@ -238,15 +215,4 @@ function scaled(command: SwarmdCommand, plan: ProjectPlan, text: string): Projec
     return { ...spec, mode: { ...spec.mode, replicas: Number(count) } };
   });
   return { ...plan, services };
-}
-
-async function warnOfOrphans(cli: CliEnv, api: ApiConnection, plan: StackPlan): Promise<void> {
-  const known = new Set([...plan.services.map(({ name }) => name), ...plan.disabledServices]);
-  const existing = await api.call('service.list', { stack: plan.name });
-  const orphans = existing
-    .filter(({ spec, launch }) => !known.has(spec.name) && launch === undefined && !isOneOff(spec))
-    .filter(({ spec }) => !isReplacedTraefik(spec, plan.services))
-    .map(({ spec }) => spec.name);
-  if (orphans.length > 0)
-    printError(cli, `warning: no longer in the file: ${orphans.join(', ')}; --remove-orphans removes them`);
 }

@@ -12,14 +12,14 @@ import { FlagReader, unwrap } from '../../flags/values.ts';
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { fetchIds } from '../../connection/lookup.ts';
-import { printError, printLine, printWarnings } from '../../output/format.ts';
+import { printError, printLine, printWarnings, clusterOf, reporterOf } from '../../output/format.ts';
 import { reportRoutes } from '../../output/routes.ts';
-import { resolveImage, withImage } from '../../image-digest.ts';
-import { warnOfRootProcesses } from '../../flags/process.ts';
+import { resolveImage } from '../../image-digest.ts';
+import { withImage } from '../../../projects/images.ts';
+import { warnOfRootProcesses, warnOfLocalVolumes } from '../../../projects/spec-warnings.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { addServiceFlags } from '../../flags/service.ts';
 import { createSpec } from '../../flags/service-spec.ts';
-import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { reportOutcome, waitForService } from '../../wait.ts';
 import { hasSelector } from '../../flags/selector.ts';
 
@@ -57,7 +57,7 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
       environment,
       ids: await fetchIds(api, isForecast ? [] : flags.list('network')),
     });
-    await warnOfRootProcesses(cli, api, [spec]);
+    await warnOfRootProcesses(clusterOf(cli, api), [spec]);
     if (isForecast) {
       const forecast = await api.call('service.forecast', { service: null, spec });
       printForecast(cli, forecast, undefined);
@@ -76,7 +76,7 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
           );
     const params = { spec: named, ...credentials };
     const service = await api.call('service.create', params);
-    warnOfLocalVolumes(cli, 'flag', [service.spec]);
+    warnOfLocalVolumes(reporterOf(cli), 'flag', [service.spec]);
     printWarnings(cli, service.warnings);
     warnOfSelection(cli, service);
     printLine(cli, service.id);

@@ -1,30 +1,26 @@
 /** `stack backup`, `backups`, `restore` and `cancel`, and the backup of `up --backup`. */
-import { sleep } from '../../../base/clock.ts';
 import { compact } from '../../../base/compact.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
-import { SwarmdError, toSwarmdError } from '../../../base/errors.ts';
-import type { ApiParams } from '../../../model/api.ts';
+import { SwarmdError } from '../../../base/errors.ts';
 import { formatBytes } from '../../../model/quantities.ts';
-import { type OptOut, stackRestoreCommand, type UpcomingData } from '../../../model/stack/backups.ts';
+import { stackRestoreCommand } from '../../../model/stack/backups.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
-import type { VolumeOperationView } from '../../../model/volumes/views.ts';
 import { humanDuration } from '../../../presentation/format.ts';
 import { activityText, operationTitle } from '../../../presentation/volumes.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { runForEach } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { columnsOf, printError, printLine, printList } from '../../output/format.ts';
+import { columnsOf, printError, printLine, printList, clusterOf } from '../../output/format.ts';
 import { backupChoice } from '../volume/backup-choice.ts';
 import { followOperation } from '../volume/operations.ts';
 import { deployOptionsOf, TIMEOUT } from './deploy-options.ts';
 import { waitForStack } from './wait.ts';
+import { type PlannedBackup, startBackup, takeBackup, undoText } from '../../../projects/backup.ts';
 
 type Flags = Partial<Record<'to' | 'into', string> & Record<'detach' | 'dryRun', boolean>>;
 
 const COLUMNS = columnsOf('ID', 'Taken', 'Revision', 'Volumes', 'Size', 'Target', 'Note');
-/** Seconds that a node may take to report the volumes of a new container. */
-const REPORT_WAITS_MAX = 30;
 
 export function registerStackBackups(parent: SwarmdCommand, run: Run): void {
   const sub = (verb: string, text: string): SwarmdCommand =>
@@ -60,25 +56,10 @@ export function registerStackBackups(parent: SwarmdCommand, run: Run): void {
   });
 }
 
-async function startBackup(
-  cli: CliEnv,
-  api: ApiConnection,
-  params: ApiParams<'stack.backup'>,
-): Promise<VolumeOperationView> {
-  for (let waits = 0; ; waits++) {
-    try {
-      return await api.call('stack.backup', params);
-    } catch (error) {
-      if (toSwarmdError(error).details['reason'] !== 'unreported' || waits === REPORT_WAITS_MAX) throw error;
-      await sleep(cli.clock, 1_000, cli.interrupt);
-    }
-  }
-}
-
 function backUp(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<number> {
   const flags = command.opts<Flags>();
   return withApi(command, cli, async (api) => {
-    const started = await startBackup(cli, api, {
+    const started = await startBackup(clusterOf(cli, api), {
       stack,
       ...compact({ target: flags.to, dryRun: flags.dryRun }),
     });
@@ -93,34 +74,16 @@ function backUp(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<num
 export async function backUpFirst(
   cli: CliEnv,
   api: ApiConnection,
-  stack: string,
-  {
-    data,
-    omitted,
-    optedOut,
-  }: { readonly optedOut: OptOut[]; readonly data: UpcomingData[]; readonly omitted: readonly string[] },
+  backup: PlannedBackup,
   dryRun: boolean,
 ): Promise<Disposable | null> {
-  const nameOmitted = ({ notes, volumes }: Pick<VolumeOperationView, 'notes' | 'volumes'>): void => {
-    for (const one of omitted)
-      if (!volumes.includes(one) && !notes.some((note) => note.includes(` ${one},`)))
-        printError(cli, escapeValue(`note: the files ask for no backup of ${one}`));
-  };
-  try {
-    const started = await startBackup(cli, api, { stack, dryRun, upcoming: data, optedOut });
-    nameOmitted(started);
+  const id = await takeBackup(clusterOf(cli, api), { ...backup, dryRun }, async (started) => {
     if ((await followOperation(cli, api, started, { dryRun })) !== 0)
       throw new SwarmdError('CANCELLED', 'interrupted');
-    const undo = `To undo this deployment, with its changes to the data: ${stackRestoreCommand(stack, started.id)}`;
-    return dryRun ? null : { [Symbol.dispose]: () => printLine(cli, undo) };
-  } catch (error) {
-    const { code, message, details } = toSwarmdError(error);
-    if (details['reason'] !== 'no-data')
-      throw new SwarmdError(code, `nothing was deployed: ${message}`, { details });
-    nameOmitted({ notes: [message], volumes: [] });
-    printError(cli, escapeValue(`note: ${message}`));
-    return null;
-  }
+  });
+  return id === null || dryRun
+    ? null
+    : { [Symbol.dispose]: () => printLine(cli, undoText(backup.stack, id)) };
 }
 
 function list(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<number> {

@@ -1,43 +1,20 @@
-/**
- * Reads a command's stack files and passes their text to the pure loaders, which are imported lazily to keep startup
- * fast.
- */
-import { readFileSync } from 'node:fs';
-import { dirname, join, relative, resolve } from 'node:path';
-import { SwarmdError, systemErrorCode } from '../../../base/errors.ts';
-import { ok, refuse, type Result } from '../../../base/result.ts';
-import { decodeText } from '../../../base/text-file.ts';
-import type { Lookup } from '../../../stacks/compose/substitute.ts';
-import type { FileVariables, VariablesFile } from '../../../stacks/compose/variables.ts';
-import type { LoadStackInput, StackPlan, StackSource } from '../../../stacks/compose/load-stack.ts';
-import type { StackWarning } from '../../../stacks/compose/yaml/reader.ts';
-import type { ReadFile } from '../../../stacks/compose/load-context.ts';
+/** The files of this machine, as the loaders and the planner of projects read them. */
+import {
+  lstatSync,
+  opendirSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  type Stats,
+  statSync,
+} from 'node:fs';
+import { resolve } from 'node:path';
 import type { CliEnv } from '../../context.ts';
-import type { TraefikFlag } from './traefik-labels.ts';
-import { filesAt } from './directory.ts';
-import { printError, printWarnings } from '../../output/format.ts';
-
-/** The message for a failure to read `path`. */
-export function fileProblem(path: string, error: unknown): string {
-  switch (systemErrorCode(error)) {
-    case 'ENOENT':
-      return `no such file: ${path}`;
-    case 'EACCES':
-      return `cannot read ${path}: permission denied`;
-    case 'EISDIR':
-      return `${path} is a directory, not a file`;
-    default:
-      return `cannot read ${path}: ${String(error)}`;
-  }
-}
-
-const readFile: ReadFile = (path) => {
-  try {
-    return ok(readFileSync(path));
-  } catch (error) {
-    return refuse(fileProblem(path, error));
-  }
-};
+import type { FileStat, ProjectFiles, Workspace } from '../../../projects/ports.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import { decodeText } from '../../../base/text-file.ts';
+import { fileProblem } from '../../../projects/files.ts';
+import { reporterOf } from '../../output/format.ts';
 
 /** The flag that names a stack's files, and its help text. */
 export const FILES_FLAG = [
@@ -51,120 +28,6 @@ export const ENV_FILE =
 
 /** Help text of `--profile`. */
 export const PROFILE = 'also deploy the services of this profile; "*" for all (default: $COMPOSE_PROFILES)';
-
-/** Formats a warning as `compose.yml:4: services.web.build: message`. */
-export function warningText({ file, line, key, message }: StackWarning): string {
-  return `${file}:${line}: ${key}: ${message}`;
-}
-
-/** The file flags of a command: compose files (`-` is standard input) and files of variables for interpolation. */
-export interface StackFiles extends TraefikFlag {
-  readonly composeFile: readonly string[];
-  readonly envFile?: readonly string[];
-  /** The values of `--profile`. */
-  readonly profile?: readonly string[];
-}
-
-/** Loads compose files. Warns if a `.env` file that was not passed would change it, and adds that hint to an error. */
-export async function loadSources(cli: CliEnv, input: LoadStackInput, files: StackFiles): Promise<StackPlan> {
-  const { loadStack } = await import('../../../stacks/compose/load-stack.ts');
-  printWarnings(cli, input.notes);
-  const unread = await unreadDotEnv(cli, input, files);
-  // The variables that the files look up and that only the unread file defines.
-  const missed = new Set<string>();
-  const environment: Lookup = (name) => {
-    const value = input.environment(name);
-    if (value === undefined && unread?.environment(name) !== undefined) missed.add(name);
-    return value;
-  };
-  const wouldChange = (plan: StackPlan, other: Lookup): boolean => {
-    const content = ({ name, services, networks, secrets, configs, external, builds }: StackPlan): string =>
-      JSON.stringify([name, services, networks, secrets, configs, external, builds]);
-    try {
-      return content(loadStack({ ...input, environment: other })) !== content(plan);
-    } catch (error) {
-      if (error instanceof SwarmdError) return true;
-      throw error;
-    }
-  };
-  try {
-    const plan = loadStack({ ...input, environment });
-    if (unread !== null && missed.size > 0 && wouldChange(plan, unread.environment))
-      printError(cli, `warning: ${hintOfVariables(unread.file, [...missed].sort())}`);
-    return plan;
-  } catch (error) {
-    if (!(error instanceof SwarmdError)) throw error;
-    const unset = (error.details['unset'] ?? []) as readonly StackWarning[];
-    for (const warning of unset) printError(cli, `warning: ${warningText(warning)}`);
-    if (unread === null || missed.size === 0) throw error;
-    const message = `${error.message}\n${hintOfVariables(unread.file, [...missed].sort())}`;
-    throw new SwarmdError(error.code, message, { details: error.details, cause: error });
-  }
-}
-
-/**
- * Like `docker stack deploy` and unlike Compose, swarmd does not read `.env` implicitly. Returns the variables that
- * Compose would have; null if there is no such file.
- */
-async function unreadDotEnv(
-  cli: CliEnv,
-  { directory, environment }: LoadStackInput,
-  { envFile = [] }: StackFiles,
-): Promise<{ readonly file: string; readonly environment: Lookup } | null> {
-  if (envFile.length > 0) return null;
-  const path = join(directory, '.env');
-  // The user did not name this file, so an error in it is not reported.
-  const variables = await readVariables(cli, environment, [path]);
-  const near = relative(cli.cwd, path);
-  return variables.ok ? { ...variables.value, file: near.startsWith('..') ? path : near } : null;
-}
-
-function hintOfVariables(file: string, names: readonly string[]): string {
-  const shown =
-    names.length > 3 ? `${names.slice(0, 2).join(', ')} and ${names.length - 2} more` : names.join(', ');
-  return `${file} defines ${shown}; pass it with --env-file ${file}`;
-}
-
-async function readVariables(
-  cli: CliEnv,
-  environment: Lookup,
-  paths: readonly string[],
-): Promise<Result<FileVariables>> {
-  const { withVariableFiles } = await import('../../../stacks/compose/variables.ts');
-  const files: VariablesFile[] = [];
-  for (const file of paths) {
-    const content = readFile(resolve(cli.cwd, file));
-    if (!content.ok) return refuse(`${file}: ${content.reason}`);
-    files.push({ file, content: content.value });
-  }
-  return withVariableFiles({ environment, formerEnvironment: environment }, files);
-}
-
-/** Reads the files into the loader's input. */
-export async function readSources(
-  cli: CliEnv,
-  name: string | null,
-  { composeFile, envFile = [], profile = [], traefikLabels = false }: StackFiles,
-): Promise<LoadStackInput> {
-  const files = composeFile.flatMap((path) => filesAt(cli, path));
-  const sources: StackSource[] = [];
-  for (const file of files)
-    sources.push({ file: file === '-' ? 'stdin' : file, text: decodeText(await readSourceBytes(cli, file)) });
-  const shell: Lookup = (variable) => (Object.hasOwn(cli.env, variable) ? cli.env[variable] : undefined);
-  const variables = await readVariables(cli, shell, envFile);
-  if (!variables.ok) throw new SwarmdError('COMPOSE', `--env-file ${variables.reason}`);
-  const first = files.find((file) => file !== '-');
-  return {
-    sources,
-    stack: name,
-    profiles: profile,
-    traefikLabels,
-    ...variables.value,
-    readFile,
-    directory: first === undefined ? cli.cwd : dirname(resolve(cli.cwd, first)),
-    home: cli.home,
-  };
-}
 
 /** Reads the file that a flag names. Throws INVALID_ARGUMENT. */
 export function readGiven(cli: CliEnv, file: string): string {
@@ -180,12 +43,37 @@ export function readGivenBytes(cli: CliEnv, file: string): Uint8Array {
   }
 }
 
-/** The content of a compose file; `-` is standard input. Throws COMPOSE. */
-export async function readSourceBytes(cli: CliEnv, file: string): Promise<Uint8Array> {
-  if (file === '-') return cli.readStdin();
-  try {
-    return readFileSync(resolve(cli.cwd, file));
-  } catch (error) {
-    throw new SwarmdError('COMPOSE', fileProblem(file, error), { cause: error });
-  }
+function described(stats: Stats | undefined): FileStat | undefined {
+  if (stats === undefined) return undefined;
+  const { size, mode, uid, gid } = stats;
+  const special = stats.isSymbolicLink() ? 'symlink' : 'other';
+  const type = stats.isFile() ? 'file' : stats.isDirectory() ? 'directory' : special;
+  return { type, size, mode: mode & 0o777, owner: { uid, gid } };
 }
+
+export const diskFiles: ProjectFiles = {
+  stat: (path) => described(lstatSync(path, { throwIfNoEntry: false })),
+  list: (path, limit) => {
+    const names: string[] = [];
+    using directory = opendirSync(path);
+    for (let one = directory.readSync(); one && names.length <= limit; one = directory.readSync())
+      names.push(one.name);
+    return names;
+  },
+  read: (path) => readFileSync(path),
+  readlink: (path) => readlinkSync(path),
+  native: {
+    realPath: (path) => realpathSync.native(path),
+    statTarget: (path) => described(statSync(path, { throwIfNoEntry: false })),
+  },
+};
+
+export function workspaceOf(cli: CliEnv): Workspace {
+  const { cwd, env, home } = cli;
+  return { ...reporterOf(cli), files: diskFiles, cwd, env, home, readStdin: () => cli.readStdin() };
+}
+
+export const TRAEFIK_FLAG = [
+  '--traefik-labels',
+  "turn Traefik's labels into routes, and leave out the Traefik service",
+] as const;

@@ -3,19 +3,11 @@ import type { StackWarning } from '../../../stacks/compose/yaml/reader.ts';
 import type { Manifests } from '../../../stacks/formats/detect.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
-import { printError, printRaw, printWarnings } from '../../output/format.ts';
-import {
-  ENV_FILE,
-  FILES_FLAG,
-  PROFILE,
-  loadSources,
-  readSources,
-  type StackFiles,
-  warningText,
-} from './compose-files.ts';
-import { reportWarnings } from './deployment.ts';
+import { printError, printRaw, printWarnings, reporterOf } from '../../output/format.ts';
+import { ENV_FILE, FILES_FLAG, PROFILE, TRAEFIK_FLAG, workspaceOf } from './compose-files.ts';
+import { loadSources, readSources, type StackFiles, warningText } from '../../../projects/sources.ts';
+import { reportWarnings, hintAtTraefikLabels } from '../../../projects/warnings.ts';
 import { manifestsOf } from './manifests.ts';
-import { hintAtTraefikLabels, TRAEFIK_FLAG } from './traefik-labels.ts';
 
 export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
   const { cli } = run;
@@ -35,15 +27,16 @@ export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
       throw new UsageError('--traefik-labels and --skip-interpolation cannot be combined', fullName(self));
     const { renderStack } = await import('../../../stacks/compose/render.ts');
     // Any name will do for validation, but it must not appear in the output as COMPOSE_PROJECT_NAME.
-    const input = await readSources(cli, name ?? 'stack', flags);
+    const input = await readSources(workspaceOf(cli), name ?? 'stack', flags);
     const manifests = await manifestsOf(cli, input, flags);
     if (manifests !== null) return await printAsCompose(cli, manifests, name);
-    const plan = flags.skipInterpolation === true ? null : await loadSources(cli, input, flags);
+    const plan = flags.skipInterpolation === true ? null : await loadSources(workspaceOf(cli), input, flags);
     const warnings: StackWarning[] = [...(plan?.warnings ?? [])];
     const text = renderStack({ ...input, stack: name }, flags.skipInterpolation !== true, warnings);
-    if (plan !== null && flags.traefikLabels === true) reportWarnings(cli, { ...plan, warnings }, false);
+    if (plan !== null && flags.traefikLabels === true)
+      reportWarnings(reporterOf(cli), { ...plan, warnings }, false);
     else for (const line of new Set(warnings.map(warningText))) printError(cli, `warning: ${line}`);
-    if (plan !== null) hintAtTraefikLabels(cli, plan, flags);
+    if (plan !== null) hintAtTraefikLabels(reporterOf(cli), plan, flags);
     printRaw(cli, text);
     return 0;
   });
@@ -52,7 +45,7 @@ export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
 async function printAsCompose(cli: CliEnv, manifests: Manifests, name: string | null): Promise<number> {
   const { convertToCompose } = await import('../../../stacks/formats/load.ts');
   const { plan, text, warnings } = convertToCompose(manifests, name);
-  reportWarnings(cli, plan, false);
+  reportWarnings(reporterOf(cli), plan, false);
   printWarnings(cli, warnings);
   printRaw(cli, text);
   return 0;

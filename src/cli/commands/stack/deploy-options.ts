@@ -1,19 +1,17 @@
 /** The flags that all commands which deploy a stack share, and the options that they stand for. */
 import { resolveModes } from '../../../model/image-origin.ts';
-import type { Service } from '../../../model/objects.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
-import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
-import type { StackPackage } from '../../../model/stack/definition.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withConnectionFlags } from '../../connection/host.ts';
-import type { ApiConnection, CliEnv } from '../../context.ts';
+import type { CliEnv } from '../../context.ts';
 import { unwrap } from '../../flags/values.ts';
-import { pinStack, type ResolveMode } from '../../image-digest.ts';
-import { registryAuthFor } from '../../registry-auth.ts';
+import { pinStack } from '../../../projects/images.ts';
+import { type ResolveMode, registriesOf } from '../../image-digest.ts';
+import type { TargetOptions } from '../../../projects/target.ts';
+import { clusterOf } from '../../output/format.ts';
 
-export interface DeployOptions {
-  readonly prune: boolean;
+export interface DeployOptions extends TargetOptions {
   readonly quiet: boolean;
   /** A service that is rolled back while the command waits counts as a failure. */
   readonly strict: boolean;
@@ -26,28 +24,14 @@ export interface DeployOptions {
   /** Replaces the services' monitor period. */
   readonly monitorMs?: number;
   readonly withRegistryAuth: boolean;
-  /** Resolves the images of `services`, given the stack's services that exist. */
-  readonly withImages: (
-    api: ApiConnection,
-    services: readonly ServiceSpec[],
-    existing: readonly Service[],
-  ) => Promise<readonly ServiceSpec[]>;
   /** The digest of a plan that was shown earlier; any other plan is refused. */
   readonly digest?: string | undefined;
   /** Prints the diff instead of a line per object, and applies only the plan that was printed. */
   readonly showDiff?: boolean;
-  /** Also runs again what has ended, and resumes paused updates. */
-  readonly retry?: boolean;
-  /** The services that the deployment does not wait for. */
-  readonly skipDependencies?: readonly string[];
-  /** The services that `restart` in their dependencies does not restart after this deployment. */
-  readonly skipDependants?: readonly string[];
   /** Adds to the diff what the command changes after the deployment. It runs after `check`. */
   readonly amend?: (changes: StackChanges['changes']) => StackChanges['changes'];
   /** One line for the history. */
   readonly note?: string;
-  /** The package that the files come from. */
-  readonly package?: StackPackage;
   /** Sees the plan that is about to be applied, and throws to refuse it. */
   readonly check?: (plan: StackChanges) => void;
 }
@@ -123,8 +107,6 @@ export function deployOptionsOf(cli: CliEnv, command: SwarmdCommand): DeployOpti
   if (flags.plan === '')
     throw new UsageError('--plan needs the digest that "stack diff" printed', fullName(command));
   const withRegistryAuth = flags.withRegistryAuth === true;
-  const authOf = (image: string): string | undefined =>
-    withRegistryAuth ? registryAuthFor(cli, image).registryAuth : undefined;
   const atomic = flags.atomic === true;
   const waitsForAtomic = atomic && command.getOptionValueSource('detach') === 'default';
   return {
@@ -138,7 +120,12 @@ export function deployOptionsOf(cli: CliEnv, command: SwarmdCommand): DeployOpti
     ...(flags.monitor !== undefined && { monitorMs: unwrap('monitor', parseDurationMs(flags.monitor)) }),
     withRegistryAuth,
     withImages: (api, services, existing) =>
-      pinStack(cli, command, api, flags.resolveImage ?? 'always', services, existing, authOf),
+      pinStack(
+        { ...clusterOf(cli, api), registries: registriesOf(cli, command, api) },
+        flags.resolveImage ?? 'always',
+        services,
+        existing,
+      ),
     digest: flags.plan,
   };
 }

@@ -1,16 +1,16 @@
 /** `stack deploy`. */
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
-import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
+import { withApi } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
-import { buildImages } from '../image/build.ts';
-import { keepBuiltImages, withSkippedBuilds } from '../../../builds/plan.ts';
-import { prepareBinds } from './binds.ts';
-import { ENV_FILE, FILES_FLAG, PROFILE, type StackFiles } from './compose-files.ts';
+import { buildImages, keepBuiltImages, withSkippedBuilds } from '../../../projects/builds.ts';
+import { ENV_FILE, FILES_FLAG, PROFILE, TRAEFIK_FLAG } from './compose-files.ts';
+import type { StackFiles } from '../../../projects/sources.ts';
 import { readStack } from './manifests.ts';
 import { deployOptionsOf, PLAN_FLAG, withDeployFlags } from './deploy-options.ts';
-import { deployStack, reportWarnings } from './deployment.ts';
+import { deployStack } from './deployment.ts';
+import { reportWarnings, hintAtTraefikLabels } from '../../../projects/warnings.ts';
 import { follow, isFollow, withFollowFlags } from './follow.ts';
-import { hintAtTraefikLabels, TRAEFIK_FLAG } from './traefik-labels.ts';
+import { reporterOf } from '../../output/format.ts';
 
 export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
   const command = parent
@@ -52,14 +52,13 @@ async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null):
   const plan = await readStack(cli, command, name, requireFiles(command, name));
   const options = deployOptionsOf(cli, command);
   const builds = command.opts<{ build?: boolean }>().build === true;
-  reportWarnings(cli, builds ? plan : withSkippedBuilds(plan), options.strict);
-  hintAtTraefikLabels(cli, plan, command.opts());
+  reportWarnings(reporterOf(cli), builds ? plan : withSkippedBuilds(plan), options.strict);
+  hintAtTraefikLabels(reporterOf(cli), plan, command.opts());
   return await withApi(command, cli, async (api) => {
-    const built = await (builds ? buildImages(cli, command, api, plan, options) : keepBuiltImages(api, plan));
-    await prepareBinds(cli, api, plan, {
-      isRemote: isRemote(endpointOf(command, cli)),
-      isDryRun: options.dryRun,
-    });
+    const planner = (await import('../../planner.ts')).plannerOf(cli, command, api);
+    const { prepareBinds } = await import('../../../projects/binds/prepare.ts');
+    const built = await (builds ? buildImages(planner, plan, options.dryRun) : keepBuiltImages(api, plan));
+    await prepareBinds(planner, plan, options.dryRun);
     return await deployStack(cli, api, built, options);
   });
 }

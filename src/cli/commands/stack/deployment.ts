@@ -11,12 +11,10 @@ import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
-import { withChoices } from '../../../model/stack/manifests.ts';
 import { hasPriority } from '../../../model/placement/priority.ts';
 import { CONFLICT_RETRIES_MAX } from '../../../presentation/conflict-retry.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { warnOfRootProcesses } from '../../flags/process.ts';
-import { printError, printLine, printWarnings } from '../../output/format.ts';
+import { printLine, printWarnings, clusterOf } from '../../output/format.ts';
 import {
   appliedLines,
   dryRunLines,
@@ -24,26 +22,13 @@ import {
   victimLines,
   changesService,
 } from '../../../presentation/stack-changes.ts';
-import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
-import { warningLines } from './warning-lines.ts';
-import { prepareRetry } from './retry.ts';
 import type { DeployOptions } from './deploy-options.ts';
-import { requireStacks, storesStacks } from './managers.ts';
+import { requireStacks, storesStacks } from '../../../projects/level.ts';
 import { type Deployed, waitForStack } from './wait.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';
-
-/** Prints the notes and warnings about the files; with `strict`, throws if there are warnings. */
-export function reportWarnings(cli: CliEnv, plan: StackPlan, strict: boolean): void {
-  for (const note of warningLines(plan.warnings.filter(({ isNotApplicable }) => isNotApplicable)))
-    printError(cli, `note: ${note}`);
-  const warnings = plan.warnings.filter(({ isNotApplicable }) => !isNotApplicable);
-  const lines = warningLines(warnings);
-  if (strict && warnings.some(({ isTransitional }) => !isTransitional)) {
-    throw new SwarmdError('COMPOSE', `refused by --strict:\n  ${lines.map(escapeValue).join('\n  ')}`);
-  }
-  for (const line of lines) printError(cli, `warning: ${line}`);
-}
+import type { ApiCaller } from '../../../projects/ports.ts';
+import { targetOf, warnOfDisabled } from '../../../projects/target.ts';
 
 /** Deploys the loaded files and waits as the options say. Resolves to the exit code. */
 export async function deployStack(
@@ -62,59 +47,19 @@ export async function applyStack(
   plan: StackPlan,
   options: DeployOptions,
 ): Promise<Deployed | null> {
-  await warnOfDisabled(cli, api, plan);
+  await warnOfDisabled(clusterOf(cli, api), plan);
   if (options.atomic || options.digest !== undefined)
     await requireStacks(api, options.atomic ? '--atomic' : '--plan');
   else if (!(await storesStacks(api)))
     return await (await import('../../../compat/cli/deploy.ts')).deployCallByCall(cli, api, plan, options);
   const existing = await api.call('service.list', { stack: plan.name });
-  const target = await targetOf(cli, api, plan, existing, options);
+  const target = await targetOf(clusterOf(cli, api), plan, existing, options);
   return await applyTarget(cli, api, target, { services: plan.services, existing }, options);
-}
-
-/** A deployed service whose profile is not active no longer follows the files. */
-async function warnOfDisabled(cli: CliEnv, api: ApiConnection, plan: StackPlan): Promise<void> {
-  if (plan.disabledServices.length === 0) return;
-  if (plan.services.length === 0)
-    printError(cli, 'warning: no service is deployed, because all have profiles; choose some with --profile');
-  const disabled = new Set(plan.disabledServices);
-  for (const { spec } of await api.call('service.list', { stack: plan.name }))
-    if (disabled.has(spec.name))
-      printError(
-        cli,
-        `warning: ${spec.name} stays as it is, because none of its profiles is active; update it with --profile`,
-      );
-}
-
-/** What the managers need to plan the files, with the images resolved. `existing` are the stack's services. */
-export async function targetOf(
-  cli: CliEnv,
-  api: ApiConnection,
-  plan: StackPlan,
-  existing: readonly Service[],
-  { prune, withImages, package: from, retry, skipDependencies, skipDependants }: DeployOptions,
-): Promise<StackTarget> {
-  await warnOfRootProcesses(cli, api, plan.services);
-  warnOfLocalVolumes(cli, 'compose', plan.services, existing);
-  const services = await withImages(api, plan.services, existing);
-  const retries = retry === true && (await prepareRetry(cli, api, services, existing));
-  const target = {
-    stack: plan.name,
-    revision: null,
-    prune,
-    ...(retries && { retry: true }),
-    ...(skipDependencies && { skipDependencies }),
-    ...(skipDependants && { skipDependants }),
-  };
-  if (plan.manifests !== undefined)
-    return { ...target, definition: null, manifests: withChoices(plan.manifests, services) };
-  const definition = toDefinition({ ...plan, services });
-  return { ...target, definition: from === undefined ? definition : { ...definition, package: from } };
 }
 
 /** What a deployment of the plan would change. Its images must be resolved. */
 export async function plannedChanges(
-  api: ApiConnection,
+  api: ApiCaller,
   plan: StackPlan,
   { prune }: DeployOptions,
 ): Promise<StackChanges['changes']> {

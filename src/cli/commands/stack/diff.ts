@@ -4,15 +4,17 @@ import { printDiff } from '../../output/diff.ts';
 import type { StackTarget } from '../../../model/stack/api.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printLine } from '../../output/format.ts';
+import { printLine, clusterOf, reporterOf } from '../../output/format.ts';
 import { hasChanges, withComposeKeys } from '../../../presentation/stack-changes.ts';
-import { keepBuiltImages } from '../../../builds/plan.ts';
-import type { StackFiles } from './compose-files.ts';
+import { keepBuiltImages } from '../../../projects/builds.ts';
+import type { StackFiles } from '../../../projects/sources.ts';
 import { requireFiles, withStackFiles } from './deploy.ts';
 import { deployOptionsOf, withResolveFlag } from './deploy-options.ts';
-import { reportWarnings, targetOf, warnOfPlan } from './deployment.ts';
+import { reportWarnings } from '../../../projects/warnings.ts';
+import { targetOf } from '../../../projects/target.ts';
+import { warnOfPlan } from './deployment.ts';
 import { parseRevision, revisionTarget } from './history.ts';
-import { requireStacks } from './managers.ts';
+import { requireStacks } from '../../../projects/level.ts';
 import { readStack } from './manifests.ts';
 
 /** The exit code of `--exit-code` for a difference; 1 stays the code of errors. */
@@ -59,10 +61,10 @@ type TargetSource = (
 const fromFiles: TargetSource = async (cli, command, name) => {
   const plan = await readStack(cli, command, name, requireFiles(command, name));
   const options = deployOptionsOf(cli, command);
-  reportWarnings(cli, plan, false);
+  reportWarnings(reporterOf(cli), plan, false);
   return async (api) => {
     const existing = await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt });
-    return await targetOf(cli, api, await keepBuiltImages(api, plan), existing, options);
+    return await targetOf(clusterOf(cli, api), await keepBuiltImages(api, plan), existing, options);
   };
 };
 

@@ -5,7 +5,7 @@ import { type ExportedStack, runningStack } from '../../../stacks/compose/export
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
-import { mayCall } from '../../connection/permitted.ts';
+import { mayCall } from '../../../projects/permitted.ts';
 import type { ApiConnection } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { printRaw, printWarnings } from '../../output/format.ts';

@@ -14,9 +14,9 @@ import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { sourceNotes } from '../../../presentation/source.ts';
 import { appliedLines, dryRunLines, victimLines } from '../../../presentation/stack-changes.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
-import type { StackFiles } from './compose-files.ts';
+import type { StackFiles } from '../../../projects/sources.ts';
 import { type DeployOptions, deployOptionsOf } from './deploy-options.ts';
-import { requireStacks } from './managers.ts';
+import { requireStacks } from '../../../projects/level.ts';
 import { waitForStack } from './wait.ts';
 import { runWithApi } from '../../connection/run.ts';
 

@@ -7,7 +7,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { columnsOf, printError, printLine, printList } from '../../output/format.ts';
 import { deployOptionsOf, PLAN_FLAG, withApplyFlags } from './deploy-options.ts';
 import { applyTarget } from './deployment.ts';
-import { requireStacks } from './managers.ts';
+import { requireStacks } from '../../../projects/level.ts';
 import { waitForStack } from './wait.ts';
 import { humanDuration } from '../../../presentation/format.ts';
 

@@ -3,7 +3,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { findEach } from '../../connection/lookup.ts';
 import { printInspect } from '../../output/format.ts';
 import { prettyStack } from '../../../presentation/pretty.ts';
-import { requireStacks } from './managers.ts';
+import { requireStacks } from '../../../projects/level.ts';
 import { runWithApi } from '../../connection/run.ts';
 
 export function registerStackInspect(parent: SwarmdCommand, run: Run): void {

@@ -10,7 +10,7 @@ import { withAtFlag } from '../../connection/past.ts';
 import { columnsOf, printError, printList } from '../../output/format.ts';
 import { printServices, printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { stackServices } from './lookup.ts';
-import { storesStacks } from './managers.ts';
+import { storesStacks } from '../../../projects/level.ts';
 import { runWithApi } from '../../connection/run.ts';
 
 export function registerStackLists(parent: SwarmdCommand, run: Run): void {

@@ -8,11 +8,12 @@ import type { ClusterFacts } from '../../../stacks/formats/stack-builder.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
-import { mayCall } from '../../connection/permitted.ts';
+import { mayCall } from '../../../projects/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
-import { loadSources, readSources, type StackFiles } from './compose-files.ts';
-import { clusterLevel } from './managers.ts';
+import { loadSources, readSources, type StackFiles } from '../../../projects/sources.ts';
+import { clusterLevel } from '../../../projects/level.ts';
+import { workspaceOf } from './compose-files.ts';
 
 /** The flags that decide what the managers make of manifests. */
 interface ManifestFlags {
@@ -28,7 +29,7 @@ export async function readStack(
   name: string | null,
   files: StackFiles,
 ): Promise<StackPlan> {
-  return await loadAnyFormat(cli, command, await readSources(cli, name, files), files, true);
+  return await loadAnyFormat(cli, command, await readSources(workspaceOf(cli), name, files), files, true);
 }
 
 /**
@@ -43,7 +44,7 @@ export async function loadAnyFormat(
   isDeployed = false,
 ): Promise<StackPlan> {
   const manifests = await manifestsOf(cli, input, files);
-  if (manifests === null) return await loadSources(cli, input, files);
+  if (manifests === null) return await loadSources(workspaceOf(cli), input, files);
   const { loadManifests, requireStackName } = await import('../../../stacks/formats/load.ts');
   const name = requireStackName(input.stack ?? input.fallbackName);
   return await withApi(command, cli, async (api) => {

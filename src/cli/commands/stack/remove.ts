@@ -12,7 +12,7 @@ import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { appliedLines } from '../../../presentation/stack-changes.ts';
 import { POLL_MS } from '../../wait.ts';
 import { noStack } from './lookup.ts';
-import { storesStacks } from './managers.ts';
+import { storesStacks } from '../../../projects/level.ts';
 import { removeCallByCall } from '../../../compat/cli/remove.ts';
 
 export function registerStackRemove(parent: SwarmdCommand, run: Run): void {

@@ -2,7 +2,7 @@
 import type { Task } from '../../../model/objects.ts';
 import { hasRun } from '../../../model/task-state.ts';
 import { onUndoneFiles, sharedBundles } from '../../../model/stack/sent-files.ts';
-import { mayCall } from '../../connection/permitted.ts';
+import { mayCall } from '../../../projects/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
 import { lastingWarnings, taskWarnings } from '../../output/rows.ts';

@@ -12,7 +12,7 @@ import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { localTimeText } from '../../flags/time.ts';
 import { printError, printLine } from '../../output/format.ts';
-import { clusterLevel } from '../stack/managers.ts';
+import { clusterLevel } from '../../../projects/level.ts';
 import { backupChoice, withBackupFlags } from './backup-choice.ts';
 import { withNodeFlag } from './lookup.ts';
 import { volumeNameOf } from './path-name.ts';

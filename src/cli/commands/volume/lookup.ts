@@ -7,7 +7,7 @@ import type { SwarmdCommand } from '../../command.ts';
 import { withNearestName } from '../../connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printWarnings } from '../../output/format.ts';
-import { clusterLevel } from '../stack/managers.ts';
+import { clusterLevel } from '../../../projects/level.ts';
 import { volumeNameOf } from './path-name.ts';
 import type { TransientVolume } from '../../../model/volumes/hidden-paths.ts';
 

@@ -5,9 +5,9 @@ import { isDeleted, type NodeVolume, removalTexts } from '../../../presentation/
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { runForEach } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printLine } from '../../output/format.ts';
+import { printLine, clusterOf } from '../../output/format.ts';
 import { deleteVolume } from '../project/delete-volumes.ts';
-import { waitUntilUnreported } from '../project/inventory.ts';
+import { waitUntilUnreported } from '../../../projects/inventory.ts';
 import { findVolumes, withNodeFlag } from './lookup.ts';
 import { volumeNameOf } from './path-name.ts';
 
@@ -70,7 +70,7 @@ export function registerVolumeRemoval(parent: SwarmdCommand, run: Run): void {
     await deleteVolume(cli, api, { ...one, name });
     for (const text of goes) printLine(cli, escapeValue(`Deleted ${text}`));
     for (const text of stays) printLine(cli, escapeValue(`Keeping ${text}`));
-    await waitUntilUnreported(cli, api, [{ ...one, name }]);
+    await waitUntilUnreported(clusterOf(cli, api), [{ ...one, name }]);
   });
   const abandon = parent
     .sub('abandon', 'stop waiting for the data of volumes, so that their tasks may start empty')

@@ -7,7 +7,7 @@ import { test, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import type { ServiceView } from '../../../../src/model/api.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
-import { projectVariables } from '../../../../src/cli/commands/project/find-project.ts';
+import { projectVariables } from '../../../../src/projects/find.ts';
 import { type RunFlags, variablesOf } from '../../../../src/cli/commands/project/run-flags.ts';
 import type { CliEnv } from '../../../../src/cli/context.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
@@ -23,6 +23,7 @@ import {
   AWAITS_PORT_MESSAGE,
   AWAITS_PROVIDER_MESSAGE,
 } from '../../../../src/model/status/texts.ts';
+import { workspaceOf } from '../../../../src/cli/commands/stack/compose-files.ts';
 
 const FILE = `services:
   db: {image: postgres}
@@ -104,7 +105,7 @@ test("Compose's settings and variables come from the shell and from .env", async
   assert.equal(await compose('config --images'), 'dotenv\n');
   const shell = { cwd: cli.cwd, env: { B: 'shell' } } as unknown as CliEnv;
   const flags = { env: ['IMAGE', 'B', 'UNSET'], envFromFile: ['other.env'] } as unknown as RunFlags;
-  const variables = await projectVariables(shell, { file: ['app.yml'], envFile: [] });
+  const variables = await projectVariables(workspaceOf(shell), { file: ['app.yml'], envFile: [] });
   assert.deepEqual(variablesOf(shell, flags, variables).slice(1), [
     'COPY=dotenv-shell',
     'IMAGE=dotenv',

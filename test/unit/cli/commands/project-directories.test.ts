@@ -2,10 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
-import {
-  withDirectories,
-  withMovedDirectories,
-} from '../../../../src/cli/commands/project/binds/directories.ts';
+import { withDirectories, withMovedDirectories } from '../../../../src/projects/binds/directories.ts';
 import { asVolumes } from '../../../../src/model/volumes/directories.ts';
 import { loadStack } from '../../../../src/stacks/compose/load-stack.ts';
 import { makeNode } from '../../../support/fixtures/planner.ts';

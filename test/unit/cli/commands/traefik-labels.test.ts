@@ -6,8 +6,9 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { routeKey } from '../../../../src/model/routes/route.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
-import { hintAtTraefikLabels } from '../../../../src/cli/commands/stack/traefik-labels.ts';
+import { hintAtTraefikLabels } from '../../../../src/projects/warnings.ts';
 import { BCRYPT, composeText, labelled } from '../../../support/fixtures/traefik-labels.ts';
+import { reporterOf } from '../../../../src/cli/output/format.ts';
 
 const traefik = { image: 'traefik:3', ports: ['80:80', '443:443'] };
 const site = (host = 'a.test'): object =>
@@ -112,7 +113,11 @@ test('a translation says when viewers can read a credential in the labels', () =
   const noteFor = (labels) => {
     let text = '';
     const cli = { terminal: { stderr: { write: (line) => (text += line) } } };
-    hintAtTraefikLabels(cli, { services: [{ labels, task: { container: {} } }] }, { traefikLabels: true });
+    hintAtTraefikLabels(
+      reporterOf(cli),
+      { services: [{ labels, task: { container: {} } }] },
+      { traefikLabels: true },
+    );
     return text;
   };
   assert.match(

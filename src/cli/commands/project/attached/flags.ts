@@ -4,8 +4,9 @@ import { withPrerequisites } from '../../../../model/stack/dependencies.ts';
 import { hasDefaultRestart, mayBeOneShot } from '../../../../model/workload/one-shot.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../../command.ts';
-import { keyOf, nameOf } from '../deployed.ts';
-import type { Selection } from '../selection.ts';
+import { keyOf } from '../deployed.ts';
+import { nameOf } from '../../../../projects/find.ts';
+import type { Selection } from '../../../../projects/load.ts';
 import type { ApiConnection } from '../../../context.ts';
 
 interface AttachFlags {

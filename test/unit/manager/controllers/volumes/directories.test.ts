@@ -26,7 +26,7 @@ import { requestedSpec, serviceOf } from '../../../../../src/manager/calls/servi
 import { isBindName, isHostName, NO_HOME } from '../../../../../src/model/volumes/directories.ts';
 import { redactedOperation } from '../../../../../src/manager/api/volumes/views.ts';
 import { CallerScope } from '../../../../../src/manager/access/caller-scope.ts';
-import { optOuts, upcomingData } from '../../../../../src/cli/commands/project/upcoming-data.ts';
+import { optOuts, upcomingData } from '../../../../../src/projects/upcoming-data.ts';
 import { operationEvents } from '../../../../../src/manager/records/events/core/volumes.ts';
 import { nodeVolumes, pathText } from '../../../../../src/presentation/volumes.ts';
 import { Site } from '../backup-targets/site.ts';

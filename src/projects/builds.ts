@@ -1,0 +1,114 @@
+/** Gives the services of a plan the images of their builds. */
+import { SwarmdError } from '../base/errors.ts';
+import { CLUSTER_IMAGES_LEVEL } from '../base/feature-level.ts';
+import { buildError, dependenciesFirst, inBuildOrder } from '../builds/order.ts';
+import { clusterDigest, imageName } from '../model/images/reference.ts';
+import { mountedImages, type NamedImage, withExactImages, withExactMounts } from '../model/images/resolve.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import { traitsOf } from '../model/workload/traits.ts';
+import type { StackPlan } from '../stacks/compose/load-stack.ts';
+import type { ServiceBuild } from '../stacks/compose/service/build.ts';
+import { mayCall } from './permitted.ts';
+import type { ApiCaller, Cluster, Planner } from './ports.ts';
+import { listPushed } from './pushed.ts';
+
+/** Throws FAILED_PRECONDITION if the cluster cannot store images yet. */
+export async function requireClusterImages(api: ApiCaller): Promise<void> {
+  const { featureLevel = 1 } = await api.call('cluster.inspect', {});
+  if (featureLevel >= CLUSTER_IMAGES_LEVEL) return;
+  throw new SwarmdError(
+    'FAILED_PRECONDITION',
+    `images without a registry need feature level ${CLUSTER_IMAGES_LEVEL}, and the cluster is at level ${featureLevel}; upgrade all managers first`,
+  );
+}
+
+/** Builds every image of `plan.builds`, and returns the plan with their exact references. */
+export async function buildImages(planner: Planner, plan: StackPlan, dryRun = false): Promise<StackPlan> {
+  const { api, build } = planner;
+  if (plan.builds.length === 0 || build === undefined) return await keepBuiltImages(api, plan);
+  // Throws for an invalid section or a cycle.
+  const builds = [...inBuildOrder(dependenciesFirst(plan)).keys()];
+  await requireClusterImages(api);
+  return dryRun
+    ? await previewBuilds(planner, plan)
+    : await withBuilt(api, plan, await build({ ...plan, builds }));
+}
+
+async function withBuilt(api: ApiCaller, plan: StackPlan, images: readonly NamedImage[]): Promise<StackPlan> {
+  const pinsMounts = (spec: ServiceSpec): boolean =>
+    traitsOf(spec).pinsMountedImages && mountedImages(spec.task).length > 0;
+  const deployed = plan.services.some(pinsMounts) ? await api.call('service.list', { stack: plan.name }) : [];
+  const services = plan.services.map((spec) => {
+    const before = deployed.find((one) => one.spec.name === spec.name)?.spec;
+    return withExactImages(pinsMounts(spec) ? withExactMounts(spec, images, before) : spec, images);
+  });
+  return { ...plan, services };
+}
+
+/** The builds, except those whose service has an exact image already. */
+export function unresolvedBuilds({ builds, services }: StackPlan): ServiceBuild[] {
+  const exact = services.filter(({ task }) => clusterDigest(task.container.image) !== null);
+  return builds.filter(({ service }) => !exact.some(({ name }) => name === service));
+}
+
+/** The plan with the images of the last builds. One that was never built gets a placeholder, so no registry is asked. */
+async function previewBuilds(cluster: Cluster, plan: StackPlan): Promise<StackPlan> {
+  const { api } = cluster;
+  const names = plan.builds.map(({ image }) => imageName(image));
+  cluster.report(
+    'progress',
+    `would build ${names.join(', ')}; an image that comes out different also updates its services`,
+  );
+  const unbuilt = { id: `sha256:${'0'.repeat(64)}`, names, platform: { os: '', architecture: '' } };
+  const images = [...(await listPushed(api, names)), unbuilt];
+  return await withBuilt(api, plan, images);
+}
+
+/** The plan with a warning for each `build` that a deployment without `--build` skips in favor of `image`. */
+export function withSkippedBuilds(plan: StackPlan): StackPlan {
+  const message = 'nothing is built without --build; the service runs the image that it names';
+  const skipped = plan.builds
+    .filter(({ hasImage }) => hasImage)
+    .map(({ file, line, key }) => ({ file, line, key: `services.${key}.build`, message }));
+  return { ...plan, warnings: [...plan.warnings, ...skipped] };
+}
+
+/**
+ * For a deployment that builds nothing: a service that has only a `build` keeps its deployed image, or else gets the
+ * one that was last pushed under its name. Throws COMPOSE if there is neither.
+ */
+export async function keepBuiltImages(api: ApiCaller, plan: StackPlan): Promise<StackPlan> {
+  const builds = unresolvedBuilds(plan).filter(({ hasImage }) => !hasImage);
+  if (builds.length === 0) return plan;
+  const images = await listPushed(
+    api,
+    builds.map(({ image }) => image),
+  );
+  const deployed = await api.call('service.list', { stack: plan.name });
+  const kept = builds.map((build) => {
+    const name = imageName(build.image);
+    const running = deployed.find(({ spec }) => spec.name === build.service)?.spec.task.container.image;
+    const image =
+      images.find(({ id }) => id === clusterDigest(running ?? '')) ??
+      images.find(({ names }) => names.includes(name));
+    return image === undefined ? [] : [{ ...image, names: [name] }];
+  });
+  const unbuilt = builds.filter((_, index) => kept[index]?.length === 0);
+  if (unbuilt[0] === undefined) return await withBuilt(api, plan, kept.flat());
+  const { message } = buildError(
+    unbuilt[0],
+    'its image has not been built; use "swarmd stack deploy --build" or "swarmd up"',
+  );
+  throw new SwarmdError('COMPOSE', message, { details: { unbuilt: unbuilt.map(({ service }) => service) } });
+}
+
+export async function missingBuilds(api: ApiCaller, plan: StackPlan): Promise<StackPlan['builds']> {
+  const builds = unresolvedBuilds(plan);
+  if (builds.length === 0) return [];
+  const images = builds.map(({ image }) => image);
+  const pushed = (await listPushed(api, images)).flatMap(({ names }) => names);
+  const mayBuild = await mayCall(api, 'image.push');
+  return builds.filter(
+    ({ image, hasImage }) => (mayBuild || !hasImage) && !pushed.includes(imageName(image)),
+  );
+}

@@ -1,0 +1,39 @@
+/** Whether the managers store stacks. Until all of them are upgraded, stack commands fall back to older-clusters/. */
+import { SwarmdError } from '../base/errors.ts';
+import {
+  BASE_FEATURE_LEVEL,
+  STACKS_LEVEL,
+  SUPPORTED_FEATURE_LEVEL,
+  reportedLevel,
+} from '../base/feature-level.ts';
+import type { ApiCaller } from './ports.ts';
+
+/** A level never falls, so a command that has seen this version's level need not ask again. */
+const reached = new WeakMap<ApiCaller, number>();
+
+/** Reads the cluster object: the level in `info` may lag on a manager that has just started. */
+export async function clusterLevel(api: ApiCaller): Promise<number> {
+  const known = reached.get(api);
+  if (known !== undefined) return known;
+  const { featureLevel = BASE_FEATURE_LEVEL } = await api.call('cluster.inspect', {});
+  if (featureLevel >= SUPPORTED_FEATURE_LEVEL) reached.set(api, featureLevel);
+  return featureLevel;
+}
+
+export async function storesStacks(api: ApiCaller): Promise<boolean> {
+  return (await clusterLevel(api)) >= STACKS_LEVEL;
+}
+
+/** Throws FAILED_PRECONDITION, naming the managers to upgrade, unless the cluster stores stacks. */
+export async function requireStacks(api: ApiCaller, what: string): Promise<void> {
+  if (await storesStacks(api)) return;
+  const behind = (await api.call('node.list', {}))
+    .filter(({ managerStatus }) => managerStatus !== undefined)
+    .filter((node) => reportedLevel(node) < STACKS_LEVEL)
+    .map(({ description }) => description.hostname);
+  const advice =
+    behind.length === 0
+      ? 'all managers support it and the level is being raised; try again'
+      : `upgrade swarmd on these managers first: ${behind.join(', ')}`;
+  throw new SwarmdError('FAILED_PRECONDITION', `${what} needs feature level ${STACKS_LEVEL}; ${advice}`);
+}

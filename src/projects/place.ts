@@ -1,0 +1,205 @@
+/** Fits a Compose project, which is written for one machine, to what the nodes hold. */
+import { escapeValue } from '../base/control-characters.ts';
+import { failedPrecondition, SwarmdError, hasCode } from '../base/errors.ts';
+import { LEVEL_0_3, LEVEL_0_4, reportedLevel } from '../base/feature-level.ts';
+import { imagesOfServices, withExactImages, withExactMounts } from '../model/images/resolve.ts';
+import { type ConstraintNode, parseConstraint } from '../model/placement/constraint.ts';
+import { predatesProjects } from '../model/stack/project.ts';
+import { homeAt } from '../model/volumes/directories.ts';
+import { toDefinition } from '../stacks/compose/definition.ts';
+import type { StackPlan } from '../stacks/compose/load-stack.ts';
+import { composeRunsText, inventoryQuery } from '../stacks/plan/project/data-checks.ts';
+import { withNewDefaults } from '../stacks/plan/project/defaults.ts';
+import { volumesAbove } from '../stacks/plan/project/directory-volumes.ts';
+import { fitEarlierVersions } from '../stacks/plan/project/earlier-versions.ts';
+import { outdatedServices, withoutImages } from '../stacks/plan/project/local-images.ts';
+import { fitReachability } from '../stacks/plan/project/reachability.ts';
+import { stayWithData } from '../stacks/plan/project/stay-with-data.ts';
+import { withCopies } from './binds/copies.ts';
+import { withDirectories, withMovedDirectories, withoutDirectories } from './binds/directories.ts';
+import { outdatedPathWarnings } from './binds/moved-notes.ts';
+import { newVolumeLines } from './binds/new-volumes.ts';
+import { pathKind } from './binds/path-kind.ts';
+import { bindReader } from './binds/reader.ts';
+import { replaceBinds } from './binds/replace.ts';
+import { bindUses } from './binds/uses.ts';
+import { registriesThrough } from './images.ts';
+import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
+import { clusterLevel } from './level.ts';
+import { partOf, type ProjectPlan } from './load.ts';
+import { shareImages, withOrigins } from './local-images.ts';
+import { mayCall } from './permitted.ts';
+import type { ApiCaller, Planner, ProjectFiles } from './ports.ts';
+import { listPushed } from './pushed.ts';
+import { reportLines, warnOf } from './report.ts';
+
+const NO_ROOM =
+  "warning: other nodes get no copy of the project's read-only files, because the cluster has no room for more secrets; remove unused secrets and configs";
+
+export interface PlacedPlan extends StackPlan {
+  /** The services whose containers have an image that has lost its name. Their specs may not show that. */
+  readonly outdated?: ReadonlySet<string>;
+}
+
+interface PlaceOptions {
+  readonly dryRun: boolean;
+  /** Changes nothing, but refuses what a deployment would. */
+  readonly readOnly: boolean;
+  /** The command is about to build the plan's images, so it does not matter what their names mean now. */
+  readonly builds: boolean;
+}
+
+/**
+ * Keeps the plan's services with their data, and shares the images that no registry has. Throws, before it changes
+ * the stack, if the data is missing, out of reach or in use. A dry run only warns of that. For a remote daemon, relative
+ * binds become copies and volumes.
+ */
+export async function keepWithData(
+  planner: Planner,
+  { inactive, ...loaded }: ProjectPlan,
+  { dryRun, readOnly, builds }: PlaceOptions,
+): Promise<PlacedPlan> {
+  const { api, files, registries = registriesThrough(api) } = planner;
+  const isRemote = planner.onNode === undefined;
+  const { name: stack } = loaded;
+  const level = await clusterLevel(api);
+  const [{ nodeId: here }, nodes, deployed, tasks, networks, pushed, found] = await Promise.all([
+    api.call('info', {}),
+    api.call('node.list', {}),
+    api.call('service.list', { stack }),
+    api.call('task.list', { service: null, node: null, stack }),
+    api.call('network.list', { stack }),
+    listPushed(api, imagesOfServices(loaded.services)),
+    inventoryFor(api, loaded, level),
+  ]);
+  const paths = {
+    inventory: found,
+    nodes,
+    local: isRemote ? undefined : here,
+    kindOf: (path: string) => pathKind(files, path),
+  };
+  const moved = withMovedDirectories(loaded, paths);
+  const specs = deployed.map(({ spec }) => spec);
+  const {
+    plan: replaced,
+    lines,
+    roots,
+  } = replaceBinds(moved.plan, {
+    deployed: specs,
+    inventory: withoutDirectories(withoutStaleRecords(found)),
+    inactive: inactive === undefined ? [] : bindUses(inactive),
+    reader: bindReader(files),
+    isRemote,
+    hasBundles:
+      level >= LEVEL_0_3 && !nodes.some((node) => node.status.state === 'ready' && predatesProjects(node)),
+  });
+  const own = nodes.find(
+    (node) => node.id === paths.local && Math.min(level, reportedLevel(node)) >= LEVEL_0_4,
+  );
+  const copied = withCopies(replaced, {
+    files,
+    home: own && homeAt(own),
+    deployed: specs,
+    inactive,
+  });
+  const isFull =
+    found.isShortOfRoom === true && copied.plan !== replaced && !(await hasRoomForFiles(api, copied.plan));
+  const plan = isFull ? replaced : copied.plan;
+  // These may explain a refusal below.
+  reportLines(planner, isFull ? [NO_ROOM] : copied.lines);
+  if (!isRemote) warnOf(planner, outdatedPathWarnings(files, plan.services));
+  const { relativeBinds } = plan;
+  const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));
+  if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
+  const built = plan.builds.map(({ image }) => image);
+  const named = withoutImages(withoutStaleRecords(found), builds ? built : []);
+  const known = { inventory: named, here, nodes, deployed, tasks, pushed };
+  const isInRegistry = (image: string): Promise<boolean> => registries.has(image);
+  const held = await withOrigins(known, isInRegistry);
+  const sharing = { isDryRun: dryRun, readOnly, isInRegistry };
+  const shared = await shareImages(planner, plan.services, { ...known, inventory: held }, sharing);
+  const inventory = withoutImages(held, [...built, ...shared.names, ...pushed.flatMap(({ names }) => names)]);
+  const bound = new Set(relativeBinds.map(({ service }) => service));
+  const facts = { nodes, inventory, deployed, tasks, here, bound, inactive: inactive?.services ?? [] };
+  const { services, errors, warnings, notes } = stayWithData(stack, plan.services, facts);
+  const hasAnswered = found.nodes.some(({ nodeId, isCurrent }) => nodeId === here && isCurrent);
+  if (
+    !dryRun &&
+    !hasAnswered &&
+    (await mayCall(api, 'engine.read')) &&
+    (await planner.isRunByCompose?.(stack))
+  )
+    throw failedPrecondition(composeRunsText(stack, 'this node'));
+  if (!dryRun && errors.length > 0) throw failedPrecondition(errors.map(escapeValue).join('\n'));
+  warnOf(planner, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
+  reportLines(planner, [...moved.lines, ...lines, ...newVolumeLines(roots, services, found)]);
+  for (const [service, binds] of Map.groupBy(relativeBinds, (bind) => bind.service)) {
+    const sources = [...new Set(binds.map(({ source }) => source))].join(', ');
+    planner.report('note', `${service} mounts ${sources}, so it stays on this node`);
+  }
+  for (const note of notes) planner.report('note', `${note}`);
+  await forgetDeleted(planner, found, dryRun || readOnly);
+  const all = plan.external.networks.length > 0 ? await api.call('network.list', { stack: null }) : networks;
+  const reachable = fitReachability({ ...plan, services }, facts, all);
+  const fitted = fitEarlierVersions({ ...plan, services: reachable.services }, { ...facts, networks, level });
+  warnOf(planner, [...reachable.warnings, ...fitted.warnings]);
+  const exact = withNewDefaults(fitted.plan.services, { ...facts, inventory: held }, level).map((spec) => {
+    const images = shared.byService.get(spec.name) ?? [];
+    return withExactImages(withExactMounts(spec, images), images);
+  });
+  const described = level < LEVEL_0_4 ? exact : withDirectories({ ...plan, services: exact }, paths);
+  return { ...fitted.plan, services: described, outdated: outdatedServices(known) };
+}
+
+/** Only the managers know which of the secrets and configs they have already. */
+async function hasRoomForFiles(api: ApiCaller, plan: StackPlan): Promise<boolean> {
+  const external = { networks: [], secrets: [], configs: [] };
+  const definition = toDefinition({ ...partOf(plan, []), networks: [], external });
+  try {
+    await api.call('stack.plan', { stack: plan.name, definition, revision: null, prune: false });
+    return true;
+  } catch (error) {
+    if (hasCode(error, 'FAILED_PRECONDITION')) return false;
+    throw error;
+  }
+}
+
+function inventoryFor(api: ApiCaller, loaded: StackPlan, level: number): ReturnType<typeof takeInventory> {
+  const { name: stack } = loaded;
+  const query = inventoryQuery(stack, loaded.services);
+  // A node that does not answer is only searched for the volumes that the query names.
+  const ofBinds = bindUses(loaded).flatMap(({ path }) => volumesAbove(stack, path));
+  return takeInventory(api, { ...query, volumes: [...new Set([...query.volumes, ...ofBinds])] }, level);
+}
+
+/** The plan with the files that an `up` from a laptop would send. */
+export async function withSentFiles(
+  api: ApiCaller,
+  files: ProjectFiles,
+  loaded: StackPlan,
+): Promise<StackPlan> {
+  const level = await clusterLevel(api);
+  return replaceBinds(loaded, {
+    deployed: (await api.call('service.list', { stack: loaded.name })).map(({ spec }) => spec),
+    inventory: withoutStaleRecords(await inventoryFor(api, loaded, level)),
+    inactive: [],
+    reader: bindReader(files),
+    isRemote: true,
+    hasBundles: level >= LEVEL_0_3,
+  }).plan;
+}
+
+/** An error for each service whose relative binds are on `node`, while one of its constraints excludes that node. */
+function bindConflicts({ services, relativeBinds }: StackPlan, node: ConstraintNode): string[] {
+  const binds = Map.groupBy(relativeBinds, ({ service }) => service);
+  return services.flatMap(({ name, task }) => {
+    const [bind] = binds.get(name) ?? [];
+    if (bind === undefined) return [];
+    const unmet = task.placement.constraints.find((text) => {
+      const constraint = parseConstraint(text);
+      return constraint.ok && !constraint.value.holds(node);
+    });
+    if (unmet === undefined) return [];
+    return `${bind.origin}: ${bind.source} is on this node (${node.description.hostname}), which the constraint ${unmet} excludes. Use a config, a named volume or an absolute path on the nodes, or change the constraint`;
+  });
+}

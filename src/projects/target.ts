@@ -1,0 +1,97 @@
+/** Turns a plan into what the managers apply. */
+import { LEVEL_0_3 } from '../base/feature-level.ts';
+import type { Service } from '../model/objects.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import type { StackTarget } from '../model/stack/api.ts';
+import type { StackPackage } from '../model/stack/definition.ts';
+import { withChoices } from '../model/stack/manifests.ts';
+import { hasDefaultRestart } from '../model/workload/one-shot.ts';
+import { toDefinition } from '../stacks/compose/definition.ts';
+import type { StackPlan } from '../stacks/compose/load-stack.ts';
+import { clusterLevel } from './level.ts';
+import type { ApiCaller, Cluster } from './ports.ts';
+import { warnOfLocalVolumes, warnOfRootProcesses } from './spec-warnings.ts';
+
+export interface TargetOptions {
+  readonly prune: boolean;
+  /** Resolves the images of `services`, given the stack's services that exist. */
+  readonly withImages: (
+    api: ApiCaller,
+    services: readonly ServiceSpec[],
+    existing: readonly Service[],
+  ) => Promise<readonly ServiceSpec[]>;
+  /** Also runs again what has ended, and resumes paused updates. */
+  readonly retry?: boolean;
+  /** The services that the deployment does not wait for. */
+  readonly skipDependencies?: readonly string[];
+  /** The services that `restart` in their dependencies does not restart after this deployment. */
+  readonly skipDependants?: readonly string[];
+  /** The package that the files come from. */
+  readonly package?: StackPackage;
+}
+
+/** What the managers need to plan the files, with the images resolved. `existing` are the stack's services. */
+export async function targetOf(
+  cluster: Cluster,
+  plan: StackPlan,
+  existing: readonly Service[],
+  { prune, withImages, package: from, retry, skipDependencies, skipDependants }: TargetOptions,
+): Promise<StackTarget> {
+  await warnOfRootProcesses(cluster, plan.services);
+  warnOfLocalVolumes(cluster, 'compose', plan.services, existing);
+  const services = await withImages(cluster.api, plan.services, existing);
+  const retries = retry === true && (await prepareRetry(cluster, services, existing));
+  const target = {
+    stack: plan.name,
+    revision: null,
+    prune,
+    ...(retries && { retry: true }),
+    ...(skipDependencies && { skipDependencies }),
+    ...(skipDependants && { skipDependants }),
+  };
+  if (plan.manifests !== undefined)
+    return { ...target, definition: null, manifests: withChoices(plan.manifests, services) };
+  const definition = toDefinition({ ...plan, services });
+  return { ...target, definition: from === undefined ? definition : { ...definition, package: from } };
+}
+
+/** A deployed service whose profile is not active no longer follows the files. */
+export async function warnOfDisabled(cluster: Cluster, plan: StackPlan): Promise<void> {
+  if (plan.disabledServices.length === 0) return;
+  if (plan.services.length === 0)
+    cluster.report(
+      'warning',
+      'no service is deployed, because all have profiles; choose some with --profile',
+    );
+  const disabled = new Set(plan.disabledServices);
+  for (const { spec } of await cluster.api.call('service.list', { stack: plan.name }))
+    if (disabled.has(spec.name))
+      cluster.report(
+        'warning',
+        `${spec.name} stays as it is, because none of its profiles is active; update it with --profile`,
+      );
+}
+
+/** Prints what differs from Compose. Resolves to whether the managers can retry a stack. */
+async function prepareRetry(
+  cluster: Cluster,
+  services: readonly ServiceSpec[],
+  existing: readonly Service[],
+): Promise<boolean> {
+  const known = new Set(existing.flatMap(({ spec }) => (hasDefaultRestart(spec) ? spec.name : [])));
+  const added = services.flatMap((spec) =>
+    hasDefaultRestart(spec) && !known.has(spec.name) ? spec.name : [],
+  );
+  if (added.length > 0)
+    cluster.report(
+      'note',
+      `done at exit code 0, but restarted after a failure or a reboot, unless it fails as a one-shot: ${added.join(', ')}`,
+    );
+  const level = await clusterLevel(cluster.api);
+  if (level < LEVEL_0_3 && existing.length > 0)
+    cluster.report(
+      'warning',
+      'until all managers are upgraded, unchanged services that have ended or are paused stay so; use "swarmd service update --force SERVICE"',
+    );
+  return level >= LEVEL_0_3;
+}
