@@ -13,6 +13,8 @@ export interface ProjectSettings {
   readonly backup: boolean;
   readonly traefikLabels: boolean;
   readonly monitorMs?: number;
+  /** The first commit may change the variables and secrets of services that are deployed already. */
+  readonly acceptChanges?: boolean;
 }
 
 export interface SourceSpec {
