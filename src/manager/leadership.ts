@@ -95,6 +95,7 @@ export class Leadership {
   readonly autoscaler: Autoscaler;
   readonly saver: ClusterSaver | undefined;
   readonly frameworks: FrameworkLeader;
+  readonly following: Following;
   readonly volumes: VolumeController;
   /** What the leader needs to plan and apply stacks by itself. */
   readonly stacks: StackContext;
@@ -161,8 +162,9 @@ export class Leadership {
       planTime,
     });
     const raiser = new LevelRaiser(dependencies);
+    this.following = new Following({ ...this.stacks, connectionOf, repositories, callAs }, dependencies);
     this.#controllers = [
-      new Following({ ...this.stacks, connectionOf, repositories, callAs }, dependencies),
+      this.following,
       new StackSupervisor(this.stacks, dependencies),
       new KubernetesKeeper(this.stacks, dependencies),
       new AuditPruner({ view: store, proposer, clock }),

@@ -463,6 +463,7 @@ export class Manager {
       leaving: this.#leaving,
       events: this.history,
       frameworks: this.#leadership?.frameworks,
+      following: this.#leadership?.following,
       saver: this.#leadership?.saver,
       samples: this.samples,
       history: this.history,

@@ -13,6 +13,7 @@ import type { Quota } from './access/quota.ts';
 import type { TrustRule } from './access/trust.ts';
 import type { StoredAuditRecord } from './audit/record.ts';
 import type { CanaryStatus } from './canary/status.ts';
+import type { StoredAttempt } from './follow/attempt.ts';
 import type { FollowedSource } from './follow/source.ts';
 import type { Framework, RoleWeight, ServiceLaunch } from './frameworks/objects.ts';
 import type { Webhook } from './history/webhook.ts';
@@ -316,6 +317,7 @@ export interface Tables {
   readonly volumeBackup: VolumeBackup;
   readonly volumeOperation: VolumeOperation;
   readonly kubernetesObject: KubernetesObject;
+  readonly attempt: StoredAttempt;
 }
 
 export type TableName = keyof Tables;
@@ -353,6 +355,7 @@ export const tableNames = [
   'volumeBackup',
   'volumeOperation',
   'kubernetesObject',
+  'attempt',
 ] as const satisfies TableName[];
 
 export { STACK_LABEL } from './meta.ts';

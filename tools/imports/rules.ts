@@ -98,6 +98,10 @@ export const importRules: readonly ImportRule[] = [
     files: ['manager/controllers/kubernetes/{load,files/apply}.ts'],
     mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', 'kubernetes/views/{exported,budgets}.ts'],
   },
+  {
+    files: ['manager/controllers/follow/attempt-run.ts'],
+    mayImport: [...LEAVES, 'manager/*/**', 'projects/backup.ts'],
+  },
   { files: ['manager/options.ts'], mayImport: [], mayImportTypes: [...LEAVES, 'raft/**', 'rpc/**'] },
   { files: ['manager/manager.ts'], mayImport: [...LEAVES, 'stacks/plan/**', 'raft/**', 'rpc/**', 'pki/**'] },
   { files: ['manager/records/events/core/**'], mayImport: [...STATE, 'stacks/plan/fields.ts'], pure: true },

@@ -83,7 +83,8 @@ export class CallerScope {
     if (table === 'service') return this.owns(object as Tables['service']);
     if (table === 'task') return this.ownsTask(object as Task);
     if (table === 'stack' || table === 'source') return this.seesStack(object.id);
-    if (table === 'revision') return this.seesStack((object as Tables['revision']).stack);
+    if (table === 'revision' || table === 'attempt')
+      return this.seesStack((object as Tables['revision' | 'attempt']).stack);
     return table === 'node';
   }
 

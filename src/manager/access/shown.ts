@@ -3,6 +3,7 @@ import { withheld } from '../../model/payloads.ts';
 import { MASK, maskNetworkSpec, maskRoute, maskService, maskTaskSpec } from '../../model/access/masks.ts';
 import type { HistoryEvent } from '../../model/history/event.ts';
 import type { NodeView, ServiceView } from '../../model/api.ts';
+import type { Attempt } from '../../model/follow/attempt.ts';
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { ImageView } from '../../model/images/objects.ts';
 import { clusterReference, imageName } from '../../model/images/reference.ts';
@@ -139,7 +140,17 @@ export function shownStack(scope: CallerScope, stack: StackView): StackView {
       drift: scope.messages({ stack: stack.id }, source.drift),
       applied: { ...applied, warnings: applied.warnings.map(text) },
       ...(problem && { problem: { ...problem, message: text(problem.message) } }),
+      ...(source.latest && { latest: shownAttempt(scope, source.latest) }),
     },
+  };
+}
+
+export function shownAttempt(scope: CallerScope, attempt: Attempt): Attempt {
+  const { problem } = attempt;
+  if (problem === undefined) return attempt;
+  return {
+    ...attempt,
+    problem: { ...problem, message: scope.seesValues ? scope.redact(problem.message) : MASK },
   };
 }
 

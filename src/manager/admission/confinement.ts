@@ -89,7 +89,7 @@ function findingsOf(judge: Judge, change: Change): Finding[] {
   if (isStackObject(change)) return objectFindings(judge, change);
   if (change.table === 'stack' || change.table === 'source')
     return outOfScope(caller, `stack ${change.id}`, change.id);
-  if (change.table === 'revision' || change.table === 'kubernetesObject') {
+  if (change.table === 'revision' || change.table === 'attempt' || change.table === 'kubernetesObject') {
     const stack = (change.after ?? change.before)?.stack ?? '';
     return outOfScope(caller, `stack ${stack}`, stack);
   }
@@ -337,6 +337,6 @@ export function lapseOf(view: StateView, { id, spec, by }: FollowedSource, nowMs
   if (by === undefined) return null;
   const identity = view.get('identity', by.identityId ?? '');
   if (identity === undefined || (identity.expiresAt ?? Infinity) <= nowMs)
-    return `the identity of ${by.name}, who followed it, was revoked or has expired; follow it again: swarmd stack deploy --follow ${spec.url} ${id}`;
+    return `the identity of ${by.name}, who followed it, was revoked or has expired; follow it again: swarmd ${spec.project ? `up --follow ${spec.url} -p` : `stack deploy --follow ${spec.url}`} ${id}`;
   return sourceRefusal(view, by, id, spec)?.message ?? null;
 }

@@ -1,8 +1,9 @@
 /** The API methods of stacks and their repositories. */
 import type { StackTarget } from '../../model/stack/api.ts';
 import type { CallerScope } from '../access/caller-scope.ts';
-import { shownChanges, shownForecast, shownStack } from '../access/shown.ts';
+import { shownAttempt, shownChanges, shownForecast, shownStack } from '../access/shown.ts';
 import { inScope, listOf, nameOf } from '../access/visibility.ts';
+import { inspectAttempt, listAttempts } from '../controllers/follow/source-view.ts';
 import { followSource, syncSourceNow, unfollowSource } from '../controllers/follow/sources.ts';
 import { applyStack, forecastStack, planStack, removeStack } from '../controllers/stacks/methods.ts';
 import {
@@ -93,6 +94,21 @@ export const stackHandlers = {
       result: (scope, result) => ({
         ...result,
         changes: result.changes && shownChanges(scope, result.changes),
+      }),
+    },
+  },
+  'source.attempts': {
+    run: ({ view }, { stack }) => listAttempts(view, stack),
+    visibility: { params: inScope, result: (scope, all) => all.map((one) => shownAttempt(scope, one)) },
+  },
+  'source.attempt': {
+    run: inspectAttempt,
+    visibility: {
+      params: inScope,
+      result: (scope, result) => ({
+        ...result,
+        attempt: shownAttempt(scope, result.attempt),
+        log: scope.redact(result.log),
       }),
     },
   },

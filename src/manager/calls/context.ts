@@ -2,6 +2,8 @@
 import type { Random } from '../../base/random.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import type { AutoscaleView } from '../../model/api.ts';
+import type { AttemptLog } from '../../model/follow/attempt.ts';
+import type { StackChanges } from '../../model/stack/api.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { StepProgress } from '../../model/volumes/steps.ts';
 import type { RaftStatus } from '../../raft/types.ts';
@@ -45,12 +47,24 @@ export type CallAs = (
   signal: AbortSignal,
 ) => Promise<unknown>;
 
+/** What only the leader knows of followed repositories. */
+export interface Follower {
+  /** Polls the stack's repository at once, or after the poll that is running. */
+  pollNow(stack: string): void;
+  /** The log of an attempt that is running, which is ahead of its record. */
+  logOf(attemptId: string): AttemptLog | undefined;
+  /** Waits until the attempt's commit is applied, or will not be. Resolves to what it changed. */
+  changesOf(attemptId: string, signal: AbortSignal): Promise<StackChanges | null>;
+}
+
 /** The dependencies of following repositories and image tags. */
 export interface FollowContext extends StackContext {
   /** The connection of a node's worker to this leader; null if there is none. */
   connectionOf(nodeId: NodeId): RpcConnection | null;
   /** Absent in the simulator. */
   readonly repositories?: Repositories | undefined;
+  /** Absent unless this manager leads. */
+  readonly following?: Follower | undefined;
   /** Runs an API method on this manager, with the caller's rights. Absent in tests of one method. */
   readonly callAs?: CallAs | undefined;
 }

@@ -12,6 +12,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import {
   BASE_FEATURE_LEVEL,
   LEVEL_0_3,
+  LEVEL_0_4,
   SUPPORTED_FEATURE_LEVEL,
   reportedLevel,
 } from '../../base/feature-level.ts';
@@ -68,6 +69,7 @@ export const featureTable: FeatureTable = {
     volumeBackup: LEVEL_0_3,
     volumeOperation: LEVEL_0_3,
     kubernetesObject: LEVEL_0_3,
+    attempt: LEVEL_0_4,
   },
   actions: { create: 1, update: 1, delete: 1, 'patch-task': 1, 'report-task': 1, check: 1, switch: 3 },
   features,

@@ -1,7 +1,9 @@
 /** The methods of stacks and their repositories. */
 import { STACKS_LEVEL } from '../../base/feature-level.ts';
-import type { SourceResult } from '../follow/api.ts';
+import type { AttemptProgress, SourceResult } from '../follow/api.ts';
+import type { Attempt } from '../follow/attempt.ts';
 import type { SourceSpec } from '../follow/source.ts';
+import type { ValuesChange } from '../follow/values.ts';
 import type { Forecast } from '../forecast.ts';
 import type { AtTime } from '../history/at-time.ts';
 import type { StackChanges, StackTarget, StackView, RevisionSummary } from '../stack/api.ts';
@@ -61,30 +63,48 @@ export const stackContracts = {
   }),
 
   ...about('source', {
-    /** Deploys the latest commit, and from then on each new one. If that commit fails, nothing changes. */
+    /**
+     * Deploys the latest commit, and from then on each new one. If that commit fails, nothing changes.
+     * For a project it only stores the source, and returns the number of the first attempt.
+     */
     'source.follow': onLeader<
       {
         stack: string;
         spec: SourceSpec;
         /** `X-Registry-Auth` values by registry. They are added to those of an earlier call. */
         registryAuth?: Readonly<Record<string, string>>;
+        /** Changes the values that a project keeps. */
+        values?: ValuesChange;
         /** Only plans. */
         dryRun: boolean;
       },
       /** `images` are the main containers', as the files name them. */
       SourceResult & { readonly changes: StackChanges; readonly images: readonly string[] }
-    >('deployer', 'change', { locks: 'none', level: REVISIONS, isLarge: true }),
+    >('deployer', 'change', { locks: 'none', level: REVISIONS, isLarge: true, inDashboard: true }),
     /** Polls now, and fails if the latest commit does. `force` deploys it even if it was applied, or history was rewritten. */
-    'source.sync': onLeader<{ stack: string; force: boolean }, SourceResult>('deployer', 'change', {
-      locks: 'none',
-      isLarge: true,
-      inDashboard: true,
-    }),
+    'source.sync': onLeader<{ stack: string; force: boolean; detach?: boolean }, SourceResult>(
+      'deployer',
+      'change',
+      {
+        locks: 'none',
+        isLarge: true,
+        inDashboard: true,
+      },
+    ),
+    /** Oldest first. */
+    'source.attempts': onManager<{ stack: string }, Attempt[]>('viewer', 'read'),
+    /** A build's output may quote the files and their variables, which are hidden from viewers. */
+    'source.attempt': onLeader<{ stack: string; number: number; offset: number }, AttemptProgress>(
+      'deployer',
+      'read',
+      { isLarge: true },
+    ),
     /** Leaves the stack as it is. */
     'source.remove': onLeader<{ stack: string; once?: string }, null>('deployer', 'change', {
       locks: 'all',
       retriedBy: 'client',
       isLarge: true,
+      inDashboard: true,
     }),
   }),
 };

@@ -53,6 +53,11 @@ export interface StoredAttempt extends Attempt {
   readonly meta: Meta;
   readonly stack: string;
   readonly log: AttemptLog;
+  /** The version of the stack's values with which it began. */
+  readonly values: string;
+  /** How often it has failed before its commit was applied, and why it last did. */
+  readonly failures: number;
+  readonly lastReason?: SourceProblem['reason'];
 }
 
 export function isOpen({ state }: Pick<Attempt, 'state'>): boolean {

@@ -32,6 +32,11 @@ export interface AtomicDeployment {
   readonly deadline: number;
   /** Which service failed, and why. */
   readonly message: string;
+  /**
+   * Set for the commits of a project, which are atomic by default (ADR 158). Slow starters get the time that
+   * `up` gives them, a first deployment is not removed, and what may have migrated data is not rolled back.
+   */
+  readonly isLenient?: true;
   /** The non-admin who deployed, and whose rights the rollback has. */
   readonly by?: Caller;
 }

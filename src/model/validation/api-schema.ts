@@ -364,6 +364,12 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       registryAuth: anyObject
         .meta({ description: 'X-Registry-Auth values by registry.', type: 'object' })
         .optional(),
+      values: anyObject
+        .meta({
+          description: "Changes a project's `variables` and `files`; null removes one.",
+          type: 'object',
+        })
+        .optional(),
       dryRun: flag('Only plan the deployment.'),
     },
   },
@@ -372,6 +378,26 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: {
       stack: stackName,
       force: flag('Deploy it even if it was applied before, or history was rewritten.'),
+      detach: z
+        .boolean()
+        .describe("Do not wait for a project's build: return the number of its attempt.")
+        .optional(),
+    },
+  },
+  'source.attempts': {
+    summary: "Lists the last attempts to deploy the commits of a stack's repository, oldest first.",
+    parameters: { stack: stackName },
+  },
+  'source.attempt': {
+    summary: 'Returns an attempt to deploy a commit, with its build log.',
+    parameters: {
+      stack: stackName,
+      number: z.number().describe('The number of the attempt.'),
+      offset: z
+        .number()
+        .min(0)
+        .describe('The offset of the previous result, to get only newer output.')
+        .default(0),
     },
   },
   'source.remove': {

@@ -177,6 +177,8 @@ function methodParams({
     'stack.remove': { stack: other },
     'source.follow': { stack: other, spec: {}, dryRun: true },
     'source.sync': { stack: other, force: false },
+    'source.attempts': { stack: other },
+    'source.attempt': { stack: other, number: 1, offset: 0 },
     'source.remove': { stack: other },
 
     'reference.list': { kind: 'network' },

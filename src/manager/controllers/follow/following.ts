@@ -9,8 +9,11 @@ import { digestOf } from '../../../model/follow/auto-update.ts';
 import { problemText } from '../../../model/follow/source.ts';
 import { withoutDigest } from '../../../model/image-reference.ts';
 import type { Service } from '../../../model/objects.ts';
-import type { FollowContext } from '../../calls/context.ts';
+import type { AttemptLog } from '../../../model/follow/attempt.ts';
+import type { StackChanges } from '../../../model/stack/api.ts';
+import type { FollowContext, Follower } from '../../calls/context.ts';
 import type { Change } from '../../state/actions.ts';
+import { AttemptRunner } from './attempt-runner.ts';
 import { updateImage } from './auto-updates.ts';
 import { storedAuth } from './core/auto-update.ts';
 import { isRetried } from './core/source.ts';
@@ -22,11 +25,12 @@ import { withAdmission } from '../../admission/admission.ts';
 /** A new leader's first lookups wait for the nodes, which serve them, to connect to it. */
 const RECONNECT_MS = 15_000;
 
-export class Following {
+export class Following implements Follower {
   readonly #context: FollowContext;
   readonly #log: Logger;
   readonly #sources: Poller;
   readonly #images: Poller;
+  readonly #attempts: AttemptRunner;
   /** The ids of the auto-updated services. */
   readonly #services = new Set<string>();
   /** The same ids, by tag and credentials: each group shares its lookups. */
@@ -47,6 +51,19 @@ export class Following {
       if (isAutoUpdated(service)) this.#services.add(service.id);
     this.#trackSources();
     this.#trackImages(RECONNECT_MS);
+    this.#attempts = new AttemptRunner(context, { clock, log, onEnded: (stack) => this.pollNow(stack) });
+  }
+
+  pollNow(stack: string): void {
+    this.#sources.pollNow(stack);
+  }
+
+  logOf(attemptId: string): AttemptLog | undefined {
+    return this.#attempts.logOf(attemptId);
+  }
+
+  changesOf(attemptId: string, signal: AbortSignal): Promise<StackChanges | null> {
+    return this.#attempts.changesOf(attemptId, signal);
   }
 
   /** The change feed: call after each applied batch. */
@@ -72,10 +89,11 @@ export class Following {
     }
     if (hasSources) this.#trackSources();
     if (hasImages) this.#trackImages();
+    this.#attempts.changed(changes);
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.#sources.stop(), this.#images.stop()]);
+    await Promise.all([this.#sources.stop(), this.#images.stop(), this.#attempts.stop()]);
   }
 
   #trackSources(): void {
@@ -109,7 +127,10 @@ export class Following {
   async #pollSource(stack: string, signal: AbortSignal): Promise<boolean> {
     const source = this.#context.view.get('source', stack);
     const context = withAdmission(withOwnAudit(this.#context, 'git', 'source.sync'));
-    const outcome = source === undefined ? null : await syncSource(context, source, 'poll', signal);
+    if (source === undefined) return true;
+    const outcome = await syncSource(context, source, 'poll', signal);
+    // The poll may have been the only one for a push.
+    if (outcome === null) this.pollNow(stack);
     return outcome === null || outcome.ok || !isRetried(outcome.reason);
   }
 
@@ -132,7 +153,7 @@ export class Following {
   #logChange({ id: stack, before, after }: Change & { readonly table: 'source' }): void {
     if (after?.problem !== undefined)
       this.#log.warn('a stack cannot follow its repository', { stack, reason: problemText(after.problem) });
-    else if (after !== null && after.applied.id !== before?.applied.id)
+    else if (after !== null && after.applied.id !== (before?.applied.id ?? ''))
       this.#log.info('a stack is at a new commit', { stack, commit: after.applied.id });
   }
 

@@ -55,6 +55,13 @@ export class Poller {
     }
   }
 
+  /** Polls the key at once, or again after the poll that is running. */
+  pollNow(key: string): void {
+    if (!this.#entries.has(key) || this.#abort.signal.aborted) return;
+    this.#due.add(key);
+    this.#startDue();
+  }
+
   /** Ends the key's backoff, because its failure is known to be over. */
   recovered(key: string): void {
     const entry = this.#entries.get(key);

@@ -1,8 +1,16 @@
 /** Reads the state of a followed stack for the API. */
-import type { SourceView } from '../../../model/follow/source.ts';
+import { compact } from '../../../base/compact.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import type { ApiParams } from '../../../model/api.ts';
+import type { AttemptProgress } from '../../../model/follow/api.ts';
+import { type Attempt, ATTEMPTS_MAX, type StoredAttempt } from '../../../model/follow/attempt.ts';
+import type { FollowedSource, SourceView } from '../../../model/follow/source.ts';
 import type { StoredRevision } from '../../../model/stack/objects.ts';
+import type { FollowContext } from '../../calls/context.ts';
+import { attemptsOf } from '../../records/stacks/attempts.ts';
 import { definitionOf, revisionOf, revisionsOf } from '../../records/stacks/revisions.ts';
 import type { StateView } from '../../state/view.ts';
+import { readLog } from './core/attempt-log.ts';
 import { describeSource, deployedDigest } from './core/source.ts';
 
 /** Revisions never change, and every listing of stacks asks for this. */
@@ -24,6 +32,51 @@ export function sourceOf(
   const source = view.get('source', stack);
   if (source === undefined) return {};
   const revisions = revisionsOf(view, stack);
-  const isReplaced = revisionDigest(view, stack, revisions.at(-1)?.number ?? 0) !== source.digests.revision;
-  return { source: describeSource(source, isReplaced ? revisions : [], drifted) };
+  const isReplaced =
+    source.applied.id !== '' &&
+    revisionDigest(view, stack, revisions.at(-1)?.number ?? 0) !== source.digests.revision;
+  const latest = attemptsOf(view, stack).at(-1);
+  return {
+    source: {
+      ...describeSource(source, isReplaced ? revisions : [], drifted),
+      ...(latest && { latest: attemptView(latest) }),
+    },
+  };
+}
+
+export function findSource(view: StateView, stack: string): FollowedSource {
+  const source = view.get('source', stack);
+  if (source !== undefined) return source;
+  throw new SwarmdError(
+    'NOT_FOUND',
+    `stack ${stack} follows no repository; to start: swarmd up --follow URL -p ${stack}, or swarmd stack deploy --follow URL ${stack}`,
+  );
+}
+
+function attemptView(stored: StoredAttempt): Attempt {
+  const { number, commit, state, startedAt, appliedAt, endedAt, revision, changed, problem, undo } = stored;
+  return {
+    number,
+    commit,
+    state,
+    startedAt,
+    ...compact({ appliedAt, endedAt, revision, changed, problem, undo }),
+  };
+}
+
+export function listAttempts(view: StateView, stack: string): Attempt[] {
+  return attemptsOf(view, findSource(view, stack).id).map(attemptView);
+}
+
+export function inspectAttempt(
+  { view, following }: FollowContext,
+  { stack, number, offset }: ApiParams<'source.attempt'>,
+): AttemptProgress {
+  const stored = view.get('attempt', `${findSource(view, stack).id}/${number}`);
+  if (stored === undefined)
+    throw new SwarmdError(
+      'NOT_FOUND',
+      `stack ${stack} has no attempt ${number}; the last ${ATTEMPTS_MAX} are kept`,
+    );
+  return { attempt: attemptView(stored), ...readLog(following?.logOf(stored.id) ?? stored.log, offset) };
 }

@@ -1,73 +1,73 @@
 /**
- * Deploys the commits of followed repositories, for API calls and for the leader's polls.
+ * The API calls and polls of followed repositories. They deploy a stack's commit themselves. A project's commit may
+ * build for minutes, so they only store an attempt, which `AttemptRunner` carries out.
  * Invariants:
  * - git, the loader and registries are awaited without a lock. The source is read again under the lock, so a stack that
  *   was removed or unfollowed meanwhile is not deployed.
  * - A commit that fails changes nothing but the source's `problem`.
  * - The commits of a source that a non-admin set have that caller's rights, for as long as its identity is valid.
  */
-import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { type ErrorCode, failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
-import { Semaphore } from '../../../base/semaphore.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import type { SourceResult } from '../../../model/follow/api.ts';
-import { parseGitCredentials, parseGitUrl } from '../../../model/follow/git-names.ts';
+import { isOpen, type StoredAttempt } from '../../../model/follow/attempt.ts';
+import { parseGitUrl } from '../../../model/follow/git-names.ts';
 import {
+  type Commit,
   type FollowedSource,
   problemText,
   type SourceProblem,
   type SourceSpec,
 } from '../../../model/follow/source.ts';
-import type { ServiceId } from '../../../model/ids.ts';
-import { registryOf } from '../../../model/image-reference.ts';
-import { NEW_META } from '../../../model/meta.ts';
-import type { ServiceSpec } from '../../../model/spec.ts';
-import type { StackChanges } from '../../../model/stack/api.ts';
-import { parseSourceSpec } from '../../../model/validation/source.ts';
 import { hasPriority } from '../../../model/placement/priority.ts';
-import { pinServices } from '../../../registry/pin-images.ts';
-import { admitSource, admitSync, delegationOf, lapseOf } from '../../admission/confinement.ts';
-import { commit } from '../../calls/commit.ts';
+import type { StackChanges } from '../../../model/stack/api.ts';
+import { STACK_NAME, STACK_NAME_RULE } from '../../../model/stack/definition.ts';
+import { parseSourceSpec } from '../../../model/validation/source.ts';
+import { admitSource, admitSync, delegationOf } from '../../admission/confinement.ts';
+import { commit, commitLatest } from '../../calls/commit.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { isEmptyAuth } from '../../calls/credentials.ts';
-import type { DeploymentRequest } from '../stacks/deployment.ts';
-import { deploy, forecastStack, parseTarget, planStack } from '../stacks/methods.ts';
-import { revisionsOf } from '../../records/stacks/revisions.ts';
-import { objectsOf } from '../../records/stacks/snapshot.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
-import type { StateView } from '../../state/view.ts';
-import { storedAuth } from './core/auto-update.ts';
-import { filesDigest, nextStep, revisionNote, type SyncMode } from './core/source.ts';
-import { isProject } from './project.ts';
-import { servicesOfCommit } from './commit-services.ts';
-import { lookUpImage } from './image-lookup.ts';
-import type { LoadedCommit, Remote, Repositories } from '../../calls/repositories.ts';
-import { revisionDigest } from './source-view.ts';
+import type { LoadedCommit } from '../../calls/repositories.ts';
 import { required } from '../../calls/required.ts';
+import {
+  attemptsOf,
+  forgetSource,
+  newAttempt,
+  putAttempt,
+  putProblem,
+  putSource,
+} from '../../records/stacks/attempts.ts';
+import { revisionsOf } from '../../records/stacks/revisions.ts';
+import type { Action } from '../../state/actions.ts';
+import { clusterLevel, requireLevel } from '../../state/feature-levels.ts';
+import { deploy, forecastStack, parseTarget, planStack } from '../stacks/methods.ts';
+import {
+  admittedRemote,
+  appliedAttempt,
+  appliedSource,
+  isRefusal,
+  prepareCommit,
+  problemOf,
+  remoteOf,
+  repositoriesOf,
+  settingsOf,
+  type Target,
+} from './commit-request.ts';
+import { failed, isPreparing, needsAttempt, obstacleOf } from './core/attempts.ts';
+import { filesDigest, nextStep, revisionNote, type SyncMode } from './core/source.ts';
+import { loadSource } from './project.ts';
+import { findSource } from './source-view.ts';
+import { nextValues, valueActions, valuesVersion } from './values.ts';
 
-/** What a deployment needs of a source, which may not be stored yet. */
-type Target = Pick<FollowedSource, 'id' | 'spec' | 'registryAuth' | 'by'>;
-
-/** The errors with which the cluster refuses a plan. Any other leaves the outcome open, and is no fault of the commit. */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set([
-  'INVALID_ARGUMENT',
-  'FAILED_PRECONDITION',
-  'NOT_FOUND',
-  'ALREADY_EXISTS',
-  'RESOURCE_EXHAUSTED',
-  'COMPOSE',
-]);
-const MESSAGE_LENGTH_MAX = 10_000;
-const LOOKUPS_MAX = 16;
-const WARNINGS_MAX = 30;
-/** Attempts of a sync that other syncs keep overtaking. */
-const ATTEMPTS_MAX = 3;
+/** Tries of a sync that other syncs keep overtaking. */
+const TRIES_MAX = 3;
 
 export async function followSource(
   context: FollowContext,
-  { stack, spec: given, registryAuth = {}, dryRun }: ApiParams<'source.follow'>,
+  { stack, spec: given, registryAuth = {}, values: change, dryRun }: ApiParams<'source.follow'>,
   signal: AbortSignal,
 ): Promise<ApiResult<'source.follow'>> {
   const { view } = context;
@@ -84,18 +84,19 @@ export async function followSource(
     ...delegationOf(context.caller),
     registryAuth: { ...(inherits ? former?.registryAuth : {}), ...Object.fromEntries(auths) },
   };
+  if (!STACK_NAME.test(stack)) throw invalidArgument(`invalid stack name: ${STACK_NAME_RULE}`);
+  if (spec.project !== undefined) requireLevel(view, LEVEL_0_4, 'following a project');
+  else if (change !== undefined) throw invalidArgument('only a project has values; use swarmd up --follow');
+  const values = spec.project && { values: nextValues(view, stack, target.by, change) };
   const remote = orThrow(remoteOf(view, spec));
   // This names a missing branch more plainly than a fetch does.
-  orThrow(await repositoriesOf(context).head(remote, signal));
+  const head = orThrow(await repositoriesOf(context).head(remote, signal));
+  if (spec.project !== undefined && !dryRun)
+    return await followProject(context, target, head, change, signal);
   const loaded = orThrow(
-    await repositoriesOf(context).load(
-      { ...remote, isProject: isProject(view, stack), level: clusterLevel(view) },
-      stack,
-      null,
-      signal,
-    ),
+    await loadSource(context, target, remote, { ancestor: null, dryRun, ...values }, signal),
   );
-  const { request, warnings, written } = await prepare(context, target, loaded, signal);
+  const { request, warnings, written } = await prepareCommit(context, target, loaded, signal);
   const result = (changes: StackChanges): ApiResult<'source.follow'> => ({
     commit: loaded.commit,
     changes: { ...changes, warnings: [...transportWarnings(spec), ...warnings, ...changes.warnings] },
@@ -111,25 +112,96 @@ export async function followSource(
   return await context.withLocks('all', async () => {
     const changes = await deploy(context, parseTarget(request), null, signal);
     // A client that goes away now must not leave the stack deployed but not followed.
-    await store(
+    await commit(
       context,
-      appliedSource(context, target, loaded, [...warnings, ...changes.warnings]),
+      [
+        putSource(view, appliedSource(context, target, loaded, [...warnings, ...changes.warnings])),
+        ...recordAttempt(context, stack, loaded.commit, (one) => appliedAttempt(context, one, changes)),
+      ],
       new AbortController().signal,
     );
     return result(changes);
   });
 }
 
+/** Stores the source, its values and its first attempt together. */
+async function followProject(
+  context: FollowContext,
+  target: Target,
+  head: string,
+  change: unknown,
+  signal: AbortSignal,
+): Promise<ApiResult<'source.follow'>> {
+  const { view } = context;
+  const { id: stack, by, spec } = target;
+  const latest = { id: head, subject: '' };
+  const build = (): Action[] => {
+    const {
+      applied = { id: '', subject: '', at: context.nowMs(), revision: 0, warnings: [] },
+      digests = { files: '', revision: '' },
+      failure,
+    } = view.get('source', stack) ?? {};
+    const stored = valueActions(context, stack, by, nextValues(view, stack, by, change));
+    const values = stored.find((one) => one.kind === 'create')?.object.id ?? valuesVersion(view, stack);
+    return [
+      putSource(view, {
+        ...settingsOf(view, target),
+        applied,
+        digests,
+        isForced: true,
+        ...(failure && { failure }),
+      }),
+      ...stored,
+      ...recordAttempt(context, stack, latest, (one) => ({ ...one, values })),
+    ];
+  };
+  return await context.withLocks('all', async () => {
+    await commitLatest(context, build, signal);
+    const revision = view.get('stack', stack)?.revision ?? 0;
+    return {
+      commit: latest,
+      changes: { stack, revision, digest: '', changes: [], warnings: transportWarnings(spec) },
+      images: [],
+      attempt: attemptsOf(view, stack).at(-1)?.number ?? 0,
+    };
+  });
+}
+
+/** Adds a record, which ends the attempt that is preparing. */
+function recordAttempt(
+  { view, nowMs }: FollowContext,
+  stack: string,
+  of: Commit,
+  amend: (attempt: StoredAttempt) => StoredAttempt,
+): Action[] {
+  if (clusterLevel(view) < LEVEL_0_4) return [];
+  const ended = attemptsOf(view, stack)
+    .filter(isPreparing)
+    .map((one): StoredAttempt => ({ ...one, state: 'superseded', endedAt: nowMs() }));
+  return [...ended, amend(newAttempt(view, stack, of, nowMs()))].flatMap((one) => putAttempt(view, one));
+}
+
 export async function syncSourceNow(
   context: FollowContext,
-  { stack, force }: ApiParams<'source.sync'>,
+  { stack, force, detach = false }: ApiParams<'source.sync'>,
   signal: AbortSignal,
 ): Promise<SourceResult> {
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const source = findSource(context.view, stack);
+  const { view, following } = context;
+  let mode: SyncMode = force ? 'force' : 'sync';
+  for (let tries = 0; tries < TRIES_MAX; tries++) {
+    const source = findSource(view, stack);
     admitSync(context.caller, source, force);
-    const outcome = await syncSource(context, source, force ? 'force' : 'sync', signal);
-    if (outcome !== null) return orThrow(outcome);
+    const outcome = await syncSource(context, source, mode, signal);
+    if (outcome === null) continue;
+    const result = orThrow(outcome);
+    if (result.attempt === undefined || detach || following === undefined) return result;
+    const id = `${stack}/${result.attempt}`;
+    const changes = await following.changesOf(id, signal);
+    const attempt = view.get('attempt', id);
+    if (attempt?.problem !== undefined) return orThrow(refuse(attempt.problem));
+    if (attempt !== undefined && attempt.state !== 'superseded' && !isPreparing(attempt))
+      return { commit: attempt.commit, changes };
+    mode = 'sync';
   }
   throw new SwarmdError('CONFLICT', `the source of stack ${stack} keeps changing; try again`);
 }
@@ -140,78 +212,135 @@ export async function unfollowSource(
   signal: AbortSignal,
 ): Promise<null> {
   findSource(context.view, stack);
-  await commit(context, [{ kind: 'delete', table: 'source', id: stack, expect: null }], signal);
+  await commit(context, forgetSource(context.view, stack), signal);
   return null;
 }
 
-function findSource(view: StateView, stack: string): FollowedSource {
-  const source = view.get('source', stack);
-  if (source !== undefined) return source;
-  throw new SwarmdError(
-    'NOT_FOUND',
-    `stack ${stack} follows no repository; to start: swarmd stack deploy --follow URL ${stack}`,
+/** Null if the source changed meanwhile. */
+type Outcome = Result<SourceResult, SourceProblem> | null;
+
+/** Runs `write` under a lock, unless the source has changed. */
+function ifCurrent(
+  { view, withLocks }: FollowContext,
+  { id, meta }: FollowedSource,
+  write: () => Promise<Outcome>,
+  claims: 'all' | string[] = [`source ${id}`],
+): Promise<Outcome> {
+  return withLocks(claims, async () =>
+    view.get('source', id)?.meta.version === meta.version ? await write() : null,
   );
 }
 
-/** Polls the repository, deploys a new commit and records the outcome. Null if the source changed meanwhile. */
+/** Polls the repository, deploys a new commit or begins to, and records the outcome. */
 export async function syncSource(
   context: FollowContext,
   source: FollowedSource,
   mode: SyncMode,
   signal: AbortSignal,
-): Promise<Result<SourceResult, SourceProblem> | null> {
+): Promise<Outcome> {
   const { view } = context;
   const { problem: _over, ...healthy } = source;
   const unchanged = ok({ commit: { id: source.applied.id, subject: source.applied.subject }, changes: null });
-  const locked = <T>(claims: 'all' | string[], write: () => Promise<T>): Promise<T | null> =>
-    context.withLocks(claims, async () =>
-      view.get('source', source.id)?.meta.version === source.meta.version ? await write() : null,
-    );
-  const record = async <T>(next: FollowedSource, result: T): Promise<T | null> =>
+  const record = async (
+    next: FollowedSource,
+    outcome: Outcome,
+    attempt = (): Action[] => [],
+  ): Promise<Outcome> =>
     deepEqual(next, source)
-      ? result
-      : await locked([`source ${source.id}`], () => store(context, next, signal).then(() => result));
-  const fail = (problem: SourceProblem): Promise<Result<never, SourceProblem> | null> =>
-    record({ ...source, problem }, refuse(problem));
+      ? outcome
+      : await ifCurrent(context, source, () =>
+          commit(context, [putSource(view, next), ...attempt()], signal).then(() => outcome),
+        );
+  const fail = (problem: SourceProblem, subject = ''): Promise<Outcome> =>
+    record({ ...source, problem }, refuse(problem), () =>
+      problem.commit === '' || problem.commit === source.problem?.commit
+        ? []
+        : recordAttempt(context, source.id, { id: problem.commit, subject }, (one) =>
+            failed(one, problem, context.nowMs()),
+          ),
+    );
 
-  const lapse = lapseOf(view, source, context.nowMs());
-  if (lapse !== null) return await fail({ reason: 'Refused', message: lapse, commit: '' });
-  const remote = remoteOf(view, source.spec);
+  const remote = admittedRemote(context, source);
   if (!remote.ok) return await fail(remote.reason);
+  const known = attemptsOf(view, source.id).at(-1)?.commit.id;
   const head = await repositoriesOf(context).head(remote.value, signal);
   if (!head.ok) return await fail(head.reason);
+  if (source.spec.project !== undefined) {
+    // A build that has fetched meanwhile may have a newer commit than `head`.
+    const isStale = attemptsOf(view, source.id).at(-1)?.commit.id !== known;
+    return isStale ? null : await syncProject(context, source, head.value, mode, signal);
+  }
   const step = nextStep(source, head.value, mode, view.get('stack', source.id)?.atomic?.state === 'watching');
   if (step.kind === 'current') return await record(healthy, unchanged);
   if (step.kind === 'wait') return unchanged;
-  const load = await repositoriesOf(context).load(
-    { ...remote.value, isProject: isProject(view, source.id), level: clusterLevel(view) },
-    source.id,
-    step.ancestor,
+  const applied = mode === 'force' ? {} : { appliedDigest: source.digests.files };
+  const load = await loadSource(
+    context,
+    source,
+    remote.value,
+    { ancestor: step.ancestor, ...applied },
     signal,
   );
   if (!load.ok) return await fail({ ...load.reason, commit: load.reason.commit || head.value });
   const loaded = load.value;
+  const attempt = (changes: StackChanges | null): Action[] =>
+    recordAttempt(context, source.id, loaded.commit, (one) => appliedAttempt(context, one, changes));
   const passed = mode === 'force' ? null : withoutDeployment(context, healthy, loaded);
-  if (passed !== null) return await record(passed, ok({ commit: loaded.commit, changes: null }));
+  if (passed !== null)
+    return await record(passed, ok({ commit: loaded.commit, changes: null }), () => attempt(null));
   try {
-    const { request, warnings } = await prepare(context, source, loaded, signal);
-    return await locked('all', async () => {
+    const { request, warnings } = await prepareCommit(context, source, loaded, signal);
+    const apply = async (): Promise<Outcome> => {
       const changes = await deploy(context, parseTarget(request), null, signal);
       const all = [...warnings, ...changes.warnings];
-      await store(context, appliedSource(context, source, loaded, all), signal);
+      await commit(
+        context,
+        [putSource(view, appliedSource(context, source, loaded, all)), ...attempt(changes)],
+        signal,
+      );
       return ok({ commit: loaded.commit, changes: { ...changes, warnings: all } });
-    });
+    };
+    return await ifCurrent(context, source, apply, 'all');
   } catch (error) {
-    if (!(error instanceof SwarmdError)) throw error;
     // In a sync it may be the caller who is denied, which is no fault of the commit.
-    const isDenied = mode === 'poll' && error.code === 'PERMISSION_DENIED';
-    if (!isDenied && !REFUSALS.has(error.code)) throw error;
-    return await fail({
-      reason: 'Refused',
-      message: error.message.slice(0, MESSAGE_LENGTH_MAX),
-      commit: loaded.commit.id,
-    });
+    if (!isRefusal(error) || (mode !== 'poll' && error.code === 'PERMISSION_DENIED')) throw error;
+    return await fail(problemOf('Refused', error.message, loaded.commit.id), loaded.commit.subject);
   }
+}
+
+async function syncProject(
+  context: FollowContext,
+  source: FollowedSource,
+  head: string,
+  mode: SyncMode,
+  signal: AbortSignal,
+): Promise<Outcome> {
+  const { view } = context;
+  const { problem: _over, ...healthy } = source;
+  let isBegun = false;
+  const build = (): Action[] => {
+    const [attempts, values] = [attemptsOf(view, source.id), valuesVersion(view, source.id)];
+    const latest = attempts.at(-1);
+    isBegun = needsAttempt(source, attempts, { head, values, mode }, context.nowMs());
+    if (!isBegun)
+      return source.problem?.commit === '' ? putProblem(view, source, latest && obstacleOf(latest)) : [];
+    return [
+      putSource(view, mode === 'force' ? { ...healthy, isForced: true } : healthy),
+      ...recordAttempt(context, source.id, { id: head, subject: '' }, (one) => ({ ...one, values })),
+    ];
+  };
+  const outcome = (): Outcome => {
+    const latest = attemptsOf(view, source.id).at(-1);
+    if (latest === undefined) return null;
+    return ok({
+      commit: latest.commit,
+      changes: null,
+      ...((isBegun || isOpen(latest)) && { attempt: latest.number }),
+    });
+  };
+  // Most polls find nothing, and must not hold up other writers.
+  if (build().length === 0) return outcome();
+  return await ifCurrent(context, source, () => commitLatest(context, build, signal).then(outcome));
 }
 
 /** The source at a commit that must not be deployed; null if it must. */
@@ -228,7 +357,10 @@ function withoutDeployment(
         ...source.applied,
         ...loaded.commit,
         at: context.nowMs(),
-        warnings: loaded.definition === null ? source.applied.warnings : loaded.warnings,
+        warnings:
+          loaded.definition === null || loaded.digest !== undefined
+            ? source.applied.warnings
+            : loaded.warnings,
       },
     };
   // A leader that was lost may have deployed it without recording that.
@@ -236,113 +368,6 @@ function withoutDeployment(
     ({ number, note }) => number > source.applied.revision && note === revisionNote(loaded.commit),
   );
   return made === undefined ? null : appliedSource(context, source, loaded, loaded.warnings, made.number);
-}
-
-/** The source after the commit became `revision`. */
-function appliedSource(
-  { view, nowMs }: FollowContext,
-  { id, spec, registryAuth, by }: Target,
-  loaded: LoadedCommit,
-  warnings: readonly string[],
-  revision = view.get('stack', id)?.revision ?? 0,
-): FollowedSource {
-  return {
-    id,
-    meta: NEW_META,
-    spec,
-    ...(by === undefined ? {} : { by }),
-    registryAuth,
-    applied: { ...loaded.commit, at: nowMs(), revision, warnings: warnings.slice(0, WARNINGS_MAX) },
-    digests: { files: filesDigest(loaded), revision: revisionDigest(view, id, revision) },
-  };
-}
-
-async function store(context: FollowContext, source: FollowedSource, signal: AbortSignal): Promise<void> {
-  const meta = context.view.get('source', source.id)?.meta;
-  const action =
-    meta === undefined
-      ? ({ kind: 'create', table: 'source', object: source } as const)
-      : ({ kind: 'update', table: 'source', object: { ...source, meta }, expect: meta.version } as const);
-  await commit(context, [action], signal);
-}
-
-interface Prepared {
-  readonly request: DeploymentRequest;
-  readonly warnings: readonly string[];
-  /** The services, with their images as the files name them. */
-  readonly written: readonly ServiceSpec[];
-}
-
-/** The deployment of a commit, with its images pinned as `stack deploy` pins them. */
-async function prepare(
-  context: FollowContext,
-  { id: stack, spec, registryAuth, by }: Target,
-  loaded: LoadedCommit,
-  signal: AbortSignal,
-): Promise<Prepared> {
-  const { view } = context;
-  const existing = objectsOf(view, stack).services;
-  const auths = new Map(Object.entries(registryAuth));
-  const holdersByRegistry = new Map<string, ServiceId[]>();
-  for (const { id } of existing)
-    for (const registry of Object.keys(view.get('credential', id)?.auths ?? {}))
-      holdersByRegistry.getOrInsert(registry, []).push(id);
-  const target = { stack, revision: null, prune: spec.prune, isFromSource: true, ...(by && { by }) } as const;
-  const files = await servicesOfCommit(context, target, loaded, spec.strict, signal);
-  const warnings = [...files.warnings];
-  const lookups = new Semaphore(LOOKUPS_MAX);
-  const services = await pinServices(
-    spec.resolveImage,
-    files.services,
-    { existing, pushed: [...view.all('image')] },
-    async (image) => {
-      if (image === '') return { image };
-      const holders = holdersByRegistry.get(registryOf(image)) ?? [];
-      const auth =
-        auths.get(registryOf(image)) ??
-        (holders[0] === undefined ? null : storedAuth(view, holders[0], image));
-      const found = await lookups.run(signal, () =>
-        lookUpImage(context, { image, registryAuth: auth, keepsLocal: true }, holders, signal),
-      );
-      if (found.ok) return found.value;
-      if (!image.includes('@'))
-        warnings.push(
-          `cannot resolve the digest of ${image}, so services that run it keep their version and others pull it by its tag: ${found.reason}`,
-        );
-      return { image };
-    },
-  );
-  const serviceAuths = services.flatMap(({ name, task }) => {
-    const auth = auths.get(registryOf(task.container.image));
-    return auth === undefined || task.container.image === '' ? [] : [[name, auth] as const];
-  });
-  const request: DeploymentRequest = {
-    ...target,
-    ...files.withServices(services),
-    note: revisionNote(loaded.commit),
-    registryAuth: Object.fromEntries(serviceAuths),
-    ...(spec.atomicTimeoutMs === undefined ? {} : { atomicTimeoutMs: spec.atomicTimeoutMs }),
-  };
-  return { request, warnings, written: files.services };
-}
-
-/** The secret is read at every poll, so that replacing it rotates the credentials. */
-function remoteOf(view: StateView, spec: SourceSpec): Result<Remote, SourceProblem> {
-  if (spec.credentials === '') return ok({ spec, credentials: null });
-  const secret = view.byName('secret', spec.credentials);
-  const credentials =
-    secret === undefined
-      ? refuse('does not exist')
-      : parseGitCredentials(
-          required(parseGitUrl(spec.url)).protocol,
-          Buffer.from(secret.spec.data, 'base64').toString('utf8'),
-        );
-  if (credentials.ok) return ok({ spec, credentials: credentials.value });
-  return refuse({
-    reason: 'FetchFailed',
-    message: `secret ${spec.credentials}, the credentials for git, ${credentials.reason}`,
-    commit: '',
-  });
 }
 
 function transportWarnings({ url }: SourceSpec): string[] {
@@ -357,17 +382,12 @@ function transportWarnings({ url }: SourceSpec): string[] {
   ];
 }
 
-function repositoriesOf({ repositories }: FollowContext): Repositories {
-  if (repositories === undefined) throw failedPrecondition('this manager cannot read git repositories');
-  return repositories;
-}
-
 /** Never UNAVAILABLE, which means to callers that the leader was lost. */
-function orThrow<T>(result: Result<T, SourceProblem>): T {
+export function orThrow<T>(result: Result<T, SourceProblem>): T {
   if (result.ok) return result.value;
   const { reason, commit: id } = result.reason;
   const code =
-    reason === 'InvalidFiles'
+    reason === 'InvalidFiles' || reason === 'BuildFailed'
       ? 'COMPOSE'
       : reason === 'TooLarge'
         ? 'RESOURCE_EXHAUSTED'

@@ -22,7 +22,8 @@ import { hasFailed, isActive, isUp, hasEnded } from '../../../model/task-state.t
 import { monitoredSince, readinessOf } from '../../planning/dependencies/readiness.ts';
 import { owesRestart } from '../../planning/dependencies/restarts.ts';
 import { settlesAt } from '../../planning/replacement/settling.ts';
-import { survivesFailure } from '../../../model/workload/unhealthy.ts';
+import { clusterDigest } from '../../../model/images/reference.ts';
+import { hasData, survivesFailure } from '../../../model/workload/unhealthy.ts';
 import { isDue } from '../../state/deadline.ts';
 import { nodeVerdict } from '../../planning/orchestrator/global.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
@@ -34,7 +35,7 @@ import { revisionOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { servicesWithKeys } from './adopted-keys.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
-import { isOverdue } from '../../../model/workload/slow-start.ts';
+import { isOverdue, SLOW_START_MS } from '../../../model/workload/slow-start.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { failedTaskIn } from '../../../model/status/texts.ts';
 import { awaitsImageOf } from '../../planning/update/pod-updates.ts';
@@ -60,12 +61,14 @@ export function atomicVerdict(
   let wakeAt = Infinity;
   const late: Service[] = [];
   const before = new Map(servicesWithKeys(view, stack, atomic.previous).map((spec) => [spec.name, spec]));
+  const isJudged = (task: Task): boolean =>
+    !atomic.isLenient || !isOverdue(task) || isDue(task.meta.updatedAt, SLOW_START_MS, nowMs);
   for (const [service, since] of watchedServices(view, stack, atomic, before)) {
     const tasks = currentTasks(view, service).filter((task) => !awaitsImageOf(view, service, task));
     const rollout = rolloutVerdict(service, tallySlots(view, service, tasks));
     const failure = lostEveryNode(view, service, before.get(service.spec.name))
       ? 'its new placement leaves it no eligible node'
-      : failureOf(view, service, rollout, tasks, since);
+      : failureOf(view, service, rollout, tasks.filter(isJudged), since);
     if (failure !== null && !before.has(service.spec.name)) {
       const endedAt = tasks.find((task) => isOverdue(task) || (hasFailed(task) && task.finished === true))
         ?.meta.updatedAt;
@@ -83,6 +86,32 @@ export function atomicVerdict(
   if (late.length > 0 && nowMs >= atomic.deadline) return { kind: 'failed', message: lateText(view, late) };
   if (late.length > 0) wakeAt = Math.min(wakeAt, atomic.deadline);
   return wakeAt === Infinity ? { kind: 'succeeded' } : { kind: 'waiting', wakeAt };
+}
+
+/**
+ * The services whose new version works and may have changed data, so that the old version might not start:
+ * - A migration. Many tools fail on a schema that is newer than they are, and that would block the dependants.
+ * - A service with data and another image from a registry, such as a database that has upgraded its files.
+ */
+export function migratedServices(view: StateView, stack: string, atomic: AtomicDeployment): string[] {
+  return servicesWithKeys(view, stack, atomic.previous).flatMap((old) => {
+    const service = view.byName('service', old.name);
+    if (service === undefined || runSameTasks(old, service.spec)) return [];
+    const tasks = currentTasks(view, service);
+    if (runsOnce(view, service)) return tasks.at(-1)?.status.state === 'complete' ? old.name : [];
+    const { image } = service.spec.task.container;
+    if (image === old.task.container.image || clusterDigest(image) !== null) return [];
+    const rollout = rolloutVerdict(service, tallySlots(view, service, tasks));
+    const hasStarted = tasks.some((task) => isUp(task) && hasData(task.spec, task.status.container));
+    return hasStarted && failureOf(view, service, rollout, tasks, 0) === null ? old.name : [];
+  });
+}
+
+/** Whether the service is ready and past its monitor period, whatever failed before. */
+export function isSteady(view: StateView, service: Service, nowMs: number): boolean {
+  const tasks = currentTasks(view, service);
+  const rollout = rolloutVerdict(service, tallySlots(view, service, tasks));
+  return isReady(view, service, rollout, nowMs) && monitoredUntil(service, tasks, nowMs) === Infinity;
 }
 
 /** The services that count, each with the time from which its failures do. */

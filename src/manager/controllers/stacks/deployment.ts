@@ -90,6 +90,10 @@ export interface DeploymentRequest extends StackTarget {
   readonly note?: string;
   readonly baseRevision?: number;
   readonly atomicTimeoutMs?: number;
+  /** @see AtomicDeployment.isLenient */
+  readonly isLenient?: true;
+  /** The services that a rollback leaves at the current revision. */
+  readonly spared?: readonly string[];
   readonly registryAuth?: Readonly<Record<string, string>>;
   /** Set if it deploys a commit of the repository that the stack follows. */
   readonly isFromSource?: true;
@@ -133,7 +137,8 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     secrets: [...view.all('secret')],
     configs: [...view.all('config')],
   };
-  const planned = planDeployment(request.definition ?? restored(view, target()), existing, {
+  const wanted = request.definition ?? sparing(view, restored(view, target()), request.spared);
+  const planned = planDeployment(wanted, existing, {
     prune: request.prune,
     isRevision: request.definition === null,
     newId: () => newId(random),
@@ -223,18 +228,24 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     }),
     objectActions: () => [...changes(), ...retries],
     actions: () =>
-      withRenewals(view, request, plan, withRevisions(context, recorded, plan, pruned, changes()), retries),
+      withRenewals(
+        context,
+        request,
+        plan,
+        withRevisions(context, recorded, plan, pruned, changes()),
+        retries,
+      ),
     unrecordedActions: () => {
       const retained = pruned.flatMap(({ object }) => retainPayload(view, object));
-      return withRenewals(view, request, plan, [...changes(), ...retained], retries);
+      return withRenewals(context, request, plan, [...changes(), ...retained], retries);
     },
   };
 }
 
 /** Adds the retries and new registry credentials of the services that keep their specs. Those alone make no revision. */
 function withRenewals(
-  view: StateView,
-  { stack: name, registryAuth = {} }: DeploymentRequest,
+  { view, nowMs }: DeploymentContext,
+  { stack: name, registryAuth = {}, isLenient, atomicTimeoutMs = 0 }: DeploymentRequest,
   plan: DeploymentPlan,
   actions: readonly Action[],
   retries: readonly Action[],
@@ -248,8 +259,11 @@ function withRenewals(
   );
   renewals.push(...retries);
   const stack = view.get('stack', name);
-  const needsSubject = actions.length === 0 && renewals.length > 0 && stack !== undefined;
-  return [...(needsSubject ? [stackAction(stack, stack)] : actions), ...renewals];
+  if (actions.length > 0 || renewals.length === 0 || stack === undefined) return [...actions, ...renewals];
+  // A project's failed first commit has stayed. If its services are started again, they are watched again.
+  const failed = isLenient && retries.length > 0 && stack.atomic?.state === 'rollback-failed' && stack.atomic;
+  const watch = { state: 'watching', message: '', deadline: nowMs() + atomicTimeoutMs } as const;
+  return [stackAction(stack, failed ? { ...stack, atomic: { ...failed, ...watch } } : stack), ...renewals];
 }
 
 function followWarnings(view: StateView, { stack, isFromSource }: DeploymentRequest): string[] {
@@ -289,6 +303,36 @@ export function restored(view: StateView, revision: StoredRevision): StackDefini
     },
   );
   return { ...definition, services };
+}
+
+/** The earlier definition, with the services `names` and what they may use as the current revision has them. */
+function sparing(view: StateView, earlier: StackDefinition, names: readonly string[] = []): StackDefinition {
+  if (names.length === 0) return earlier;
+  const current = restored(
+    view,
+    findRevision(view, earlier.name, view.get('stack', earlier.name)?.revision ?? 0),
+  );
+  const spared = new Map(
+    current.services.flatMap((spec) => (names.includes(spec.name) ? [[spec.name, spec]] : [])),
+  );
+  const both = <T extends { readonly name: string }>(of: (one: StackDefinition) => readonly T[]): T[] => [
+    ...new Map([...of(current), ...of(earlier)].map((one) => [one.name, one])).values(),
+  ];
+  const external = (kind: keyof StackDefinition['external']): string[] => [
+    ...new Set([...earlier.external[kind], ...current.external[kind]]),
+  ];
+  return {
+    ...earlier,
+    services: earlier.services.map((spec) => {
+      // The rollback removes new services, so nothing may go on depending on them.
+      const { dependsOn: _later, ...kept } = spared.get(spec.name) ?? spec;
+      return { ...kept, ...(spec.dependsOn && { dependsOn: spec.dependsOn }) };
+    }),
+    networks: both(({ networks }) => networks),
+    secrets: both(({ secrets }) => secrets),
+    configs: both(({ configs }) => configs),
+    external: { networks: external('networks'), secrets: external('secrets'), configs: external('configs') },
+  };
 }
 
 /** A backup outlives the nodes that its project was pinned to. The service then stays where it is now. */
@@ -518,7 +562,7 @@ export function credentialsOf(
 /** The stack's watch after a deployment. A newer deployment ends the watch of an older one. */
 function atomicOf(
   context: DeploymentContext,
-  { failure, atomicTimeoutMs, by }: DeploymentRequest,
+  { failure, atomicTimeoutMs, isLenient, by }: DeploymentRequest,
   earlier: Stack['atomic'],
   revisions: { readonly revision: number; readonly previous: number },
 ): Stack['atomic'] {
@@ -534,6 +578,7 @@ function atomicOf(
     state: 'watching',
     deadline: context.nowMs() + atomicTimeoutMs,
     message: '',
+    ...(isLenient && { isLenient }),
     ...(by === undefined ? {} : { by }),
   };
 }

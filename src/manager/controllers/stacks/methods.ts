@@ -14,6 +14,7 @@ import type { StackContext } from '../../calls/context.ts';
 import { forecastChange } from '../../planning/forecast/forecast.ts';
 import { requireNoRestore } from '../../state/stack-operations.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
+import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import type { Deployment, DeploymentContext, DeploymentRequest } from './deployment.ts';
 import { prepareDefinition } from './displaced-objects.ts';
@@ -127,12 +128,16 @@ function requireBase(view: StateView, { stack, baseRevision }: DeploymentRequest
   );
 }
 
-/** Applies a validated request, unless `digest` is that of another plan. */
+/**
+ * Applies a validated request, unless `digest` is that of another plan.
+ * @param record returns further actions of the same log entry. It sees the state after the deployment.
+ */
 export async function deploy(
   context: StackContext,
   request: DeploymentRequest,
   digest: string | null,
   signal: AbortSignal,
+  record?: (changes: StackChanges) => readonly Action[],
 ): Promise<StackChanges> {
   const prepareRequest = await preparer(context.view, request);
   const prepare = (): Prepared<StackChanges> => {
@@ -146,9 +151,15 @@ export async function deploy(
         { details: { reason: 'stale-plan' } },
       );
     }
-    const actions = deployment.actions();
+    const actions = [...deployment.actions()];
     // The caller's own change is judged when it is proposed.
     if (request.by !== context.caller) admitDelegated(context.view, request.by, actions);
+    if (record !== undefined)
+      context.view.tentatively(context.nowMs(), (apply) => {
+        const refusal = apply(actions);
+        if (refusal !== null) throw rejectionError(refusal);
+        actions.push(...record(deployment.applied()));
+      });
     return { actions, result: deployment.applied };
   };
   try {

@@ -11,6 +11,7 @@ import type { StateView } from '../../state/view.ts';
 import { serviceRemoval } from './changes.ts';
 import { lostSecretNotes } from './volume-secrets.ts';
 import { deleteRevisions, retainPayload, revisionsOf } from '../../records/stacks/revisions.ts';
+import { forgetSource } from '../../records/stacks/attempts.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
 import { removal } from '../../calls/service-specs.ts';
@@ -22,7 +23,7 @@ export function forgetStack(view: StateView, stack: string, nowMs: number): Acti
   const objects = view.derived(kubernetesIndex).ofStack(stack);
   return [
     { kind: 'delete', table: 'stack', id: stack, expect: null },
-    { kind: 'delete', table: 'source', id: stack, expect: null },
+    ...forgetSource(view, stack),
     ...deleteRevisions(view, revisionsOf(view, stack)),
     ...withDeletions(
       objects.flatMap((one) => objectRelease(view, one)),

@@ -12,7 +12,7 @@ import { commit } from '../../calls/commit.ts';
 import type { StackContext } from '../../calls/context.ts';
 import type { Change } from '../../state/actions.ts';
 import { Rounds } from '../rounds.ts';
-import { atomicVerdict } from './atomic.ts';
+import { atomicVerdict, migratedServices } from './atomic.ts';
 import { stackAction } from './deployment.ts';
 import { deploy } from './methods.ts';
 import { forgetStack } from './removal.ts';
@@ -132,14 +132,23 @@ export class StackSupervisor {
     reason: string,
     signal: AbortSignal,
   ): Promise<void> {
-    const failure = reason.slice(0, NOTE_LENGTH_MAX).toWellFormed();
+    const spared = atomic.isLenient ? migratedServices(this.#context.view, stack.id, atomic) : [];
+    const note =
+      spared.length === 0
+        ? ''
+        : `; left at the new version, which may have migrated data: ${spared.join(', ')}`;
+    const failure = `${reason}${note}`.slice(0, NOTE_LENGTH_MAX).toWellFormed();
+    if (atomic.isLenient && atomic.previous === 0) {
+      const message = `${failure}; there is no earlier version, so the services stay`;
+      return await this.#conclude(stack, { ...atomic, state: 'rollback-failed', message }, signal);
+    }
     this.#log.warn('rolling back a stack', { stack: stack.id, revision: atomic.revision, reason: failure });
     try {
       // A first deployment keeps its secrets: the data in its volumes may depend on a generated password.
       const target =
         atomic.previous === 0
           ? { definition: emptyDefinition(stack.id), revision: null, prune: true }
-          : { definition: null, revision: atomic.previous, prune: false };
+          : { definition: null, revision: atomic.previous, prune: false, spared };
       const context = withAdmission(withOwnAudit(this.#context, 'atomic-rollback', 'stack.apply'));
       const by = atomic.by === undefined ? {} : { by: atomic.by };
       await deploy(context, { stack: stack.id, ...target, failure, ...by }, null, signal);

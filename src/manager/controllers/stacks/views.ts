@@ -52,9 +52,10 @@ export function isAbandoned(
 }
 
 function stackNames(view: StateView, existing: ReadonlyMap<string, StackObjects>): string[] {
-  const recorded = Array.from(view.all('stack'), ({ id }) => id).filter(
-    (id) => !isAbandoned(view, id, existing),
-  );
+  // A followed project has only its source until its first commit is deployed.
+  const recorded = [...view.all('stack'), ...view.all('source')]
+    .map(({ id }) => id)
+    .filter((id) => !isAbandoned(view, id, existing));
   const withObjects = view
     .derived(kubernetesIndex)
     .stacks()

@@ -82,6 +82,7 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   revision: null,
   part: null,
   chunk: null,
+  attempt: null,
   source: { ...namedByStack, compared: ['spec', 'registryAuth'], shown: ['spec'] },
   identity: { name: ({ name }) => name, compared: identityTerms, shown: identityTerms, reader: 'admin' },
   provider: { shown: ['issuer', 'clientId', 'groupsClaim', 'groups', 'scopes'], reader: 'admin' },

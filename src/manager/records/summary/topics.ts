@@ -49,6 +49,7 @@ function topicsOf(scope: CallerScope, change: Change): readonly Topic[] {
     case 'stack':
     case 'revision':
     case 'source':
+    case 'attempt':
       return when(
         either(before, after, (object) => scope.sees(table, object)),
         'stack',

@@ -249,6 +249,7 @@ describe('state digest', () => {
           acmeAccount: [],
           framework: [],
           roleWeight: [],
+          attempt: [],
           backupTarget: [],
           managedVolume: [],
           volumeBackup: [],

@@ -88,6 +88,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
       case 'chunk':
       case 'image':
       case 'source':
+      case 'attempt':
       case 'identity':
       case 'provider':
       case 'trust':

@@ -24,7 +24,7 @@ export type SourceStep =
 
 /** Whether a problem can end without a new commit. */
 export function isRetried({ reason }: SourceProblem): boolean {
-  return reason === 'FetchFailed' || reason === 'Refused';
+  return ['FetchFailed', 'Refused', 'BuildInterrupted', 'BackupFailed'].includes(reason);
 }
 
 /**
@@ -64,10 +64,12 @@ export function definitionDigest({
 
 /** Like {@link definitionDigest}, for whatever a commit's files hold. */
 export function filesDigest(
-  files:
+  files: { readonly digest?: string } & (
     | { readonly definition: StackDefinition }
-    | { readonly definition: null; readonly manifests: StackManifests },
+    | { readonly definition: null; readonly manifests: StackManifests }
+  ),
 ): string {
+  if (files.digest !== undefined) return files.digest;
   if (files.definition !== null) return definitionDigest(files.definition);
   const documents = files.manifests.documents.map(({ document }) => canonicalText(document));
   return hash('sha256', documents.sort().join());
@@ -89,7 +91,7 @@ export function deployedDigest(definition: StackDefinition): string {
  * @param drifted the services that differ from the last revision.
  */
 export function describeSource(
-  { spec, applied, problem }: FollowedSource,
+  { spec, applied, failure, problem = failure }: FollowedSource,
   revisions: readonly Pick<StackRevision, 'number' | 'cause' | 'note'>[],
   drifted: readonly string[],
 ): SourceView {
@@ -100,7 +102,14 @@ export function describeSource(
     ...(by === undefined ? [] : [`revision ${by.number} ${what}${by.note === '' ? '' : `: ${by.note}`}`]),
     ...drifted.map((name) => `service ${name} was changed or removed by hand`),
   ];
-  if (problem !== undefined) return { spec, applied, problem, state: 'failed', drift };
+  if (problem !== undefined)
+    return {
+      spec,
+      applied,
+      problem,
+      state: problem === failure && isRolledBack ? 'rolled-back' : 'failed',
+      drift,
+    };
   return {
     spec,
     applied,

@@ -1,5 +1,7 @@
 /** The events of stacks, and of networks, secrets and configs. */
 import { deepEqual } from '../../../../base/deep-equal.ts';
+import { ATTEMPTS_MAX, type StoredAttempt } from '../../../../model/follow/attempt.ts';
+import { shortCommit } from '../../../../model/follow/source.ts';
 import { chain } from '../../../../model/history/event.ts';
 import type { Config, Network, Secret } from '../../../../model/objects.ts';
 import type { Stack } from '../../../../model/stack/objects.ts';
@@ -34,6 +36,41 @@ export function stackEvents(entry: Entry, before: Stack | null, after: Stack | n
     const text = `stack ${name} deployed as revision ${after.revision}${note === '' ? '' : `: ${brief(note)}`}`;
     emit(entry, subject, 'deployed', text, { attributes });
   }
+}
+
+/** A lost builder or a server's hiccup usually passes before this many failures. */
+const PASSING_FAILURES_FOR_ALERT = 3;
+
+/** A failed rollout has the alert of its atomic deployment. A problem's message may quote values, so no event has it. */
+export function attemptEvents(entry: Entry, before: StoredAttempt | null, after: StoredAttempt | null): void {
+  if (after === null || after.state === before?.state) return;
+  const { stack, state, problem, failures } = after;
+  const subject: Subject = { kind: 'stack', objectId: stack, name: stack, stack };
+  const commit = shortCommit(after.commit.id);
+  if (state === 'failed' && problem !== undefined && after.revision === undefined) {
+    const { reason } = problem;
+    const mayPass = reason === 'BuildInterrupted' || reason === 'FetchFailed';
+    const isRepeated = failures > 1 && before?.lastReason === reason;
+    const isAlert = mayPass ? failures === PASSING_FAILURES_FOR_ALERT : !isRepeated;
+    const text = `stack ${stack} cannot deploy commit ${commit} (${reason}); see "swarmd stack commits ${stack} ${commit}"`;
+    if (isAlert || !isRepeated)
+      emit(entry, subject, 'commit-failed', text, {
+        attributes: { commit, reason },
+        alert: isAlert ? 'update-failed' : undefined,
+      });
+  } else if ((state === 'deployed' || state === 'unchanged') && followsFailure(entry, after))
+    emit(entry, subject, 'resolved', `stack ${stack} works again, at commit ${commit}`, {
+      attributes: { commit },
+    });
+}
+
+function followsFailure({ view }: Entry, { stack, number, failures }: StoredAttempt): boolean {
+  if (view.get('source', stack)?.failure !== undefined) return false;
+  for (let back = 1; failures === 0 && back < ATTEMPTS_MAX; back++) {
+    const state = view.get('attempt', `${stack}/${number - back}`)?.state;
+    if (state !== 'superseded') return state === 'failed' || state === 'rolled-back';
+  }
+  return failures > 0;
 }
 
 type Resource = Network | Secret | Config;

@@ -1,0 +1,91 @@
+/** Decides when an attempt at a project's commit begins, is tried again, and has ended (ADR 158). */
+import { backoffMs } from '../../../../base/backoff.ts';
+import type { Attempt, StoredAttempt } from '../../../../model/follow/attempt.ts';
+import type { FollowedSource, SourceProblem } from '../../../../model/follow/source.ts';
+import type { Stack } from '../../../../model/stack/objects.ts';
+import { isDue } from '../../../state/deadline.ts';
+import { isRetried, type SyncMode } from './source.ts';
+
+const RETRY_MS_MIN = 5_000;
+const RETRY_MS_MAX = 600_000;
+/** How long a build that has replaced another is safe from the next push. */
+const PROTECTED_MS = 30_000;
+
+/** Whether the leader has yet to apply its commit. */
+export function isPreparing({ state }: Attempt): boolean {
+  return state === 'building' || state === 'backing-up';
+}
+
+/** Why its commit could not be applied. */
+export function obstacleOf({ problem, revision }: Attempt): SourceProblem | undefined {
+  return revision === undefined ? problem : undefined;
+}
+
+export interface Wanted {
+  readonly head: string;
+  /** The version of the stack's values. */
+  readonly values: string;
+  readonly mode: SyncMode;
+}
+
+/** Whether to begin an attempt, which cancels one that is preparing. `attempts` are oldest first. */
+export function needsAttempt(
+  source: FollowedSource,
+  attempts: readonly StoredAttempt[],
+  { head, values, mode }: Wanted,
+  nowMs: number,
+): boolean {
+  const latest = attempts.at(-1);
+  if (latest === undefined || mode === 'force' || latest.values !== values) return true;
+  if (!isPreparing(latest))
+    return (
+      head !== latest.commit.id || (mode === 'sync' && (obstacleOf(latest) ?? source.failure) !== undefined)
+    );
+  if (head === latest.commit.id) return false;
+  if (mode === 'sync') return true;
+  // A push cancels a build, which may hang. The time doubles with each cancelled build, so that pushes that
+  // come faster than builds end still get deployed.
+  const cancelled =
+    attempts.length -
+    2 -
+    attempts
+      .slice(0, -1)
+      .findLastIndex(({ state, revision }) => state !== 'superseded' || revision !== undefined);
+  const protectedMs = cancelled === 0 ? 0 : backoffMs(cancelled, PROTECTED_MS, Infinity);
+  return latest.state === 'building' && isDue(latest.startedAt, protectedMs, nowMs);
+}
+
+/** The time until the latest attempt is tried again; Infinity if only another commit can help. */
+export function retryDelayMs(source: FollowedSource, latest: StoredAttempt, nowMs: number): number {
+  const { endedAt = 0, failures } = latest;
+  const problem = obstacleOf(latest);
+  // While even the polls fail, a retry would too.
+  if (problem === undefined || !isRetried(problem) || source.problem?.commit === '') return Infinity;
+  const delayMs = backoffMs(failures, RETRY_MS_MIN, RETRY_MS_MAX);
+  return isDue(endedAt, delayMs, nowMs) ? 0 : endedAt + delayMs - nowMs;
+}
+
+export function failed(attempt: StoredAttempt, problem: SourceProblem, nowMs: number): StoredAttempt {
+  return {
+    ...attempt,
+    state: 'failed',
+    endedAt: nowMs,
+    problem,
+    failures: attempt.failures + 1,
+    lastReason: problem.reason,
+  };
+}
+
+/** How the rollout of an applied commit has ended; null if it has not. */
+export function rolloutOutcome(
+  { revision, commit }: Attempt,
+  atomic: Stack['atomic'],
+): Pick<Attempt, 'state' | 'problem'> | null {
+  if (atomic === undefined || atomic.revision !== revision) return { state: 'superseded' };
+  if (atomic.state === 'watching') return null;
+  if (atomic.state === 'succeeded') return { state: 'deployed' };
+  return {
+    state: atomic.state === 'rolled-back' ? 'rolled-back' : 'failed',
+    problem: { reason: 'RolloutFailed', message: atomic.message, commit: commit.id },
+  };
+}
