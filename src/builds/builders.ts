@@ -1,17 +1,17 @@
 /** The two builders: BuildKit through `docker buildx`, and the engine's classic builder through its API. */
-import { spawn } from 'node:child_process';
 import { stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { errorMessage } from '../base/errors.ts';
-import { type BuildRecipe, isRemoteContext } from '../stacks/compose/service/build.ts';
+import { errorMessage, failedPrecondition } from '../base/errors.ts';
+import type { BuildRecipe } from '../model/images/recipe.ts';
+import { isRemoteContext } from '../stacks/compose/service/build.ts';
 import { type DockerUser, proxyBuildArgs } from '../registry/docker-config.ts';
+import { type BuildxUser, findBuildx, runBuildx } from './buildx.ts';
 import { PACKED_DOCKERFILE, packContext, readIgnored } from './context.ts';
 import { postToEngine } from './engine-post.ts';
 import { baseImages, readDockerfile, withPlatformArgs } from './dockerfile.ts';
 
 /** Whose variables, Docker configuration and logins a build has. */
-export interface BuildUser extends DockerUser {
-  readonly signal: AbortSignal;
+export interface BuildUser extends DockerUser, BuildxUser {
   /** The `X-Registry-Auth` value for an image. */
   registryAuth(image: string): string | undefined;
 }
@@ -19,10 +19,12 @@ export interface BuildUser extends DockerUser {
 export interface BuildJob {
   readonly image: string;
   readonly recipe: BuildRecipe;
-  /** Leads to the engine that builds. */
-  readonly socketPath: string;
+  /** Leads to the engine that builds: `unix://PATH` or `tcp://HOST:PORT`. */
+  readonly engineHost: string;
   /** That engine's platform: `linux/amd64`. */
   readonly platform: string;
+  /** A source policy, which only BuildKit enforces. */
+  readonly policyFile?: string | undefined;
   onOutput(text: string): void;
 }
 
@@ -34,10 +36,8 @@ const INSTALL_BUILDX = 'install the docker command and its buildx plugin on this
 /** BuildKit if it is installed, unless `DOCKER_BUILDKIT=0` turns it off. */
 export async function chooseBuilder(user: BuildUser): Promise<Builder> {
   if (/^(0|false)$/i.test(user.env['DOCKER_BUILDKIT'] ?? '')) return buildWithEngine;
-  return await runDocker(user, ['buildx', 'version'], {}, '', () => {}).then(
-    () => buildWithBuildx,
-    () => buildWithEngine,
-  );
+  const buildx = await findBuildx(user);
+  return buildx === null ? buildWithEngine : buildWithBuildx.bind(null, buildx);
 }
 
 /** Throws if the context or the Dockerfile is missing. */
@@ -50,7 +50,7 @@ export async function requireSources({ context, dockerfile, dockerfileInline }: 
     throw new Error(`there is no Dockerfile at ${path}`);
 }
 
-/** The arguments of `docker`, and the variables that carry its secrets. */
+/** The arguments of buildx, and the variables that carry its secrets. */
 export function buildxCommand(
   image: string,
   recipe: BuildRecipe,
@@ -70,7 +70,7 @@ export function buildxCommand(
   const { context, dockerfile } = recipe;
   const file = isRemoteContext(context) ? dockerfile : resolve(context, dockerfile);
   const args = [
-    ...['buildx', 'build', '--builder=default', '--load', '--progress=plain'],
+    ...['build', '--builder=default', '--load', '--progress=plain'],
     ...each('file', [recipe.dockerfileInline === undefined ? file : '-']),
     ...each('tag', [image, ...recipe.tags]),
     ...each('build-arg', pairs(recipe.args)),
@@ -92,11 +92,13 @@ export function buildxCommand(
   return { args, env };
 }
 
-const buildWithBuildx: Builder = async (user, job) => {
+async function buildWithBuildx(buildx: readonly string[], user: BuildUser, job: BuildJob): Promise<void> {
   const { args, env } = buildxCommand(job.image, job.recipe);
   const settings = {
+    ...user.env,
     ...env,
-    DOCKER_HOST: `unix://${job.socketPath}`,
+    ...(job.policyFile !== undefined && { EXPERIMENTAL_BUILDKIT_SOURCE_POLICY: job.policyFile }),
+    DOCKER_HOST: job.engineHost.replace(/^http:/, 'tcp:'),
     DOCKER_CONTEXT: undefined,
     DOCKER_TLS: undefined,
     DOCKER_TLS_VERIFY: undefined,
@@ -104,33 +106,12 @@ const buildWithBuildx: Builder = async (user, job) => {
     // Attestations carry the time of the build, and would make every build a new image on the engine.
     BUILDX_NO_DEFAULT_ATTESTATIONS: '1',
   };
-  await runDocker(user, args, settings, job.recipe.dockerfileInline ?? '', (text) => job.onOutput(text));
-};
-
-/** Rejects with the last error that `docker` printed. */
-function runDocker(
-  user: BuildUser,
-  args: readonly string[],
-  env: Readonly<Record<string, string | undefined>>,
-  input: string,
-  onOutput: (text: string) => void,
-): Promise<void> {
-  return new Promise((done, reject) => {
-    const child = spawn('docker', args, { env: { ...user.env, ...env }, signal: user.signal });
-    let tail = '';
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding('utf8').on('data', (text: string) => {
-        tail = (tail + text).slice(-4096);
-        onOutput(text);
-      });
-    }
-    child.stdin.on('error', () => {}).end(input);
-    child.once('error', reject).once('close', (code, signal) => {
-      const reason = [...tail.matchAll(/^ERROR: (?:failed to (?:build|solve): )*(.*)$/gm)].at(-1)?.[1];
-      if (code === 0) done();
-      else reject(new Error(reason ?? `docker ended with ${signal ?? `exit code ${code}`}`));
-    });
-  });
+  await runBuildx(
+    { ...user, env: settings },
+    [...buildx, ...args],
+    job.recipe.dockerfileInline ?? '',
+    (text) => job.onOutput(text),
+  );
 }
 
 /** The settings of a recipe that only BuildKit has. */
@@ -143,6 +124,8 @@ function buildKitKeys({ secrets, ssh, cacheTo, additionalContexts }: BuildRecipe
 const BUILDKIT_SYNTAX = /^\s*(?:RUN\s+--(?:mount|network|security)|(?:RUN|COPY|ADD)\s+(?:--\S+\s+)*<<)/im;
 
 const buildWithEngine: Builder = async (user, job) => {
+  if (job.policyFile !== undefined)
+    throw failedPrecondition(`a stack that no admin follows is built only with BuildKit; ${INSTALL_BUILDX}`);
   const { recipe } = job;
   const { context, dockerfileInline } = recipe;
   const isRemote = isRemoteContext(context);
@@ -155,7 +138,8 @@ const buildWithEngine: Builder = async (user, job) => {
     ...(isRemote && dockerfileInline !== undefined ? ['dockerfile_inline with a URL'] : []),
     ...(BUILDKIT_SYNTAX.exec(dockerfile) ?? []),
   ];
-  if (needed !== undefined) throw new Error(`\`${needed.trim()}\` needs BuildKit; ${INSTALL_BUILDX}`);
+  if (needed !== undefined)
+    throw failedPrecondition(`\`${needed.trim()}\` needs BuildKit; ${INSTALL_BUILDX}`);
   const query = new URLSearchParams({
     ...(isRemote ? { remote: context, dockerfile: recipe.dockerfile } : { dockerfile: PACKED_DOCKERFILE }),
     buildargs: JSON.stringify(args),
@@ -172,7 +156,7 @@ const buildWithEngine: Builder = async (user, job) => {
   for (const tag of [job.image, ...recipe.tags]) query.append('t', tag);
   for (const host of recipe.extraHosts) query.append('extrahosts', host);
   const request = {
-    socketPath: job.socketPath,
+    engineHost: job.engineHost,
     path: `/build?${query.toString()}`,
     headers: { 'X-Registry-Config': registryConfig(user, baseImages(dockerfile, args)) },
     body: isRemote ? undefined : packContext(context, await readIgnored(context, path), dockerfile),
@@ -180,9 +164,7 @@ const buildWithEngine: Builder = async (user, job) => {
   };
   await postToEngine(request, (text) => job.onOutput(text)).catch((cause: unknown) => {
     const reason = errorMessage(cause);
-    throw new Error(/BuildKit|unknown flag/i.test(reason) ? `${reason}; ${INSTALL_BUILDX}` : reason, {
-      cause,
-    });
+    throw /BuildKit|unknown flag/i.test(reason) ? failedPrecondition(`${reason}; ${INSTALL_BUILDX}`) : cause;
   });
 };
 

@@ -9,7 +9,8 @@ import type { BuildRights } from '../model/access/build-rights.ts';
 import { matchesPattern } from '../model/access/caller.ts';
 import { imageReferenceProblem, repositoryOf } from '../model/image-reference.ts';
 import { CLUSTER_IMAGE_PREFIX, imageName } from '../model/images/reference.ts';
-import { type BuildRecipe, isRemoteContext } from '../stacks/compose/service/build.ts';
+import type { BuildRecipe } from '../model/images/recipe.ts';
+import { isRemoteContext } from '../stacks/compose/service/build.ts';
 import { baseImages, platformArgs } from './base-images.ts';
 
 export interface BuildRequest {
@@ -61,6 +62,11 @@ function isRegistryCache(cache: string): boolean {
   return types.every((type) => type === 'registry' || type === 'inline');
 }
 
+/** The name on the engine by which a confined build finds another image of its commit. */
+export function confinedName(stack: string, image: string): string {
+  return `${CLUSTER_IMAGE_PREFIX}build:${hashOf(`${stack}/${imageName(image)}`)}`;
+}
+
 /** Throws PERMISSION_DENIED for a setting that the stack may not have. */
 export async function confineBuild(request: BuildRequest): Promise<ConfinedBuild> {
   const { rights, image, recipe, siblings } = request;
@@ -73,8 +79,7 @@ export async function confineBuild(request: BuildRequest): Promise<ConfinedBuild
     return { image, recipe: { ...recipe, args, cacheFrom, cacheTo }, policy: null };
   }
   requireSettings(rights, recipe);
-  const onEngine = (name: string): string =>
-    `${CLUSTER_IMAGE_PREFIX}build:${hashOf(`${stack}/${imageName(name)}`)}`;
+  const onEngine = (name: string): string => confinedName(stack, name);
   const own = new Map(
     siblings.flatMap((one) =>
       [one.image, ...one.tags].map((name) => [imageName(name), onEngine(one.image)] as const),

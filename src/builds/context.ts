@@ -1,5 +1,5 @@
 /** Packs a build context for the engine's API, without the files that `.dockerignore` excludes. */
-import { createReadStream } from 'node:fs';
+import { createReadStream, type Dirent } from 'node:fs';
 import { lstat, readdir, readFile, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
@@ -26,8 +26,15 @@ export async function readIgnored(directory: string, dockerfile: string | null):
   return '';
 }
 
+type Listed = Pick<Dirent, 'name' | 'isDirectory'>[];
+export type Listing = (directory: string) => Listed | Promise<Listed>;
+
 /** The paths to send, relative and sorted, parents first. Links are not followed. */
-export async function* contextPaths(directory: string, ignored: string): AsyncGenerator<string> {
+export async function* contextPaths(
+  directory: string,
+  ignored: string,
+  list: Listing = (path) => readdir(path, { withFileTypes: true }),
+): AsyncGenerator<string> {
   const lines = ignored.split(/\r?\n/).map((line) => line.trim());
   const filter = dockerignore({ ignorecase: false }).add(lines);
   const exceptions = lines.flatMap((line) =>
@@ -40,7 +47,7 @@ export async function* contextPaths(directory: string, ignored: string): AsyncGe
       return literal.startsWith(`${path}/`) || (literal !== pattern && `${path}/`.startsWith(literal));
     });
   async function* walk(parent: string): AsyncGenerator<string> {
-    const entries = await readdir(join(directory, parent), { withFileTypes: true });
+    const entries = await list(join(directory, parent));
     for (const entry of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
       const path = parent === '' ? entry.name : `${parent}/${entry.name}`;
       const isIgnored = filter.ignores(path);

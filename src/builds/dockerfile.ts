@@ -1,7 +1,8 @@
 /** What a build has to know of its Dockerfile: the images that it uses, and BuildKit's platform arguments. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { type BuildRecipe, isRemoteContext } from '../stacks/compose/service/build.ts';
+import type { BuildRecipe } from '../model/images/recipe.ts';
+import { isRemoteContext } from '../stacks/compose/service/build.ts';
 import { platformArgs } from './base-images.ts';
 
 export { baseImages } from './base-images.ts';

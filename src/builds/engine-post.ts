@@ -2,9 +2,10 @@
 import { type IncomingMessage, request } from 'node:http';
 import { createInterface } from 'node:readline';
 import { pipeline } from 'node:stream/promises';
+import { urlToHttpOptions } from 'node:url';
 
 export interface EngineRequest {
-  readonly socketPath: string;
+  readonly engineHost: string;
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   /** A tar archive. */
@@ -14,12 +15,14 @@ export interface EngineRequest {
 
 /** POSTs a build or a load, and passes on the engine's output. Throws an Error with the engine's reason. */
 export async function postToEngine(
-  { body, headers, ...target }: EngineRequest,
+  { engineHost, body, headers, ...target }: EngineRequest,
   onOutput: (text: string) => void,
 ): Promise<void> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     const all = { ...headers, 'content-type': 'application/x-tar', connection: 'keep-alive' };
-    const call = request({ ...target, method: 'POST', headers: all, agent: false }, resolve);
+    const { hostname, port } = engineHost.startsWith('unix://') ? {} : urlToHttpOptions(new URL(engineHost));
+    const address = hostname ? { hostname, port } : { socketPath: engineHost.slice('unix://'.length) };
+    const call = request({ ...address, ...target, method: 'POST', headers: all, agent: false }, resolve);
     call.on('error', reject);
     if (body === undefined) call.end();
     else pipeline(body, call).catch(reject);

@@ -3,11 +3,16 @@ import { SwarmdError } from '../base/errors.ts';
 import { imageName } from '../model/images/reference.ts';
 import { withPrerequisites } from '../model/stack/dependencies.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
-import type { BuildRecipe, ServiceBuild } from '../stacks/compose/service/build.ts';
+import type { BuildRecipe } from '../model/images/recipe.ts';
+import type { ServiceBuild } from '../stacks/compose/service/build.ts';
 import type { NamedImage } from '../model/images/resolve.ts';
 
-export function buildError({ file, line, key }: ServiceBuild, reason: string, cause?: unknown): SwarmdError {
-  return new SwarmdError('COMPOSE', `${file}:${line}: services.${key}.build: ${reason}`, { cause });
+export function buildLabel({ file, line, key }: ServiceBuild): string {
+  return `${file}:${line}: services.${key}.build`;
+}
+
+export function buildError(build: ServiceBuild, reason: string, cause?: unknown): SwarmdError {
+  return new SwarmdError('COMPOSE', `${buildLabel(build)}: ${reason}`, { cause });
 }
 
 /** The builds in the order of the file, except that a service's dependencies come before it. */

@@ -1,9 +1,12 @@
 /** Connects a member's cluster images to its engine, the managers and the other nodes. */
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.ts';
-import { invalidArgument } from '../base/errors.ts';
+import { failedPrecondition, invalidArgument } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { OFFER_METHOD, SYNC_METHOD } from '../model/images/messages.ts';
+import type { NodeBuilder } from '../builds/node/builder.ts';
+import type { BuildOrder } from '../model/images/builds.ts';
+import { BUILD_METHOD, OFFER_METHOD, SYNC_METHOD } from '../model/images/messages.ts';
 import { parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
 import type { RpcConnection, RpcHandlers, ServerCredentials } from '../rpc/types.ts';
@@ -38,6 +41,30 @@ export function memberImages(options: NodeOptions, member: MemberImagesDependenc
       callManagers(member.managers(), member.connectToManager, method, { params }, signal),
     connect: (source, signal) => connectForTransfer(member, source, signal),
   });
+}
+
+/** Serves the leader's builds. Their code is loaded at the first build, or to clean up after a killed daemon. */
+export function buildStreams(
+  { dataDir, engineHost }: NodeOptions,
+  images: NodeImages,
+  { clock, log }: Pick<MemberImagesDependencies, 'clock' | 'log'>,
+): RpcHandlers['streams'] {
+  const directory = join(dataDir, 'builds');
+  const open = async (): Promise<NodeBuilder | null> => {
+    const loaded = await import('../builds/node/builder.ts');
+    return engineHost === null
+      ? null
+      : await loaded.NodeBuilder.open({ engineHost, images, directory, clock, log });
+  };
+  let opened =
+    existsSync(directory) && readdirSync(directory).some((name) => name.startsWith('job-')) ? open() : null;
+  return {
+    async [BUILD_METHOD](params, stream, { signal }) {
+      const builder = await (opened ??= open());
+      if (builder === null) throw failedPrecondition('the node has no container engine');
+      await builder.serve(params as BuildOrder, stream, signal);
+    },
+  };
 }
 
 /** Connects to another node, to read an image or a volume's repository. */

@@ -52,7 +52,7 @@ import { type Credentials, type Identity, removeIdentity, removeManagerData } fr
 import { logKeysOf, UNLOCKED } from './identity/key-file.ts';
 import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
 import { MemberHandlers } from './member-handlers.ts';
-import { memberImages, withImageCalls } from './member-images.ts';
+import { buildStreams, memberImages, withImageCalls } from './member-images.ts';
 import { memberMetrics, memberInfo } from './member-view.ts';
 import { MemberVolumes } from './member-volumes.ts';
 import { leaveRaftCluster, type Membership, membershipAt } from './membership.ts';
@@ -298,7 +298,10 @@ export class Member {
         readSyncs: async (signal) => await this.#manager?.metrics.logWrites(signal),
         clusterImages: this.images,
         directories: () => this.#volumes.directories.report(this.#worker?.agent.tasks() ?? []),
-        sessionStreams: { [STEP_METHOD]: this.#volumes.serveStep },
+        sessionStreams: {
+          [STEP_METHOD]: this.#volumes.serveStep,
+          ...buildStreams(this.#options, this.images, this.#dependencies),
+        },
         warnings: () => [...this.#watcher.warnings, ...this.#volumes.hooks.warnings, ...clockWarnings(clock)],
         openKeepalive: (address, token, signal) => openKeepalive(address, token, clock, signal),
         onManagers: (peers) => {

@@ -130,6 +130,11 @@ export const features: readonly Feature[] = [
     isUsed: startsNoTask,
   }),
   {
+    name: 'building a followed commit',
+    level: LEVEL_0_4,
+    isUsedBy: (action) => 'object' in action && action.table === 'image' && 'builds' in action.object,
+  },
+  {
     name: 'a label or annotation on one pod',
     level: LEVEL_0_4,
     isUsedBy: (action) => action.kind === 'patch-task' && action.patch.podMetadata !== undefined,

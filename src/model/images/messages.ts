@@ -11,6 +11,8 @@ export const LOCATE_METHOD = 'images.locate';
 export const SYNC_METHOD = 'images.sync';
 /** The leader to a node, with `{ image }`: store that image of the engine. Returns an {@link ImageRegistration}. */
 export const OFFER_METHOD = 'images.offer';
+/** A stream from the leader to a node, which builds an image. builds.ts has its messages. */
+export const BUILD_METHOD = 'images.build';
 /** A stream from a holder, opened with a {@link BlobRequest}. Its messages are the bytes. */
 export const READ_METHOD = 'images.read';
 

@@ -18,9 +18,20 @@ export interface ClusterImage {
   readonly holders: readonly NodeId[];
   /** Since when nothing needs it, by the leader's wall clock. Absent while it is needed. */
   readonly unusedSince?: number;
+  /** The latest builds of followed commits that gave this image. No view has them. */
+  readonly builds?: readonly BuildStamp[];
 }
 
-export interface ImageView extends ClusterImage {
+export interface BuildStamp {
+  readonly stack: string;
+  /** The digest of the build's inputs. */
+  readonly inputs: string;
+  readonly nodeId: NodeId;
+  /** Orders the builds of one stack. */
+  readonly number: number;
+}
+
+export interface ImageView extends Omit<ClusterImage, 'builds'> {
   /** What a service's spec names to run exactly this image. */
   readonly reference: string;
   /** The host names of the holders that are up. */

@@ -112,10 +112,10 @@ export class NodeImages {
   }
 
   /** Serves the leader's `images.offer`. The push lasts until the leader has had time to register the image. */
-  async offer(image: string, signal: AbortSignal): Promise<ImageRegistration> {
+  async offer(image: string, signal: AbortSignal, name: string = image): Promise<ImageRegistration> {
     this.#pushes.begun += 1;
     try {
-      return await this.#copyIn(image, signal);
+      return await this.#copyIn(image, signal, name);
     } finally {
       const end = (): void => this.#endPush();
       sleep(this.#dependencies.clock, CALL_TIMEOUT_MS, this.#abort.signal).then(end, end);
@@ -127,7 +127,7 @@ export class NodeImages {
     this.#reportSoon();
   }
 
-  async #copyIn(image: string, signal: AbortSignal): Promise<ImageRegistration> {
+  async #copyIn(image: string, signal: AbortSignal, name: string = image): Promise<ImageRegistration> {
     const problem =
       imageReferenceProblem(image) ??
       (image.includes('@') || image.startsWith(CLUSTER_IMAGE_PREFIX) ? 'name it by a tag of your own' : null);
@@ -139,10 +139,10 @@ export class NodeImages {
         'NOT_FOUND',
         `the engine of this node has no image ${image}; build or load it first`,
       );
-    const digest = await copier.copyIn(found, (one) => engineImage(clusterReference(image, one)), signal);
+    const digest = await copier.copyIn(found, (one) => engineImage(clusterReference(name, one)), signal);
     const platform = this.#store.config(digest)?.platform ?? { os: '', architecture: '' };
     const sizeBytes = await this.#store.storedBytes(digest);
-    return { digest, name: imageName(image), platform, sizeBytes };
+    return { digest, name: imageName(name), platform, sizeBytes };
   }
 
   /** Makes the engine have the image of a cluster reference, under the name that `engineImage` gives. */

@@ -47,7 +47,7 @@ services:
 secrets: {key: {file: 'a,b'}, token: {environment: TOKEN}}`;
     const plan = load(text, { env: { SET: 's', TOKEN: 'hidden' }, files: { '/cwd/a,b': 'k' } });
     const { args, env } = buildxCommand('web:1', recipeOf(plan));
-    assert.deepEqual(args.slice(5), [
+    assert.deepEqual(args.slice(4), [
       ...['--file=/cwd/Dockerfile', '--tag=web:1', '--tag=web:2', '--build-arg=A=1', '--build-arg=SET=s'],
       ...['--label=l=v', '--build-context=base=docker-image://stack-base', '--build-context=docs=/cwd/docs'],
       ...['--target=final', '--network=host', '--platform=linux/arm64', '--shm-size=1024'],

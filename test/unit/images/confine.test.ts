@@ -8,7 +8,7 @@ import {
   confineBuild,
 } from '../../../src/builds/confine.ts';
 import type { BuildRights } from '../../../src/model/access/build-rights.ts';
-import type { BuildRecipe } from '../../../src/stacks/compose/service/build.ts';
+import type { BuildRecipe } from '../../../src/model/images/recipe.ts';
 
 const RECIPE: BuildRecipe = {
   context: '/repository',

@@ -6,7 +6,8 @@ import { stripVTControlCharacters } from 'node:util';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { BuildUser } from '../../../builds/builders.ts';
 import { buildError, inBuildOrder, type BuildPort } from '../../../builds/order.ts';
-import type { BuildRecipe, ServiceBuild } from '../../../stacks/compose/service/build.ts';
+import type { BuildRecipe } from '../../../model/images/recipe.ts';
+import type { ServiceBuild } from '../../../stacks/compose/service/build.ts';
 import type { ImageView } from '../../../model/images/objects.ts';
 import { imageName } from '../../../model/images/reference.ts';
 import type { SwarmdCommand } from '../../command.ts';
@@ -84,7 +85,13 @@ async function runBuilds(
       };
       if (!quiet) printError(cli, `Building ${build.image}`);
       try {
-        await builder(user, { image: build.image, recipe, socketPath, platform, onOutput });
+        await builder(user, {
+          image: build.image,
+          recipe,
+          engineHost: `unix://${socketPath}`,
+          platform,
+          onOutput,
+        });
       } catch (error) {
         cli.interrupt.throwIfAborted();
         cli.terminal.stderr.write(held);

@@ -41,7 +41,12 @@ async function transfer(
 ): Promise<void> {
   const save = spawn('docker', args, { env, signal, stdio: 'pipe' });
   const saved = Promise.all([text(save.stderr), once(save, 'close')]);
-  const request = { socketPath, path: '/images/load?quiet=1', body: save.stdout, signal };
+  const request = {
+    engineHost: `unix://${socketPath}`,
+    path: '/images/load?quiet=1',
+    body: save.stdout,
+    signal,
+  };
   const loaded = postToEngine(request, () => {}).finally(() => save.stdout.destroy());
   const [source, target] = await Promise.allSettled([saved, loaded]);
   signal.throwIfAborted();

@@ -34,7 +34,7 @@ function viewsOf(view: StateView, images: readonly ClusterImage[], name?: string
   if (images.length === 0) return [];
   const users = imageUsers(view);
   const candidates = copyCandidates(view);
-  return images.map((image) => ({
+  return images.map(({ builds: _private, ...image }) => ({
     ...image,
     reference: clusterReference(name ?? image.pushedAs, image.id),
     nodes: nodesAmong(view, image.holders)

@@ -1,6 +1,7 @@
 /** Reads the `build` sections of services. src/builds/ builds them. */
 import { SwarmdError } from '../../../base/errors.ts';
 import { imageReferenceProblem } from '../../../model/image-reference.ts';
+import type { BuildRecipe, BuildSecret } from '../../../model/images/recipe.ts';
 import { composeError } from '../compose-error.ts';
 import type { LoadContext } from '../load-context.ts';
 import { longBuild } from '../merge-files.ts';
@@ -25,38 +26,6 @@ import {
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import type { KeyTable } from './keys.ts';
 import { compact } from '../../../base/compact.ts';
-
-/** A secret that `RUN --mount=type=secret` reads: from an absolute path, or from a variable's value. */
-export type BuildSecret = { readonly id: string } & ({ readonly file: string } | { readonly value: string });
-
-/** How to build an image. */
-export interface BuildRecipe {
-  /** An absolute directory, or a URL. */
-  readonly context: string;
-  /** Relative to the context, or absolute. */
-  readonly dockerfile: string;
-  /** Takes the place of `dockerfile`. */
-  readonly dockerfileInline?: string;
-  readonly args: Readonly<Record<string, string>>;
-  readonly labels: Readonly<Record<string, string>>;
-  readonly target?: string;
-  readonly network?: string;
-  readonly platform?: string;
-  readonly shmBytes?: number;
-  readonly noCache: boolean;
-  readonly pull: boolean;
-  /** Further names for the image on the engine that builds it. */
-  readonly tags: readonly string[];
-  readonly cacheFrom: readonly string[];
-  readonly cacheTo: readonly string[];
-  /** `HOST:ADDRESS`. */
-  readonly extraHosts: readonly string[];
-  readonly secrets: readonly BuildSecret[];
-  /** `default`, or `ID=PATH`. */
-  readonly ssh: readonly string[];
-  /** By name: an absolute directory, a URL, or `service:KEY` for the image of another build. */
-  readonly additionalContexts: Readonly<Record<string, string>>;
-}
 
 /** The `build` section of one service. */
 export interface ServiceBuild {

@@ -1,0 +1,26 @@
+/** Finds who is at fault for a failed build. The builders report only text, so this has to read it. */
+
+/** `commit`: only another commit helps. `network`: a later attempt may succeed. `node`: so may another node. */
+export type Fault = 'commit' | 'network' | 'node';
+
+const FAILED_COMMAND = /did not complete successfully|returned a non-zero code|executor failed running/;
+/** What apt, apk, pip, npm, curl and Go print if a download breaks. */
+const FAILED_DOWNLOAD =
+  /Temporary failure (?:resolving|in name resolution)|temporary error \(try again|EAI_AGAIN|ECONNRESET|ETIMEDOUT|Could not resolve host|TLS handshake timeout|i\/o timeout|50[234] +(?:Bad Gateway|Service Unavailable|Gateway Time)/;
+const FULL_DISK = /no space left on device/i;
+const LOST_ENGINE =
+  /connect to the docker|error during connect|error reading from server|code = (?:Unavailable|Canceled)|context canceled|^docker ended with SIG|engine broke off|^aborted$|socket hang up|^(?:connect|read|write|spawn \S+) E[A-Z]+/i;
+const OUTAGE =
+  /dial (?:tcp|udp)|failed to do request|connection re(?:set|fused)|(?:i\/o|handshake) timeout|Client\.Timeout|deadline exceeded|(?:unexpected|:) EOF$|too ?many ?requests|\b5\d\d (?:Internal|Bad Gateway|Service|Gateway)|status(?: code)?:? (?:5\d\d|429)\b/i;
+
+/** @param output the last lines that the build printed. */
+export function faultOf(reason: string, output: string = ''): Fault {
+  // These two quote the Dockerfile, which may have any words.
+  if (/dockerfile parse error/i.test(reason)) return 'commit';
+  if (FAILED_COMMAND.test(reason)) {
+    if (FULL_DISK.test(output)) return 'node';
+    return FAILED_DOWNLOAD.test(output) ? 'network' : 'commit';
+  }
+  if (FULL_DISK.test(reason) || LOST_ENGINE.test(reason)) return 'node';
+  return OUTAGE.test(reason) ? 'network' : 'commit';
+}

@@ -1,0 +1,214 @@
+/**
+ * Has nodes build the images of a commit, and makes cluster images of them (ADR 159).
+ * Invariants:
+ * - No image takes its name before every build has succeeded.
+ * - Whatever a node sends is masked before anybody sees it.
+ */
+import { errorMessage, SwarmdError, toSwarmdError } from '../../../base/errors.ts';
+import type { BuildRights } from '../../../model/access/build-rights.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import {
+  archivesOf,
+  buildLimits,
+  type BuildMessage,
+  type BuildOrder,
+  type BuiltBase,
+  type PackedBuild,
+} from '../../../model/images/builds.ts';
+import { BUILD_METHOD, type ImageRegistration, SYNC_METHOD } from '../../../model/images/messages.ts';
+import type { ClusterImage } from '../../../model/images/objects.ts';
+import { imageName } from '../../../model/images/reference.ts';
+import type { NamedImage } from '../../../model/images/resolve.ts';
+import { parseRegistration } from '../../../model/validation/images.ts';
+import type { RpcConnection } from '../../../rpc/types.ts';
+import { commitLatest } from '../../calls/commit.ts';
+import type { ApiContext, FollowContext } from '../../calls/context.ts';
+import { masking } from './build-mask.ts';
+import { buildNodes, inputsOf, isAlwaysBuilt, reusableImage, stamping } from './build-plan.ts';
+import { copyCandidates, copyTargets, nodesAmong } from './plan.ts';
+import { registration } from './records.ts';
+
+/** The nodes that are tried for one build, or for the copies of one image. */
+const NODES_TRIED_MAX = 5;
+const REASON_LENGTH_MAX = 600;
+
+type BuildContext = ApiContext & Pick<FollowContext, 'connectionOf'>;
+
+export interface CommitBuilds {
+  readonly rights: BuildRights;
+  /** In their order. */
+  readonly builds: readonly PackedBuild[];
+  readonly readContext: (id: string) => AsyncIterable<Uint8Array>;
+  readonly registryAuths: readonly string[];
+  /** Values to hide, besides the builds' secrets. */
+  readonly masked: readonly string[];
+  /** Also builds the images whose inputs are unchanged. */
+  readonly isForced: boolean;
+  readonly onOutput: (text: string) => void;
+}
+
+/** Throws COMPOSE if only another commit helps, and PERMISSION_DENIED if a grant does. Any other failure may pass. */
+export async function buildOnNodes(
+  context: BuildContext,
+  request: CommitBuilds,
+  signal: AbortSignal,
+): Promise<NamedImage[]> {
+  const { builds, rights } = request;
+  const secrets = builds.flatMap((build) => Object.values(build.secrets));
+  const mask = masking([...request.masked, ...secrets.map((data) => Buffer.from(data, 'base64').toString())]);
+  const shown = { ...request, onOutput: (text: string) => request.onOutput(mask(text)) };
+  const built = new Map<string, BuiltBase>();
+  for (const build of builds) {
+    const bases = build.bases.flatMap((image) => built.get(imageName(image)) ?? []);
+    const digest = await obtain(context, shown, build, bases, signal).catch((error: unknown) => {
+      signal.throwIfAborted();
+      const { code, message } = toSwarmdError(error, 'UNAVAILABLE');
+      throw new SwarmdError(code, `${build.label}: ${mask(message).slice(0, REASON_LENGTH_MAX)}`);
+    });
+    built.set(imageName(build.image), { image: build.image, tags: build.recipe.tags, digest });
+  }
+  for (const { digest } of built.values()) await spread(context, digest, shown.onOutput, signal);
+  for (const [name, { digest }] of built) await claim(context, digest, name, !rights.isConfined, signal);
+  return Array.from(built, ([name, { digest }]) => ({
+    id: digest,
+    names: [name],
+    platform: recordOf(context, digest).platform,
+  }));
+}
+
+function recordOf({ view }: BuildContext, digest: string): ClusterImage {
+  const image = view.get('image', digest);
+  if (image !== undefined && image.holders.length > 0) return image;
+  throw new SwarmdError('UNAVAILABLE', `the image ${digest} was removed during the build`);
+}
+
+/** Gives an image its name, and keeps an unused image from expiring before it is deployed. */
+async function claim(
+  context: BuildContext,
+  digest: string,
+  name: string,
+  takesName: boolean,
+  signal: AbortSignal,
+): Promise<void> {
+  const { platform, sizeBytes, holders, names, unusedSince } = recordOf(context, digest);
+  if (unusedSince === undefined && (!takesName || names.includes(name))) return;
+  const pushed = { digest, name, platform, sizeBytes };
+  await commitLatest(
+    context,
+    () => registration(context.view, holders[0] as NodeId, pushed, context.nowMs(), takesName),
+    signal,
+  );
+}
+
+/** The digest of the build's image, which is built unless the cluster has it. */
+async function obtain(
+  context: BuildContext,
+  request: CommitBuilds,
+  build: PackedBuild,
+  bases: readonly BuiltBase[],
+  signal: AbortSignal,
+): Promise<string> {
+  const { view } = context;
+  const { stack } = request.rights;
+  const inputs = inputsOf(build, bases);
+  const known =
+    request.isForced || isAlwaysBuilt(build) ? undefined : reusableImage(view, stack, build, inputs);
+  if (known !== undefined) {
+    request.onOutput(`Reusing ${build.image}: it was built from the same files and settings\n`);
+    return known.id;
+  }
+  const { nodeId, built } = await buildOnBestNode(context, request, build, bases, signal);
+  const pushed = { ...built, name: imageName(build.image) };
+  await commitLatest(context, () => registration(view, nodeId, pushed, context.nowMs(), false), signal);
+  await commitLatest(
+    context,
+    () => [stamping(view, recordOf(context, built.digest), { stack, inputs, nodeId })],
+    signal,
+  );
+  return built.digest;
+}
+
+async function buildOnBestNode(
+  context: BuildContext,
+  request: CommitBuilds,
+  build: PackedBuild,
+  bases: readonly BuiltBase[],
+  signal: AbortSignal,
+): Promise<{ readonly nodeId: NodeId; readonly built: ImageRegistration }> {
+  const { rights, registryAuths, onOutput } = request;
+  const { image, recipe, secrets } = build;
+  const order = { image, recipe, secrets, bases, rights, registryAuths };
+  const failures: string[] = [];
+  for (const { id, description } of buildNodes(context.view, rights.stack, build)) {
+    const connection = context.connectionOf(id);
+    if (connection === null || failures.length >= NODES_TRIED_MAX) continue;
+    onOutput(`Building ${image} on ${description.hostname}\n`);
+    const result = await callBuild(connection, order, request, signal).catch((error: unknown) => {
+      signal.throwIfAborted();
+      if (['COMPOSE', 'PERMISSION_DENIED'].includes(toSwarmdError(error).code)) throw error;
+      failures.push(`node ${description.hostname} cannot build: ${errorMessage(error)}`);
+      onOutput(`${failures.at(-1)}\n`);
+      return null;
+    });
+    if (result === null) continue;
+    if ('built' in result) return { nodeId: id, built: parseRegistration(result.built) };
+    throw new SwarmdError(result.isPassing ? 'UNAVAILABLE' : 'COMPOSE', `the build failed: ${result.fault}`);
+  }
+  const none =
+    "no node can build: a build needs a node that is up and not drained, with a container engine, the service's architecture and swarmd 0.4 or later";
+  throw new SwarmdError('UNAVAILABLE', failures[0] ?? none);
+}
+
+async function callBuild(
+  connection: RpcConnection,
+  order: BuildOrder,
+  { readContext, onOutput }: CommitBuilds,
+  parent: AbortSignal,
+): Promise<Exclude<BuildMessage, { output: string }>> {
+  // The node limits the build. This also ends a wait in its queue, or for a node that hangs.
+  const signal = AbortSignal.any([parent, AbortSignal.timeout(2 * buildLimits.timeMs)]);
+  const stream = connection.openStream(BUILD_METHOD, order, { signal });
+  const send = async (): Promise<void> => {
+    for (const id of archivesOf(order.recipe)) {
+      for await (const chunk of readContext(id)) await stream.write(chunk);
+      await stream.write(null);
+    }
+  };
+  send().catch((error: unknown) => stream.destroy(toSwarmdError(error, 'UNAVAILABLE')));
+  let characters = 0;
+  for await (const message of stream as AsyncIterable<BuildMessage>) {
+    if (!('output' in message)) return message;
+    characters += message.output.length;
+    if (characters > 2 * buildLimits.logCharacters) break;
+    onOutput(message.output);
+  }
+  throw new SwarmdError('UNAVAILABLE', 'the build ended without a result');
+}
+
+/** Makes the copies now that the keeper would make soon, so that the rollout survives the loss of the builder. */
+async function spread(
+  context: BuildContext,
+  digest: string,
+  onOutput: (text: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const { view } = context;
+  const tried = new Set<NodeId>();
+  const isOut = (_: string, id: NodeId): boolean => tried.has(id) || context.connectionOf(id) === null;
+  while (tried.size < NODES_TRIED_MAX) {
+    const image = recordOf(context, digest);
+    const [node] = nodesAmong(view, copyTargets(view, image, copyCandidates(view), isOut));
+    if (node === undefined) break;
+    tried.add(node.id);
+    await context
+      .connectionOf(node.id)
+      ?.call(SYNC_METHOD, { digest }, { signal, timeoutMs: buildLimits.timeMs })
+      .catch((error: unknown) => {
+        signal.throwIfAborted();
+        onOutput(`cannot copy ${image.pushedAs} to ${node.description.hostname}: ${errorMessage(error)}\n`);
+      });
+  }
+  const { holders, pushedAs } = recordOf(context, digest);
+  if (holders.every((id) => context.connectionOf(id) === null))
+    throw new SwarmdError('UNAVAILABLE', `no node that has ${pushedAs} is connected`);
+}

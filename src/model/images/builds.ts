@@ -1,0 +1,73 @@
+/** What the leader and a node exchange to build an image of a followed commit, and the limits (ADR 159). */
+import type { BuildRights } from '../access/build-rights.ts';
+import type { Placement } from '../spec.ts';
+import type { ImageRegistration } from './messages.ts';
+import type { BuildRecipe } from './recipe.ts';
+
+export const buildLimits = {
+  imagesPerCommit: 50,
+  /** Of all contexts of a commit, after `.dockerignore`. */
+  contextBytes: 512 * 2 ** 20,
+  contextFiles: 100_000,
+  /** Of a Dockerfile, a `.dockerignore` or a secret. */
+  fileBytes: 500 * 2 ** 10,
+  timeMs: 30 * 60_000,
+  imageBytes: 20 * 2 ** 30,
+  logCharacters: 2 ** 20,
+  lineCharacters: 2 ** 14,
+  runningPerNode: 2,
+  waitingPerNode: 8,
+  /** A build ends before it fills the disk that has the node's data. */
+  freeBytes: 256 * 2 ** 20,
+  cacheBytes: 20 * 2 ** 30,
+  /** Unnamed images of the classic builder: earlier stages, and failed builds. */
+  cachedStages: 20,
+};
+
+/** A build that names no file of any machine. */
+export interface PackedBuild {
+  /** The start of its errors: `compose.yml:3: services.web.build`. */
+  readonly label: string;
+  readonly image: string;
+  /** Each directory is replaced by the id of its archive, and the Dockerfile is inline. It has no secrets. */
+  readonly recipe: BuildRecipe;
+  /** By id, in base64. */
+  readonly secrets: Readonly<Record<string, string>>;
+  /** The `image` of each earlier build that this one uses. */
+  readonly bases: readonly string[];
+  /** Where its service may run. */
+  readonly placement?: Placement | undefined;
+}
+
+export interface BuiltBase {
+  readonly image: string;
+  readonly tags: readonly string[];
+  readonly digest: string;
+}
+
+/** Opens `images.build`. The leader then sends the bytes of each of {@link archivesOf}, with a null after each. */
+export interface BuildOrder extends Pick<PackedBuild, 'image' | 'recipe' | 'secrets'> {
+  readonly rights: BuildRights;
+  readonly bases: readonly BuiltBase[];
+  /** The source's `X-Registry-Auth` values. */
+  readonly registryAuths: readonly string[];
+}
+
+/** Output comes in whole lines. A fault is one that another node would have too. */
+export type BuildMessage =
+  | { readonly output: string }
+  | { readonly built: ImageRegistration }
+  | { readonly fault: string; readonly isPassing: boolean };
+
+/** An archive's id is the SHA-256 of its bytes. */
+export function isArchiveId(place: string): boolean {
+  return /^[0-9a-f]{64}$/.test(place);
+}
+
+export function contextsOf({ context, additionalContexts }: BuildRecipe): string[] {
+  return [...new Set([context, ...Object.values(additionalContexts)])];
+}
+
+export function archivesOf(recipe: BuildRecipe): string[] {
+  return contextsOf(recipe).filter(isArchiveId);
+}
