@@ -1,11 +1,34 @@
 /** The record of one attempt to deploy a commit of a followed repository. */
 import type { Meta } from '../meta.ts';
-import type { Commit, SourceProblem } from './source.ts';
 
 /** Records that a stack keeps. */
 export const ATTEMPTS_MAX = 25;
 /** The characters at the end of a log that its record keeps. */
 export const STORED_LOG_LENGTH_MAX = 32_768;
+
+export interface Commit {
+  readonly id: string;
+  readonly subject: string;
+}
+
+/** Why the stack is not at the repository's latest commit. */
+export interface SourceProblem {
+  /** The first four are retried with backoff; the others when there is another commit. */
+  readonly reason:
+    | 'FetchFailed'
+    | 'Refused'
+    | 'BuildInterrupted'
+    | 'BackupFailed'
+    | 'InvalidFiles'
+    | 'TooLarge'
+    | 'HistoryRewritten'
+    | 'BuildFailed'
+    | 'RolloutFailed';
+  /** May have several lines. */
+  readonly message: string;
+  /** Empty if the latest commit is unknown. */
+  readonly commit: string;
+}
 
 /** `building` includes fetching and planning. `unchanged`: there was nothing to deploy. */
 export type AttemptState =

@@ -2,7 +2,9 @@
 import type { Caller } from '../access/caller.ts';
 import type { ResolveMode } from '../image-origin.ts';
 import type { Meta } from '../meta.ts';
-import type { Attempt } from './attempt.ts';
+import type { Attempt, Commit, SourceProblem } from './attempt.ts';
+
+export type { Commit, SourceProblem };
 
 export const SOURCE_INTERVAL_MS = 60_000;
 /** The default `atomicTimeoutMs` of a project. */
@@ -40,11 +42,6 @@ export interface SourceSpec {
   readonly project?: ProjectSettings;
 }
 
-export interface Commit {
-  readonly id: string;
-  readonly subject: string;
-}
-
 /** The last commit that the cluster accepted. Its id is empty until a project's first one is. */
 export interface AppliedCommit extends Commit {
   /** By the leader's wall clock, milliseconds. */
@@ -52,25 +49,6 @@ export interface AppliedCommit extends Commit {
   /** The stack's revision after the last commit that was deployed. */
   readonly revision: number;
   readonly warnings: readonly string[];
-}
-
-/** Why the stack is not at the repository's latest commit. */
-export interface SourceProblem {
-  /** The first four are retried with backoff; the others when there is another commit. */
-  readonly reason:
-    | 'FetchFailed'
-    | 'Refused'
-    | 'BuildInterrupted'
-    | 'BackupFailed'
-    | 'InvalidFiles'
-    | 'TooLarge'
-    | 'HistoryRewritten'
-    | 'BuildFailed'
-    | 'RolloutFailed';
-  /** May have several lines. */
-  readonly message: string;
-  /** Empty if the latest commit is unknown. */
-  readonly commit: string;
 }
 
 /** It changes only when a poll finds something new, so polling writes nothing to the log. */
