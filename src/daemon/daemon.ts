@@ -47,6 +47,12 @@ import type { TaskChannel } from '../model/task-io.ts';
 import { readsBackup } from '../model/volumes/files.ts';
 import { BackupFiles } from './backup-files.ts';
 import { resticOf } from './restic.ts';
+import { WebFiles } from '../http/web/files.ts';
+import { PushHooks } from '../http/web/push-hooks.ts';
+import type { StateView } from '../manager/state/view.ts';
+import { loadDashboardBundle } from '../system/dashboard-bundle.ts';
+import { RoutedDashboard } from './routed-dashboard.ts';
+import type { SourceHook } from '../model/follow/hook.ts';
 
 const clock = systemClock();
 const random = systemRandom();
@@ -104,6 +110,7 @@ class Daemon implements RunningNode {
   }));
   readonly #metrics: MetricsListener | null;
   readonly #dashboard: DashboardListener | null;
+  readonly #routedDashboard: RoutedDashboard;
   /** The queue that serializes joins and leaves. */
   #change: Promise<unknown> = Promise.resolve();
   #starting: Promise<void> | null = null;
@@ -125,12 +132,23 @@ class Daemon implements RunningNode {
     this.#metrics = address === undefined ? null : new MetricsListener({ address, read, clock, log });
     const managerHost = (): string | null =>
       this.#member?.role === 'manager' ? this.#member.advertisedHost : null;
+    const view = (): StateView | undefined => (this.#isMoving ? undefined : this.#member?.replica);
+    const content = {
+      files: new WebFiles(loadDashboardBundle, 'manager'),
+      hooks: new PushHooks({
+        clock,
+        secretOf: (stack) => view()?.get('source', stack)?.hookSecret,
+        poll: (stack, signal) => node.manager().pollSource(stack, signal),
+      }),
+    };
+    this.#routedDashboard = new RoutedDashboard({ view, content, http: this.#httpOptions(), clock });
     this.#dashboard =
       options.dashboard === undefined
         ? null
         : new DashboardListener({
             address: options.dashboard,
             managerHost,
+            content,
             http: this.#httpOptions(),
             clock,
             log,
@@ -226,6 +244,7 @@ class Daemon implements RunningNode {
       observer: this.#audit,
       onFatal: (error) => failed.reject(error),
       onMoved: () => this.#move(member, options),
+      onRouter: (socket) => this.#routedDashboard.accept(socket),
       onTrust: (rootsPem) => {
         this.#tcp.trust(rootsPem);
         this.#dashboard?.trust(rootsPem);
@@ -347,6 +366,12 @@ class Daemon implements RunningNode {
         // Fails on a worker, and in a cluster that has no quorum, before the image is copied.
         await member.call('cluster.inspect', {}, signal, caller);
         return await member.images.push(parseParams(method, params).image, signal);
+      }
+      case 'source.hook': {
+        const hook = (await this.#requireMember().call(method, params, signal, caller)) as SourceHook;
+        // The leader knows only the router's host, and not this manager's own port.
+        const own = this.#dashboard?.view().url;
+        return hook.url === '' && own !== undefined ? { ...hook, url: own + hook.path } : hook;
       }
       case 'node.leave':
         return await this.#leave(parseParams(method, params));
@@ -520,6 +545,7 @@ class Daemon implements RunningNode {
       ['frameworks', async () => this.#member?.endFrameworkStreams()],
       ['api', () => this.#tcp.stop()],
       ['dashboard', () => this.#dashboard?.stop()],
+      ['routed dashboard', () => this.#routedDashboard.stop()],
       ['http', () => this.#http?.close()],
       ['membership change', () => this.#change],
       ['audit', () => this.#audit.stop()],

@@ -14,11 +14,10 @@ import { type Clock, sleep } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { HttpServer, type HttpServerOptions, type ServerCertificate } from '../http/server.ts';
-import { WebFiles } from '../http/web/files.ts';
+import type { WebSite } from '../http/web/front.ts';
 import { OWN_CALLER } from '../model/access/caller.ts';
 import type { ApiResult, DashboardView } from '../model/api.ts';
 import { formatAddress } from '../rpc/address.ts';
-import { loadDashboardBundle } from '../system/dashboard-bundle.ts';
 import { listenError } from './listen-error.ts';
 import type { DashboardAddress } from './types.ts';
 import { isWildcard } from '../model/network/ip-address.ts';
@@ -32,6 +31,7 @@ interface DashboardListenerOptions {
   readonly address: DashboardAddress;
   /** The node's advertised host while it is a manager; otherwise null. */
   readonly managerHost: () => string | null;
+  readonly content: Pick<WebSite, 'files' | 'hooks'>;
   readonly http: HttpServerOptions;
   readonly clock: Clock;
   readonly log: Logger;
@@ -45,7 +45,6 @@ interface Issued extends ServerCertificate {
 export class DashboardListener {
   readonly #options: DashboardListenerOptions;
   readonly #stop = new AbortController();
-  readonly #files = new WebFiles(loadDashboardBundle, 'manager');
   #running: Promise<void> = Promise.resolve();
   #serving: { readonly server: HttpServer; readonly advertised: string } | null = null;
   #certificatePem = '';
@@ -108,7 +107,7 @@ export class DashboardListener {
   }
 
   async #reconcile(): Promise<void> {
-    const { address, managerHost, http, log } = this.#options;
+    const { address, managerHost, content, http, log } = this.#options;
     const advertised = managerHost();
     if (this.#serving !== null && this.#serving.advertised !== advertised) {
       const { server } = this.#serving;
@@ -118,11 +117,11 @@ export class DashboardListener {
     }
     if (advertised === null) throw new SwarmdError('NOT_A_MANAGER', NOT_A_MANAGER);
     // A checkout on a busy host may take longer to build them than an anonymous connection lasts.
-    await this.#files.prepare();
+    await content.files.prepare();
     const certificate = await this.#certificate(advertised);
     if (this.#serving === null) {
       const origins = originsOf(address, advertised);
-      const site = { files: this.#files, origins, isBehindProxy: certificate === null };
+      const site = { ...content, origins, isBehindProxy: certificate === null };
       const server = await HttpServer.listenWeb(http, { ...address, certificate, site }).catch(
         (cause: unknown) => this.#rejectAddress(cause),
       );

@@ -4,6 +4,7 @@
  * Invariant: a member whose log can no longer be written reports that once, and never serves a state that may not be
  * durable.
  */
+import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { errorMessage, invalidArgument } from '../base/errors.ts';
@@ -69,6 +70,7 @@ import { resticOf } from './restic.ts';
 import { containersIn } from '../manager/state/project-containers.ts';
 import { type ProjectContainer, projectContainers } from '../model/stack/compose-names.ts';
 import type { NodeNetworks } from '../model/network/node-networks.ts';
+import type { StateView } from '../manager/state/view.ts';
 
 const random = systemRandom();
 
@@ -84,6 +86,8 @@ export interface MemberDependencies {
   onFatal(error: Error): void;
   /** The node's address has changed. The daemon must stop this member, and start one with {@link Member.successor}. */
   onMoved(): void;
+  /** A router has connected for the dashboard's host. Resolves with whether it was accepted. */
+  readonly onRouter: (socket: Socket) => Promise<boolean>;
   /** The leader sent the roots that the cluster trusts, as PEM. */
   onTrust?(rootsPem: string): void;
 }
@@ -256,6 +260,7 @@ export class Member {
       handlers: this.#handlers,
       admit: (peer) => this.#manager?.admit(peer) ?? ok(peer),
       onKeepalive: (token, keepalive) => this.#manager?.acceptKeepalive(token, keepalive) ?? false,
+      onRouter: this.#dependencies.onRouter,
       // After a failover every node dials every manager.
       queueMax: () => this.#manager?.stateMachine.store.count('node') ?? 0,
       clock,
@@ -364,6 +369,11 @@ export class Member {
       .tasks()
       .flatMap(({ task, status }) => (task === null ? [] : { ...task, status }));
     return projectContainers(own ?? [], () => undefined);
+  }
+
+  /** Undefined on a worker. */
+  get replica(): StateView | undefined {
+    return this.#manager?.stateMachine.store;
   }
 
   get networks(): NodeNetworks | undefined {

@@ -69,9 +69,12 @@ export interface TlsOptions {
 }
 
 /** The dashboard's port. */
-export interface WebOptions {
+export interface WebOptions extends WebServing {
   readonly host: string;
   readonly port: number;
+}
+
+interface WebServing {
   /** Null: plain HTTP. */
   readonly certificate: ServerCertificate | null;
   readonly site: WebSite;
@@ -127,7 +130,7 @@ export class HttpServer {
   #caPem: string;
   #closing: Promise<void> | null = null;
 
-  private constructor(options: HttpServerOptions, tls: TlsOptions | null, web: WebOptions | null = null) {
+  private constructor(options: HttpServerOptions, tls: TlsOptions | null, web: WebServing | null = null) {
     const {
       endpoint: unchecked,
       engineHost,
@@ -314,6 +317,20 @@ export class HttpServer {
     return server;
   }
 
+  /** Like {@link listenWeb}, but without a port: it serves the connections given to {@link takeRouter}. */
+  static async forRouters(options: HttpServerOptions, site: WebSite): Promise<HttpServer> {
+    const server = new HttpServer(options, null, { certificate: null, site });
+    server.#trackConnections();
+    await server.#app.ready();
+    return server;
+  }
+
+  /** Serves the connection of an authenticated router. The caller still owns the socket. */
+  takeRouter(socket: Socket): void {
+    this.#authenticator.tokenOnly(socket, true);
+    this.#app.server.emit('connection', socket);
+  }
+
   /** The TCP port; 0 on a unix socket. */
   get port(): number {
     const address = this.#app.server.address();
@@ -352,7 +369,7 @@ export class HttpServer {
   }
 
   /** It never asks for a client certificate. */
-  #webServer(common: ServerOptions, { certificate, site }: WebOptions, api: RequestListener): Server {
+  #webServer(common: ServerOptions, { certificate, site }: WebServing, api: RequestListener): Server {
     const handler: RequestListener = (request, response) => {
       if (!admitPipelined(request, response)) return;
       if (answerAtFront(request, response, site)) this.#authenticator.anonymous(request);

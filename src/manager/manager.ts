@@ -44,7 +44,7 @@ import { Leadership } from './leadership.ts';
 import { levelChecked, logProposer } from './state/proposer.ts';
 import type { Proposer } from './state/actions.ts';
 import { clusterLevel } from './state/feature-levels.ts';
-import { RAFT_METHOD, nodeRpcHandlers } from './rpc-handlers.ts';
+import { PUSHED_METHOD, RAFT_METHOD, nodeRpcHandlers } from './rpc-handlers.ts';
 import { openSamples, type Samples } from './records/samples/samples.ts';
 import { SessionRelay } from './cluster/dispatcher/session-relay.ts';
 import { type LogClock, withReading } from './state/log-clock.ts';
@@ -308,6 +308,20 @@ export class Manager {
     return deliverEntries({ calls: this.#calls, api: () => this.#apiContext() }, sender, entries, signal);
   }
 
+  /** Makes the leader poll a stack's repository now. It does not wait for the poll. */
+  pollSource(stack: string, signal: AbortSignal): Promise<unknown> {
+    return this.#calls.atLeader<unknown>(signal, {
+      local: async () => this.#pollSource(stack),
+      remote: (connection) => connection.call(PUSHED_METHOD, stack, { signal }),
+    });
+  }
+
+  /** If the term has just ended, nothing is lost: a new leader polls every source. */
+  #pollSource(stack: string): null {
+    this.#apiContext().following?.pollNow(stack);
+    return null;
+  }
+
   /** The RPC methods that this manager serves to other nodes. */
   handlers(): RpcHandlers {
     return nodeRpcHandlers({
@@ -324,6 +338,7 @@ export class Manager {
       call: (caller, method, params, signal) => this.callAs(caller, method, params, signal),
       callLocal: ({ method, caller = FORWARDED_CALLER }, params, signal) =>
         this.#callLocal(caller, method, params, signal),
+      pollSource: (stack) => this.#pollSource(stack),
       nodeCount: () => this.stateMachine.store.count('node'),
       dispatcher: () => this.#dispatcher(),
       autoscaler: () => this.#leadership?.autoscaler,

@@ -48,6 +48,8 @@ import { routerCheck } from './state/ingress-nodes.ts';
 
 /** The notification method that carries Raft messages. */
 export const RAFT_METHOD = 'raft';
+/** A manager that has received a push hook calls this on the leader, with the stack's name. */
+export const PUSHED_METHOD = 'source.pushed';
 
 /** The parts of the manager that the handlers use. */
 export interface RpcDependencies {
@@ -60,6 +62,7 @@ export interface RpcDependencies {
   readonly samples?: StepHolder | undefined;
   readonly raft: { receive(frame: Uint8Array): void; refuseFrame(): void } & ImageCallDependencies['raft'];
   nodeCount(): number;
+  pollSource(stack: string): null;
   api(): NodeApiContext;
   announcement(): AnnouncementContext;
   /** Serves an API call, forwarding it to the leader if necessary. */
@@ -107,6 +110,10 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
         requireManager(context);
         const { params: inner, ...call } = params as ForwardedCall & { params: unknown };
         return manager.callLocal(call, inner, context.signal);
+      },
+      [PUSHED_METHOD]: async (stack, context) => {
+        requireManager(context);
+        return manager.pollSource(String(stack));
       },
       'api.link': (params, context) => {
         requireManager(context);

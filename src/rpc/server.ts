@@ -45,6 +45,7 @@ import type {
 } from './types.ts';
 import { acceptKeepalive, keepaliveTokenOf } from './keepalive-connection.ts';
 import { unmapped } from '../model/network/ip-address.ts';
+import { isRouterHello } from './router-connection.ts';
 
 export interface ListenOptions {
   readonly host: string;
@@ -58,6 +59,8 @@ export interface ListenOptions {
   readonly admit?: (peer: PeerIdentity) => Result<PeerIdentity>;
   /** Receives a keepalive connection and its token. Returns false if the token is unknown. */
   readonly onKeepalive?: (token: string, keepalive: KeepaliveConnection) => boolean;
+  /** Receives a router's connection before its handshake. Resolves with whether it was accepted. */
+  readonly onRouter?: (socket: Socket) => Promise<boolean>;
   /** Called for each new connection before any of its messages is handled. */
   readonly onConnection?: (connection: RpcConnection) => void;
   /** How many sockets may wait for a handshake now. If omitted, none. */
@@ -248,12 +251,21 @@ export class RpcServer {
     const token = head === null ? null : keepaliveTokenOf(head);
     if (token === null) {
       if (head !== null) socket.unshift(head);
-      this.#https.emit('connection', socket);
+      if (head !== null && isRouterHello(head)) void this.#onRouter(socket, key);
+      else this.#https.emit('connection', socket);
       return;
     }
     const keepalive = acceptKeepalive(socket);
     if (this.#options.onKeepalive?.(token, keepalive) !== true) return keepalive.close();
     this.#onHandshakeDone(key, true);
+  }
+
+  async #onRouter(socket: Socket, key: string): Promise<void> {
+    const isAccepted = await this.#options.onRouter?.(socket).catch((error: unknown) => {
+      this.#options.log.warn("failed to accept a router's connection", { error: errorMessage(error) });
+    });
+    if (isAccepted === true) this.#onHandshakeDone(key, true);
+    else socket.destroy();
   }
 
   /** Marks a socket's handshake as complete. */

@@ -52,7 +52,7 @@ import { KUBERNETES_WATCHES_MAX } from '../../src/kubernetes/views/reader.ts';
 import { WATCHES_MAX } from '../../src/model/summary/api.ts';
 import { REQUEST_BYTES_MAX } from '../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../src/manager/admission/refusal.ts';
-import { NODE_PROBLEMS_MAX } from '../../src/manager/api/routes.ts';
+import { NODE_PROBLEMS_MAX } from '../../src/manager/calls/views/routes.ts';
 import { ROUTER_THREADS_MAX } from '../../src/model/routes/settings.ts';
 import { forwardAuthLimits } from '../../src/model/routes/forward-auth.ts';
 import * as routeLimits from '../../src/model/routes/limits.ts';
@@ -226,6 +226,7 @@ import { table } from './markdown.ts';
 import { SENT_HISTORY_BYTES_MAX } from '../../src/model/stack/sent-files.ts';
 import { LINK_SILENCE_MS } from '../../src/model/task-io.ts';
 import { COPIED_BYTES_MAX, COPIED_FILES_MAX } from '../../src/model/stack/file-copies.ts';
+import { HOOK_BYTES_MAX, HOOK_INTERVAL_MS } from '../../src/http/web/push-hooks.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
@@ -844,6 +845,12 @@ const blocks: readonly string[] = [
       'loading a commit',
       `${time(git.loadMs)}, ${size(git.loadHeapBytes)} of heap, a stack of ${size(git.definitionBytes)}`,
       '`TooLarge`',
+    ],
+    ['body of a push hook', size(HOOK_BYTES_MAX), 'status 413; the next poll finds the push'],
+    [
+      'polls that hooks start, for one stack through one manager',
+      `one in ${time(HOOK_INTERVAL_MS)}`,
+      'the hooks share the next poll',
     ],
     ['rolled-back digests of a service', count(REJECTED_DIGESTS_MAX), 'the oldest may be tried again'],
   ]),

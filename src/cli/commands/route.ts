@@ -1,6 +1,6 @@
 /** `route ls` and `route settings`. */
 import { escapeValue } from '../../base/control-characters.ts';
-import type { RouteView } from '../../model/routes/api.ts';
+import type { DashboardHostView, RouteView } from '../../model/routes/api.ts';
 import { normalizeHost } from '../../model/routes/normalize.ts';
 import { routerDefaults } from '../../model/routes/settings.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
@@ -66,13 +66,25 @@ function registerSettings(parent: SwarmdCommand, run: Run): void {
     .sub('settings', 'show the settings of the router and ACME; `swarmd swarm update` changes them')
     .value('-f, --format <format>', 'json or a template such as "{{.Router.HttpsPort}}"');
   runWithApi(command, run, async (api, cli) => {
-    const { spec } = await api.call('cluster.inspect', {});
+    const { spec, dashboard } = await api.call('cluster.inspect', {});
     const { format } = command.opts<{ format?: string }>();
     const router = { ...routerDefaults, constraints: [], trustedProxies: [], ...spec.router };
-    if (format !== undefined) printInspect(cli, [{ router, acme: spec.acme ?? null }], format);
+    if (format !== undefined)
+      printInspect(cli, [{ router, acme: spec.acme ?? null, ...(dashboard && { dashboard }) }], format);
     else
-      for (const [label, value] of settingsLines(spec)) printLine(cli, label.padEnd(20) + escapeValue(value));
+      for (const [label, value] of [...settingsLines(spec), ...dashboardLines(dashboard)])
+        printLine(cli, label.padEnd(20) + escapeValue(value));
   });
+}
+
+function dashboardLines(
+  dashboard: DashboardHostView | undefined,
+): (readonly [label: string, value: string])[] {
+  if (dashboard === undefined) return [];
+  return [
+    ['Dashboard:', `${dashboard.url} (certificate: ${dashboard.tls?.issuedBy ?? 'not issued yet'})`],
+    ...dashboard.problems.map((problem) => ['Dashboard problem:', problem] as const),
+  ];
 }
 
 function settingsLines({ router = {}, acme }: ClusterSpec): (readonly [label: string, value: string])[] {

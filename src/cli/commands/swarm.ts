@@ -20,6 +20,7 @@ import { registerInit, registerJoin, registerJoinToken, registerLeave } from './
 import type { ClusterSpec } from '../../model/spec.ts';
 import { runWithApi } from '../connection/run.ts';
 import { compact } from '../../base/compact.ts';
+import { dashboardHostOf } from '../flags/dashboard-host.ts';
 
 export function registerSwarm(program: SwarmdCommand, run: Run): void {
   const swarm = program.sub('swarm', 'manage the cluster');
@@ -46,6 +47,13 @@ async function printIngressNodes(cli: CliEnv, api: ApiConnection): Promise<void>
     cli,
     `Published ports are open on ${length} of ${nodes.length} nodes: ${ingressConstraints.join(', ')}`,
   );
+}
+
+async function printDashboard(cli: CliEnv, api: ApiConnection): Promise<void> {
+  const { dashboard } = await api.call('cluster.inspect', {});
+  if (dashboard === undefined) return;
+  printLine(cli, `Dashboard: ${dashboard.url}`);
+  printWarnings(cli, dashboard.problems);
 }
 
 function registerUpdate(parent: SwarmdCommand, run: Run): void {
@@ -87,10 +95,11 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
       const acmeSecrets = await acmeSecretsOf(flags, async (file) =>
         file === '-' ? await cli.readStdin() : readGivenBytes(cli, file),
       );
+      const dashboard = await dashboardHostOf(flags.text('dashboard-host') ?? '', api);
       const { before, updated } = await retryOnConflict(async () => {
         const { meta, spec } = await api.call('cluster.inspect', {});
         const defaultProcessUser = (user ?? spec.defaultProcessUser) || undefined;
-        const router = routerOf(flags, spec.router);
+        const router = routerOf(flags, spec.router, dashboard);
         const acme = acmeOf(flags, spec.acme, (file) => readGiven(cli, file));
         const ingressConstraints = changedList(flags, 'ingress-constraint', spec.ingressConstraints);
         const changed = compact({
@@ -113,6 +122,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
       if ((settings.defaultAddressPool ?? settings.subnetSize) !== undefined)
         printWarnings(cli, updated.addressWarnings);
       if (hasIngressFlags) await printIngressNodes(cli, api);
+      if (dashboard !== undefined) await printDashboard(cli, api);
       if (flags.text('acme-dns'))
         printError(
           cli,

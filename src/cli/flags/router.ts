@@ -1,5 +1,10 @@
 /** The flags of `swarm update` for the HTTP router and for ACME. */
-import { type AcmeConfig, ROUTER_THREADS_MAX, type RouterConfig } from '../../model/routes/settings.ts';
+import {
+  type AcmeConfig,
+  type DashboardHost,
+  ROUTER_THREADS_MAX,
+  type RouterConfig,
+} from '../../model/routes/settings.ts';
 import { UsageError, type SwarmdCommand } from '../command.ts';
 import { addProofFlags, PROOF_FLAGS, proofsOf } from './acme-proofs.ts';
 import type { FlagReader } from './values.ts';
@@ -18,6 +23,7 @@ const ROUTER_FLAGS = [
   'proxy-protocol-from-rm',
   'router-health-path',
   'router-threads-max',
+  'dashboard-host',
 ];
 const ACME_VALUES = ['acme-email', 'acme-directory', 'acme-roots', ...PROOF_FLAGS];
 const ACME_FLAGS = [...ACME_VALUES, 'acme-accept-terms', 'acme-off'];
@@ -44,6 +50,10 @@ export function addRouterFlags(command: SwarmdCommand): void {
       '--router-threads-max <count>',
       'most threads that serve routes on a node; 0 for one per core (default: 0)',
     )
+    .value(
+      '--dashboard-host <host>',
+      'serve the dashboard and push hooks at HOST[,issuer=ISSUER][,cert=SECRET,key=SECRET]; "" for none',
+    )
     .value('--acme-email <address>', 'order certificates through ACME, with this contact address')
     .flag('--acme-accept-terms', "accept the CA's terms of service; required to turn ACME on")
     .value('--acme-directory <url>', "the CA's directory (default: that of Let's Encrypt)")
@@ -57,9 +67,14 @@ export function hasRouterFlags(flags: FlagReader): boolean {
 }
 
 /** Applies the router's flags to `before`. Undefined means the defaults. */
-export function routerOf(flags: FlagReader, before: RouterConfig | undefined): RouterConfig | undefined {
+export function routerOf(
+  flags: FlagReader,
+  before: RouterConfig | undefined,
+  dashboard?: DashboardHost,
+): RouterConfig | undefined {
   const router = compact({
     ...before,
+    dashboard: flags.has('dashboard-host') ? dashboard : before?.dashboard,
     httpPort: flags.integer('http-port', 1, 65_535) ?? before?.httpPort,
     httpsPort: flags.integer('https-port', 1, 65_535) ?? before?.httpsPort,
     constraints: changedList(flags, 'router-constraint', before?.constraints),

@@ -1,5 +1,5 @@
-/** The routes for a node below feature level 8. None is served without a guard or an option that it has. */
-import { WORKLOADS_LEVEL } from '../../base/feature-level.ts';
+/** The routes for a node below feature level 9. None is served without a guard or an option that it has. */
+import { LEVEL_0_3, WORKLOADS_LEVEL } from '../../base/feature-level.ts';
 import type { RouteRecord } from '../../model/routes/records.ts';
 import { guardsOtherRoutes, hasNewerMatching, hasNewerOptions } from '../../model/routes/route.ts';
 import type { AssignmentItem, AssignmentMessage } from '../../model/session/messages.ts';
@@ -7,6 +7,15 @@ import type { AssignmentItem, AssignmentMessage } from '../../model/session/mess
 export function withOlderRoutes(message: AssignmentMessage, level: number): AssignmentMessage {
   const put = message.put.map((item): AssignmentItem => {
     if (item.kind !== 'routedService') return item;
+    if (item.value.managers !== undefined) {
+      // Such a router cannot reach the managers, and the dashboard's host must not fall to a wildcard.
+      const { managers: _, ...value } = item.value;
+      return {
+        ...item,
+        value: { ...value, routes: value.routes.map((one) => ({ ...one, maintenance: {} })) },
+      };
+    }
+    if (level >= LEVEL_0_3) return item;
     const routes = olderRoutes(item.value.routes, level);
     return routes === item.value.routes ? item : { ...item, value: { ...item.value, routes } };
   });

@@ -18,7 +18,15 @@ import { allowsAnonymous, findContract } from '../../model/access/permissions.ts
 import { unauthenticated } from '../../model/access/token.ts';
 import { SUBSCRIBE_METHOD } from '../../model/frameworks/api.ts';
 import { API_PREFIX, statusOfCode, WATCH_METHOD } from '../wire.ts';
-import { isCredential, type Peer, type Proof, proofOf, tlsPeer, tokenOnlyPeer } from './credentials.ts';
+import {
+  clientBehind,
+  isCredential,
+  type Peer,
+  type Proof,
+  proofOf,
+  tlsPeer,
+  tokenOnlyPeer,
+} from './credentials.ts';
 import { SignInLimits } from './sign-in-limits.ts';
 import { AnonymousConnections } from './anonymous-connections.ts';
 import { pathOf } from '../docker/url.ts';
@@ -90,8 +98,8 @@ export class Authenticator {
   }
 
   /** Instead of {@link secured}, for a connection on which only tokens count. */
-  tokenOnly(socket: Socket): void {
-    this.#peers.set(socket, tokenOnlyPeer(socket));
+  tokenOnly(socket: Socket, isRouter = false): void {
+    this.#peers.set(socket, { ...tokenOnlyPeer(socket), isRouter });
   }
 
   /** Takes note of a request that needs no credentials. The connection is an anonymous client's, with its time started again. */
@@ -160,8 +168,8 @@ export class Authenticator {
     }
   }
 
-  #peerOf({ socket }: IncomingMessage): Peer {
-    return this.#socketPeer ?? this.#peers.get(socket) ?? NO_CREDENTIALS;
+  #peerOf(request: IncomingMessage): Peer {
+    return this.#socketPeer ?? clientBehind(this.#peers.get(request.socket) ?? NO_CREDENTIALS, request);
   }
 
   async #admit(request: IncomingMessage, proof: Proof, use: Use): Promise<void> {

@@ -1,7 +1,7 @@
 /** Reads what a request presents: a bearer token, a client certificate, or nothing. */
 import { hash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
-import type { Socket } from 'node:net';
+import { isIP, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { SwarmdError } from '../../base/errors.ts';
 import { type Caller, holderName } from '../../model/access/caller.ts';
@@ -16,6 +16,8 @@ export type Proof = Caller | Credential | SwarmdError;
 export interface Peer {
   readonly from: string;
   readonly proof: Proof;
+  /** It is an authenticated router, which names the client of each request. */
+  readonly isRouter?: boolean;
 }
 
 /** A header such as `Basic ...` belongs to a proxy in front of the daemon, unless it holds one of swarmd's tokens. */
@@ -52,6 +54,12 @@ export function tlsPeer(socket: TLSSocket, hasOwnCa: boolean): Peer {
 /** The peer of a connection to the dashboard's port, where a browser must never act by a certificate that it holds. */
 export function tokenOnlyPeer(socket: Socket): Peer {
   return { from: addressOf(socket), proof: unauthenticated('missing', 'sign in, or send a token') };
+}
+
+/** The peer of one request. Routers replace any `X-Real-IP` that a client sends. */
+export function clientBehind(peer: Peer, { headers }: IncomingMessage): Peer {
+  const from = peer.isRouter === true ? headers['x-real-ip'] : undefined;
+  return typeof from === 'string' && isIP(from) !== 0 ? { from, proof: peer.proof } : peer;
 }
 
 function certificateProof(socket: TLSSocket, from: string, hasOwnCa: boolean): Proof {

@@ -11,9 +11,12 @@ import { API_PREFIX, statusOfCode } from '../wire.ts';
 import { compressResult, GZIP_HEADERS } from './compression.ts';
 import type { WebFiles } from './files.ts';
 import { isForeign, securityHeaders } from './policy.ts';
+import { HOOK_PATH } from '../../model/follow/hook.ts';
+import type { PushHooks } from './push-hooks.ts';
 
 export interface WebSite {
   readonly files: WebFiles;
+  readonly hooks: Pick<PushHooks, 'serve'>;
   /** The origins by which the configuration knows the dashboard. Sign-ins return only to these. */
   readonly origins: readonly string[];
   /** It speaks plain HTTP to a proxy, and browsers must use the first origin. */
@@ -66,6 +69,7 @@ export function answerAtFront(request: IncomingMessage, response: ServerResponse
   const refusal = webRefusal(request, site);
   if (refusal !== null) sendError(response, refusal);
   else if (request.url?.startsWith(`${API_PREFIX}/`) === true) return false;
+  else if (request.url?.startsWith(HOOK_PATH) === true) void site.hooks.serve(request, response);
   else if (request.method === 'GET' || request.method === 'HEAD') void site.files.serve(request, response);
   else
     sendError(
@@ -82,7 +86,7 @@ function sendError(response: ServerResponse, { code, message, details }: SwarmdE
 }
 
 /** Tells `oidc.begin` the origins to which it may redirect. */
-export function withOrigins(endpoint: ApiEndpoint, { origins: dashboardOrigins }: WebSite): ApiEndpoint {
+export function withOrigins(endpoint: ApiEndpoint, site: WebSite): ApiEndpoint {
   return {
     ...endpoint,
     call: (method, params, signal, caller) =>
@@ -90,7 +94,7 @@ export function withOrigins(endpoint: ApiEndpoint, { origins: dashboardOrigins }
         method,
         params,
         signal,
-        method === 'oidc.begin' ? { ...caller, dashboardOrigins } : caller,
+        method === 'oidc.begin' ? { ...caller, dashboardOrigins: site.origins } : caller,
       ),
   };
 }

@@ -18,6 +18,7 @@ import { checkSourceValues } from './source-values.ts';
 import { specChecks } from './spec-checks.ts';
 import { checkRoutes } from './route-claims.ts';
 import { checkVolumeClaims } from './volume-claims.ts';
+import { checkDashboardHost } from './dashboard-host.ts';
 
 /** In order; the first refusal ends the call. */
 const checks: readonly AdmissionCheck[] = [
@@ -28,6 +29,7 @@ const checks: readonly AdmissionCheck[] = [
   refuseChangedLaunches,
   refuseWaitingSharers,
   refuseMaskedValues,
+  checkDashboardHost,
   checkRoutes,
   checkVolumeClaims,
   ...specChecks,

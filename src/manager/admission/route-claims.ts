@@ -16,6 +16,7 @@ import { ProposedRoutes, type WrittenRoute, writtenRoutes } from './proposed-rou
 import { ProposedState } from './proposed-state.ts';
 import { RouteFiles } from './route-files.ts';
 import { RouteTargets } from './route-targets.ts';
+import { dashboardRoutes } from './dashboard-host.ts';
 
 const PROBLEMS_SHOWN_MAX = 5;
 
@@ -32,7 +33,8 @@ function refusal({ spec: { name } }: Service, problems: readonly string[]): Swar
 export function checkRoutes({ view, changes }: Proposal): SwarmdError | null {
   if (!changes.some(({ table }) => table === 'service' || table === 'cluster')) return null;
   const routes = new ProposedRoutes(view, changes);
-  if (routes.size === 0) return null;
+  const [, dashboard] = dashboardRoutes({ view, changes });
+  if (routes.size === 0 && dashboard === undefined) return null;
   if (routes.size > Math.max(CLUSTER_ROUTES_MAX, routes.before.size))
     return new SwarmdError(
       'RESOURCE_EXHAUSTED',
@@ -162,7 +164,7 @@ function portRefusal(
   const { view } = state;
   const [former] = view.all('cluster');
   const cluster = state.get('cluster', former?.id ?? '');
-  const isOpen = routes.before.size > 0;
+  const isOpen = routes.before.size > 0 || former?.spec.router?.dashboard !== undefined;
   const unchanged = isOpen && cluster === former ? [] : [...view.all('service')];
   for (const { id } of [...changes.filter(({ table }) => table === 'service'), ...unchanged]) {
     const service = state.get('service', id);

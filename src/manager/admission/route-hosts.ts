@@ -191,6 +191,7 @@ export class HostNeeds {
     const abandoned = [...view.all('certificate')].filter(
       (one) =>
         wasOrdered(one) &&
+        one.id !== routerConfigOf(view).dashboard?.host &&
         this.#holdersOf(one.id).stacks.size === 0 &&
         !granted.some((pattern) => matchesPattern(pattern, one.id)),
     );

@@ -45,6 +45,7 @@ import { required } from '../calls/required.ts';
 import type { Handlers } from './handler.ts';
 import { drainedGroups, retryMoves } from '../planning/volumes/drain.ts';
 import { taintText } from '../../model/placement/taints.ts';
+import { Serving } from '../calls/views/routes.ts';
 
 export function listNodes(context: NodeApiContext): NodeView[] {
   if (context.isPast) return [...context.view.all('node')];
@@ -314,7 +315,13 @@ export async function unlockKey(
 }
 
 export const nodeHandlers = {
-  'cluster.inspect': { run: (context) => inspectCluster(context.view), visibility: 'public' },
+  'cluster.inspect': {
+    run(context) {
+      const dashboard = new Serving(context).dashboard();
+      return { ...inspectCluster(context.view), ...(dashboard && { dashboard }) };
+    },
+    visibility: 'public',
+  },
   'cluster.summary': { run: summarizeCluster, visibility: 'self-filtered' },
   'cluster.update': { run: updateCluster, visibility: 'closed', repeated: 'cluster.inspect' },
   'cluster.tokens': { run: joinTokens, visibility: 'closed' },

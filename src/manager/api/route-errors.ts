@@ -15,7 +15,8 @@ import { hostnameOf } from '../state/hostname.ts';
 import { liveRouters } from '../state/ingress-nodes.ts';
 import { routesOf } from '../state/route-index.ts';
 import type { Handlers } from './handler.ts';
-import { NODE_PROBLEMS_MAX, routedServices } from './routes.ts';
+import { NODE_PROBLEMS_MAX } from '../calls/views/routes.ts';
+import { routedServices } from './routes.ts';
 
 const TIMEOUT_MS = 1_500;
 const NODES_MAX = 3;

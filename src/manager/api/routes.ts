@@ -13,14 +13,11 @@ import { endpointOf } from '../cluster/dispatcher/core/assignments.ts';
 import { routerConfigOf } from '../state/ingress-nodes.ts';
 import { routeIndex, routesOf } from '../state/route-index.ts';
 import type { StateView } from '../state/view.ts';
-import { Serving, type ServingContext } from '../calls/views/routes.ts';
+import { NODE_PROBLEMS_MAX, Serving, type ServingContext } from '../calls/views/routes.ts';
 import { isUnready } from '../../model/network/selected-endpoints.ts';
 import { selectionStatusOf } from '../calls/views/selectors.ts';
 import { taskCountsOf } from '../calls/views/services.ts';
 import type { Handlers } from './handler.ts';
-
-/** Of each route, so that the result does not grow with routes times nodes. */
-export const NODE_PROBLEMS_MAX = 10;
 
 export function routedServices(
   view: StateView,

@@ -15,6 +15,7 @@ import {
   findStack,
 } from '../controllers/stacks/views.ts';
 import type { Handlers } from './handler.ts';
+import { sourceHook } from '../controllers/follow/hook.ts';
 
 /** Its NOT_FOUND suggests no neighbour. */
 function existingStack<P extends { readonly stack: string }>(scope: CallerScope, params: P): P {
@@ -112,5 +113,6 @@ export const stackHandlers = {
       }),
     },
   },
+  'source.hook': { run: sourceHook, visibility: { params: inScope } },
   'source.remove': { run: unfollowSource, visibility: { params: inScope }, repeated: null },
 } satisfies Handlers;

@@ -240,6 +240,12 @@ export const features: readonly Feature[] = [
     }),
   ),
   {
+    name: 'a host for the dashboard',
+    level: LEVEL_0_4,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'cluster' && action.object.spec.router?.dashboard !== undefined,
+  },
+  {
     name: 'a choice of the ingress nodes',
     level: SCHEDULING_LEVEL,
     isUsedBy: (action) =>

@@ -20,6 +20,7 @@ import type { ClusterSpec, NodeSpec } from '../spec.ts';
 import type { ClusterSummary, SummarySelection } from '../summary/api.ts';
 import type { BackupSource } from '../volumes/target.ts';
 import { about, onDaemon, onLeader, onManager } from './contract.ts';
+import type { DashboardHostView } from '../routes/api.ts';
 
 export const clusterContracts = {
   ...about('info', {
@@ -31,7 +32,9 @@ export const clusterContracts = {
     'cluster.doctor': onLeader<{ nodes: readonly string[] }, ClusterExamination>('operator', 'read'),
     /** This manager's state, including at least every acknowledged change. `state` is base64. */
     'cluster.snapshot': onDaemon<Record<never, never>, ClusterSnapshot>('admin', 'reveal'),
-    'cluster.inspect': onManager<AtTime, ClusterView>('viewer', 'read', { readsPast: true }),
+    'cluster.inspect': onManager<AtTime, ClusterView & { dashboard?: DashboardHostView }>('viewer', 'read', {
+      readsPast: true,
+    }),
     /** A new address pool applies to new networks. `addressWarnings` names those that lie outside it or overlap a node's. */
     'cluster.update': onLeader<
       { version: number; spec: ClusterSpec; acmeSecrets?: AcmeSecrets } & Keyed,

@@ -1,5 +1,5 @@
 /** The methods of stacks and their repositories. */
-import { STACKS_LEVEL } from '../../base/feature-level.ts';
+import { LEVEL_0_4, STACKS_LEVEL } from '../../base/feature-level.ts';
 import type { AttemptProgress, SourceResult } from '../follow/api.ts';
 import type { Attempt } from '../follow/attempt.ts';
 import type { SourceSpec } from '../follow/source.ts';
@@ -9,6 +9,7 @@ import type { AtTime } from '../history/at-time.ts';
 import type { StackChanges, StackTarget, StackView, RevisionSummary } from '../stack/api.ts';
 import type { StackRevision } from '../stack/objects.ts';
 import { about, onLeader, onManager } from './contract.ts';
+import type { SourceHook } from '../follow/hook.ts';
 
 const REVISIONS = [STACKS_LEVEL, 'a stack with revisions'] as const;
 
@@ -99,6 +100,12 @@ export const stackContracts = {
       'read',
       { isLarge: true },
     ),
+    /** The first call creates the secret. */
+    'source.hook': onLeader<{ stack: string; rotate: boolean }, SourceHook>('deployer', 'reveal', {
+      locks: 'all',
+      level: [LEVEL_0_4, 'a push hook'],
+      inDashboard: true,
+    }),
     /** Leaves the stack as it is. */
     'source.remove': onLeader<{ stack: string; once?: string }, null>('deployer', 'change', {
       locks: 'all',

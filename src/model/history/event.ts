@@ -14,6 +14,7 @@ export const eventKinds = [
   'stack',
   'volume',
   'backup-target',
+  'cluster',
 ] as const;
 export type EventKind = (typeof eventKinds)[number];
 

@@ -62,3 +62,10 @@ export interface RouteErrorsView {
   /** The first ten routers that did not answer. */
   readonly missing: readonly RouteNodeProblem[];
 }
+
+/** How routers serve the dashboard's host. */
+export interface DashboardHostView {
+  readonly url: string;
+  readonly tls?: RouteCertificateView;
+  readonly problems: readonly string[];
+}

@@ -1,4 +1,5 @@
 /** The cluster's settings for the HTTP router and for ACME. */
+import type { RouteConfig } from './route.ts';
 
 export interface RouterConfig {
   readonly httpPort?: number;
@@ -13,7 +14,11 @@ export interface RouterConfig {
   readonly healthPath?: string;
   /** The most threads in which a node serves routes. Absent: one for each core, up to {@link ROUTER_THREADS_MAX}. */
   readonly threadsMax?: number;
+  /** The host at which routers serve the managers' dashboard and push hooks (ADR 162). */
+  readonly dashboard?: DashboardHost;
 }
+
+export type DashboardHost = Pick<RouteConfig, 'host' | 'certificate'>;
 
 /** The name in the certificate, and its id, for a proxy that asks for no route's host. The cluster's CA issues it. */
 export const ROUTER_HOST = 'router.swarmd.internal';

@@ -400,6 +400,10 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
         .default(0),
     },
   },
+  'source.hook': {
+    summary: "Returns the URL and the secret of the webhook that makes swarmd poll a stack's repository.",
+    parameters: { stack: stackName, rotate: flag('Replace the secret.') },
+  },
   'source.remove': {
     summary: "Stops following a stack's repository.",
     parameters: { stack: stackName, once },

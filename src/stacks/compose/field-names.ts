@@ -44,6 +44,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   'router.proxyProtocolFrom': { flag: 'proxy-protocol-from' },
   'router.healthPath': { flag: 'router-health-path' },
   'router.threadsMax': { flag: 'router-threads-max' },
+  'router.dashboard.host': { flag: 'dashboard-host' },
   'acme.email': { flag: 'acme-email' },
   'acme.directory': { flag: 'acme-directory' },
   'acme.directoryRootsPem': { flag: 'acme-roots' },

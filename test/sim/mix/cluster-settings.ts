@@ -30,4 +30,5 @@ export const clusterSettings: readonly ((dice: Dice) => Partial<ClusterSpec>)[] 
   () => ({ defaultProcessUser: 'nobody' }),
   () => ({ ingressConstraints: ['node.labels.zone==a'] }),
   () => ({ router: { constraints: ['node.labels.zone!=b'] } }),
+  (dice) => ({ router: { dashboard: { host: dice.oneOf('swarmd.test', 'admin.test') } } }),
 ];

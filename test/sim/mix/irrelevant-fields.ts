@@ -67,7 +67,7 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
   ],
   'it needs keys or certificates, which a seed cannot repeat': [
     'service.routes.certificate',
-    ...below('cluster', 'certificateLifeMs autolock acme'),
+    ...below('cluster', 'certificateLifeMs autolock acme router.dashboard.certificate'),
   ],
   'it needs a registry; the result is an update of the image': ['service.autoUpdate'],
   'validation refuses it': ['cluster.logDriver'],

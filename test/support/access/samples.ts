@@ -176,6 +176,7 @@ function methodParams({
     'stack.apply': { ...target, definition: null, digest: null },
     'stack.remove': { stack: other },
     'source.follow': { stack: other, spec: {}, dryRun: true },
+    'source.hook': { stack: other, rotate: false },
     'source.sync': { stack: other, force: false },
     'source.attempts': { stack: other },
     'source.attempt': { stack: other, number: 1, offset: 0 },

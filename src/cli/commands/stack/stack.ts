@@ -14,6 +14,7 @@ const commands: readonly CommandEntry[] = [
     async () => (await import('./backups.ts')).registerStackBackups,
   ],
   [['sync', 'unfollow'], async () => (await import('./follow.ts')).registerStackFollow],
+  [['hook'], async () => (await import('./hook.ts')).registerStackHook],
   [['rm', 'remove', 'down'], async () => (await import('./remove.ts')).registerStackRemove],
 ];
 

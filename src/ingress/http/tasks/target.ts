@@ -29,8 +29,10 @@ const CHECK_MS = 5_000;
 const NO_ROUTE = new Set(['EHOSTUNREACH', 'ENETUNREACH']);
 
 export interface Address extends HostPort {
-  /** Opens the connections to a host outside the cluster, which is never probed. */
+  /** Opens the connections to a manager, or to a host outside the cluster, which is never probed. */
   readonly open?: (options: TcpNetConnectOpts) => Socket;
+  /** Only for a manager: identifies the key that `open` uses. The handshake counts as part of the connect. */
+  readonly keyDigest?: string;
 }
 
 export interface TargetDependencies {
@@ -154,8 +156,8 @@ export class Target {
 
   /** A refusal shows that the host is there. It is asked once, since a busy task's backlog would fill up with checks. */
   #checkHost(): void {
-    if (this.load === 0 || this.address.open !== undefined) return;
-    const { host, port } = this.address;
+    const { host, port, open: own, keyDigest } = this.address;
+    if (this.load === 0 || (own !== undefined && keyDigest === undefined)) return;
     const socket = connect({ host, port });
     const finish = (isGone: boolean): void => {
       timer.cancel();
@@ -193,7 +195,7 @@ export class Target {
       done(socket.errored ?? new Error('the connect was cancelled'));
     };
     socket.on('error', ignore).once('close', onClose);
-    return socket.once('connect', () => {
+    return socket.once(this.address.keyDigest === undefined ? 'connect' : 'secureConnect', () => {
       timer.cancel();
       socket.off('close', onClose).once('close', () => this.#connected.delete(socket));
       this.#connected.add(socket);

@@ -74,7 +74,10 @@ export class Upstream {
     this.#byTask = new Map();
     for (const task of tasks) {
       const known = before.get(task.taskId);
-      const isSame = known?.address.host === task.host && known.address.port === task.port;
+      const isSame =
+        known?.address.host === task.host &&
+        known.address.port === task.port &&
+        known.address.keyDigest === task.keyDigest;
       const target = isSame ? known : new Target(task.taskId, task, this.#targetDeps);
       target.isCanary = task.isCanary;
       target.portFault = task.portFault;

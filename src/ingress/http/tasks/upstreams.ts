@@ -16,6 +16,7 @@ import { Upstream, type UpstreamTask } from './upstream.ts';
 import { ownerOf } from '../../../model/canary/endpoints.ts';
 import { ingressPortOf, selectedEndpoints, UNREADY } from '../../../model/network/selected-endpoints.ts';
 import { NO_PORT, portForRoute } from '../../../model/network/entrances.ts';
+import { managerTasks } from './managers.ts';
 
 /** The task's port for all that leads to `port`, where its ports for those `routes` leave no doubt. */
 function commonPort(endpoint: EndpointRecord, port: number, routes: readonly RouteRecord[]): number {
@@ -117,7 +118,7 @@ export class Upstreams {
   }
 
   #rebuild(
-    routed: Pick<RoutedService, 'routes' | 'canaryWeight'> & { id: string },
+    routed: Pick<RoutedService, 'routes' | 'canaryWeight' | 'managers'> & { id: string },
     record: ServiceRecord | undefined,
   ): void {
     const known = this.#services.get(routed.id);
@@ -139,7 +140,9 @@ export class Upstreams {
         upstream.unreadyFault = faults.find((one) => one.port === port && one.cause === 'wrong-port');
         tasks.set(
           upstream,
-          endpoints.flatMap((one) => this.#taskOf(record, one, portOf(one)) ?? []),
+          routed.managers === undefined
+            ? endpoints.flatMap((one) => this.#taskOf(record, one, portOf(one)) ?? [])
+            : managerTasks(routed.managers, this.#view.nodeId),
         );
         return upstream;
       };

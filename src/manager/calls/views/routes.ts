@@ -1,9 +1,15 @@
 /** Whether routes are served: by which nodes, and with which certificate. */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { LEVEL_0_3, ROUTES_LEVEL, WORKLOADS_LEVEL, reportedLevel } from '../../../base/feature-level.ts';
+import {
+  LEVEL_0_3,
+  LEVEL_0_4,
+  ROUTES_LEVEL,
+  WORKLOADS_LEVEL,
+  reportedLevel,
+} from '../../../base/feature-level.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
-import type { RouteCertificateView, RouteNodeProblem } from '../../../model/routes/api.ts';
+import type { DashboardHostView, RouteCertificateView, RouteNodeProblem } from '../../../model/routes/api.ts';
 import {
   guardsOtherRoutes,
   hasNewerMatching,
@@ -22,6 +28,10 @@ import { routerConfigOf } from '../../state/ingress-nodes.ts';
 import { type RouteClaim, routeIndex, routesOf } from '../../state/route-index.ts';
 import type { StateView } from '../../state/view.ts';
 import type { ApiContext, NodeApiContext } from '../context.ts';
+import { dashboardOrigins, dashboardRoute } from '../../../model/routes/dashboard.ts';
+
+/** Of each route, so that the result does not grow with routes times nodes. */
+export const NODE_PROBLEMS_MAX = 10;
 
 export type ServingContext = Pick<ApiContext, 'view' | 'nowMs'> & Pick<NodeApiContext, 'isPast'>;
 
@@ -53,6 +63,23 @@ export class Serving {
     return this.#routers.getOrInsertComputed(`${route.scheme}/${level}`, () =>
       routersOf(this.#view, portSchemeOf(route), level),
     );
+  }
+
+  /** Undefined while the dashboard has no host. */
+  dashboard(): DashboardHostView | undefined {
+    const router = routerConfigOf(this.#view);
+    const route = dashboardRoute(router);
+    if (route === undefined) return undefined;
+    const { problem, nodeProblems } = routersOf(this.#view, 'https', LEVEL_0_4);
+    const ofNodes = nodeProblems
+      .slice(0, NODE_PROBLEMS_MAX)
+      .map((one) => `node ${one.hostname}: ${one.message}`);
+    const tls = this.certificateOf(route);
+    return {
+      url: dashboardOrigins(router)[0] ?? '',
+      ...(tls && { tls }),
+      problems: [problem ?? ofNodes, tls?.error ?? []].flat(),
+    };
   }
 
   /** Why another service gets the route's requests; undefined if none does. */
@@ -152,7 +179,7 @@ function routersOf(view: StateView, scheme: 'http' | 'https', level: number): Ro
 function nodeProblem(node: ClusterNode, scheme: 'http' | 'https', level: number): string | undefined {
   if (node.status.state === 'down') return 'the node is down';
   if (reportedLevel(node) < ROUTES_LEVEL) return 'its swarmd is too old to serve routes; upgrade it';
-  if (reportedLevel(node) < level && level === LEVEL_0_3)
+  if (reportedLevel(node) < level && level >= LEVEL_0_3)
     return 'its swarmd is too old for the options of this route, and does not serve it; upgrade it';
   if (reportedLevel(node) < level)
     return 'its swarmd is too old for selector services, exact paths and the host *; upgrade it';

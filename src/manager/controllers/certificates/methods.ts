@@ -9,6 +9,8 @@ import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { Action } from '../../state/actions.ts';
 import { acmeConfigOf, currentFailure, usesAcme } from '../../state/certificates/sources.ts';
+import { dashboardRoute } from '../../../model/routes/dashboard.ts';
+import { routerConfigOf } from '../../state/ingress-nodes.ts';
 
 function routeRoot({ view }: ApiContext): ApiResult<'certificate.root'> {
   const root = view.get('certificate', ROUTE_ROOT_ID)?.issued;
@@ -20,6 +22,8 @@ function routeRoot({ view }: ApiContext): ApiResult<'certificate.root'> {
 }
 
 function isOrderedForCaller({ view, caller }: ApiContext, host: string): boolean {
+  const dashboard = dashboardRoute(routerConfigOf(view));
+  if (dashboard?.host === host) return caller.role === 'admin' && usesAcme(view, dashboard);
   return Iterator.from(view.all('service')).some(
     ({ spec, pendingDelete }) =>
       !pendingDelete &&

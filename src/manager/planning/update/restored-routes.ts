@@ -5,6 +5,7 @@ import { wildcardOver } from '../../../model/routes/normalize.ts';
 import { differInTls, type RouteConfig, routeKey } from '../../../model/routes/route.ts';
 import { type RouteClaim, routeIndex } from '../../state/route-index.ts';
 import type { StateView } from '../../state/view.ts';
+import { routerConfigOf } from '../../state/ingress-nodes.ts';
 
 /**
  * `rolledBack` without the routes that others have taken since `current` gave them up. A route whose secret or config
@@ -18,6 +19,7 @@ export function withRestorableRoutes(view: StateView, current: Service, rolledBa
   const heldHosts = new Set(current.spec.routes?.map(({ host }) => host));
   const stack = spec.labels[STACK_LABEL] ?? '';
   const isForeign = (host: string): boolean => {
+    if (host === routerConfigOf(view).dashboard?.host) return true;
     const exact = index.onHost(host);
     const claims = exact.length > 0 ? exact : index.onHost(wildcardOver(host) ?? '');
     return claims.length > 0 && claims.every((claim) => claim.stack !== stack);

@@ -83,7 +83,7 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   part: null,
   chunk: null,
   attempt: null,
-  source: { ...namedByStack, compared: ['spec', 'registryAuth'], shown: ['spec'] },
+  source: { ...namedByStack, compared: ['spec', 'registryAuth', 'hookSecret'], shown: ['spec'] },
   identity: { name: ({ name }) => name, compared: identityTerms, shown: identityTerms, reader: 'admin' },
   provider: { shown: ['issuer', 'clientId', 'groupsClaim', 'groups', 'scopes'], reader: 'admin' },
   trust: { shown: ['issuer', 'audience', 'claims', 'role', 'stacks', 'ttlMs'], reader: 'admin' },

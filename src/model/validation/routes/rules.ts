@@ -8,7 +8,7 @@ import { networkProvider } from '../../placement/sharing.ts';
 import { ADDRESS_RANGES_MAX, DIRECTORY_ROOTS_LENGTH_MAX, SERVICE_ROUTES_MAX } from '../../routes/limits.ts';
 import { ANY_HOST, isAddressHost, normalizeHost, normalizePath } from '../../routes/normalize.ts';
 import { differInTls, type RouteConfig, routeKey } from '../../routes/route.ts';
-import { type AcmeConfig, type RouterConfig, routerDefaults } from '../../routes/settings.ts';
+import { type AcmeConfig, ROUTER_HOST, type RouterConfig, routerDefaults } from '../../routes/settings.ts';
 import type { ClusterSpec, ServiceSpec } from '../../spec.ts';
 import type { Problems } from '../schema.ts';
 import { checkAcmeProofs } from './acme.ts';
@@ -117,10 +117,19 @@ function checkRouter(router: RouterConfig, problems: Problems): void {
   }
   checkRanges(router.trustedProxies, 'router.trustedProxies', problems);
   checkRanges(router.proxyProtocolFrom, 'router.proxyProtocolFrom', problems);
+  if (router.dashboard !== undefined) checkDashboardHost(router.dashboard.host, problems);
   if (router.healthPath !== undefined && !HEALTH_PATH.test(router.healthPath))
     problems.push(
       `router.healthPath: invalid path '${escapeValue(router.healthPath.slice(0, 100))}': write one such as /healthz, of up to 200 letters, digits and characters of _.~/-`,
     );
+}
+
+function checkDashboardHost(written: string, problems: Problems): void {
+  const [host, at] = [normalizeHost(written), 'router.dashboard.host'];
+  if (!host.ok) problems.push(`${at}: ${host.reason}`);
+  else if (host.value.startsWith('*') || isAddressHost(host.value) || host.value === ROUTER_HOST)
+    problems.push(`${at}: invalid host '${host.value}': write one name, such as swarmd.example.com`);
+  else if (host.value !== written) problems.push(`${at}: write it as ${host.value}`);
 }
 
 function checkAcme({ email, directory, directoryRootsPem: roots }: AcmeConfig, problems: Problems): void {

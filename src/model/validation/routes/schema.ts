@@ -14,6 +14,7 @@ import {
 import {
   type AcmeConfig,
   type AcmeDnsConfig,
+  type DashboardHost,
   ROUTER_THREADS_MAX,
   type RouterConfig,
 } from '../../routes/settings.ts';
@@ -87,6 +88,7 @@ export const routerSchema = object<RouterConfig>({
   proxyProtocolFrom: list(text).optional(),
   healthPath: text.optional(),
   threadsMax: integer(1, ROUTER_THREADS_MAX).optional(),
+  dashboard: object<DashboardHost>({ host: text, certificate: certificate.optional() }).optional(),
 });
 
 export const acmeSchema = object<AcmeConfig>({

@@ -12,6 +12,8 @@ import { routerConfigOf } from '../../../state/ingress-nodes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { canaryWeightOf } from '../../../../model/canary/status.ts';
 import { routeIndex } from '../../../state/route-index.ts';
+import { DASHBOARD_ID, dashboardRoute } from '../../../../model/routes/dashboard.ts';
+import { managerNodes } from './manager-nodes.ts';
 
 export function routerRecordOf(view: StateView): RouterRecord {
   const {
@@ -39,15 +41,33 @@ export function routedServiceOf(view: StateView, service: Service): RoutedServic
   const canaryWeight = canaryWeightOf(service);
   const stack = spec.labels[STACK_LABEL] ?? '';
   const index = view.derived(routeIndex);
+  // Admission cannot see an automatic rollback of the moment in which the dashboard gets its host.
+  const reserved = routerConfigOf(view).dashboard?.host;
   return {
     id,
     name: spec.name,
     stack,
     routes: (spec.routes ?? [])
-      .filter((route) => index.at(route)[0]?.serviceId === id)
+      .filter((route) => route.host !== reserved && index.at(route)[0]?.serviceId === id)
       .map((route) => routeRecordOf(view, stack, route)),
     ...(spec.autoscale?.min === 0 ? { wakes: true } : {}),
     ...(canaryWeight === undefined ? {} : { canaryWeight }),
+  };
+}
+
+/** Null while the dashboard has no host. The key is empty, because each node gets its own. */
+export function routedDashboardOf(view: StateView): RoutedService | null {
+  const route = dashboardRoute(routerConfigOf(view));
+  if (route === undefined) return null;
+  const managers = managerNodes(view).filter(({ spec }) => spec.role === 'manager');
+  const live = managers.filter(({ status }) => status.state !== 'down');
+  const addresses = (live.length > 0 ? live : managers).flatMap(({ manager }) => manager?.address ?? []);
+  return {
+    id: DASHBOARD_ID,
+    name: DASHBOARD_ID,
+    stack: '',
+    routes: [routeRecordOf(view, '', route)],
+    managers: { addresses: addresses.sort(), key: '' },
   };
 }
 

@@ -20,10 +20,13 @@ import {
   authNamesOwnedBy,
   authNamesUsedBy,
   rivalsOf,
+  routedDashboardOf,
   routedServiceOf,
   routerRecordOf,
 } from './router-records.ts';
 import { routeFileIds } from '../../../../model/routes/files.ts';
+import { DASHBOARD_ID } from '../../../../model/routes/dashboard.ts';
+import { routerKey } from '../../../state/router-keys.ts';
 
 type RouterKind = 'router' | 'routedService' | 'certificate';
 type RouterItem = Extract<AssignmentItem, { readonly kind: RouterKind }>;
@@ -67,12 +70,13 @@ export class Routers {
   /** Those among the same nodes that are drained. */
   readonly #drained = new Set<NodeId>();
   #selects: (node: ClusterNode) => boolean;
+  #rootKeyPem = '';
 
   constructor(view: StateView, sink: Pick<ChangeSink, 'mark'>) {
     this.#sink = sink;
     this.#selects = routerCheck(view);
     const services = [...view.all('service')].filter(({ spec }) => spec.routes !== undefined);
-    this.#refresh(view, new Set(services.map(({ id }) => id)), new Set());
+    this.#refresh(view, new Set([DASHBOARD_ID, ...services.map(({ id }) => id)]), new Set());
   }
 
   /** The items of a node's complete set. */
@@ -91,6 +95,8 @@ export class Routers {
     const [services, certificates, nodes] = [new Set<string>(), new Set<string>(), new Set<NodeId>()];
     let hasNewSettings = false;
     for (const { table, id, before, after } of changes) {
+      if (table === 'cluster' || (table === 'node' && (before?.manager ?? after?.manager) !== undefined))
+        services.add(DASHBOARD_ID);
       if (table === 'service')
         for (const name of [before, after].flatMap(authNamesOwnedBy))
           for (const user of this.#authNames.usersOf(name) ?? []) services.add(user);
@@ -141,6 +147,10 @@ export class Routers {
   }
 
   #itemFor(nodeId: NodeId, item: RouterItem): RouterItem {
+    if (item.kind === 'routedService' && item.value.managers !== undefined) {
+      const managers = { ...item.value.managers, key: routerKey(this.#rootKeyPem, nodeId) };
+      return { ...item, value: { ...item.value, managers } };
+    }
     return item.kind === 'router' && this.#drained.has(nodeId)
       ? { ...item, value: drainingRouter(item.value) }
       : item;
@@ -151,9 +161,15 @@ export class Routers {
   }
 
   #refresh(view: StateView, services: ReadonlySet<string>, certificates: Set<string>): void {
+    for (const { rootKeyPem } of view.all('cluster')) {
+      // With a new root, every node gets the item again, with its new key.
+      if (rootKeyPem !== this.#rootKeyPem) this.#put('routedService', DASHBOARD_ID, null);
+      this.#rootKeyPem = rootKeyPem;
+    }
     for (const id of services) {
       const service = view.get('service', id);
-      const value = service === undefined ? null : routedServiceOf(view, service);
+      const value =
+        (id === DASHBOARD_ID ? routedDashboardOf(view) : service && routedServiceOf(view, service)) ?? null;
       this.#put('routedService', id, value && { kind: 'routedService', id: value.id, value });
       this.#files.set(id, service === undefined || value === null ? [] : routeFileIds(service.spec));
       this.#authNames.set(id, value === null ? [] : authNamesUsedBy(value));

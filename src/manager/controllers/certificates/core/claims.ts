@@ -3,9 +3,10 @@ import type { ServiceId } from '../../../../model/ids.ts';
 import type { Service } from '../../../../model/objects.ts';
 import type { RouteConfig } from '../../../../model/routes/route.ts';
 import { hasProxies, ROUTER_HOST, type RouterConfig } from '../../../../model/routes/settings.ts';
+import { dashboardRoute } from '../../../../model/routes/dashboard.ts';
 
 export interface HostClaim {
-  /** Absent for the routers' own certificate. */
+  /** Absent for the routers' own certificate, and for the dashboard's. */
   readonly serviceId?: ServiceId;
   readonly route: RouteConfig;
 }
@@ -22,22 +23,25 @@ function httpsRoutesOf(service: Service | null): readonly RouteConfig[] {
 export class HostClaims {
   /** By host, then by service. A service's routes for one host have one source of certificate, so one is kept. */
   readonly #hosts = new Map<string, Map<ServiceId, HostClaim>>();
-  #hasProxies = false;
+  #ofRouters = new Map<string, HostClaim>();
 
   hosts(): Iterable<string> {
     return this.#hosts.keys();
   }
 
   of(host: string): HostClaim[] {
-    if (host === ROUTER_HOST && this.#hasProxies) return [ROUTERS_CLAIM];
+    const own = this.#ofRouters.get(host);
+    if (own !== undefined) return [own];
     return [...(this.#hosts.get(host)?.values() ?? [])];
   }
 
-  /** Routers claim a certificate of their own while there are proxies. Returns its host if that has changed. */
+  /** Routers claim the dashboard's host, and their own while there are proxies. Returns the hosts concerned. */
   setRouter(router: RouterConfig | undefined): string[] {
-    if (hasProxies(router) === this.#hasProxies) return [];
-    this.#hasProxies = !this.#hasProxies;
-    return [ROUTER_HOST];
+    const before = this.#ofRouters;
+    const route = dashboardRoute(router);
+    this.#ofRouters = new Map(hasProxies(router) ? [[ROUTER_HOST, ROUTERS_CLAIM]] : []);
+    if (route !== undefined) this.#ofRouters.set(route.host, { route });
+    return [...before.keys(), ...this.#ofRouters.keys()];
   }
 
   /** Returns the hosts whose claims may have changed. */

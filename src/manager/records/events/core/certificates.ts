@@ -1,4 +1,4 @@
-/** The events of the certificates of routes. They belong to the service that has the route. */
+/** The events of the certificates of routes. They belong to the service that has the route, or to the cluster. */
 import { counted } from '../../../../base/counted.ts';
 import { roughDuration } from '../../../../model/history/event.ts';
 import type { HostCertificate } from '../../../../model/routes/certificate.ts';
@@ -13,17 +13,24 @@ function remainderText(ms: number): string {
   return `expires in ${ms < 2 * DAY_MS ? roughDuration(ms) : counted(Math.round(ms / DAY_MS), 'day')}`;
 }
 
+function subjectOf({ view }: Entry, { id: host, serviceId }: HostCertificate): Subject | null {
+  const [cluster] = view.all('cluster');
+  if (cluster?.spec.router?.dashboard?.host === host)
+    return { kind: 'cluster', objectId: cluster.id, name: 'dashboard' };
+  const service = serviceId === undefined ? undefined : view.get('service', serviceId);
+  if (service === undefined || service.pendingDelete) return null;
+  const { id, spec } = service;
+  const { name } = spec;
+  return { kind: 'service', objectId: id, name, stack: stackOf(spec), serviceId: id, serviceName: name };
+}
+
 export function certificateEvents(
   entry: Entry,
   before: HostCertificate | null,
   after: HostCertificate | null,
 ): void {
-  const service = after?.serviceId === undefined ? undefined : entry.view.get('service', after.serviceId);
-  if (after === null || service === undefined || service.pendingDelete) return;
-  const { id, spec } = service;
-  const { name } = spec;
-  const stack = stackOf(spec);
-  const subject: Subject = { kind: 'service', objectId: id, name, stack, serviceId: id, serviceName: name };
+  const subject = after && subjectOf(entry, after);
+  if (after === null || subject === null) return;
   const { id: host, failure, expiringAt, orderedAt } = after;
   const attributes = { host };
   if (before?.orderedAt !== undefined && orderedAt === undefined) {
