@@ -317,7 +317,11 @@ export class DirtySet implements Follower, Scope {
         break;
       case 'stack':
         // The records of anonymous volumes wait for the end of an atomic deployment.
-        if (change.before?.atomic === undefined || change.after?.atomic !== undefined) break;
+        if (
+          change.before?.atomic === undefined ||
+          (change.after?.atomic?.state ?? 'succeeded') !== 'succeeded'
+        )
+          break;
         for (const { id, spec } of this.#view.all('service'))
           if (spec.labels[STACK_LABEL] === change.id) this.services.add(id);
         break;

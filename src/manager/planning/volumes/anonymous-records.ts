@@ -173,7 +173,8 @@ function followsAt(view: StateView, service: Service, task: Task, time: PlanTime
   const { spec, updateStatus } = service;
   const works =
     task.status.state === 'complete' ? task.finished === true || isJob(spec) : isDesired(task) && isUp(task);
-  if (!works || view.get('stack', spec.labels[STACK_LABEL] ?? '')?.atomic !== undefined) return Infinity;
+  const atomic = view.get('stack', spec.labels[STACK_LABEL] ?? '')?.atomic;
+  if (!works || (atomic !== undefined && atomic.state !== 'succeeded')) return Infinity;
   if (isUpdating(updateStatus) || isPaused(updateStatus) || isMoveUndone(view, service, task))
     return surelyDueAt(task.meta.updatedAt, OPEN_UPDATE_MS, time);
   // No update has watched a task that scaling or a restart has created.

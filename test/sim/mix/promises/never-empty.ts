@@ -72,7 +72,8 @@ function moveSuccess(store: Store, { container }: Run, atMs: number): 'no' | 'pe
   const task = store.get('task', container.taskId);
   if (task === undefined || !['running', 'complete'].includes(task.status.state)) return 'no';
   const { updateStatus: update, spec } = store.get('service', task.serviceId) ?? {};
-  if (store.get('stack', spec?.labels['com.docker.stack.namespace'] ?? '')?.atomic) return 'no';
+  const atomic = store.get('stack', spec?.labels['com.docker.stack.namespace'] ?? '')?.atomic;
+  if (atomic !== undefined && atomic.state !== 'succeeded') return 'no';
   const minutes = (atMs - task.meta.updatedAt) / 60_000;
   if (update !== undefined && !update.state.endsWith('completed') && minutes < 9) return 'no';
   const isUp =
