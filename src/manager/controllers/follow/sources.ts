@@ -41,6 +41,7 @@ import {
   putSource,
 } from '../../records/stacks/attempts.ts';
 import { revisionsOf } from '../../records/stacks/revisions.ts';
+import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel, requireLevel } from '../../state/feature-levels.ts';
 import { deploy, forecastStack, parseTarget, planStack } from '../stacks/methods.ts';
@@ -211,8 +212,13 @@ export async function unfollowSource(
   { stack }: ApiParams<'source.remove'>,
   signal: AbortSignal,
 ): Promise<null> {
-  findSource(context.view, stack);
-  await commit(context, forgetSource(context.view, stack), signal);
+  const { view } = context;
+  findSource(view, stack);
+  // If nothing was ever deployed, the values would be all that is left of the stack.
+  const isEmpty = view.get('stack', stack) === undefined && objectsOf(view, stack).services.length === 0;
+  const id = isEmpty ? valuesVersion(view, stack) : '';
+  const values: Action[] = id === '' ? [] : [{ kind: 'delete', table: 'secret', id, expect: null }];
+  await commit(context, [...forgetSource(view, stack), ...values], signal);
   return null;
 }
 

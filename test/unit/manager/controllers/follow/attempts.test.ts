@@ -1,0 +1,267 @@
+/** The commits of a followed project, with the real planners and a scripted repository and builder. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { sleep } from '../../../../../src/base/clock.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { ok, refuse } from '../../../../../src/base/result.ts';
+import { runMethod } from '../../../../../src/manager/api/methods.ts';
+import type { CallAs } from '../../../../../src/manager/calls/context.ts';
+import type { Repositories } from '../../../../../src/manager/calls/repositories.ts';
+import { Following } from '../../../../../src/manager/controllers/follow/following.ts';
+import { inspectStack } from '../../../../../src/manager/controllers/stacks/views.ts';
+import { deriveEvents } from '../../../../../src/manager/records/events/core/derive.ts';
+import { attemptsOf } from '../../../../../src/manager/records/stacks/attempts.ts';
+import { ATTEMPTS_MAX, STORED_LOG_LENGTH_MAX } from '../../../../../src/model/follow/attempt.ts';
+import type { SourceProblem, SourceSpec } from '../../../../../src/model/follow/source.ts';
+import { aConnection, recordingLogger } from '../../../../support/fixtures/manager.ts';
+import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
+
+const stack = 'shop';
+const web = (image: string): string => `services: {web: {image: "${image}"}}`;
+
+interface Build {
+  readonly seconds?: number;
+  /** What it prints each second. */
+  readonly line?: string;
+  readonly fails?: SourceProblem['reason'];
+}
+
+async function aProject(t: TestContext, first = web('v1'), firstBuild: Build = {}, level = LEVEL_0_4) {
+  const cluster = new StackCluster(level);
+  const { clock, store, log } = cluster;
+  const git = { head: 1, text: first, build: firstBuild, loads: 0, running: 0, values: {} as unknown };
+  const backups = { taken: 0, phase: 'done' };
+  const headId = (): string => String(git.head).padEnd(40, 'f');
+  const repositories: Repositories = {
+    head: async () => ok(headId()),
+    async load({ spec, values }, name, _ancestor, signal, planning) {
+      const [commit, { text, build }] = [{ id: headId(), subject: 'Change' }, git];
+      Object.assign(git, { loads: git.loads + 1, running: git.running + 1, values: values?.variables });
+      using _running = { [Symbol.dispose]: () => git.running-- };
+      await planning?.onCommit?.(commit);
+      for (let second = 0; second < (build.seconds ?? 0); second++) {
+        planning?.onLog?.(build.line ?? `step ${second}\n`);
+        await sleep(clock, 1000, signal);
+      }
+      if (build.fails) return refuse({ reason: build.fails, message: 'PLANTED', commit: commit.id });
+      const definition = target(text, {}, name).definition ?? assert.fail();
+      return ok({ commit, definition, warnings: [], ...(spec.project?.backup && { backup: { stack } }) });
+    },
+  };
+  const callAs: CallAs = async (_caller, method) => {
+    if (method === 'stack.backup') backups.taken++;
+    return { id: `b${backups.taken}`, phase: backups.phase, error: 'full', notes: [], volumes: [] };
+  };
+  let following: Following | undefined;
+  const alerts: string[] = [];
+  const supervise = log.onApplied;
+  log.onApplied = (changes) => {
+    supervise?.(changes);
+    following?.changed(changes);
+    for (const { kind, action, alert } of deriveEvents(store, changes, { index: store.index, at: 0 }))
+      if (kind === 'stack' && (alert !== undefined || action === 'resolved')) alerts.push(action);
+  };
+  const elect = async (): Promise<void> => {
+    await Promise.all([following?.stop(), cluster.elect()]);
+    const context = { ...cluster.context, repositories, callAs, connectionOf: () => aConnection(null) };
+    following = new Following(context, { clock, log: recordingLogger([]) });
+    Object.assign(cluster.context, { repositories, following });
+  };
+  const follow = (project = {}, more = {}) => {
+    const spec = { url: '/shop', resolveImage: 'never', project } as SourceSpec;
+    return cluster.call('source.follow', { stack, spec, dryRun: false, ...more });
+  };
+  await elect();
+  t.after(() => following?.stop());
+  await follow({}, { values: { variables: { TOKEN: 'kept' } } });
+  await cluster.run(8);
+  return {
+    ...{ cluster, git, backups, alerts, elect, follow },
+    async push(text: string, seconds: number, build: Build = {}): Promise<void> {
+      Object.assign(git, { head: git.head + 1, text, build });
+      following?.pollNow(stack);
+      await cluster.run(seconds);
+    },
+    states: () =>
+      attemptsOf(store, stack)
+        .map(({ state }) => state)
+        .join(' '),
+    image: (name = 'web') => cluster.service(`shop_${name}`).spec.task.container.image,
+    source: () => inspectStack(store, stack).source ?? assert.fail(),
+    read: (number: number, offset = 0) => cluster.call('source.attempt', { stack, number, offset }),
+  };
+}
+
+test('older managers are given no project', async (t) => {
+  await assert.rejects(aProject(t, web('v1'), {}, LEVEL_0_3), /following a project needs feature level 9/);
+});
+
+test('a broken first commit is built once, alerts, and keeps the values for the next', async (t) => {
+  const { cluster, git, push, states, alerts, source } = await aProject(t, web('v1'), {
+    fails: 'BuildFailed',
+  });
+  const written = cluster.log.batches.length;
+  await cluster.run(130);
+  assert.deepEqual([git.loads, cluster.log.batches.length, source().state], [1, written, 'failed']);
+  await push(web('v2'), 8);
+  assert.deepEqual([states(), source().state, git.values], ['failed deployed', 'synced', { TOKEN: 'kept' }]);
+  assert.deepEqual(alerts, ['commit-failed', 'resolved']);
+});
+
+test('a lost builder is tried again in the same record, and alerts only if that lasts', async (t) => {
+  const { cluster, git, push, states, alerts } = await aProject(t);
+  await push(web('v2'), 8, { fails: 'BuildInterrupted' });
+  assert.deepEqual([git.loads, alerts.length], [3, 0]);
+  await cluster.run(30);
+  git.build = {};
+  await cluster.run(50);
+  assert.deepEqual([states(), git.loads, alerts], ['deployed deployed', 6, ['commit-failed', 'resolved']]);
+});
+
+test('a commit that changes no file leaves a change by hand, and the history is bounded', async (t) => {
+  const { cluster, push, image, source } = await aProject(t);
+  await cluster.apply(target(web('by-hand')));
+  for (let count = 0; count < ATTEMPTS_MAX; count++) await push(web('v1'), 0.25);
+  assert.deepEqual([image(), source().state, source().latest?.state], ['by-hand', 'drifted', 'unchanged']);
+  assert.deepEqual(
+    [source().latest?.number, cluster.store.count('attempt')],
+    [ATTEMPTS_MAX + 1, ATTEMPTS_MAX],
+  );
+});
+
+test('a crashing version is rolled back, except for a finished migration and an upgraded database', async (t) => {
+  const files = (version: number, image: string): string => `
+services:
+  db: {image: "db:${version}", volumes: ["data:/data"]}
+  cache: {image: "cache:${version}"}
+  migrate: {image: "once:${version}", restart: "no", configs: [sql${version}]}
+  web: {image: ${image}, depends_on: {migrate: {condition: service_completed_successfully}}}
+configs: {sql${version}: {content: x}}
+volumes: {data: {}}`;
+  const { cluster, push, image, states, source, alerts } = await aProject(t, files(1, 'v1'));
+  await push(files(2, 'crash'), 70);
+  assert.deepEqual(['web', 'cache', 'db', 'migrate'].map(image), ['v1', 'cache:1', 'db:2', 'once:2']);
+  assert.deepEqual([states(), source().state], ['deployed rolled-back', 'rolled-back']);
+  assert.match(source().problem?.message ?? '', /may have migrated data: shop_db, shop_migrate/);
+  assert.ok(
+    cluster.store
+      .all('task')
+      .some(({ spec, status }) => spec.container.image === 'v1' && status.state === 'running'),
+  );
+  await push(files(2, 'v3'), 15);
+  assert.deepEqual([image(), source().state, alerts], ['v3', 'synced', ['rolled-back', 'resolved']]);
+});
+
+test('a failed first deployment stays, and counts as failed until it is up', async (t) => {
+  const { cluster, push, states, source } = await aProject(t, web('v1'), { seconds: 10 });
+  cluster.crashes = () => true;
+  await cluster.run(20);
+  await push(web('v1'), 1);
+  assert.deepEqual([states(), source().problem?.reason], ['failed unchanged', 'RolloutFailed']);
+  cluster.crashes = () => false;
+  await cluster.run(40);
+  assert.equal(source().state, 'synced');
+});
+
+test('a push replaces a rollout that hangs, and its failure returns to the last good version', async (t) => {
+  const { push, states, image } = await aProject(t);
+  await push(web('stuck'), 2);
+  await push(web('crash'), 15);
+  assert.deepEqual([states(), image()], ['deployed superseded rolled-back', 'v1']);
+});
+
+test('pushes that come faster than builds end still get deployed, and the last one wins', async (t) => {
+  const { cluster, push, image } = await aProject(t);
+  for (let version = 2; version <= 12; version++) await push(web(`v${version}`), 10, { seconds: 45 });
+  assert.notEqual(image(), 'v1');
+  await cluster.run(90);
+  assert.equal(image(), 'v12');
+});
+
+test('long builds hold up no other stack', async (t) => {
+  const { cluster, git, follow, push, image } = await aProject(t);
+  git.build = { seconds: 600 };
+  for (const name of 'abcde') await follow({}, { stack: name });
+  await cluster.run(1);
+  await push(web('v2'), 1);
+  assert.deepEqual([git.running, image()], [5, 'v2']);
+});
+
+for (const method of ['stack.remove', 'source.remove'] as const)
+  test(`${method} cancels a first build, and leaves nothing`, async (t) => {
+    const { cluster, git } = await aProject(t, web('v1'), { seconds: 20 });
+    await cluster.call(method, { stack });
+    await cluster.run(1);
+    assert.equal(git.running, 0);
+    await cluster.run(20);
+    assert.deepEqual([await cluster.call('stack.list', {}), cluster.store.count('attempt')], [[], 0]);
+  });
+
+test('a new leader continues the build and its log, and deploys once', async (t) => {
+  const { cluster, push, elect, read, states } = await aProject(t);
+  await push(web('v2'), 15, { seconds: 20 });
+  const { log, offset } = await read(2);
+  assert.match(log, /step 14\n/);
+  await elect();
+  await cluster.run(21);
+  await elect();
+  await cluster.run(10);
+  assert.match((await read(2, offset)).log, /^Trying again\n.*step 19\n/s);
+  assert.match((await read(2)).log, /step 9\n.*Trying again/s);
+  assert.deepEqual([states(), await cluster.history()], ['deployed deployed', ['1 deploy', '2 deploy']]);
+});
+
+test('a flood of output is stored seldom and cut, and viewers get none of it', async (t) => {
+  const { cluster, push, read } = await aProject(t);
+  const written = cluster.log.batches.length;
+  await push(web('v2'), 26, { seconds: 25, line: '\u001b[2Jnoise\n'.repeat(5000), fails: 'BuildFailed' });
+  const { log, isCut } = await read(2);
+  assert.deepEqual([cluster.log.batches.length - written, isCut, log.includes('\u001b')], [5, true, false]);
+  assert.ok(log.length <= STORED_LOG_LENGTH_MAX);
+  const viewer = { ...cluster.context, caller: { ...cluster.context.caller, role: 'viewer' } } as const;
+  await assert.rejects(runMethod(viewer, 'source.attempt', { stack, number: 2 }, t.signal), {
+    code: 'PERMISSION_DENIED',
+  });
+  for (const method of ['source.attempts', 'stack.inspect'] as const)
+    assert.doesNotMatch(
+      JSON.stringify(await runMethod(viewer, method, { stack }, t.signal)),
+      /PLANTED|noise/,
+    );
+});
+
+test('a commit that changes something waits for its backup, also under a new leader', async (t) => {
+  const { cluster, backups, follow, push, elect, image, source } = await aProject(t);
+  await follow({ backup: true });
+  await cluster.run(1);
+  assert.deepEqual([source().latest?.state, backups.taken], ['unchanged', 0]);
+  backups.phase = 'failed';
+  await push(web('v2'), 1);
+  assert.equal(source().problem?.reason, 'BackupFailed');
+  backups.phase = 'copying';
+  await cluster.run(6);
+  assert.deepEqual([source().latest?.state, image()], ['backing-up', 'v1']);
+  await elect();
+  backups.phase = 'done';
+  await cluster.run(1);
+  assert.deepEqual([source().latest?.undo, image()], ['swarmd stack restore shop --backup b3', 'v2']);
+});
+
+test('a plan is made again if a service has moved during the build', async (t) => {
+  const { cluster, git, push, image } = await aProject(t);
+  await push(web('v2'), 1, { seconds: 3 });
+  await cluster.apply(
+    target(
+      'services: {web: {image: v1, deploy: {labels: {swarmd.project: "true"}, placement: {constraints: [node.id==n1]}}}}',
+    ),
+  );
+  await cluster.run(12);
+  assert.deepEqual([git.loads, image()], [3, 'v2']);
+});
+
+test('a sync that does not detach returns the failure or the changes', async (t) => {
+  const { cluster, git, push } = await aProject(t);
+  await push(web('v2'), 1, { fails: 'BuildFailed' });
+  await assert.rejects(cluster.call('source.sync', { stack, force: false }), { code: 'COMPOSE' });
+  git.build = {};
+  assert.equal((await cluster.call('source.sync', { stack, force: false })).changes?.revision, 2);
+});
