@@ -106,12 +106,26 @@ async function buildWithBuildx(buildx: readonly string[], user: BuildUser, job: 
     // Attestations carry the time of the build, and would make every build a new image on the engine.
     BUILDX_NO_DEFAULT_ATTESTATIONS: '1',
   };
+  if (job.policyFile !== undefined) await requirePolicies({ ...user, env: settings }, buildx);
   await runBuildx(
     { ...user, env: settings },
     [...buildx, ...args],
     job.recipe.dockerfileInline ?? '',
     (text) => job.onOutput(text),
   );
+}
+
+/** An old engine or buildx ignores a policy silently, and not every buildx knows its version. So this tries it. */
+async function requirePolicies(user: BuildUser, buildx: readonly string[]): Promise<void> {
+  const probe = [...buildx, 'build', '--builder=default', '--progress=plain', '-'];
+  const reason = await runBuildx(user, probe, 'FROM 127.0.0.1:0/denied\n', () => {}).then(
+    () => '',
+    errorMessage,
+  );
+  if (!reason.includes('denied by policy'))
+    throw failedPrecondition(
+      `a stack that no admin follows needs BuildKit's source policies; upgrade Docker Engine and buildx (${reason})`,
+    );
 }
 
 /** The settings of a recipe that only BuildKit has. */

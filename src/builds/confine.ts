@@ -8,28 +8,26 @@ import { SwarmdError } from '../base/errors.ts';
 import type { BuildRights } from '../model/access/build-rights.ts';
 import { matchesPattern } from '../model/access/caller.ts';
 import { imageReferenceProblem, repositoryOf } from '../model/image-reference.ts';
-import { CLUSTER_IMAGE_PREFIX, imageName } from '../model/images/reference.ts';
+import type { BuiltBase } from '../model/images/builds.ts';
+import { CLUSTER_IMAGE_PREFIX, clusterReference, engineImage, imageName } from '../model/images/reference.ts';
 import type { BuildRecipe } from '../model/images/recipe.ts';
 import { isRemoteContext } from '../stacks/compose/service/build.ts';
 import { baseImages, platformArgs } from './base-images.ts';
 
 export interface BuildRequest {
   readonly rights: BuildRights;
-  readonly image: string;
   readonly recipe: BuildRecipe;
   /** Its text. */
   readonly dockerfile: string;
   /** The engine's: `linux/amd64`. */
   readonly platform: string;
   /** The commit's earlier builds. */
-  readonly siblings: readonly { readonly image: string; readonly tags: readonly string[] }[];
+  readonly siblings: readonly BuiltBase[];
   /** Whether the image's registry gives it to someone who has only the stack's logins. */
   isServed(image: string): Promise<boolean>;
 }
 
 export interface ConfinedBuild {
-  /** The name of the result on the engine. */
-  readonly image: string;
   readonly recipe: BuildRecipe;
   /** A source policy of BuildKit, as JSON. A builder that cannot enforce it must not run. */
   readonly policy: string | null;
@@ -62,27 +60,23 @@ function isRegistryCache(cache: string): boolean {
   return types.every((type) => type === 'registry' || type === 'inline');
 }
 
-/** The name on the engine by which a confined build finds another image of its commit. */
-export function confinedName(stack: string, image: string): string {
-  return `${CLUSTER_IMAGE_PREFIX}build:${hashOf(`${stack}/${imageName(image)}`)}`;
-}
-
 /** Throws PERMISSION_DENIED for a setting that the stack may not have. */
 export async function confineBuild(request: BuildRequest): Promise<ConfinedBuild> {
-  const { rights, image, recipe, siblings } = request;
+  const { rights, recipe, siblings } = request;
   const { stack } = rights;
   if (!rights.isConfined) {
     // Without secrets it shares the cache of `swarmd up`, so that a project keeps its images when it is followed.
     const args = { ...recipe.args, ...(recipe.secrets.length > 0 && ownCache(stack)) };
     const cacheFrom = recipe.cacheFrom.filter(isRegistryCache);
     const cacheTo = recipe.cacheTo.filter(isRegistryCache);
-    return { image, recipe: { ...recipe, args, cacheFrom, cacheTo }, policy: null };
+    return { recipe: { ...recipe, args, cacheFrom, cacheTo }, policy: null };
   }
   requireSettings(rights, recipe);
-  const onEngine = (name: string): string => confinedName(stack, name);
   const own = new Map(
-    siblings.flatMap((one) =>
-      [one.image, ...one.tags].map((name) => [imageName(name), onEngine(one.image)] as const),
+    siblings.flatMap(({ image, tags, digest }) =>
+      [image, ...tags].map(
+        (name) => [imageName(name), engineImage(clusterReference(image, digest))] as const,
+      ),
     ),
   );
   const additionalContexts = contextsWith(own, recipe);
@@ -91,9 +85,8 @@ export async function confineBuild(request: BuildRequest): Promise<ConfinedBuild
   const { BUILDKIT_SYNTAX: _replaced, ...given } = recipe.args;
   const args = { ...given, ...ownCache(stack), ...(frontend[0] && { BUILDKIT_SYNTAX: frontend[0] }) };
   return {
-    image: onEngine(image),
     // An imported cache could plant layers in the engine's.
-    recipe: { ...recipe, args, additionalContexts, tags: [], cacheFrom: [], cacheTo: [] },
+    recipe: { ...recipe, args, additionalContexts, cacheFrom: [], cacheTo: [] },
     policy: sourcePolicy(allowed),
   };
 }
@@ -190,4 +183,15 @@ function sourcePolicy(images: readonly string[]): string {
   });
   const rules = [rule('DENY', `${IMAGE}*`), ...spellings.map((one) => rule('ALLOW', IMAGE + one))];
   return JSON.stringify({ rules });
+}
+
+/** Replaces BuildKit's error for an image that the policy lacks. Any other reason stays as it is. */
+export function explainDenial({ stack }: BuildRights, reason: string): string {
+  const [, image] = /"docker-image:\/\/([\w./:@-]+)" denied by policy/.exec(reason) ?? [];
+  if (image === undefined) return reason;
+  const name = imageName(image);
+  const advice = name.startsWith(CLUSTER_IMAGE_PREFIX)
+    ? 'build it in this repository'
+    : `check its name, follow with --with-registry-auth, or ask an admin for: swarmd grant add ${stack} base-image=${name}`;
+  return `the image ${name} is denied by policy, because no registry gave it to this stack; ${advice}`;
 }

@@ -8,6 +8,7 @@ import {
   buildLimits,
   type BuildMessage,
   type BuildOrder,
+  type BuiltBase,
   contextsOf,
   isArchiveId,
 } from '../../model/images/builds.ts';
@@ -16,7 +17,7 @@ import { clusterReference, engineImage, imageName } from '../../model/images/ref
 import { imageEngine, requestText } from '../../worker/images/engine.ts';
 import type { NodeImages } from '../../worker/images/node-images.ts';
 import { type BuildUser, chooseBuilder } from '../builders.ts';
-import { confineBuild, confinedName } from '../confine.ts';
+import { confineBuild, explainDenial } from '../confine.ts';
 import { faultOf } from './faults.ts';
 import { cleanUser, receiveSources } from './workspace.ts';
 
@@ -79,7 +80,7 @@ export async function runBuild(
     const fault = faultOf(reason, tail);
     if (error instanceof SwarmdError) throw error;
     if (fault === 'node') throw new SwarmdError('UNAVAILABLE', reason);
-    return { fault: reason, isPassing: fault === 'network' };
+    return { fault: explainDenial(order.rights, reason), isPassing: fault === 'network' };
   }
   const { imageBytes } = buildLimits;
   if (((await imageEngine(engineHost).inspect(image, signal))?.sizeBytes ?? 0) > imageBytes)
@@ -124,14 +125,14 @@ async function reserveNames(
   signal: AbortSignal,
 ): Promise<string> {
   const result = `swarmd-build:${randomUUID()}`;
-  const tagged = bases.flatMap(({ image, tags, digest }) => {
-    const names = rights.isConfined ? [confinedName(rights.stack, image)] : [image, ...tags].map(imageName);
-    return names.map((name) => ({ name, digest, reference: clusterReference(image, digest) }));
-  });
-  await writeFile(join(directory, NAMES_FILE), [result, ...tagged.map(({ name }) => name)].join('\n'));
-  for (const { name, digest, reference } of tagged) {
-    await images.ensure(reference, digest, signal);
-    await imageEngine(engineHost).tag(engineImage(reference), name, signal);
+  // A confined build gets them as named contexts.
+  const namesOf = ({ image, tags }: BuiltBase): string[] =>
+    rights.isConfined ? [] : [image, ...tags].map(imageName);
+  await writeFile(join(directory, NAMES_FILE), [result, ...bases.flatMap(namesOf)].join('\n'));
+  for (const base of bases) {
+    const reference = clusterReference(base.image, base.digest);
+    await images.ensure(reference, base.digest, signal);
+    for (const name of namesOf(base)) await imageEngine(engineHost).tag(engineImage(reference), name, signal);
   }
   return result;
 }

@@ -34,7 +34,6 @@ function confine(
 ): Promise<ConfinedBuild> {
   return confineBuild({
     rights: { stack: 'shop', isConfined: true, hasHostNetwork: false, baseImages: [], ...rights },
-    image: 'nginx',
     recipe: { ...RECIPE, ...recipe },
     dockerfile,
     platform: 'linux/amd64',
@@ -92,21 +91,18 @@ test("an image that no registry gives the stack needs a grant, and no grant open
   ]);
 });
 
-test("a build takes no name on the engine, and the commit's next build still finds it", async () => {
-  const base = await confine('', { tags: ['redis:7'] });
-  assert.match(base.image, /^swarmd\.internal\//);
-  assert.deepEqual(base.recipe.tags, []);
-  assert.notEqual((await confine('', {}, { stack: 'Shop' })).image, base.image);
-  const siblings = [{ image: 'nginx', tags: ['redis:7'] }];
+test('the name of another image of the commit means exactly that build', async () => {
+  const siblings = [{ image: 'nginx', tags: ['redis:7'], digest: `sha256:${'a'.repeat(64)}` }];
+  const built = `swarmd.internal/nginx:${'a'.repeat(64)}`;
   const next = await confine(
     'FROM nginx',
     { additionalContexts: { a: 'docker-image://redis:7' } },
     {},
-    { image: 'web', siblings },
+    { siblings },
   );
-  const place = `docker-image://${base.image}`;
+  const place = `docker-image://${built}`;
   assert.deepEqual(next.recipe.additionalContexts, { nginx: place, 'redis:7': place, a: place });
-  assert.deepEqual(new Set(allowed(next)), new Set([base.image]));
+  assert.deepEqual(new Set(allowed(next)), new Set([built]));
 });
 
 test("a stack cannot choose another stack's cache, nor import or export one", async () => {
@@ -128,7 +124,6 @@ test("an admin's build is that of up, without caches on the node, and keeps what
   assert.deepEqual(
     await confine('FROM private', { cacheFrom: [...cacheFrom, ...local], cacheTo: local }, admin),
     {
-      image: 'nginx',
       recipe: { ...RECIPE, cacheFrom },
       policy: null,
     },
