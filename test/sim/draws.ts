@@ -283,6 +283,16 @@ export const outageDraws: Partial<Draws> = {
   faultEveryMs: 4_000,
 };
 
+/** Leaders are lost while they build, back up and deploy the commits of a project. */
+function commitDraws(more: readonly Feature[]): Partial<Draws> {
+  return {
+    theme: ['pushProject', 'stackRollback', 'drain', ...more],
+    faults: new Set(['crash-manager', 'crash-at-commit', 'transfer']),
+    faultEveryMs: 15_000,
+    workloadEveryMs: 2_500,
+  };
+}
+
 /**
  * The overrides for a run of the mix. Its promises take tens of seconds to break, so faults last longer, and fewer events
  * go to consensus.
@@ -352,6 +362,8 @@ export function mixDraws(seed: number): Partial<Draws> {
     ...(seed % 40 === 37 && { theme: anonymousTheme, workloadEveryMs: 1_000 }),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),
     ...(seed % 20 === 9 && outageDraws),
+    ...(seed % 40 === 11 && commitDraws(['dependency', 'oneShot', 'up', 'stopAndStart', 'stackRemove'])),
+    ...(seed % 80 === 62 && commitDraws(['backup', 'stackRestore', 'loseCluster'])),
     ...(dice.chance(120) && {
       managers: 3,
       managersWork: true,

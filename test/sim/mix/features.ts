@@ -21,6 +21,7 @@ const themeActions: readonly ActionName[] = [
   'upOne',
   'replaceIngress',
   'repeatUpdate',
+  'pushProject',
   'stackRestore',
   'setDefault',
   'moveTarget',
@@ -71,6 +72,7 @@ const actionNames = [
   'pin',
   'replaceIngress',
   'repeatUpdate',
+  'pushProject',
   ...dataActionNames,
 ] as const;
 export type ActionName = (typeof actionNames)[number];

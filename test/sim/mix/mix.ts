@@ -4,6 +4,7 @@ import type { Machine, World } from '../world/manager-host.ts';
 import type { Container, EngineObserver } from '../world/runtime.ts';
 import { describeRun, Ledger, type MixWorld } from './ledger.ts';
 import { Operator } from './operator.ts';
+import { commits, unfinishedCommits } from './promises/commits.ts';
 import { missingCopies, sharedImages } from './promises/images.ts';
 import {
   leftOneOffs,
@@ -67,8 +68,8 @@ export class Mix {
     this.#steps = new VolumeSteps(world);
     this.#steps.resolve = resolveAddress;
     this.#archive = new Archive(world, { remotes: this.#steps.remotes, state: () => this.ledger.store });
-    this.#beginChecks();
     this.operator = new Operator(this.ledger, machines, this.#archive);
+    this.#beginChecks();
     this.#machines = machines;
   }
 
@@ -88,6 +89,7 @@ export class Mix {
     this.ledger.checks.push(
       knownVolumes(this.ledger),
       stackRestores(this.ledger),
+      commits(this.ledger, this.operator.repository),
       leftovers(this.ledger),
       replicaIdentities(this.ledger),
       rollouts(this.ledger),
@@ -108,7 +110,7 @@ export class Mix {
     return {
       observe: (machine) => this.#observe(machine),
       archive: (process) => this.#archive.serve(process),
-      repositories: this.operator.repository,
+      repositories: (clock) => this.operator.repository.serve(clock),
       volumeSteps: (machine, process) => this.#steps.serve(machine, process),
     };
   }
@@ -138,6 +140,7 @@ export class Mix {
     }
     const healed = healedState(this.ledger, state.store, clock.nowMs(), steadySinceMs);
     const problems = [
+      ...unfinishedCommits(state.store, this.operator.repository),
       ...leftOneOffs(state.store),
       ...misreportedPauses(this.ledger, state.store),
       ...keptRemovals(state.store),

@@ -80,6 +80,9 @@ export const OCCASIONS = [
   'newRepository',
   'targetMoved',
   'targetAddedAgain',
+  'commit',
+  'commit.resumed',
+  'commit.backedUp',
 ];
 
 /** The occasions that mix.test.ts must reach, each with a mutant whose stake makes it likely. */

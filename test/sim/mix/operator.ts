@@ -83,7 +83,8 @@ export class Operator {
       return await this.#loseOverlay();
     const { actions, theme } = this.#features;
     const choices = this.#dice.chance(500) ? actions : actions.filter((one) => theme.includes(one));
-    const action = this.#dice.oneOf('update', ...choices);
+    const pushes = theme.includes('pushProject') && this.#dice.chance(300);
+    const action = pushes ? 'pushProject' : this.#dice.oneOf('update', ...choices);
     await { ...this.#actions, ...this.#dataActions }[action](name);
     this.#ledger.count(`action.${action}`);
   }
@@ -224,6 +225,7 @@ export class Operator {
       if (this.#dice.chance(500))
         await this.#call('source.follow', { stack: STACK, spec: SOURCE, dryRun: false });
     },
+    pushProject: () => this.#pushProject(),
     quota: () => this.#setQuota(),
     replaceIngress: async () => {
       await this.#call('network.remove', { ref: 'ingress' }).catch(ignoreRefusal);
@@ -418,6 +420,29 @@ export class Operator {
   ): Promise<void> {
     const options = { prune: this.#dice.chance(500), atomicTimeoutMs: maybe(this.#dice, 15_000) };
     await this.#call('stack.apply', { stack: STACK, digest: null, ...target, ...options }, caller);
+  }
+
+  /** Pushes to a repository that `up --follow` follows. Some commits change nothing, and some do not build. */
+  async #pushProject(): Promise<void> {
+    const [dice, stack] = [this.#dice, STACK];
+    const same = dice.chance(150) ? this.repository.commits[0]?.definition : null;
+    const build = {
+      durationMs: dice.oneOf(100, 2_000, 11_000),
+      isBroken: dice.chance(150),
+      losses: dice.oneOf(0, 0, 0, 1),
+    };
+    this.repository.push(same ?? this.#definition(), build);
+    for (const name of IN_STACK) this.#ledger.startedServices.add(name);
+    if (this.#ledger.store?.get('source', stack)?.spec.project === undefined || dice.chance(100)) {
+      const project = { backup: this.#features.theme.includes('backup'), traefikLabels: false };
+      await this.#call('source.follow', {
+        stack,
+        spec: { ...SOURCE, project, atomicTimeoutMs: 15_000 },
+        dryRun: false,
+      });
+    } else if (dice.chance(50)) await this.#call('source.remove', { stack });
+    else if (dice.chance(600))
+      await this.#call('source.sync', { stack, force: dice.chance(100), detach: true }, this.#anyCaller());
   }
 
   /** Half of the clients leave their one-off behind. */

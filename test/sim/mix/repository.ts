@@ -1,4 +1,5 @@
-/** The git repository that the stack may follow. */
+/** The git repository that the stack may follow, and the builder of its commits. */
+import { type Clock, sleep } from '../../../src/base/clock.ts';
 import { ok, refuse } from '../../../src/base/result.ts';
 import type { LoadedCommit, Repositories } from '../../../src/manager/calls/repositories.ts';
 import type { SourceProblem, SourceSpec } from '../../../src/model/follow/source.ts';
@@ -20,21 +21,43 @@ export const SOURCE: SourceSpec = {
 
 const EMPTY: SourceProblem = { reason: 'FetchFailed', message: 'no commit yet', commit: '' };
 
-export class Repository implements Repositories {
-  readonly #commits: LoadedCommit[] = [];
+export interface Build {
+  readonly durationMs: number;
+  readonly isBroken: boolean;
+  /** How many more tries lose their builder. */
+  losses: number;
+}
 
-  push(definition: StackDefinition): void {
-    const id = String(this.#commits.length).padEnd(40, 'f');
-    this.#commits.unshift({ commit: { id, subject: 'Release' }, definition, warnings: [] });
+export class Repository {
+  /** Newest first. */
+  readonly commits: (LoadedCommit & { readonly build?: Build })[] = [];
+
+  push(definition: StackDefinition, build?: Build): void {
+    const id = String(this.commits.length).padEnd(40, 'f');
+    this.commits.unshift({
+      commit: { id, subject: 'Release' },
+      definition,
+      warnings: [],
+      ...(build && { build }),
+    });
   }
 
-  async head(): ReturnType<Repositories['head']> {
-    const latest = await this.load();
-    return latest.ok ? ok(latest.value.commit.id) : latest;
-  }
-
-  load(): ReturnType<Repositories['load']> {
-    const [latest] = this.#commits;
-    return Promise.resolve(latest === undefined ? refuse(EMPTY) : ok(latest));
+  /** @param clock that of a manager's process, so that a build ends with it. */
+  serve(clock: Clock): Repositories {
+    return {
+      head: async () => (this.commits[0] === undefined ? refuse(EMPTY) : ok(this.commits[0].commit.id)),
+      load: async ({ spec: { project } }, stack, _ancestor, signal, planning) => {
+        const [latest] = this.commits;
+        if (latest === undefined) return refuse(EMPTY);
+        const [{ build }, commit] = [latest, { ...latest.commit, subject: 'Build' }];
+        if (project === undefined || build === undefined) return ok(latest);
+        await planning?.onCommit?.(commit);
+        planning?.onLog?.('building\n');
+        await sleep(clock, build.durationMs, signal);
+        const reason = build.losses-- > 0 ? 'BuildInterrupted' : build.isBroken ? 'BuildFailed' : null;
+        if (reason !== null) return refuse({ reason, message: 'the build has ended', commit: commit.id });
+        return ok({ ...latest, commit, ...(project.backup && { backup: { stack } }) });
+      },
+    };
   }
 }

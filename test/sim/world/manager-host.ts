@@ -51,7 +51,7 @@ export interface World {
   readonly observe?: (machine: Machine) => EngineObserver;
   readonly volumeSteps?: (machine: Machine, process: Process) => StepRunner;
   readonly archive?: (process: Process) => ClusterArchive;
-  readonly repositories?: Repositories;
+  readonly repositories?: (clock: Clock) => Repositories;
   /** A check failed. */
   violation(what: string): void;
   note(what: string): void;
@@ -185,7 +185,7 @@ export class ManagerHost {
           world.skipsProbes === true
             ? Promise.resolve(false)
             : isListening(network, { host: this.name, process }, address),
-        ...(world.repositories && { repositories: world.repositories }),
+        ...(world.repositories && { repositories: world.repositories(clock) }),
         ...(world.archive && { archive: world.archive(process) }),
         onFatal: (error) => this.#onFatal(process, error),
       },

@@ -8,6 +8,19 @@ import { patch, planWith, planWithSpecs, rewriteActions } from '../../patches.ts
 import { calm, type Mutant } from './mutant.ts';
 
 export const lifecycleMutants = {
+  'deploy-unrecorded': {
+    defect: 'a commit is deployed without its record',
+    promise: 'commits',
+    violation: /^commits: .* without its record/,
+    skipsHealing: true,
+    patch: () =>
+      rewriteActions((action) =>
+        action.kind === 'update' && action.table === 'attempt' && action.object.state === 'deploying'
+          ? []
+          : action,
+      ),
+    stake: calm(['pushProject']),
+  },
   'repeat-one-offs': {
     defect: 'a one-off that has ended is run again',
     promise: 'lifecycle',

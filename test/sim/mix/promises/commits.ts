@@ -1,0 +1,65 @@
+/** A followed project deploys each attempt at most once, never a broken or overtaken commit, and ends at the last push. */
+import type { Store } from '../../../../src/manager/state/store.ts';
+import { isOpen } from '../../../../src/model/follow/attempt.ts';
+import type { Ledger, PromiseCheck } from '../ledger.ts';
+import type { Repository } from '../repository.ts';
+import { STACK } from '../service-settings.ts';
+
+export function commits(ledger: Ledger, repository: Repository): PromiseCheck {
+  const violation = (text: string): void => ledger.world.violation(`commits: ${text}`);
+  const ageOf = (id: string): number => repository.commits.findIndex(({ commit }) => commit.id === id);
+  return {
+    committed(store, changes) {
+      const source = store.get('source', STACK);
+      if (source === undefined && store.count('attempt') > 0) violation('a record outlasts its source');
+      if (source?.spec.project === undefined) return;
+      const attempts = changes.filter((one) => one.table === 'attempt');
+      for (const { id, before, after } of attempts) {
+        if (before === null || after === null) continue;
+        if (before.revision !== undefined && after.revision !== before.revision)
+          violation(`attempt ${id} is deployed again`);
+        if (before.problem?.reason === 'BuildFailed' && isOpen(after))
+          violation(`attempt ${id} builds a broken commit again`);
+        if (before.revision !== undefined || after.revision === undefined) continue;
+        if (!isOpen(before) || repository.commits[ageOf(after.commit.id)]?.build?.isBroken)
+          violation(`attempt ${id} is deployed although it has ended, or cannot be built`);
+        ledger.count('check.commit');
+        if (after.log.restarts > after.failures + 1) ledger.count('check.commit.resumed');
+        if (after.undo !== undefined) ledger.count('check.commit.backedUp');
+      }
+      for (const { table, before, after } of changes) {
+        if (table === 'source' && before?.applied.id && ageOf(source.applied.id) > ageOf(before.applied.id))
+          violation('an older commit replaces a newer one');
+        // A plain stack's first commit is deployed just before its source replaces the project's.
+        const isBuilt =
+          table === 'revision' &&
+          before === null &&
+          after?.backup === undefined &&
+          after?.note.endsWith(': Build');
+        if (
+          isBuilt &&
+          after?.cause === 'deploy' &&
+          !attempts.some((one) => one.after?.revision === after.number || one.after?.state === 'unchanged')
+        )
+          violation(
+            `revision ${after.number} is deployed without its record, so a new leader would repeat it`,
+          );
+      }
+    },
+  };
+}
+
+export function unfinishedCommits(store: Store, { commits: [head] }: Repository): string[] {
+  if (store.get('source', STACK)?.spec.project === undefined) return [];
+  const attempts = store.all('attempt').toSorted((a, b) => b.number - a.number);
+  if (attempts[0]?.commit.id !== head?.commit.id || attempts[0]?.problem?.reason === 'BuildInterrupted')
+    return ['commits: the last push is not deployed'];
+  // A commit that the cluster refuses is tried again without end.
+  return attempts
+    .filter(
+      (one) =>
+        isOpen(one) &&
+        (one.state === 'deploying' || !['Refused', 'BackupFailed'].includes(one.lastReason ?? '')),
+    )
+    .map(({ id, state }) => `commits: attempt ${id} is still ${state}`);
+}
