@@ -106,6 +106,10 @@ import {
   REJECTED_DIGESTS_MAX,
 } from '../../src/model/follow/auto-update.ts';
 import {
+  ATTEMPTS_MAX as COMMIT_ATTEMPTS_MAX,
+  STORED_LOG_LENGTH_MAX,
+} from '../../src/model/follow/attempt.ts';
+import {
   silentLeaderMs,
   unreachableManagerMs,
 } from '../../src/manager/cluster/dispatcher/core/grace-period.ts';
@@ -852,6 +856,8 @@ const blocks: readonly string[] = [
       `one in ${time(HOOK_INTERVAL_MS)}`,
       'the hooks share the next poll',
     ],
+    ['records of commits in a stack', count(COMMIT_ATTEMPTS_MAX), 'the oldest is dropped'],
+    ['stored build log of a commit', `${count(STORED_LOG_LENGTH_MAX)} characters`, 'its start is dropped'],
     ['rolled-back digests of a service', count(REJECTED_DIGESTS_MAX), 'the oldest may be tried again'],
   ]),
 
