@@ -56,11 +56,4 @@ export function attemptOutcome({ state, problem }: Attempt): string {
   return state === 'failed' && problem !== undefined ? FAILURES[problem.reason] : state.replace('-', ' ');
 }
 
-/** The name that Compose gives the project in a clone of the repository. */
-export function repositoryName(url: string): string {
-  const directory = url.split(/[/:]/).findLast((part) => part !== '' && part !== '.git') ?? '';
-  return directory
-    .toLowerCase()
-    .replace(/\.git$|[^a-z0-9_-]/g, '')
-    .replace(/^[_-]+/, '');
-}
+export { repositoryName } from '../model/follow/git-names.ts';

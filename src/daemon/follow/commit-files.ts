@@ -1,10 +1,14 @@
-/** Reads the files of a commit from git's objects. No path and no symbolic link leads to a file of the host. */
-import { spawnSync } from 'node:child_process';
-import { normalize } from 'node:path/posix';
-import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
+/**
+ * The files of a commit, read from git's objects as they are needed.
+ * Invariant: paths and links are only looked up in these objects, so none leads to a file of the host.
+ */
+import { isUtf8 } from 'node:buffer';
+import { basename, dirname, join } from 'node:path/posix';
+import { SwarmdError } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
-import type { ReadFile, ReadMode } from '../../stacks/compose/load-context.ts';
-import { withoutOomProtection } from '../../system/oom-score.ts';
+import type { SourceValues, ValueFile } from '../../model/follow/values.ts';
+import type { FileStat, ProjectFiles } from '../../projects/ports.ts';
+import type { GitObjects } from './git-objects.ts';
 
 const VIRTUAL = '/.followed';
 /**
@@ -15,86 +19,230 @@ export const ROOT = `${VIRTUAL.repeat(8)}/repository`;
 
 /** Whether the loader made this path from a relative one. */
 export function isVirtualPath(path: string): boolean {
-  return `${path}/`.startsWith(`${VIRTUAL}/`);
+  return isWithin(VIRTUAL, path);
 }
 
+/** Of a file that the loader parses, or that becomes a secret or a config. */
 export const FILE_BYTES_MAX = 4 * 2 ** 20;
-/** Room for the line that precedes an object. */
-const HEADER_BYTES = 128;
+/** Of any file, such as one in a build context. */
+export const OBJECT_BYTES_MAX = 512 * 2 ** 20;
+/** In all directories that are opened. A small commit can name one tree a billion times. */
+export const ENTRIES_MAX = 500_000;
+/** As in Linux. */
+const PATH_LENGTH_MAX = 4096;
+const LINKS_MAX = 40;
 const LFS_POINTER = /^version https:\/\/git-lfs\.github\.com\/spec\/v1\r?\n(?:oid |ext-)/;
+const OUTSIDE = 'the path leads out of the repository; a followed stack can read only its own files';
 
-/** A reader of `commit` in the repository that `GIT_DIR` names. It reads each file once. */
-export function commitReader(commit: string): ReadFile {
-  const files = new Map<string, Result<Uint8Array>>();
-  return (path) => files.getOrInsertComputed(path, () => readBlob(commit, normalize(path)));
+interface Entry {
+  /** `invalid`: git would not check it out, or its name is not UTF-8. */
+  readonly type: 'file' | 'directory' | 'symlink' | 'submodule' | 'invalid';
+  readonly mode: number;
+  /** Absent if the commit does not have it. */
+  readonly id?: string;
+  readonly value?: ValueFile;
 }
 
-/** git records only whether a file is executable. A path through a symbolic link has no mode. */
-export function commitModes(commit: string): ReadMode {
-  return (absolute) => {
-    const path = normalize(absolute).slice(ROOT.length + 1);
-    const [, mode] = /^100([0-7]{3}) /.exec(treeEntries(commit, [path]).join()) ?? [];
-    return mode === undefined ? undefined : Number.parseInt(mode, 8);
-  };
+const DIRECTORY: Entry = { type: 'directory', mode: 0o755 };
+const TYPES: Readonly<Record<number, Entry['type']>> = {
+  0o04: 'directory',
+  0o10: 'file',
+  0o12: 'symlink',
+  0o16: 'submodule',
+};
+
+/** Its methods throw COMPOSE for what was not fetched, and RESOURCE_EXHAUSTED at a limit. */
+export class CommitFiles implements ProjectFiles {
+  readonly #objects: GitObjects;
+  readonly #directories = new Map<string, Map<string, Entry>>();
+  readonly #values = new Map<string, ValueFile>();
+  #entryCount = 0;
+
+  /** @param values files that are not in git. They replace those of the commit. */
+  constructor(objects: GitObjects, values: SourceValues['files'] = {}) {
+    this.#objects = objects;
+    for (const [name, value] of Object.entries(values)) {
+      const parent = this.realPath(dirname(join(ROOT, name)));
+      if (!parent.ok) throw new SwarmdError('COMPOSE', `the stack's file ${name}: ${parent.reason}`);
+      const path = join(parent.value, basename(name));
+      this.#add(path, { type: 'file', mode: value.mode, value });
+      this.#values.set(path, value);
+    }
+  }
+
+  stat(path: string): FileStat | undefined {
+    const entry = this.#entry(path);
+    if (entry === undefined) return undefined;
+    const { type, mode, id = '', value } = entry;
+    if (type === 'invalid') throw invalidEntry(path);
+    // It is an error only once something needs its files: `.dockerignore` may exclude it.
+    if (type === 'directory' || type === 'submodule') return { type: 'directory', mode, size: 0 };
+    if (value === undefined) return { type, mode, size: this.#objects.size(id) };
+    const { data, uid, gid = 0 } = value;
+    return {
+      type,
+      mode,
+      size: Buffer.byteLength(data, 'base64'),
+      ...(uid !== undefined && { owner: { uid, gid } }),
+    };
+  }
+
+  list(path: string): string[] {
+    if (!isWithin(ROOT, path)) throw new SwarmdError('COMPOSE', OUTSIDE);
+    if (this.#entry(path)?.type === 'submodule')
+      throw new SwarmdError(
+        'COMPOSE',
+        `${shown(path)} is a submodule, which is not fetched; commit its files, or leave it out of binds and builds`,
+      );
+    return Array.from(this.#children(path) ?? [], ([name, { type }]) => {
+      if (type === 'invalid') throw invalidEntry(`${path}/${name}`);
+      return name;
+    });
+  }
+
+  read(path: string): Buffer {
+    const { type, id = '', value } = this.#entry(path) ?? {};
+    if (type !== 'file') throw new SwarmdError('COMPOSE', `no such file: ${shown(path)}`);
+    if (value !== undefined) return Buffer.from(value.data, 'base64');
+    const content = this.#object(path, id, OBJECT_BYTES_MAX);
+    if (!LFS_POINTER.test(content.toString('latin1', 0, 64))) return content;
+    throw new SwarmdError(
+      'COMPOSE',
+      `${shown(path)} is kept in Git LFS, which is not fetched; commit it as a regular file`,
+    );
+  }
+
+  readlink(path: string): string {
+    const target = this.#object(path, this.#entry(path)?.id ?? '', PATH_LENGTH_MAX);
+    if (target.length === 0 || target.includes(0)) throw invalidEntry(path);
+    return target.toString('utf8');
+  }
+
+  /** For the loader. It follows links. What it throws must not pass for the absence of an optional file. */
+  readFile(path: string): Result<Uint8Array> {
+    const real = this.realPath(path);
+    if (!real.ok) return real;
+    const stat = this.stat(real.value);
+    if (stat === undefined) return refuse(`no such file: ${shown(path)}`);
+    if (stat.type !== 'file') return refuse(`${shown(path)} is a directory, not a file`);
+    if (stat.size > FILE_BYTES_MAX)
+      return refuse(`${shown(path)} is larger than ${FILE_BYTES_MAX / 2 ** 20} MiB`);
+    return ok(this.read(real.value));
+  }
+
+  /** git records only whether a file is executable. A path through a symbolic link has no mode. */
+  readMode(path: string): number | undefined {
+    const entry = this.#entry(path);
+    return entry?.type === 'file' ? entry.mode : undefined;
+  }
+
+  /** The path without links, which need not exist. It refuses one that leaves the fetched files. */
+  realPath(path: string): Result<string> {
+    if (!isWithin(ROOT, join(path))) return refuse(OUTSIDE);
+    const leaves = refuse(`${shown(path)} is a symbolic link that leads out of the repository`);
+    const names = join(path)
+      .slice(ROOT.length + 1)
+      .split('/');
+    let [real, links] = [ROOT, 0];
+    for (let name = names.shift(); name !== undefined; name = names.shift()) {
+      if (this.#entry(real)?.type === 'submodule') return refuse(inSubmodule(path, real));
+      const next = join(real, name);
+      if (!isWithin(ROOT, next)) return leaves;
+      if (this.#entry(next)?.type === 'symlink') {
+        const target = this.readlink(next);
+        if (target.startsWith('/')) return leaves;
+        if (++links > LINKS_MAX) return refuse(`${shown(path)} is a loop of symbolic links`);
+        names.unshift(...target.split('/'));
+      } else real = next;
+    }
+    return ok(real);
+  }
+
+  /** Changes whenever a file at or below the path does. It reads none. */
+  versionOf(path: string): unknown {
+    const real = this.realPath(path);
+    if (!real.ok) return real.reason;
+    const values = [...this.#values].filter(([one]) => isWithin(real.value, one));
+    return [this.#entry(real.value) ?? null, Object.fromEntries(values)];
+  }
+
+  #entry(path: string): Entry | undefined {
+    if (path === ROOT) return { ...DIRECTORY, id: this.#objects.tree };
+    if (!isWithin(ROOT, path)) return path === '/' || isWithin(path, ROOT) ? DIRECTORY : undefined;
+    if (path.length > PATH_LENGTH_MAX) throw tooLarge(`a path is too long: ${shown(path).slice(0, 100)}...`);
+    return this.#children(dirname(path), path)?.get(basename(path));
+  }
+
+  /** Undefined if the path is not a directory. */
+  #children(path: string, wanted = path): Map<string, Entry> | undefined {
+    const known = this.#directories.get(path);
+    if (known !== undefined) return known;
+    const { type, id } = this.#entry(path) ?? {};
+    if (type === 'submodule') throw new SwarmdError('COMPOSE', inSubmodule(wanted, path));
+    if (type !== 'directory') return undefined;
+    const children = id === undefined ? new Map<string, Entry>() : this.#tree(path, id);
+    this.#directories.set(path, children);
+    return children;
+  }
+
+  /** An entry of a tree object is an octal mode, a space, a name, a zero byte and a binary id. */
+  #tree(path: string, id: string): Map<string, Entry> {
+    const tree = this.#object(path, id, OBJECT_BYTES_MAX);
+    const entries = new Map<string, Entry>();
+    for (let start = 0; start < tree.length; ) {
+      if (++this.#entryCount > ENTRIES_MAX)
+        throw tooLarge(`the directories that the stack reads have more than ${ENTRIES_MAX} files`);
+      const [space, zero] = [tree.indexOf(' ', start), tree.indexOf(0, start)];
+      if (space < 0 || zero < space) throw invalidEntry(path);
+      const mode = Number.parseInt(tree.toString('latin1', start, space), 8);
+      const bytes = tree.subarray(space + 1, zero);
+      const name = bytes.toString('utf8');
+      const isValid = isUtf8(bytes) && !/^(?:\.{0,2}|\.git)$|\//i.test(name) && !entries.has(name);
+      const type = (isValid ? TYPES[mode >> 12] : undefined) ?? 'invalid';
+      start = zero + 1 + id.length / 2;
+      entries.set(name, { type, mode: checkoutMode(type, mode), id: tree.toString('hex', zero + 1, start) });
+    }
+    return entries;
+  }
+
+  #object(path: string, id: string, bytesMax: number): Buffer {
+    if (this.#objects.size(id) > bytesMax) throw tooLarge(`${shown(path)} is larger than ${bytesMax} bytes`);
+    return this.#objects.read(id);
+  }
+
+  #add(path: string, entry: Entry): void {
+    const parent = dirname(path);
+    if (this.#entry(parent)?.type !== 'directory') this.#add(parent, DIRECTORY);
+    this.#children(parent)?.set(basename(path), entry);
+  }
 }
 
-function readBlob(commit: string, absolute: string): Result<Uint8Array> {
-  if (!absolute.startsWith(`${ROOT}/`) || /\p{Cc}/u.test(absolute))
-    return refuse('the path leads out of the repository; a followed stack can read only its own files');
-  const path = absolute.slice(ROOT.length + 1);
-  // git resolves symbolic links within the commit, and reports those that leave it.
-  const { stdout, status, error } = spawnSync(
-    ...withoutOomProtection(['git', 'cat-file', '--batch', '--follow-symlinks']),
-    {
-      input: `${commit}:${path}\n`,
-      maxBuffer: FILE_BYTES_MAX + HEADER_BYTES,
-    },
-  );
-  if (systemErrorCode(error) === 'ENOBUFS')
-    return refuse(`${path} is larger than ${FILE_BYTES_MAX / 2 ** 20} MiB`);
-  if (status !== 0) return refuse(`git cannot read ${path}`);
-  const start = stdout.indexOf('\n') + 1;
-  const header = stdout.toString('utf8', 0, start - 1);
-  if (/^[0-9a-f]+ blob \d+$/.test(header)) return ok(requireContent(path, stdout.subarray(start, -1)));
-  if (/^[0-9a-f]+ tree \d+$/.test(header)) return refuse(`${path} is a directory, not a file`);
-  if (header.startsWith('symlink '))
-    return refuse(`${path} is a symbolic link that leads out of the repository`);
-  const submodule = submoduleOf(commit, path);
-  if (submodule !== undefined)
-    return refuse(`${path} is in the submodule ${submodule}, which is not fetched`);
-  return refuse(`no such file: ${path}`);
+/** With the usual umask of 022. */
+function checkoutMode(type: Entry['type'], mode: number): number {
+  if (type === 'symlink') return 0o777;
+  return type === 'file' && (mode & 0o100) === 0 ? 0o644 : 0o755;
 }
 
-/** Throws, because a refusal would pass for the absence of an optional file. */
-function requireContent(path: string, blob: Buffer): Buffer {
-  if (!LFS_POINTER.test(blob.toString('latin1', 0, 64))) return blob;
-  throw new SwarmdError(
-    'COMPOSE',
-    `${path} is kept in Git LFS, which is not fetched; commit it as a regular file`,
-  );
+function isWithin(directory: string, path: string): boolean {
+  return `${path}/`.startsWith(`${directory}/`);
 }
 
-function submoduleOf(commit: string, path: string): string | undefined {
-  const parts = path.split('/');
-  const parents = parts.slice(1).map((_, index) => parts.slice(0, index + 1).join('/'));
-  if (parents.length === 0) return undefined;
-  const entry = treeEntries(commit, parents).find((one) => one.startsWith('160000 '));
-  return entry?.slice(entry.indexOf('\t') + 1);
+/** The text with paths from the repository's root. */
+export function shown(text: string): string {
+  return text
+    .replaceAll(`${ROOT}/`, '')
+    .replaceAll(ROOT, '.')
+    .replace(/(?:\/\.followed){1,8}/g, (above) => '/..'.repeat(9 - above.length / VIRTUAL.length).slice(1));
 }
 
-/** Each as `MODE TYPE ID`, a tab and its path. */
-function treeEntries(commit: string, paths: readonly string[]): string[] {
-  const { stdout } = spawnSync(
-    ...withoutOomProtection([
-      'git',
-      '--literal-pathspecs',
-      'ls-tree',
-      '-z',
-      '--full-tree',
-      commit,
-      '--',
-      ...paths,
-    ]),
-  );
-  return String(stdout).split('\0');
+function inSubmodule(path: string, submodule: string): string {
+  return `${shown(path)} is in the submodule ${shown(submodule)}, which is not fetched`;
+}
+
+function invalidEntry(path: string): SwarmdError {
+  return new SwarmdError('COMPOSE', `the commit has an invalid name or link: ${JSON.stringify(shown(path))}`);
+}
+
+function tooLarge(message: string): SwarmdError {
+  return new SwarmdError('RESOURCE_EXHAUSTED', message);
 }

@@ -1,5 +1,6 @@
 /** Runs a program on untrusted input, with limits on its time, memory, files and output. */
-import { spawn } from 'node:child_process';
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import type { Duplex } from 'node:stream';
 import { SwarmdError } from '../../base/errors.ts';
 
 export interface ProcessLimits {
@@ -15,6 +16,11 @@ export interface ProcessRequest {
   /** Its whole environment. */
   readonly env: Readonly<Record<string, string>>;
   readonly input?: string;
+  /**
+   * Responds to each line that the process writes to {@link REQUEST_FD}, one at a time. The time that this takes does
+   * not count against the process. `signal` aborts if the process ends.
+   */
+  readonly respond?: (line: string, signal: AbortSignal) => Promise<string>;
 }
 
 export interface ProcessResult {
@@ -31,12 +37,14 @@ export interface ProcessResult {
 /** The shell's exit code for a program that it cannot find. */
 export const NOT_INSTALLED = 127;
 
+export const REQUEST_FD = 3;
+
 const DATA_BYTES_MAX = 2 * 2 ** 30;
 const STDERR_LENGTH_MAX = 64 * 1024;
 
 /** Rejects only if `signal` aborts or no process can be started. The process and its children have ended by then. */
 export async function runLimited(
-  { argv, cwd, env, input = '' }: ProcessRequest,
+  { argv, cwd, env, input = '', respond }: ProcessRequest,
   { timeoutMs, outputBytes, fileBytes }: ProcessLimits,
   signal: AbortSignal,
 ): Promise<ProcessResult> {
@@ -50,7 +58,13 @@ export async function runLimited(
   ];
   const script = `${limits.map((limit) => `ulimit ${limit} 2>/dev/null; `).join('')}exec "$@"`;
   // A session of its own has no terminal to prompt on, and its processes can be killed together.
-  const child = spawn('/bin/sh', ['-c', script, 'sh', ...argv], { cwd, env, detached: true });
+  const child = spawn('/bin/sh', ['-c', script, 'sh', ...argv], {
+    cwd,
+    env,
+    detached: true,
+    stdio: ['pipe', 'pipe', 'pipe', respond === undefined ? 'ignore' : 'pipe'],
+  }) as ChildProcessWithoutNullStreams;
+  const requests = child.stdio[REQUEST_FD] as Duplex | null;
   let exceeded: ProcessResult['exceeded'] = null;
   const kill = (): void => {
     try {
@@ -61,6 +75,7 @@ export async function runLimited(
     // A descendant in another session may hold the pipes open.
     child.stdout.destroy();
     child.stderr.destroy();
+    requests?.destroy();
   };
   const killFor = (limit: ProcessResult['exceeded']): void => {
     exceeded ??= limit;
@@ -79,7 +94,25 @@ export async function runLimited(
   });
   // A program that ends without reading its input reports the failure itself.
   child.stdin.on('error', () => {}).end(input);
-  const timer = setTimeout(() => killFor('time'), timeoutMs);
+  let deadlineMs = performance.now() + timeoutMs;
+  let timer = setTimeout(killFor, timeoutMs, 'time');
+  const ended = new AbortController();
+  const serve = async (): Promise<void> => {
+    if (requests === null || respond === undefined) return;
+    let line = '';
+    // The process waits for each response, so a line ends with a chunk.
+    for await (const text of requests.setEncoding('utf8') as AsyncIterable<string>) {
+      line += text;
+      if (line.length > outputBytes) return killFor('output');
+      if (!text.endsWith('\n')) continue;
+      const leftMs = Math.max(0, deadlineMs - performance.now());
+      clearTimeout(timer);
+      requests.write(`${await respond(line, ended.signal)}\n`);
+      [line, deadlineMs] = ['', performance.now() + leftMs];
+      timer = setTimeout(killFor, leftMs, 'time');
+    }
+  };
+  const serving = serve().catch(() => ended.signal.aborted || kill());
   signal.addEventListener('abort', kill);
   try {
     const code = await new Promise<number | null>((resolve, reject) => {
@@ -97,6 +130,9 @@ export async function runLimited(
       killedBy: child.signalCode,
     };
   } finally {
+    ended.abort(signal.reason);
+    requests?.destroy();
+    await serving;
     clearTimeout(timer);
     signal.removeEventListener('abort', kill);
   }

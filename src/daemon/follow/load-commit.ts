@@ -1,157 +1,202 @@
 /**
  * Loads the stack files of a commit. It runs in a child process of the leader, as the hidden command `load-commit`.
- * Invariant: the result depends only on the commit and the source's spec, never on a file or a variable of the host.
+ * Invariant: the result never depends on a file or a variable of the host.
  */
-import { dirname, join } from 'node:path/posix';
 import { SwarmdError } from '../../base/errors.ts';
 import { LEVEL_0_3, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
-import { decodeText } from '../../base/text-file.ts';
+import type { LoadedStack, Planning, ProjectOutcome, Remote } from '../../manager/calls/repositories.ts';
+import type { SourceProblem } from '../../model/follow/source.ts';
+import { containersOf } from '../../model/pod.ts';
+import type { StackDefinition } from '../../model/stack/definition.ts';
+import { exists } from '../../projects/files.ts';
+import { loadProject } from '../../projects/load.ts';
+import type { Reporter } from '../../projects/ports.ts';
+import { warningText } from '../../projects/sources.ts';
+import { loadWithValues } from '../../projects/values.ts';
+import { hintAtTraefikLabels } from '../../projects/warnings.ts';
 import { toDefinition } from '../../stacks/compose/definition.ts';
-import type { ReadFile, ReadMode } from '../../stacks/compose/load-context.ts';
-import { type LoadStackInput, loadStack, type StackPlan } from '../../stacks/compose/load-stack.ts';
-import { DEFAULT_FILES } from '../../model/stack/file-names.ts';
-import { withVariableFiles } from '../../stacks/compose/variables.ts';
+import {
+  type LoadStackInput,
+  loadStack,
+  readStackName,
+  type StackPlan,
+} from '../../stacks/compose/load-stack.ts';
 import { readManifests } from '../../stacks/formats/detect.ts';
 import { givenManifests } from '../../stacks/formats/kubernetes/given.ts';
 import { loadManifests } from '../../stacks/formats/load.ts';
-import type { LoadedFiles, LoadedManifests } from '../../manager/calls/repositories.ts';
-import type { SourceSpec } from '../../model/follow/source.ts';
-import { containersOf } from '../../model/pod.ts';
-import { isVirtualPath, ROOT } from './commit-files.ts';
+import type { AskLeader } from './bridge.ts';
+import { CommitFiles, isVirtualPath, ROOT, shown } from './commit-files.ts';
+import { readCommit } from './commit-input.ts';
+import type { GitObjects } from './git-objects.ts';
+import { planCommit } from './plan-commit.ts';
 
-export interface LoadRequest {
+export interface LoadRequest extends Omit<Remote, 'credentials'> {
+  /** Empty: only the name that the files give is read. */
   readonly stack: string;
   readonly commit: string;
-  readonly isProject?: boolean;
-  readonly level?: number;
-  readonly spec: Pick<SourceSpec, 'composeFiles' | 'envFiles' | 'profiles' | 'strict'>;
+  /** Absent: a project is only read. */
+  readonly planning?: Pick<Planning, 'dryRun' | 'appliedDigest'>;
+}
+
+export interface LoadPorts {
+  readonly objects: GitObjects;
+  readonly ask: AskLeader;
+  /** For the archives of build contexts. */
+  readonly directory: string;
 }
 
 /** Errors and warnings are stored in the cluster's state. */
 const LINES_MAX = 20;
 const LINE_LENGTH_MAX = 500;
 
+const NO_FILES = "the nodes do not have the repository's files";
+
 /** The stack that the files describe, or their errors, one to a line. */
-export function loadCommit(
+export async function loadCommit(
   request: LoadRequest,
-  readFile: ReadFile,
-  readMode?: ReadMode,
-): Result<LoadedFiles | LoadedManifests> {
-  const { stack, level = SUPPORTED_FEATURE_LEVEL } = request;
+  ports: LoadPorts,
+): Promise<Result<LoadedStack, SourceProblem>> {
+  const warnings: string[] = [];
+  const report: Reporter['report'] = (kind, text) => {
+    if (kind === 'warning') return void warnings.push(text);
+    const line = `${kind === 'note' ? 'note: ' : ''}${shown(text)}\n`;
+    // A note that is lost is no reason to refuse the commit.
+    ports.ask({ kind: 'log', text: line }).catch(() => {});
+  };
   try {
-    const input = { ...inputOf(request, readFile), readMode };
-    const manifests = readManifests(input.sources);
-    if (manifests?.format === 'kubernetes' && level >= LEVEL_0_3)
-      return ok({
-        definition: null,
-        manifests: givenManifests(manifests.documents, input.sources),
-        warnings: [],
-      });
-    const plan = manifests === null ? loadStack(input) : loadManifests(manifests, stack, undefined, level);
-    const linesOf = (isOfUpgrade: boolean): string[] =>
-      plan.warnings
-        .filter(
-          ({ isNotApplicable, isTransitional = false }) => !isNotApplicable && isTransitional === isOfUpgrade,
-        )
-        .map(({ file, line, key, message }) => `${file}:${line}: ${key}: ${message}`);
-    const ofFiles = [...(input.notes ?? []), ...linesOf(false)];
-    const warnings = [...ofFiles, ...linesOf(true)];
-    const problems = [
-      ...localDependencies(plan),
-      ...(request.spec.strict ? ofFiles.map((text) => `${text} (refused by --strict)`) : []),
-    ];
-    if (problems.length > 0) return refuse(shortened(problems).join('\n'));
-    const definition = toDefinition(plan);
-    const origins = Object.entries(definition.origins ?? {}).map(
-      ([key, origin]) => [key, withoutRoot(origin)] as const,
-    );
-    return ok({
-      definition: {
-        ...definition,
-        origins: Object.fromEntries(origins),
-        formerValues: (definition.formerValues ?? []).map(inRepository),
-        formerPayloads: (definition.formerPayloads ?? []).map(inRepository),
-      },
-      warnings: shortened(warnings),
-    });
+    return ok({ ...(await load(request, ports, report)), warnings: shortened(warnings) });
   } catch (error) {
-    if (error instanceof SwarmdError) return refuse(shortened(error.message.split('\n')).join('\n'));
-    throw error;
+    if (!(error instanceof SwarmdError)) throw error;
+    const message = shortened(error.message.split('\n')).join('\n');
+    return refuse({ reason: reasonOf(error), message, commit: request.commit });
   }
 }
 
-function inputOf({ stack, spec, isProject = false }: LoadRequest, readFile: ReadFile): LoadStackInput {
-  const read = (file: string): Uint8Array => {
-    const content = readFile(join(ROOT, file));
-    if (content.ok) return content.value;
-    throw new SwarmdError('COMPOSE', content.reason);
-  };
-  const files = spec.composeFiles.length > 0 ? spec.composeFiles : [defaultFile(readFile)];
-  const none = { environment: () => undefined, formerEnvironment: () => undefined };
-  const variables = withVariableFiles(
-    none,
-    spec.envFiles.map((file) => ({ file, content: read(file) })),
-  );
-  if (!variables.ok) throw new SwarmdError('COMPOSE', variables.reason);
-  return {
-    sources: files.map((file) => ({ file, text: decodeText(read(file)) })),
-    stack,
-    isProject,
-    profiles: spec.profiles,
-    ...variables.value,
-    readFile,
-    directory: dirname(join(ROOT, files[0] ?? '')),
-    home: undefined,
-  };
+function reasonOf({ code, details }: SwarmdError): SourceProblem['reason'] {
+  if ('sourceProblem' in details) return details['sourceProblem'] as SourceProblem['reason'];
+  if (code === 'RESOURCE_EXHAUSTED') return 'TooLarge';
+  return code === 'COMPOSE' || code === 'INVALID_ARGUMENT' ? 'InvalidFiles' : 'Refused';
 }
 
-function defaultFile(readFile: ReadFile): string {
-  const reads = DEFAULT_FILES.map((file) => ({ file, content: readFile(join(ROOT, file)) }));
-  const found = reads.find(({ content }) => content.ok || !content.reason.startsWith('no such file'));
-  if (found !== undefined) return found.file;
-  throw new SwarmdError(
-    'COMPOSE',
-    `the repository's root has none of ${DEFAULT_FILES.join(', ')}; name the compose file with -c`,
-  );
-}
-
-/** What would need the repository's files on a node. */
-function localDependencies({ relativeBinds, builds, services }: StackPlan): string[] {
-  const noFiles = "the nodes do not have the repository's files";
-  const hasRelativePath = ({ task }: StackPlan['services'][number]): boolean =>
-    containersOf(task).some(({ dir = '', artifacts = [] }) =>
-      [dir, ...artifacts.map(({ source }) => source)].some(isVirtualPath),
+async function load(
+  request: LoadRequest,
+  ports: LoadPorts,
+  report: Reporter['report'],
+): Promise<LoadedStack> {
+  const { stack, spec, values, level = SUPPORTED_FEATURE_LEVEL } = request;
+  const files = new CommitFiles(ports.objects, values?.files);
+  const workspace = { files, cwd: ROOT, env: { PWD: ROOT, ...values?.variables }, report };
+  const project = await readCommit(request, workspace);
+  const { input } = project;
+  const manifests = readManifests(input.sources);
+  if (stack === '') {
+    const none = { networks: [], secrets: [], configs: [] };
+    const name = manifests === null ? readStackName(input) : (input.fallbackName ?? '');
+    return { definition: { ...none, name, services: [], external: none, versioned: none }, warnings: [] };
+  }
+  if (manifests?.format === 'kubernetes' && level >= LEVEL_0_3)
+    return { definition: null, manifests: givenManifests(manifests.documents, input.sources), warnings: [] };
+  const read = (given: LoadStackInput): StackPlan => {
+    if (manifests !== null) return loadManifests(manifests, stack, undefined, level);
+    if (spec.project === undefined) return withoutOptionalBuilds(loadStack(given));
+    return withBindsOfPwd(
+      loadWithValues(given, { root: ROOT, exists: (path) => exists(files, path), report }),
     );
+  };
+  const selection = await loadProject(workspace, project, [], (given) => Promise.try(read, given));
+  check(selection.plan, input, spec.strict, report);
+  if (spec.project !== undefined) hintAtTraefikLabels(workspace, selection.plan, spec.project);
+  const { plan, ...outcome } =
+    input.isProject === true && request.planning !== undefined
+      ? await planCommit(request, selection, { ...ports, files, report })
+      : { plan: selection.plan };
+  // The planner may have found the directory that an earlier `up` on a node used.
+  const problems = isApplied(outcome, request) ? [] : pathsOnNodes(plan);
+  if (problems.length > 0) throw new SwarmdError('COMPOSE', problems.join('\n'));
+  return { ...outcome, definition: definitionOf(plan), warnings: [] };
+}
+
+function isApplied({ digest }: ProjectOutcome, { planning }: LoadRequest): boolean {
+  return digest !== undefined && digest === planning?.appliedDigest;
+}
+
+/** Under `stack deploy --follow`, a service with both `build` and `image` runs the registry's image. */
+function withoutOptionalBuilds(plan: StackPlan): StackPlan {
+  return { ...plan, builds: plan.builds.filter(({ hasImage }) => !hasImage) };
+}
+
+/** `${PWD}/conf` is a path of the repository, which no node has. */
+function withBindsOfPwd(plan: StackPlan): StackPlan {
+  const binds = plan.binds.map((bind) => (isVirtualPath(bind.source) ? { ...bind, isRelative: true } : bind));
+  return { ...plan, binds, relativeBinds: binds.filter(({ isRelative }) => isRelative) };
+}
+
+/** Reports the warnings of the files, and throws COMPOSE for what cannot be deployed from a commit. */
+function check(plan: StackPlan, input: LoadStackInput, isStrict: boolean, report: Reporter['report']): void {
+  const linesOf = (isOfUpgrade: boolean): string[] =>
+    plan.warnings
+      .filter(
+        ({ isNotApplicable, isTransitional = false }) => !isNotApplicable && isTransitional === isOfUpgrade,
+      )
+      .map(warningText);
+  const ofFiles = [...(input.notes ?? []), ...linesOf(false)];
+  const problems = [
+    ...(input.isProject === true ? [] : needsOfProject(plan)),
+    ...(isStrict ? ofFiles.map((text) => `${text} (refused by --strict)`) : []),
+  ];
+  if (problems.length > 0) throw new SwarmdError('COMPOSE', problems.join('\n'));
+  for (const text of [...ofFiles, ...linesOf(true)]) report('warning', text);
+}
+
+/** What Swarm's meaning of the files cannot provide. */
+function needsOfProject({ relativeBinds, builds }: StackPlan): string[] {
   return [
     ...relativeBinds.map(
       ({ origin }) =>
-        `${origin}: a followed stack cannot bind a relative path, because ${noFiles}; use a config, a volume or an absolute path`,
+        `${origin}: a followed stack cannot bind a relative path, because ${NO_FILES}; use "swarmd up --follow", a config, a volume or an absolute path`,
     ),
-    ...builds
-      .filter(({ hasImage }) => !hasImage)
-      .map(
-        ({ file, line, key }) =>
-          `${file}:${line}: services.${key}.build: a followed stack builds nothing; push the image to a registry and name it in \`image\``,
-      ),
-    ...services
-      .filter(hasRelativePath)
-      .map(
-        ({ name }) =>
-          `service ${name}: working_dir and x-artifacts cannot be relative paths, because ${noFiles}`,
-      ),
+    ...builds.map(
+      ({ file, line, key }) =>
+        `${file}:${line}: services.${key}.build: a followed stack builds nothing; use "swarmd up --follow", or name a registry's image in \`image\``,
+    ),
   ];
 }
 
-function withoutRoot(text: string): string {
-  return text.replaceAll(`${ROOT}/`, '');
+/** The settings that a node would look up on its own disk. */
+function pathsOnNodes({ services }: StackPlan): string[] {
+  return services.flatMap(({ name, task }) =>
+    containersOf(task).flatMap(({ image, dir = '', artifacts = [], mounts }) => {
+      if ([image === '' ? dir : '', ...artifacts.map(({ source }) => source)].some(isVirtualPath))
+        return `service ${name}: working_dir and x-artifacts cannot be relative paths, because ${NO_FILES}`;
+      return mounts
+        .filter(({ volume }) => isVirtualPath(volume?.driverOptions?.['device'] ?? ''))
+        .map(
+          ({ source }) =>
+            `volume ${source}: its device cannot be in the repository, because ${NO_FILES}; bind the directory instead`,
+        );
+    }),
+  );
+}
+
+function definitionOf(plan: StackPlan): StackDefinition {
+  const definition = toDefinition(plan);
+  const origins = Object.entries(definition.origins ?? {}).map(
+    ([key, origin]) => [key, shown(origin)] as const,
+  );
+  return {
+    ...definition,
+    origins: Object.fromEntries(origins),
+    formerValues: (definition.formerValues ?? []).map(inRepository),
+    formerPayloads: (definition.formerPayloads ?? []).map(inRepository),
+  };
 }
 
 function inRepository<T extends { readonly origin: string }>(item: T): T {
-  return { ...item, origin: withoutRoot(item.origin) };
+  return { ...item, origin: shown(item.origin) };
 }
 
 function shortened(lines: readonly string[]): string[] {
-  const shown = lines.slice(0, LINES_MAX).map((line) => withoutRoot(line).slice(0, LINE_LENGTH_MAX));
-  return lines.length > LINES_MAX ? [...shown, `and ${lines.length - LINES_MAX} more`] : shown;
+  const first = lines.slice(0, LINES_MAX).map((line) => shown(line).slice(0, LINE_LENGTH_MAX));
+  return lines.length > LINES_MAX ? [...first, `and ${lines.length - LINES_MAX} more`] : first;
 }

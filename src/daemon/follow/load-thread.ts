@@ -1,9 +1,14 @@
 /** The thread of the `load-commit` process. Only a thread can be given a heap limit in the executable. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { commitModes, commitReader } from './commit-files.ts';
+import { BlockingPipe } from './blocking-pipe.ts';
+import { askingThrough } from './bridge.ts';
+import { openObjects } from './git-objects.ts';
+import { REQUEST_FD } from './limited-process.ts';
 import { loadCommit, type LoadRequest } from './load-commit.ts';
 
 const request = workerData as LoadRequest;
-parentPort?.postMessage(
-  JSON.stringify(loadCommit(request, commitReader(request.commit), commitModes(request.commit))),
+const leader = new BlockingPipe('the leader', REQUEST_FD, REQUEST_FD);
+const ask = askingThrough((line) => leader.request(line));
+void loadCommit(request, { objects: openObjects(request.commit), ask, directory: process.cwd() }).then(
+  (result) => parentPort?.postMessage(JSON.stringify(result)),
 );

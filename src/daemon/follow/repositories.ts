@@ -4,19 +4,20 @@
  * Each call works in a directory of its own and removes it, so a manager keeps no copy of a repository, its secrets or
  * its key. The compose loader runs in a child process: a hostile file can exhaust that, but not the leader.
  */
+import { createReadStream } from 'node:fs';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
-import { SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import type {
   LoadedCommit,
-  LoadedFiles,
-  LoadedManifests,
+  LoadedStack,
+  Planning,
   Remote,
   Repositories,
 } from '../../manager/calls/repositories.ts';
 import { refText, shortCommit, type SourceProblem } from '../../model/follow/source.ts';
+import { STACK_REQUEST_BYTES_MAX } from '../../model/stack/limits.ts';
 import { selfCommand } from '../../system/program.ts';
 import { Git, type GitLimits, localGitEnvironment } from './git.ts';
 import { runLimited } from './limited-process.ts';
@@ -35,8 +36,11 @@ export const repositoryLimits: RepositoryLimits = {
   fetchBytes: 256 * 2 ** 20,
   loadMs: 60_000,
   loadHeapBytes: 512 * 2 ** 20,
-  definitionBytes: 16 * 2 ** 20,
+  definitionBytes: STACK_REQUEST_BYTES_MAX,
 };
+
+/** Room for the largest build context, with a header for each of its files. */
+const ARCHIVE_BYTES_MAX = 2 ** 30;
 
 export interface RepositoriesOptions {
   /** Holds the temporary directories, and nothing else. */
@@ -68,16 +72,23 @@ export class GitRepositories implements Repositories {
     stack: string,
     ancestor: string | null,
     signal: AbortSignal,
+    planning?: Planning,
   ): Promise<Result<LoadedCommit, SourceProblem>> {
-    const { spec, isProject = false, level = SUPPORTED_FEATURE_LEVEL } = remote;
+    const { credentials: _secret, ...source } = remote;
+    const { spec } = source;
     return this.#withGit(remote, signal, async (git, directory) => {
       const { commit, descends } = await git.fetch(ancestor);
+      await planning?.onCommit?.(commit);
       if (!descends) {
         const message = `the ${refText(spec)} no longer contains the deployed commit ${shortCommit(ancestor ?? '')}, as after a force-push; to accept its new history: swarmd stack sync --force ${stack}`;
         return refuse({ reason: 'HistoryRewritten', message, commit: commit.id } as const);
       }
+      const options = planning && {
+        planning: { dryRun: planning.dryRun, appliedDigest: planning.appliedDigest },
+      };
       const files = await this.#loadFiles(
-        { stack, commit: commit.id, spec, isProject, level },
+        { ...source, ...options, stack, commit: commit.id },
+        planning,
         directory,
         signal,
       );
@@ -87,9 +98,10 @@ export class GitRepositories implements Repositories {
 
   async #loadFiles(
     request: LoadRequest,
+    planning: Planning | undefined,
     directory: string,
     signal: AbortSignal,
-  ): Promise<Result<LoadedFiles | LoadedManifests, SourceProblem>> {
+  ): Promise<Result<LoadedStack, SourceProblem>> {
     const { program, limits } = this.#options;
     const heapMiB = limits.loadHeapBytes / 2 ** 20;
     const env = {
@@ -97,14 +109,17 @@ export class GitRepositories implements Repositories {
       LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] ?? '',
       NODE_DISABLE_COMPILE_CACHE: '1',
     };
+    const { responding } = await import('./bridge.ts');
+    const readContext = (id: string): AsyncIterable<Uint8Array> => createReadStream(join(directory, id));
     const { code, exceeded, stdout, stderr, killedBy } = await runLimited(
       {
         argv: [...program, 'load-commit', String(heapMiB)],
         cwd: directory,
         env,
         input: JSON.stringify(request),
+        respond: responding(async (asked, ended) => await planning?.serve(asked, readContext, ended)),
       },
-      { timeoutMs: limits.loadMs, outputBytes: limits.definitionBytes, fileBytes: limits.fetchBytes },
+      { timeoutMs: limits.loadMs, outputBytes: limits.definitionBytes, fileBytes: ARCHIVE_BYTES_MAX },
       signal,
     );
     const { commit } = request;
@@ -121,8 +136,7 @@ export class GitRepositories implements Repositories {
         'UNAVAILABLE',
         `the compose loader failed: ${stderr.trim().slice(0, 300) || 'it was killed'}`,
       );
-    const result = JSON.parse(stdout) as Result<LoadedFiles | LoadedManifests>;
-    return result.ok ? result : refuse({ reason: 'InvalidFiles', message: result.reason, commit });
+    return JSON.parse(stdout) as Result<LoadedStack, SourceProblem>;
   }
 
   async #withGit<T>(

@@ -2,6 +2,7 @@
 import type { Result } from '../../base/result.ts';
 import type { ApiParams } from '../../model/api.ts';
 import type { SourceValues } from '../../model/follow/values.ts';
+import type { PackedBuild } from '../../model/images/builds.ts';
 import type { StackTarget } from '../../model/stack/api.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
 import type { StackManifests } from '../../model/stack/manifests.ts';
@@ -31,16 +32,27 @@ export interface LoadedManifests {
   readonly warnings: readonly string[];
 }
 
-export type LoadedCommit = (LoadedFiles | LoadedManifests) & ProjectOutcome & { readonly commit: Commit };
+export type LoadedStack = (LoadedFiles | LoadedManifests) & ProjectOutcome;
+export type LoadedCommit = LoadedStack & { readonly commit: Commit };
 
 /** What a project has besides its definition, which is placed and has its built images. */
 export interface ProjectOutcome {
   /** Of the files as written, the bound files and the built images; not of what the cluster's state decides. */
   readonly digest?: string;
+  /** Only of a dry run: the images that its builds start from. */
+  readonly baseImages?: readonly string[];
   /** To take just before the deployment. */
   readonly backup?: ApiParams<'stack.backup'>;
-  readonly target?: Pick<StackTarget, 'skipDependencies' | 'skipDependants'>;
+  readonly target?: Pick<StackTarget, 'prune' | 'skipDependencies' | 'skipDependants'>;
 }
+
+/** What the planner of a project needs of the leader. */
+export type PlanRequest =
+  | { readonly kind: 'call'; readonly method: string; readonly params: unknown }
+  | { readonly kind: 'log'; readonly text: string }
+  /** Whether a registry has the image. */
+  | { readonly kind: 'registry'; readonly image: string }
+  | { readonly kind: 'build'; readonly builds: readonly PackedBuild[] };
 
 /** The leader's part in loading a commit. */
 export interface Planning {
@@ -49,7 +61,12 @@ export interface Planning {
   readonly appliedDigest?: string | undefined;
   /** The commit was fetched. */
   readonly onCommit?: (commit: Commit) => Promise<void> | void;
-  readonly onLog?: (text: string) => void;
+  /** `details.sourceProblem` of an error is the reason of the commit's problem. */
+  readonly serve: (
+    request: PlanRequest,
+    readContext: (id: string) => AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ) => Promise<unknown>;
 }
 
 /** Both methods reject only when their signal aborts, or if the host fails. */
@@ -57,7 +74,7 @@ export interface Repositories {
   /** The id of the commit that the followed reference points to. */
   head(remote: Remote, signal: AbortSignal): Promise<Result<string, SourceProblem>>;
   /**
-   * Fetches the latest commit and loads its files as the stack `stack`; if that is empty, with the name that they give.
+   * Fetches the latest commit and loads its files as the stack `stack`; if that is empty, only the name that they give.
    * @param ancestor a commit that it must descend from; null for any.
    * @param planning without it, a project is only read.
    */

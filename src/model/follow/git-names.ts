@@ -81,3 +81,12 @@ export function isSameRepository(first: string, second: string): boolean {
       .toLowerCase();
   return placeOf(first) === placeOf(second);
 }
+
+/** The name that Compose gives the project in a clone of the repository. */
+export function repositoryName(url: string): string {
+  const directory = url.split(/[/:]/).findLast((part) => part !== '' && part !== '.git') ?? '';
+  return directory
+    .toLowerCase()
+    .replace(/\.git$|[^a-z0-9_-]/g, '')
+    .replace(/^[_-]+/, '');
+}

@@ -70,7 +70,7 @@ export async function prepareCommit(
     for (const registry of Object.keys(view.get('credential', id)?.auths ?? {}))
       holdersByRegistry.getOrInsert(registry, []).push(id);
   const target = { stack, revision: null, prune: spec.prune, isFromSource: true, ...(by && { by }) } as const;
-  const files = await servicesOfCommit(context, target, loaded, spec.strict, signal);
+  const files = await servicesOfCommit(context, target, loaded, spec.strict);
   const warnings = [...files.warnings];
   const lookups = new Semaphore(LOOKUPS_MAX);
   const services = await pinServices(

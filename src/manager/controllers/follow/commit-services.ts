@@ -8,7 +8,6 @@ import type { FollowContext } from '../../calls/context.ts';
 import type { LoadedCommit } from '../../calls/repositories.ts';
 import type { DeploymentRequest } from '../stacks/deployment.ts';
 import { planStack } from '../stacks/methods.ts';
-import { placeProject } from './project.ts';
 
 /** Warnings are stored in the cluster's state. */
 const WARNING_LENGTH_MAX = 500;
@@ -26,10 +25,9 @@ export async function servicesOfCommit(
   target: Omit<DeploymentRequest, 'definition'>,
   loaded: LoadedCommit,
   isStrict: boolean,
-  signal: AbortSignal,
 ): Promise<CommitServices> {
   if (loaded.definition !== null) {
-    const { definition, warnings } = await placeProject(context, loaded, target.by, signal);
+    const { definition, warnings } = loaded;
     const withServices: CommitServices['withServices'] = (services) => ({
       definition: { ...definition, services },
     });

@@ -101,7 +101,7 @@ export async function followSource(
   const result = (changes: StackChanges): ApiResult<'source.follow'> => ({
     commit: loaded.commit,
     changes: { ...changes, warnings: [...transportWarnings(spec), ...warnings, ...changes.warnings] },
-    images: [...new Set(written.map(({ task }) => task.container.image))],
+    images: [...new Set([...written.map(({ task }) => task.container.image), ...(loaded.baseImages ?? [])])],
   });
   if (dryRun) {
     const planned = result(await planStack(context, request));

@@ -116,29 +116,6 @@ function aLeader(t: TestContext, first: StackDefinition, featureLevel = 3) {
 }
 
 describe('a followed repository', () => {
-  test('keeps the services of a project with their data, and refuses a missing external volume', async (t) => {
-    const mounting = (name: string, volume: object): ServiceSpec => {
-      const task = aTaskSpec();
-      const mounts = [
-        { type: 'volume', source: 'shop_data', target: '/d', readOnly: false, volume } as const,
-      ];
-      return web(name, { task: { ...task, container: { ...task.container, mounts } } });
-    };
-    const { labels } = web('a');
-    const { remote, api, follow, pass, service, state } = aLeader(
-      t,
-      stackOf(mounting('a', { labels }), mounting('b', { labels })),
-    );
-    await api('service.create', { spec: web('a', { labels: { ...labels, 'swarmd.project': 'true' } }) });
-    await follow();
-    const { volumeAffinity, constraints } = service('b').spec.task.placement;
-    assert.deepEqual([volumeAffinity, constraints], ['required', ['node.id==n1']]);
-    Object.assign(remote, { head: 2, definition: stackOf(mounting('a', {})) });
-    await pass(2);
-    assert.equal(state(), 'failed');
-    await assert.rejects(api('source.sync', { stack: 'shop' }), /no node has the external volume shop_data/);
-  });
-
   test('polls without news write nothing, and an invalid commit is loaded once', async (t) => {
     const { log, remote, follow, pass, api, state } = aLeader(t, stackOf(web('a')));
     await follow();

@@ -4,11 +4,11 @@ import { Buffer } from 'node:buffer';
 import { test, type TestContext } from 'node:test';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import { ok } from '../../../../../src/base/result.ts';
-import { loadCommit } from '../../../../../src/daemon/follow/load-commit.ts';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import type { Repositories } from '../../../../../src/manager/calls/repositories.ts';
 import type { LeaderMethod } from '../../../../../src/model/api.ts';
 import { aCluster } from '../../../../support/fixtures/builders.ts';
+import { loadTree } from '../../../../support/fixtures/commit.ts';
 import { object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
 import { apiContext, MemoryLog } from '../../../../support/fixtures/manager.ts';
 import { textOf } from '../../../../support/fixtures/manifest-cli.ts';
@@ -34,11 +34,12 @@ async function follow(t: TestContext, featureLevel: number) {
   const repositories: Repositories = {
     head: async () => ok(id()),
     load: async ({ spec, level = LEVEL_0_3 }, stack) => {
-      const files = loadCommit({ stack, commit: id(), spec, level }, () =>
-        ok(Buffer.from(textOf(commits.at(-1) ?? []))),
+      const files = await loadTree(
+        { [spec.composeFiles[0] ?? 'compose.yaml']: textOf(commits.at(-1) ?? []) },
+        { stack, spec, level },
       );
       return ok({
-        ...(files.ok ? files.value : assert.fail(files.reason)),
+        ...(files.ok ? files.value : assert.fail(files.reason.message)),
         commit: { id: id(), subject: 'Change' },
       });
     },

@@ -1,0 +1,118 @@
+/** Runs the planner of projects on a commit, with the leader behind its ports. */
+import { hash } from 'node:crypto';
+import { resolve } from 'node:path/posix';
+import { canonicalText } from '../../base/canonical-text.ts';
+import { systemClock } from '../../base/clock.ts';
+import { decodeText } from '../../base/text-file.ts';
+import { baseImages } from '../../builds/base-images.ts';
+import type { ProjectOutcome } from '../../manager/calls/repositories.ts';
+import { definitionDigest } from '../../manager/controllers/follow/core/source.ts';
+import type { BuildSecret } from '../../model/images/recipe.ts';
+import type { NamedImage } from '../../model/images/resolve.ts';
+import { isJob } from '../../model/workload/service-mode.ts';
+import { realPath, statTarget } from '../../projects/files.ts';
+import { registriesThrough } from '../../projects/images.ts';
+import type { Selection } from '../../projects/load.ts';
+import { skippingOthers, sparingOthers } from '../../projects/no-deps.ts';
+import type { ApiCaller, Planner, ProjectFiles, Reporter } from '../../projects/ports.ts';
+import { orphanPolicy, prepareProject, warnOfOrphans } from '../../projects/prepare.ts';
+import { warnOfDisabled } from '../../projects/target.ts';
+import { toDefinition } from '../../stacks/compose/definition.ts';
+import type { StackPlan } from '../../stacks/compose/load-stack.ts';
+import { CommitFiles } from './commit-files.ts';
+import type { LoadPorts, LoadRequest } from './load-commit.ts';
+
+type Ports = LoadPorts & Reporter & { readonly files: CommitFiles };
+
+/** The leader pins the images of registries afterwards, because only it has their credentials. */
+export async function planCommit(
+  { spec, planning }: LoadRequest,
+  { plan: written, input }: Selection,
+  ports: Ports,
+): Promise<ProjectOutcome & { readonly plan: StackPlan }> {
+  const { appliedDigest, dryRun = false } = planning ?? {};
+  const unbuilt = digestOf(written, ports.files, []);
+  if (written.builds.length === 0 && unbuilt === appliedDigest) return { plan: written, digest: unbuilt };
+  const api = { call: (method, params) => ports.ask({ kind: 'call', method, params }) } as ApiCaller;
+  let images: readonly NamedImage[] = [];
+  const planner: Planner = {
+    files: ports.files,
+    report: (kind, text) => ports.report(kind, text),
+    api,
+    clock: systemClock(),
+    // The leader kills the process instead.
+    interrupt: new AbortController().signal,
+    registries: {
+      ...registriesThrough(api),
+      has: async (image) => (await ports.ask({ kind: 'registry', image })) === true,
+    },
+    build: async (plan) => (images = await build(plan, ports)),
+  };
+  const { plan, backup } = await prepareProject(planner, written, {
+    dryRun,
+    backup: spec.project?.backup === true,
+  });
+  const digest = digestOf(written, ports.files, images);
+  if (spec.project === undefined) return { plan, digest };
+  const orphans = orphanPolicy(input, spec.prune || undefined);
+  if (orphans === 'warn') await warnOfOrphans(planner, written);
+  await warnOfDisabled(planner, plan);
+  const target = {
+    prune: orphans === 'remove',
+    ...(await skippingOthers(api, plan.services)),
+    ...(await sparingOthers(api, plan.name, plan.services)),
+  };
+  const { monitorMs } = spec.project;
+  const services = plan.services.map((one) =>
+    monitorMs === undefined || isJob(one) ? one : { ...one, update: { ...one.update, monitorMs } },
+  );
+  return {
+    plan: { ...plan, services },
+    digest,
+    target,
+    ...(backup && { backup }),
+    ...(dryRun && { baseImages: basesOf(plan, ports.files) }),
+  };
+}
+
+function basesOf({ builds }: StackPlan, files: CommitFiles): string[] {
+  return builds.flatMap(({ recipe }) => {
+    if ('error' in recipe) return [];
+    const file = files.readFile(resolve('/', recipe.context, recipe.dockerfile));
+    return baseImages(recipe.dockerfileInline ?? (file.ok ? decodeText(file.value) : ''), recipe.args);
+  });
+}
+
+/** Contexts have only the commit's files, so that `COPY . .` puts no password into an image. */
+async function build(plan: StackPlan, { objects, files, directory, ask }: Ports): Promise<NamedImage[]> {
+  const { packBuilds } = await import('../../builds/pack.ts');
+  // The files of secrets, which may be values, get paths that are in no context.
+  const secrets = new Map<string, string>();
+  const moved = (secret: BuildSecret): BuildSecret => {
+    if (!('file' in secret) || statTarget(files, secret.file)?.type !== 'file') return secret;
+    const file = `/secret-${secrets.size}`;
+    secrets.set(file, realPath(files, secret.file));
+    return { ...secret, file };
+  };
+  const wanted = plan.builds.map(({ recipe, ...one }) => ({
+    ...one,
+    recipe: 'error' in recipe ? recipe : { ...recipe, secrets: recipe.secrets.map(moved) },
+  }));
+  const committed = new CommitFiles(objects);
+  const sources: ProjectFiles = {
+    stat: (path) => (secrets.has(path) ? files : committed).stat(secrets.get(path) ?? path),
+    read: (path) => (secrets.has(path) ? files : committed).read(secrets.get(path) ?? path),
+    list: (path) => committed.list(path),
+    readlink: (path) => committed.readlink(path),
+  };
+  const builds = await packBuilds(wanted, sources, directory, plan.services);
+  return (await ask({ kind: 'build', builds })) as NamedImage[];
+}
+
+/** Without binds and builds it is the digest that 0.2 and 0.3 stored, so an upgrade deploys nothing. */
+function digestOf(written: StackPlan, files: CommitFiles, images: readonly NamedImage[]): string {
+  const own = definitionDigest(toDefinition(written));
+  const bound = [...new Set(written.relativeBinds.map(({ source }) => source))].sort();
+  const more = [...bound.map((path) => files.versionOf(path)), ...images.map(({ id, names }) => [id, names])];
+  return more.length === 0 ? own : hash('sha256', canonicalText([own, more]));
+}
