@@ -288,8 +288,10 @@ function commitDraws(more: readonly Feature[]): Partial<Draws> {
   return {
     theme: ['pushProject', 'stackRollback', 'drain', ...more],
     faults: new Set(['crash-manager', 'crash-at-commit', 'transfer']),
-    faultEveryMs: 15_000,
-    workloadEveryMs: 2_500,
+    faultEveryMs: 6_000,
+    workloadEveryMs: 4_000,
+    network: healthyNetwork,
+    heartbeatMs: 2_000,
   };
 }
 

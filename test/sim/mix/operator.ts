@@ -83,7 +83,7 @@ export class Operator {
       return await this.#loseOverlay();
     const { actions, theme } = this.#features;
     const choices = this.#dice.chance(500) ? actions : actions.filter((one) => theme.includes(one));
-    const pushes = theme.includes('pushProject') && this.#dice.chance(300);
+    const pushes = theme.includes('pushProject') && this.#dice.chance(500);
     const action = pushes ? 'pushProject' : this.#dice.oneOf('update', ...choices);
     await { ...this.#actions, ...this.#dataActions }[action](name);
     this.#ledger.count(`action.${action}`);
@@ -427,7 +427,7 @@ export class Operator {
     const [dice, stack] = [this.#dice, STACK];
     const same = dice.chance(150) ? this.repository.commits[0]?.definition : null;
     const build = {
-      durationMs: dice.oneOf(100, 2_000, 11_000),
+      durationMs: dice.oneOf(100, 3_000, 3_000, 11_000),
       isBroken: dice.chance(150),
       losses: dice.oneOf(0, 0, 0, 1),
     };

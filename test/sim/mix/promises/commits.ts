@@ -16,6 +16,7 @@ export function commits(ledger: Ledger, repository: Repository): PromiseCheck {
       const attempts = changes.filter((one) => one.table === 'attempt');
       for (const { id, before, after } of attempts) {
         if (before === null || after === null) continue;
+        if (isOpen(before) && !isOpen(after)) ledger.count(`end.commit.${after.lastReason ?? after.state}`);
         if (before.revision !== undefined && after.revision !== before.revision)
           violation(`attempt ${id} is deployed again`);
         if (before.problem?.reason === 'BuildFailed' && isOpen(after))
