@@ -33,7 +33,10 @@ export function withInventoryCalls(
         engineInventory(engine(signal), nodeId, query, used),
         composeBinds(engine(signal), query.stack),
       ]);
-      return { ...held, boundPaths: await boundPaths(dataDir, query.stack, ofCompose) };
+      const bound = await boundPaths(dataDir, query.stack, ofCompose);
+      if (query.trees === undefined) return { ...held, boundPaths: bound };
+      const { sameTrees } = await import('../worker/runtime/docker/same-trees.ts');
+      return { ...held, boundPaths: bound, sameTrees: await sameTrees(query.trees, bound, signal) };
     },
     [REMOVE_VOLUME_METHOD]: async (params, { signal }) => {
       const volume = params as { stack: string | null; name: string };

@@ -44,6 +44,7 @@ export async function forgetDeleted(
   cluster: Cluster,
   inventory: StackInventory,
   isDryRun: boolean,
+  readOnly: boolean,
 ): Promise<void> {
   const stale = staleRecords(inventory);
   const absent = inventory.nodes
@@ -56,7 +57,7 @@ export async function forgetDeleted(
   if (!isDryRun) await waitUntilUnreported(cluster, absent);
   for (const { name, nodeId, hostname } of absent) {
     if (!stale.some((one) => one.name === name && one.nodeId === nodeId)) continue;
-    const mayAbandon = await mayCall(cluster.api, 'volume.abandon');
+    const mayAbandon = !readOnly && (await mayCall(cluster.api, 'volume.abandon'));
     if (mayAbandon && !isDryRun) await cluster.api.call('volume.abandon', { name, node: nodeId });
     const result = mayAbandon
       ? 'the project starts without that copy'

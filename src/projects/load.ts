@@ -8,6 +8,8 @@ import { loadSources } from './sources.ts';
 export interface ProjectPlan extends StackPlan {
   /** The services of inactive profiles, which may share data with the others later. Absent if they do not load. */
   readonly inactive?: StackPlan;
+  /** The project's directory, and whether its files use the variable PWD. */
+  readonly checkout?: { readonly directory: string; readonly usesPwd: boolean };
 }
 
 export interface Selection extends Project {
@@ -30,14 +32,16 @@ export async function loadProject(
   const known = [...enabled, ...plan.disabledServices];
   const names = keys.length === 0 ? enabled : keys.map((key) => nameOf(plan.name, known, key));
   if (names.every((name) => enabled.includes(name)))
-    return { input, files, plan: await withInactive(plan, input), names };
+    return { input, files, plan: await asProject(plan, input), names };
   const { profilesFor } = await import('../stacks/compose/render.ts');
   const wider = { ...input, profiles: profilesFor(input, keys) };
   const widened = await load(wider);
-  return { input: wider, files, plan: await withInactive(widened, input), names };
+  return { input: wider, files, plan: await asProject(widened, input), names };
 }
 
-async function withInactive(plan: StackPlan, input: LoadStackInput): Promise<ProjectPlan> {
+async function asProject(loaded: StackPlan, input: LoadStackInput): Promise<ProjectPlan> {
+  const usesPwd = input.sources.some(({ text }) => /\$\{?PWD\b/.test(text));
+  const plan = { ...loaded, checkout: { directory: input.directory, usesPwd } };
   if (plan.disabledServices.length === 0) return plan;
   const { loadStack } = await import('../stacks/compose/load-stack.ts');
   try {

@@ -1,10 +1,13 @@
 /** Fits a Compose project, which is written for one machine, to what the nodes hold. */
 import { escapeValue } from '../base/control-characters.ts';
 import { failedPrecondition, SwarmdError, hasCode } from '../base/errors.ts';
-import { LEVEL_0_3, LEVEL_0_4, reportedLevel } from '../base/feature-level.ts';
+import { LEVEL_0_4, reportedLevel } from '../base/feature-level.ts';
+import type { NodeView } from '../model/api.ts';
 import { imagesOfServices, withExactImages, withExactMounts } from '../model/images/resolve.ts';
+import { isNodeUp } from '../model/objects.ts';
 import { type ConstraintNode, parseConstraint } from '../model/placement/constraint.ts';
-import { predatesProjects } from '../model/stack/project.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import { HOME_LABEL, pinsOf } from '../model/stack/project.ts';
 import { homeAt } from '../model/volumes/directories.ts';
 import { toDefinition } from '../stacks/compose/definition.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
@@ -16,12 +19,11 @@ import { outdatedServices, withoutImages } from '../stacks/plan/project/local-im
 import { fitReachability } from '../stacks/plan/project/reachability.ts';
 import { stayWithData } from '../stacks/plan/project/stay-with-data.ts';
 import { withCopies } from './binds/copies.ts';
-import { withDirectories, withMovedDirectories, withoutDirectories } from './binds/directories.ts';
+import { withDirectories } from './binds/directories.ts';
 import { outdatedPathWarnings } from './binds/moved-notes.ts';
 import { newVolumeLines } from './binds/new-volumes.ts';
 import { pathKind } from './binds/path-kind.ts';
-import { bindReader } from './binds/reader.ts';
-import { replaceBinds } from './binds/replace.ts';
+import { resolveBinds } from './binds/resolve.ts';
 import { bindUses } from './binds/uses.ts';
 import { registriesThrough } from './images.ts';
 import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
@@ -56,14 +58,14 @@ interface PlaceOptions {
  */
 export async function keepWithData(
   planner: Planner,
-  { inactive, ...loaded }: ProjectPlan,
+  loaded: ProjectPlan,
   { dryRun, readOnly, builds }: PlaceOptions,
 ): Promise<PlacedPlan> {
   const { api, files, registries = registriesThrough(api) } = planner;
   const isRemote = planner.onNode === undefined;
-  const { name: stack } = loaded;
+  const { name: stack, inactive } = loaded;
   const level = await clusterLevel(api);
-  const [{ nodeId: here }, nodes, deployed, tasks, networks, pushed, found] = await Promise.all([
+  const [{ nodeId: connected }, nodes, deployed, tasks, networks, pushed, taken] = await Promise.all([
     api.call('info', {}),
     api.call('node.list', {}),
     api.call('service.list', { stack }),
@@ -72,27 +74,16 @@ export async function keepWithData(
     listPushed(api, imagesOfServices(loaded.services)),
     inventoryFor(api, loaded, level),
   ]);
+  const specs = deployed.map(({ spec }) => spec);
+  const here = files.native ? connected : (homeManager(nodes, specs) ?? connected);
   const paths = {
-    inventory: found,
+    inventory: taken,
     nodes,
     local: isRemote ? undefined : here,
     kindOf: (path: string) => pathKind(files, path),
   };
-  const moved = withMovedDirectories(loaded, paths);
-  const specs = deployed.map(({ spec }) => spec);
-  const {
-    plan: replaced,
-    lines,
-    roots,
-  } = replaceBinds(moved.plan, {
-    deployed: specs,
-    inventory: withoutDirectories(withoutStaleRecords(found)),
-    inactive: inactive === undefined ? [] : bindUses(inactive),
-    reader: bindReader(files),
-    isRemote,
-    hasBundles:
-      level >= LEVEL_0_3 && !nodes.some((node) => node.status.state === 'ready' && predatesProjects(node)),
-  });
+  const resolved = await resolveBinds(api, loaded, { ...paths, files, deployed: specs, level });
+  const { plan: replaced, lines, roots, inventory: found } = resolved;
   const own = nodes.find(
     (node) => node.id === paths.local && Math.min(level, reportedLevel(node)) >= LEVEL_0_4,
   );
@@ -132,13 +123,13 @@ export async function keepWithData(
     throw failedPrecondition(composeRunsText(stack, 'this node'));
   if (!dryRun && errors.length > 0) throw failedPrecondition(errors.map(escapeValue).join('\n'));
   warnOf(planner, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
-  reportLines(planner, [...moved.lines, ...lines, ...newVolumeLines(roots, services, found)]);
+  reportLines(planner, [...lines, ...newVolumeLines(roots, services, found)]);
   for (const [service, binds] of Map.groupBy(relativeBinds, (bind) => bind.service)) {
     const sources = [...new Set(binds.map(({ source }) => source))].join(', ');
     planner.report('note', `${service} mounts ${sources}, so it stays on this node`);
   }
-  for (const note of notes) planner.report('note', `${note}`);
-  await forgetDeleted(planner, found, dryRun || readOnly);
+  for (const note of notes) planner.report('note', note);
+  await forgetDeleted(planner, found, dryRun, readOnly);
   const all = plan.external.networks.length > 0 ? await api.call('network.list', { stack: null }) : networks;
   const reachable = fitReachability({ ...plan, services }, facts, all);
   const fitted = fitEarlierVersions({ ...plan, services: reachable.services }, { ...facts, networks, level });
@@ -149,6 +140,15 @@ export async function keepWithData(
   });
   const described = level < LEVEL_0_4 ? exact : withDirectories({ ...plan, services: exact }, paths);
   return { ...fitted.plan, services: described, outdated: outdatedServices(known) };
+}
+
+/** Stands for Compose's one machine where nobody has chosen a manager, so that a new leader changes nothing. */
+function homeManager(nodes: readonly NodeView[], deployed: readonly ServiceSpec[]): string | undefined {
+  const used = new Set(deployed.flatMap((spec) => [...pinsOf(spec), spec.labels[HOME_LABEL]]));
+  const managers = nodes
+    .filter(({ managerStatus }) => managerStatus !== undefined)
+    .toSorted((a, b) => a.meta.createdAt - b.meta.createdAt);
+  return (managers.find(({ id }) => used.has(id)) ?? managers.find(isNodeUp))?.id;
 }
 
 /** Only the managers know which of the secrets and configs they have already. */
@@ -179,14 +179,16 @@ export async function withSentFiles(
   loaded: StackPlan,
 ): Promise<StackPlan> {
   const level = await clusterLevel(api);
-  return replaceBinds(loaded, {
+  const { plan } = await resolveBinds(api, loaded, {
     deployed: (await api.call('service.list', { stack: loaded.name })).map(({ spec }) => spec),
-    inventory: withoutStaleRecords(await inventoryFor(api, loaded, level)),
-    inactive: [],
-    reader: bindReader(files),
-    isRemote: true,
-    hasBundles: level >= LEVEL_0_3,
-  }).plan;
+    inventory: await inventoryFor(api, loaded, level),
+    nodes: await api.call('node.list', {}),
+    local: undefined,
+    kindOf: (path) => pathKind(files, path),
+    files,
+    level,
+  });
+  return plan;
 }
 
 /** An error for each service whose relative binds are on `node`, while one of its constraints excludes that node. */

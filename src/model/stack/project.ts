@@ -34,6 +34,9 @@ export function isUpgradedTo(level: number, clusterLevel: number, nodes: readonl
 /** The id of the node that the service prefers by default, and not because its file says so. */
 export const HOME_LABEL = 'swarmd.preferred-node';
 
+/** `UID:GID:UMASK` of the checkout that first sent the project's files. */
+export const SENT_OWNER_LABEL = 'swarmd.sent-owner';
+
 /** How the constraint starts that keeps a service on one node. */
 export const PIN = 'node.id==';
 
@@ -129,6 +132,24 @@ export interface InventoryQuery {
   /** Wanted in addition to the volumes that were created for the stack. */
   readonly volumes: readonly string[];
   readonly images: readonly string[];
+  /** Paths to compare with the project's files. Only an admin gets an answer. Since feature level 9. */
+  readonly trees?: readonly TreeQuery[];
+}
+
+export const TREES_MAX = 100;
+
+export interface TreeQuery {
+  /** One of the node's `boundPaths`. */
+  readonly path: string;
+  /** The names in it that do not count. */
+  readonly skipped: readonly string[];
+  readonly digest: string;
+}
+
+export interface SameTree {
+  readonly path: string;
+  readonly uid: number;
+  readonly gid: number;
 }
 
 /** A volume on one node. */
@@ -194,6 +215,8 @@ export interface EngineInventory {
   readonly runsCompose: boolean;
   /** The paths that the project's tasks could ever write there, or its Compose containers can, unless they are empty or gone. */
   readonly boundPaths?: readonly string[];
+  /** The `trees` of the query that have their digest. */
+  readonly sameTrees?: readonly SameTree[];
   /** Where the node keeps sent files that a service wrote during or after their replacement. */
   readonly lateWrites?: readonly string[];
 }

@@ -33,5 +33,8 @@ export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
   addresses: z.array(name),
   runsCompose: z.boolean(),
   lateWrites: z.array(z.string().max(4_096)).exactOptional(),
+  sameTrees: z
+    .array(z.object({ path: z.string().max(4_096), uid: z.uint32(), gid: z.uint32() }))
+    .exactOptional(),
   boundPaths: z.array(z.string().max(4_096)).exactOptional(),
 });

@@ -162,7 +162,7 @@ function pack(
     budget.bytes -= entries.reduce((sum, { data }) => sum + data.length, 0);
     return ok(bundleSecrets(stack, use, key, [...entries, ...mountPoints], PACKING));
   } catch (error) {
-    if (error instanceof SwarmdError) return refuse(String(error.details['problem']));
+    if (error instanceof SwarmdError) return refuse(String(error.details['bindProblem']));
     throw error;
   }
 }

@@ -59,7 +59,7 @@ function keyOf(path: string, { directory, isRelative, inHome }: StackBind): stri
   return inHome ?? pathInside(directory, path) ?? (isRelative ? relative(directory, path) : path);
 }
 
-function pathUses({ services, binds }: StackPlan): PathUse[] {
+export function pathUses({ services, binds }: StackPlan): PathUse[] {
   return services.flatMap((service) =>
     allMounts(service.task).flatMap((mount) => {
       const path = boundPath(mount);
@@ -71,7 +71,11 @@ function pathUses({ services, binds }: StackPlan): PathUse[] {
 }
 
 /** Where this checkout has a known directory; undefined if no mount shows it. */
-function pathHere(stack: string, uses: readonly PathUse[], { name, path }: Directory): string | undefined {
+export function pathHere(
+  stack: string,
+  uses: readonly PathUse[],
+  { name, path }: Directory,
+): string | undefined {
   const key = pathOfName(stack, name);
   const shown = uses.filter((one) => !isOfSystem(one.path));
   const named = shown.find((one) =>

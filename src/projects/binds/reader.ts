@@ -118,7 +118,7 @@ function kindOf(files: ProjectFiles, use: BindUse): ReturnType<BindReader['kindO
 }
 
 /** False if that cannot be told, as for the directory of a database that ran here. */
-function isEmpty(files: ProjectFiles, directory: string): boolean {
+export function isEmpty(files: ProjectFiles, directory: string): boolean {
   const paths = [directory];
   try {
     for (const path of paths) {

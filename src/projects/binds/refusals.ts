@@ -14,6 +14,7 @@ export function writtenOnNode(
   { service, target, path }: BindUse,
   deployed: readonly ServiceSpec[],
   absolute: ReadonlySet<string>,
+  safePaths: readonly string[],
 ): string | undefined {
   const written = deployed.flatMap(hostPaths).filter(({ isWritten }) => isWritten);
   const sources = deployed.flatMap(({ name, task }) =>
@@ -26,7 +27,9 @@ export function writtenOnNode(
         return isSameMount || isSamePath ? source : [];
       }),
   );
-  return sources.find((source) => written.some((one) => overlaps(one.path, source)));
+  return sources.find(
+    (source) => !safePaths.includes(source) && written.some((one) => overlaps(one.path, source)),
+  );
 }
 
 export function requireInProject(use: BindUse): void {
@@ -63,11 +66,15 @@ export function requireNoEarlierData(
   use: BindUse,
   { nodes }: StackInventory,
   absolute: ReadonlySet<string>,
+  safePaths: readonly string[],
 ): void {
   for (const { hostname, boundPaths = [] } of nodes) {
     // The project's own directory may have any name there.
     const earlier = boundPaths.find(
-      (path) => !absolute.has(path) && (use.path === '' || `${path}/`.includes(`/${use.path}/`)),
+      (path) =>
+        !absolute.has(path) &&
+        !safePaths.includes(path) &&
+        (use.path === '' || `${path}/`.includes(`/${use.path}/`)),
     );
     if (earlier !== undefined)
       throw bindError(

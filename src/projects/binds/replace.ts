@@ -23,6 +23,7 @@ import { isLent, requireInProject, requireNoEarlierData, writtenOnNode } from '.
 import { type BindFacts, chooseRoots, heldRoots, type Root, rootOf } from './roots.ts';
 import { bundleSecrets, copyVolume, fitsSingleSecrets, type SentSecret, singleSecrets } from './secrets.ts';
 import { looksLikeData, seedsOf } from './seeds.ts';
+import { isOnlyRead } from './settled.ts';
 import {
   type BindContent,
   bindError,
@@ -93,11 +94,15 @@ function treat(scene: Scene, use: BindUse): Treatment | null {
   const inner = innerVolumes(scene, use);
   if (!isRemote && root === undefined && inner.length === 0) return null;
   const absolute = absoluteSources(plan);
-  const onNode = writtenOnNode(use, deployed, absolute);
+  const onNode = writtenOnNode(use, deployed, absolute, scene.safePaths);
   if (root !== undefined) {
     if (root.volume.length > VOLUME_NAME_MAX)
       throw bindError(use, 'is too long for the name of a volume', 'Shorten the path, or use a named volume');
-    if (onNode === undefined && root.isNew) requireNoEarlierData(use, scene.inventory, absolute);
+    // A node also remembers a bind such as nginx.conf, which only lacks its ":ro".
+    const isConfiguration =
+      root.isSent && scene.uses.every((one) => rootOf(scene.roots, one) !== root || isOnlyRead(one));
+    if (onNode === undefined && root.isNew && !isConfiguration)
+      requireNoEarlierData(use, scene.inventory, absolute, scene.safePaths);
     if (onNode === undefined || engineVolumes(deployed).some(({ name }) => name === root.volume))
       return (root.isSent ? asSentVolume : asVolume)(scene, use, root, inner);
     if (!isRemote) return null;
@@ -109,7 +114,7 @@ function treat(scene: Scene, use: BindUse): Treatment | null {
   throw bindError(
     use,
     `is deployed as ${onNode} on the node, where a service may have written`,
-    'To keep those files, write that path in the compose file, or run "swarmd up" there. To send the files of this machine instead, add ":ro"',
+    'To keep those files, write that path in the compose file, or run "swarmd up" there. To send these files instead, add ":ro", or make both copies the same and deploy as an admin',
   );
 }
 

@@ -14,6 +14,8 @@ export interface BindFacts {
   /** The binds of services whose profiles are inactive. */
   readonly inactive: readonly BindUse[];
   readonly reader: BindReader;
+  /** Paths on the nodes that lose no data: the plan still mounts them, or they have only the project's files. */
+  readonly safePaths: readonly string[];
   /** On the daemon's machine, only paths that already have a volume are replaced. */
   readonly isRemote: boolean;
   /** False during an upgrade. */
@@ -28,7 +30,10 @@ export interface Root {
   readonly isNew: boolean;
 }
 
-export function heldRoots(stack: string, { inventory, deployed }: BindFacts): Root[] {
+export function heldRoots(
+  stack: string,
+  { inventory, deployed }: Pick<BindFacts, 'inventory' | 'deployed'>,
+): Root[] {
   const known = [
     ...inventory.nodes.flatMap(({ volumes }) => volumes),
     ...inventory.records,

@@ -11,12 +11,16 @@ const DATABASE_FILE = /\.(?:db|sqlite3?|rdb|aof)(?:-wal|-shm|-journal)?$/;
 /** Of PostgreSQL, MySQL, MongoDB, LevelDB and Lucene. */
 const DATABASE_DIRECTORY = /(?:^|\/)(?:PG_VERSION|ibdata1|WiredTiger|MANIFEST-\d+|node\.lock)$/;
 
-export function looksLikeData({ mount, path, target }: BindUse): boolean {
+export function looksLikeData({ mount, path, target }: Pick<BindUse, 'mount' | 'path' | 'target'>): boolean {
   return !mount.readOnly && (DATA_SOURCE.test(path) || DATA_TARGET.test(target));
 }
 
 /** The outermost files and directories of data among the entries of `root`. */
-export function seedsOf(root: string, uses: readonly BindUse[], entries: readonly BundleEntry[]): string[] {
+export function seedsOf(
+  root: string,
+  uses: readonly BindUse[],
+  entries: readonly Pick<BundleEntry, 'name' | 'type' | 'data'>[],
+): string[] {
   const found = entries.flatMap(({ name, type, data }) => {
     if (type !== 'file') return [];
     if (DATABASE_DIRECTORY.test(name)) return dirname(`/${name}`).slice(1);

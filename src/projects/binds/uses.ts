@@ -77,6 +77,6 @@ export function bindError(use: BindUse, problem: string, advice = OTHER_WAYS): S
   return new SwarmdError(
     'COMPOSE',
     escapeValue(`${use.bind.origin}: ${shownPath(use)} ${problem}. ${advice}`),
-    { details: { problem } },
+    { details: { bindProblem: problem } },
   );
 }

@@ -37,7 +37,7 @@ const QUERIES_IN_FLIGHT_MAX = 128;
 
 export async function stackInventory(
   context: FollowContext,
-  { stack, volumes, images }: InventoryQuery,
+  { stack, volumes, images, trees }: InventoryQuery,
   signal: AbortSignal,
 ): Promise<StackInventory> {
   const { view, caller } = context;
@@ -52,6 +52,8 @@ export async function stackInventory(
     stack,
     volumes: searched,
     images: images.filter((image) => imageReferenceProblem(image) === null),
+    // The answer would confirm a guess at a file's content.
+    ...(trees && isPermitted(caller, 'engine.read') && { trees }),
   };
   const known = Map.groupBy(view.all('volume'), volumeName);
   const inFlight = new Semaphore(QUERIES_IN_FLIGHT_MAX);

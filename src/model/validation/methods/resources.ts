@@ -1,7 +1,7 @@
 /** The parameters of the methods that tell what uses a network, secret, config or volume, and of those that change volumes. */
 import * as z from 'zod';
 import { STACK_NAME } from '../../stack/definition.ts';
-import { INVENTORY_NAMES_MAX } from '../../stack/project.ts';
+import { INVENTORY_NAMES_MAX, TREES_MAX } from '../../stack/project.ts';
 import { SAFE_VOLUME_NAME } from '../../workload/volumes.ts';
 import { at } from './past.ts';
 import { directorySchema } from '../workload/directories.ts';
@@ -148,6 +148,17 @@ export const resourceShapes = (once: z.ZodType<string | null>) => ({
       stack,
       volumes: names.describe('Volumes to look for, besides those that were created for the stack.'),
       images: names.describe('Images to look for. A non-admin learns only of digests of the deployed tags.'),
+      trees: z
+        .array(
+          z.object({
+            path: z.string().max(4_096),
+            skipped: z.array(z.string().max(4_096)).max(TREES_MAX),
+            digest: z.string().max(64),
+          }),
+        )
+        .max(TREES_MAX)
+        .exactOptional()
+        .describe('Paths that the project has bound, to compare with digests of their files. For admins.'),
     },
   },
   'volume.remove': {

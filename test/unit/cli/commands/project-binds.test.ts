@@ -415,15 +415,12 @@ test('a directory that nobody writes is sent once it has files, and is missed wh
 test('a real bind that may have been written is not replaced unasked', async (t) => {
   const { at, seen, up, upLocally } = await project(t, { 'html/a': 'a' });
   await upLocally({ db: ['./data:/d', './html:/h'] });
-  for (const binds of [
-    { db: ['./data:/d'] },
-    { db: ['./other:/d'] },
-    { renamed: ['./data:/e'] },
-    { db: ['./html:/h'] },
-  ])
+  for (const binds of [{ db: ['./other:/d'] }, { renamed: ['./data:/e'] }, { db: ['./html:/h'] }])
     assert.match(await up(binds, 1), /is deployed as \/.* on the node/);
   assert.match(await up({ db: [`${at('data')}:/d`, './html:/h:ro'] }), /html stays on the node/);
   assert.deepEqual(seen('db'), { '/d': at('data'), '/h/a': 'a' });
+  assert.match(await up({ db: ['./data:/d'] }), /note: \.\/data is not used: its data is in \//);
+  assert.deepEqual(seen('db'), { '/d': at('data') });
 });
 
 test('what cannot be sent is refused, and nothing is stored', async (t) => {

@@ -1,0 +1,235 @@
+/**
+ * Finds the data that an `up` on a node has left in its own directory, for a deployment from elsewhere (ADR 157).
+ * Invariant: a path that is missing or empty in these files never takes the place of such data.
+ */
+import { allMounts } from '../../model/pod.ts';
+import type { Mount, ServiceSpec } from '../../model/spec.ts';
+import { SENT_FILES_MAX } from '../../model/stack/bundle.ts';
+import { copyAt } from '../../model/stack/file-copies.ts';
+import {
+  type KnownDirectory,
+  type SameTree,
+  type StackInventory,
+  TREES_MAX,
+} from '../../model/stack/project.ts';
+import { treeDigest } from '../../model/stack/tree-digest.ts';
+import {
+  directoryAmong,
+  directoryAt,
+  isHome,
+  mapMounts,
+  overlaps,
+  pathInside,
+  rebased,
+} from '../../model/volumes/directories.ts';
+import type { StackBind } from '../../stacks/compose/load-context.ts';
+import type { StackPlan } from '../../stacks/compose/load-stack.ts';
+import { pathOfName } from '../../stacks/plan/project/directory-volumes.ts';
+import { realPath, statTarget } from '../files.ts';
+import { withoutStaleRecords } from '../inventory.ts';
+import type { ProjectPlan } from '../load.ts';
+import type { ApiCaller, ProjectFiles } from '../ports.ts';
+import { type DirectoryFacts, pathHere, pathUses, withoutDirectories } from './directories.ts';
+import { bindReader, isEmpty } from './reader.ts';
+import { heldRoots } from './roots.ts';
+import { looksLikeData, seedsOf } from './seeds.ts';
+import { type BindUse, bindUses, coveredNames, isBlank, isCovered, isOutside, shownPath } from './uses.ts';
+
+interface EarlierFacts extends DirectoryFacts {
+  readonly files: ProjectFiles;
+  readonly deployed: readonly ServiceSpec[];
+}
+
+/** People commit an empty file so that the engine does not make a directory of it. */
+function isVacant(files: ProjectFiles, path: string): boolean {
+  try {
+    const stat = statTarget(files, path);
+    return (
+      stat === undefined || (stat.type === 'file' ? stat.size === 0 : isEmpty(files, realPath(files, path)))
+    );
+  } catch {
+    return false;
+  }
+}
+
+/** Whether only a first deployment would send the files, as it does those of a database that ran on a laptop. */
+function isSeed(files: ProjectFiles, use: BindUse): boolean {
+  if (use.mount.readOnly) return false;
+  if (isOutside(use) || looksLikeData(use)) return true;
+  try {
+    const names = files.list(realPath(files, use.bind.source), SENT_FILES_MAX);
+    return seedsOf(
+      '',
+      [],
+      names.map((name) => ({ name, type: 'file', data: '' })),
+    ).includes('');
+  } catch {
+    return false;
+  }
+}
+
+function isInVolume(stack: string, path: string, { inventory, deployed }: EarlierFacts): boolean {
+  const roots = heldRoots(stack, { deployed, inventory: withoutDirectories(withoutStaleRecords(inventory)) });
+  return roots.some((root) => pathInside(root.path, path) !== null);
+}
+
+/**
+ * `${PWD}/data` means `./data` where the files are on no disk. On a disk it is an absolute path, unless an
+ * earlier deployment has given it the other meaning.
+ */
+export function withPwdBinds(plan: ProjectPlan, facts: EarlierFacts): ProjectPlan {
+  const isOfProject = ({ directory, source, service }: StackBind): boolean => {
+    const path = pathInside(directory, source);
+    if (path === null || facts.files.native === undefined) return path !== null;
+    const before = facts.deployed.find(({ name }) => name === service);
+    if (!plan.checkout?.usesPwd || (before && allMounts(before.task).some((one) => one.source === source)))
+      return false;
+    const isSent =
+      facts.local === undefined &&
+      before?.task.container.mounts.every((one) => pathInside(directory, one.source ?? '') === null);
+    return isSent === true || isInVolume(plan.name, path, facts);
+  };
+  const binds = plan.binds.map((bind) =>
+    !bind.isRelative && isOfProject(bind) ? { ...bind, isRelative: true } : bind,
+  );
+  return { ...plan, binds, relativeBinds: binds.filter(({ isRelative }) => isRelative) };
+}
+
+/** The deployed services name their directories. After `down`, the records do, if only one path can be meant. */
+function earlierDirectories(stack: string, facts: EarlierFacts): (KnownDirectory & { isMounted: boolean })[] {
+  const { inventory, deployed, nodes } = facts;
+  const mounted = deployed.flatMap(({ task }) => task.placement.directories ?? []);
+  const recorded = (inventory.directories ?? []).flatMap(({ directory, nodeId }) => {
+    const key = pathOfName(stack, directory.name);
+    if (key === null) return directory;
+    const paths = inventory.nodes.flatMap((node) =>
+      node.nodeId === nodeId && !node.isCurrent
+        ? directory.path
+        : (node.boundPaths ?? []).filter((one) => one === directory.path || one.endsWith(`/${key}`)),
+    );
+    const others = paths.filter(
+      (one) =>
+        !inventory.directories?.some(
+          (known) => known.directory !== directory && known.directory.path === one,
+        ),
+    );
+    return others.length === 1 && others[0] === directory.path && !isInVolume(stack, key, facts)
+      ? directory
+      : [];
+  });
+  return [...new Map([...recorded, ...mounted].map((one) => [one.name, one])).values()].flatMap(
+    (directory) => {
+      const node = nodes.find((one) => isHome(directory.home, one));
+      return node
+        ? { directory, nodeId: node.id, hasMoved: true, isMounted: mounted.includes(directory) }
+        : [];
+    },
+  );
+}
+
+/** The inventory, in which the directories that outrank these files count as moved. */
+export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): StackInventory {
+  const { inventory, files, local } = facts;
+  const [uses, binds] = [pathUses(plan), bindUses(plan)];
+  const kept = earlierDirectories(plan.name, facts).filter(({ directory, nodeId, isMounted }) => {
+    const path = pathHere(plan.name, uses, directory);
+    if (path === undefined || (path === directory.path && nodeId === local)) return false;
+    const users = uses.filter((one) => overlaps(one.path, path));
+    if (!isMounted && users.every(({ mount }) => mount.readOnly)) return false;
+    const own = binds.filter(({ bind }) => overlaps(bind.source, path));
+    // An absolute path means what it says, except for a volume's device in the project.
+    if (own.length === 0)
+      return (
+        local === undefined &&
+        path !== directory.path &&
+        plan.checkout !== undefined &&
+        pathInside(plan.checkout.directory, path) !== null
+      );
+    if (isVacant(files, path)) return true;
+    return local === undefined && own.some((use) => use.bind.source === path && isSeed(files, use));
+  });
+  if (kept.length === 0) return inventory;
+  const known = inventory.directories ?? [];
+  const all = [...known, ...kept, ...known.filter(({ hasMoved }) => hasMoved)];
+  return { ...inventory, directories: [...new Map(all.map((one) => [one.directory.name, one])).values()] };
+}
+
+/** The path on a node that the deployed service binds for the same path of the project. */
+function deployedPath(
+  { service, mount, path }: BindUse,
+  deployed: readonly ServiceSpec[],
+): string | undefined {
+  const task = deployed.find(({ name }) => name === service.name)?.task;
+  const before =
+    task && allMounts(task).find(({ type, target }) => type === 'bind' && target === mount.target);
+  if (task === undefined || before === undefined || copyAt(task, before) || directoryAt(task, before))
+    return undefined;
+  return before.source?.endsWith(`/${path.replace(/^(?:\.\.\/)+/, '')}`) ? before.source : undefined;
+}
+
+/**
+ * Keeps the binds that are no directories of the project: those that an earlier release deployed, and
+ * those that another program fills, such as certificates. The pins of their services keep them on their node.
+ */
+export function withEarlierPaths(
+  plan: StackPlan,
+  { files, deployed, local }: EarlierFacts,
+): { readonly plan: StackPlan; readonly lines: readonly string[] } {
+  const kept = (local === undefined ? bindUses(plan) : []).flatMap((use) => {
+    const to = deployedPath(use, deployed);
+    const path = use.bind.source;
+    return to !== undefined && (isVacant(files, path) || isSeed(files, use))
+      ? { path, to, shown: shownPath(use) }
+      : [];
+  });
+  if (kept.length === 0) return { plan, lines: [] };
+  const redirected = (mount: Mount): Mount => {
+    const found = directoryAmong(kept, mount);
+    return found === undefined ? mount : rebased(mount, found.path, found.to);
+  };
+  const services = plan.services.map((spec) => ({ ...spec, task: mapMounts(spec.task, redirected) }));
+  const binds = plan.binds.filter(({ source }) =>
+    kept.every(({ path }) => pathInside(path, source) === null),
+  );
+  return {
+    plan: { ...plan, services, binds, relativeBinds: binds.filter(({ isRelative }) => isRelative) },
+    lines: [
+      ...new Set(kept.map(({ shown, to }) => `note: ${shown} is not used: its data is in ${to} on the node`)),
+    ],
+  };
+}
+
+/** The paths that the project could write on a node, but that have exactly the files which it would send. */
+export async function unwrittenTrees(
+  api: ApiCaller,
+  plan: StackPlan,
+  facts: EarlierFacts,
+): Promise<SameTree[]> {
+  const bound = [...new Set(facts.inventory.nodes.flatMap(({ boundPaths = [] }) => boundPaths))];
+  const reader = bindReader(facts.files);
+  const trees = bindUses(plan).flatMap((use) => {
+    const paths = bound.filter((one) => use.path === '' || one.endsWith(`/${use.path}`));
+    if (
+      paths.length === 0 ||
+      use.mount.readOnly ||
+      isInVolume(plan.name, use.path, facts) ||
+      isBlank(reader.kindOf(use))
+    )
+      return [];
+    const { entries } = reader.read(use, (name) => isCovered(use, name));
+    const digest = treeDigest(entries.filter(({ type }) => type === 'file'));
+    return paths.map((path) => ({ path, skipped: coveredNames(use), digest }));
+  });
+  if (trees.length === 0) return [];
+  const query = { stack: plan.name, volumes: [], images: [], trees: trees.slice(0, TREES_MAX) };
+  const { nodes } = await api.call('volume.inventory', query);
+  // Several nodes may have a path, and several binds may show different parts of it.
+  const count = (all: readonly { path: string }[], path: string): number =>
+    all.filter((one) => one.path === path).length;
+  const isSameEverywhere = ({ path }: SameTree): boolean =>
+    nodes.every(
+      ({ boundPaths = [], sameTrees = [] }) =>
+        !boundPaths.includes(path) || count(sameTrees, path) === count(trees, path),
+    );
+  return nodes.flatMap(({ sameTrees = [] }) => sameTrees).filter(isSameEverywhere);
+}

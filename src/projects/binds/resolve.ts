@@ -1,0 +1,56 @@
+/** Decides where each bind of a project gets its files: from earlier data, from this machine, or from what is sent. */
+import { LEVEL_0_3, LEVEL_0_4 } from '../../base/feature-level.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { type StackInventory, predatesProjects } from '../../model/stack/project.ts';
+import { withoutStaleRecords } from '../inventory.ts';
+import type { ProjectPlan } from '../load.ts';
+import type { ApiCaller, ProjectFiles } from '../ports.ts';
+import { type DirectoryFacts, pathUses, withMovedDirectories, withoutDirectories } from './directories.ts';
+import { unwrittenTrees, withEarlierDirectories, withEarlierPaths, withPwdBinds } from './earlier-data.ts';
+import { withOwnerLabels, withSentOwner } from './owners.ts';
+import { bindReader } from './reader.ts';
+import { replaceBinds } from './replace.ts';
+import { bindUses } from './uses.ts';
+
+interface ResolveFacts extends DirectoryFacts {
+  readonly files: ProjectFiles;
+  readonly deployed: readonly ServiceSpec[];
+  readonly level: number;
+}
+
+interface ResolvedBinds extends ReturnType<typeof replaceBinds> {
+  /** It also locates the directories that the plan keeps. */
+  readonly inventory: StackInventory;
+}
+
+export async function resolveBinds(
+  api: ApiCaller,
+  project: ProjectPlan,
+  facts: ResolveFacts,
+): Promise<ResolvedBinds> {
+  const { deployed, level, nodes } = facts;
+  const isRemote = facts.local === undefined;
+  const { inactive, ...loaded } = withPwdBinds(project, facts);
+  const inventory = withEarlierDirectories(loaded, facts);
+  const moved = withMovedDirectories(loaded, { ...facts, inventory });
+  const { plan, lines } = withEarlierPaths(moved.plan, facts);
+  const unwritten = isRemote && level >= LEVEL_0_4 ? await unwrittenTrees(api, plan, facts) : [];
+  const redirected = pathUses(plan).filter(({ bind }) => bind === undefined);
+  const { files, owner } = withSentOwner(facts.files, plan, deployed, unwritten[0]);
+  const replaced = replaceBinds(plan, {
+    deployed,
+    inventory: withoutDirectories(withoutStaleRecords(inventory)),
+    inactive: inactive === undefined ? [] : bindUses(inactive),
+    reader: bindReader(files),
+    safePaths: [...redirected, ...unwritten].map(({ path }) => path),
+    isRemote,
+    hasBundles:
+      level >= LEVEL_0_3 && !nodes.some((node) => node.status.state === 'ready' && predatesProjects(node)),
+  });
+  return {
+    plan: level < LEVEL_0_4 ? replaced.plan : withOwnerLabels(replaced.plan, owner, deployed),
+    lines: [...moved.lines, ...lines, ...replaced.lines],
+    roots: replaced.roots,
+    inventory,
+  };
+}
