@@ -24,16 +24,20 @@ export async function storesStacks(api: ApiCaller): Promise<boolean> {
   return (await clusterLevel(api)) >= STACKS_LEVEL;
 }
 
-/** Throws FAILED_PRECONDITION, naming the managers to upgrade, unless the cluster stores stacks. */
-export async function requireStacks(api: ApiCaller, what: string): Promise<void> {
-  if (await storesStacks(api)) return;
+export function requireStacks(api: ApiCaller, what: string): Promise<void> {
+  return requireLevel(api, STACKS_LEVEL, what);
+}
+
+/** Throws FAILED_PRECONDITION, naming the managers to upgrade, unless the cluster has this level. */
+export async function requireLevel(api: ApiCaller, level: number, what: string): Promise<void> {
+  if ((await clusterLevel(api)) >= level) return;
   const behind = (await api.call('node.list', {}))
     .filter(({ managerStatus }) => managerStatus !== undefined)
-    .filter((node) => reportedLevel(node) < STACKS_LEVEL)
+    .filter((node) => reportedLevel(node) < level)
     .map(({ description }) => description.hostname);
   const advice =
     behind.length === 0
       ? 'all managers support it and the level is being raised; try again'
       : `upgrade swarmd on these managers first: ${behind.join(', ')}`;
-  throw new SwarmdError('FAILED_PRECONDITION', `${what} needs feature level ${STACKS_LEVEL}; ${advice}`);
+  throw new SwarmdError('FAILED_PRECONDITION', `${what} needs feature level ${level}; ${advice}`);
 }

@@ -99,6 +99,7 @@ import { MEASURED_SERVICES_MAX } from '../../src/manager/api/cluster-metrics.ts'
 import { FILE_BYTES_MAX } from '../../src/daemon/follow/commit-files.ts';
 import { ANCESTOR_DEPTHS } from '../../src/daemon/follow/git.ts';
 import { repositoryLimits as git } from '../../src/daemon/follow/repositories.ts';
+import { VALUES_BYTES_MAX, VALUES_MAX } from '../../src/model/follow/values.ts';
 import { CONCURRENT_POLLS_MAX, POLL_BACKOFF_MS_MAX } from '../../src/manager/controllers/follow/poller.ts';
 import {
   POLL_INTERVAL_MS_MAX,
@@ -841,6 +842,11 @@ const blocks: readonly string[] = [
     ],
     ['concurrent polls, of repositories and of tags each', count(CONCURRENT_POLLS_MAX), 'the others wait'],
     ["listing a repository's references", time(git.queryMs), '`FetchFailed`'],
+    [
+      'values that a stack keeps',
+      `${count(VALUES_MAX)}, of ${VALUES_BYTES_MAX / 1024} KiB in all`,
+      'rejected',
+    ],
     ['time of one fetch', time(git.fetchMs), '`FetchFailed`'],
     ['size of one fetch', size(git.fetchBytes), '`TooLarge`'],
     ['commits between two deployed ones', count(Math.max(...ANCESTOR_DEPTHS)), '`HistoryRewritten`'],

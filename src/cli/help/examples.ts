@@ -5,6 +5,9 @@ import { fullName } from '../command.ts';
 const EXAMPLES = [
   'up',
   'up -f compose.yaml -f production.yaml',
+  'up --follow https://git.example.com/team/shop.git',
+  'stack commits shop last',
+  'stack values shop -e SMTP_HOST=mail.example.com --secret-file db_password.txt',
   'down',
   'down -p shop',
   'init --advertise-addr 192.0.2.1',

@@ -1,4 +1,6 @@
 /** The API methods of stacks and their repositories. */
+import type { SourceSpec } from '../../model/follow/source.ts';
+import { listValues, readProjectName, setValues } from '../controllers/follow/value-methods.ts';
 import type { StackTarget } from '../../model/stack/api.ts';
 import type { CallerScope } from '../access/caller-scope.ts';
 import { shownAttempt, shownChanges, shownForecast, shownStack } from '../access/shown.ts';
@@ -35,6 +37,13 @@ function ownTarget<P extends StackTarget>(scope: CallerScope, params: P): P {
   const guesses: unknown = params.definition?.formerPayloads;
   for (const guess of Array.isArray(guesses) ? guesses : [])
     scope.requireNotNeighbours(guess?.kind === 'config' ? 'config' : 'secret', nameOf(guess));
+  return params;
+}
+
+/** The manager sends this secret to the repository's host before anything is proposed. */
+function ownCredentials<T extends { readonly spec: SourceSpec }>(scope: CallerScope, params: T): T {
+  const secret = scope.view.byName('secret', String(params.spec.credentials));
+  if (secret !== undefined && !scope.sees('secret', secret)) throw scope.denial('secret', secret.spec.name);
   return params;
 }
 
@@ -75,11 +84,7 @@ export const stackHandlers = {
     visibility: {
       params(scope, params) {
         scope.requireStack(params.stack);
-        // The manager sends this secret to the repository's host before anything is proposed.
-        const secret = scope.view.byName('secret', String(params.spec.credentials));
-        if (secret !== undefined && !scope.sees('secret', secret))
-          throw scope.denial('secret', secret.spec.name);
-        return params;
+        return ownCredentials(scope, params);
       },
       result: (scope, result) => ({
         ...result,
@@ -114,5 +119,8 @@ export const stackHandlers = {
     },
   },
   'source.hook': { run: sourceHook, visibility: { params: inScope } },
+  'source.name': { run: readProjectName, visibility: { params: ownCredentials } },
+  'source.values': { run: ({ view }, { stack }) => listValues(view, stack), visibility: { params: inScope } },
+  'source.setValues': { run: setValues, visibility: { params: inScope } },
   'source.remove': { run: unfollowSource, visibility: { params: inScope }, repeated: null },
 } satisfies Handlers;

@@ -3,7 +3,7 @@ import { LEVEL_0_4, STACKS_LEVEL } from '../../base/feature-level.ts';
 import type { AttemptProgress, SourceResult } from '../follow/api.ts';
 import type { Attempt } from '../follow/attempt.ts';
 import type { SourceSpec } from '../follow/source.ts';
-import type { ValuesChange } from '../follow/values.ts';
+import type { ValueNames, ValuesChange } from '../follow/values.ts';
 import type { Forecast } from '../forecast.ts';
 import type { AtTime } from '../history/at-time.ts';
 import type { StackChanges, StackTarget, StackView, RevisionSummary } from '../stack/api.ts';
@@ -104,6 +104,21 @@ export const stackContracts = {
     'source.hook': onLeader<{ stack: string; rotate: boolean }, SourceHook>('deployer', 'reveal', {
       locks: 'all',
       level: [LEVEL_0_4, 'a push hook'],
+      inDashboard: true,
+    }),
+    /** The name that the latest commit gives its project. It stores nothing, but sends the credentials to the URL. */
+    'source.name': onLeader<{ spec: SourceSpec; values?: ValuesChange }, string>('deployer', 'change', {
+      locks: 'none',
+      level: [LEVEL_0_4, 'following a project'],
+      isLarge: true,
+      inDashboard: true,
+    }),
+    'source.values': onManager<{ stack: string }, ValueNames>('deployer', 'read'),
+    /** Only stores them. The next poll, or `source.sync`, deploys them. */
+    'source.setValues': onLeader<{ stack: string; values: ValuesChange }, ValueNames>('deployer', 'change', {
+      locks: 'all',
+      level: [LEVEL_0_4, 'following a project'],
+      isLarge: true,
       inDashboard: true,
     }),
     /** Leaves the stack as it is. */

@@ -102,6 +102,10 @@ const acmeSecrets = anyObject
   .meta({ description: 'Replaces `bindingKey` or `dnsEnv`, which no method returns.', type: 'object' })
   .optional();
 
+const sourceValues = anyObject.meta({
+  description: "Changes a project's `variables` and `files`; null removes one.",
+  type: 'object',
+});
 const stackName = string('The name of the stack.');
 const skipDependants = z
   .array(z.string().max(256))
@@ -364,12 +368,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       registryAuth: anyObject
         .meta({ description: 'X-Registry-Auth values by registry.', type: 'object' })
         .optional(),
-      values: anyObject
-        .meta({
-          description: "Changes a project's `variables` and `files`; null removes one.",
-          type: 'object',
-        })
-        .optional(),
+      values: sourceValues.optional(),
       dryRun: flag('Only plan the deployment.'),
     },
   },
@@ -403,6 +402,18 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   'source.hook': {
     summary: "Returns the URL and the secret of the webhook that makes swarmd poll a stack's repository.",
     parameters: { stack: stackName, rotate: flag('Replace the secret.') },
+  },
+  'source.name': {
+    summary: "Reads the name of the project in a git repository's latest commit.",
+    parameters: { spec: spec('SourceSpec'), values: sourceValues.optional() },
+  },
+  'source.values': {
+    summary: 'Lists the names of the variables and files that a followed project keeps.',
+    parameters: { stack: stackName },
+  },
+  'source.setValues': {
+    summary: 'Sets and removes variables and files of a followed project. Its next poll deploys them.',
+    parameters: { stack: stackName, values: sourceValues },
   },
   'source.remove': {
     summary: "Stops following a stack's repository.",

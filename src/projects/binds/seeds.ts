@@ -7,7 +7,7 @@ import type { BindUse } from './uses.ts';
 /** The usual names of what services write. */
 const DATA_SOURCE = /(?:^|[/_.-])(?:(?:pg|db)?data|storage|uploads|logs?|backups?|sqlite3?)$|\.db$/i;
 const DATA_TARGET = /^\/var\/(?:lib|log)\/[^/]+$|\/data(?:\/db)?$/;
-const DATABASE_FILE = /\.(?:db|sqlite3?|rdb|aof)(?:-wal|-shm|-journal)?$/;
+export const DATABASE_FILE = /\.(?:db|sqlite3?|rdb|aof)(?:-wal|-shm|-journal)?$/;
 /** Of PostgreSQL, MySQL, MongoDB, LevelDB and Lucene. */
 const DATABASE_DIRECTORY = /(?:^|\/)(?:PG_VERSION|ibdata1|WiredTiger|MANIFEST-\d+|node\.lock)$/;
 

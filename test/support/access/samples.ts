@@ -180,6 +180,9 @@ function methodParams({
     'source.sync': { stack: other, force: false },
     'source.attempts': { stack: other },
     'source.attempt': { stack: other, number: 1, offset: 0 },
+    'source.name': { spec: { url: `/${other}.git` } },
+    'source.values': { stack: other },
+    'source.setValues': { stack: other, values: {} },
     'source.remove': { stack: other },
 
     'reference.list': { kind: 'network' },

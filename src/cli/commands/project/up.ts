@@ -7,6 +7,7 @@ import { PROFILE, TRAEFIK_FLAG } from '../stack/compose-files.ts';
 import { REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
 import { deployStack } from '../stack/deployment.ts';
 import { reportWarnings, hintAtTraefikLabels } from '../../../projects/warnings.ts';
+import { isFollow, withProjectFollowFlags } from '../follow/flags.ts';
 import { createContainers } from './no-start.ts';
 import { skippingOthers, sparingOthers } from '../../../projects/no-deps.ts';
 import { nameOf, type ProjectFlags } from '../../../projects/find.ts';
@@ -76,11 +77,15 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
     .value(...MONITOR_FLAG)
     .flag('-q, --quiet', 'suppress progress output')
     .flag('--strict', 'treat warnings about the files, and a rollback while waiting, as errors');
-  withConnectionFlags(withAttachFlags(withResolveFlag(command))).run(run, async (keys, self) => {
-    const exitCode = await up(run.cli, self, keys);
-    // The shortcut keeps the exit code of its first release.
-    return run.cli.interrupt.aborted && program.name() === 'compose' ? INTERRUPTED : exitCode;
-  });
+  withConnectionFlags(withProjectFollowFlags(withAttachFlags(withResolveFlag(command)))).run(
+    run,
+    async (keys, self) => {
+      const deploy = isFollow(self) ? (await import('../follow/up.ts')).followProject : up;
+      const exitCode = await deploy(run.cli, self, keys);
+      // The shortcut keeps the exit code of its first release.
+      return run.cli.interrupt.aborted && program.name() === 'compose' ? INTERRUPTED : exitCode;
+    },
+  );
 }
 
 /** `up --no-start`, with the flags that concern a creation. */

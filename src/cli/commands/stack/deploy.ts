@@ -9,7 +9,7 @@ import { readStack } from './manifests.ts';
 import { deployOptionsOf, PLAN_FLAG, withDeployFlags } from './deploy-options.ts';
 import { deployStack } from './deployment.ts';
 import { reportWarnings, hintAtTraefikLabels } from '../../../projects/warnings.ts';
-import { follow, isFollow, withFollowFlags } from './follow.ts';
+import { isFollow, withFollowFlags } from '../follow/flags.ts';
 import { reporterOf } from '../../output/format.ts';
 
 export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
@@ -48,7 +48,7 @@ export function requireFiles(command: SwarmdCommand, name: string | null): Stack
 }
 
 async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null): Promise<number> {
-  if (isFollow(command)) return await follow(cli, command, name);
+  if (isFollow(command)) return await (await import('./follow.ts')).follow(cli, command, name);
   const plan = await readStack(cli, command, name, requireFiles(command, name));
   const options = deployOptionsOf(cli, command);
   const builds = command.opts<{ build?: boolean }>().build === true;

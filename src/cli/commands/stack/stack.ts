@@ -15,6 +15,8 @@ const commands: readonly CommandEntry[] = [
   ],
   [['sync', 'unfollow'], async () => (await import('./follow.ts')).registerStackFollow],
   [['hook'], async () => (await import('./hook.ts')).registerStackHook],
+  [['commits'], async () => (await import('../follow/commits.ts')).registerStackCommits],
+  [['values'], async () => (await import('../follow/values.ts')).registerStackValues],
   [['rm', 'remove', 'down'], async () => (await import('./remove.ts')).registerStackRemove],
 ];
 

@@ -45,6 +45,7 @@ import { failed } from './core/attempts.ts';
 import { filesDigest } from './core/source.ts';
 import { loadSource } from './project.ts';
 import { findSource } from './source-view.ts';
+import { requireSameValues } from './takeover.ts';
 
 /** The leader keeps between this and twice as many characters, for clients that are watching. */
 const LIVE_LOG_LENGTH = 131_072;
@@ -129,6 +130,7 @@ export class AttemptRun {
     this.#attempt = { ...this.#attempt, commit: loaded.commit };
     // Deploying the same files again would pin newer images, and undo changes by hand.
     if (filesDigest(loaded) === appliedDigest) return await this.#write(() => this.#passed(loaded.commit));
+    requireSameValues(context.view, source, loaded.definition);
     const prepared = await prepareCommit(context, source, loaded, signal);
     await this.#awaitQuiet();
     const plan = await planStack({ ...context, caller: source.by ?? context.caller }, prepared.request);

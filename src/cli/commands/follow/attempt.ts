@@ -1,0 +1,141 @@
+/** Shows an attempt at a commit while the leader works on it: the build's output, and then the rollout. */
+import { sleep } from '../../../base/clock.ts';
+import { escapeText, escapeValue } from '../../../base/control-characters.ts';
+import type { ServiceView } from '../../../model/api.ts';
+import type { AttemptProgress } from '../../../model/follow/api.ts';
+import { type Attempt, isOpen } from '../../../model/follow/attempt.ts';
+import { problemLines, shortCommit } from '../../../model/follow/source.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+import { sharedBundles } from '../../../model/stack/sent-files.ts';
+import { nextPage } from '../../connection/long-poll.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError, printLine, printWarnings } from '../../output/format.ts';
+import { POLL_MS } from '../../wait.ts';
+import type { DeployOptions } from '../stack/deploy-options.ts';
+import { waitForStack } from '../stack/wait.ts';
+
+export interface WatchOptions extends DeployOptions {
+  /** Show the output only if the build fails. */
+  readonly quietBuild?: boolean;
+}
+
+interface Watched {
+  readonly stack: string;
+  readonly number: number;
+  /** The stack's services before the attempt. */
+  readonly existing: readonly ServiceView[];
+}
+
+export function logText({ log, isCut }: AttemptProgress): string {
+  return `${isCut ? '(earlier output is not kept)\n' : ''}${escapeText(log)}`;
+}
+
+/** Resolves to the exit code. An interruption leaves the attempt running. */
+export async function watchAttempt(
+  cli: CliEnv,
+  api: ApiConnection,
+  watched: Watched,
+  options: WatchOptions,
+): Promise<number> {
+  const { stack } = watched;
+  try {
+    const attempt = await showBuild(cli, api, watched, options);
+    if (attempt.state === 'superseded') return await watchNext(cli, api, watched, options);
+    const hasFailed = attempt.state === 'failed' || attempt.state === 'rolled-back';
+    if (hasFailed) reportFailure(cli, stack, attempt);
+    const exitCode = hasFailed ? 1 : await awaitRollout(cli, api, watched, attempt, options);
+    if (attempt.undo !== undefined) printLine(cli, escapeValue(`To undo: ${attempt.undo}`));
+    return exitCode;
+  } catch (error) {
+    if (!cli.interrupt.aborted) throw error;
+    printError(
+      cli,
+      `The deployment continues in the background. To follow it: swarmd stack commits ${stack}`,
+    );
+    return 0;
+  }
+}
+
+/** Prints the output until the commit is applied or the attempt has ended. */
+async function showBuild(
+  cli: CliEnv,
+  api: ApiConnection,
+  { stack, number }: Watched,
+  options: WatchOptions,
+): Promise<Attempt> {
+  const isQuiet = options.quiet || options.quietBuild === true;
+  const read = (offset: number): Promise<AttemptProgress> =>
+    nextPage(cli, cli.interrupt, () => api.call('source.attempt', { stack, number, offset }));
+  let isAnnounced = options.quiet;
+  for (let page = await read(0); ; page = await read(page.offset)) {
+    const { attempt } = page;
+    if (!isAnnounced && attempt.commit.subject !== '') {
+      printLine(cli, escapeValue(`Commit ${shortCommit(attempt.commit.id)}: ${attempt.commit.subject}`));
+      isAnnounced = true;
+    }
+    if (!isQuiet) cli.terminal.stderr.write(logText(page));
+    else if (attempt.state === 'failed') cli.terminal.stderr.write(logText(await read(0)));
+    if (!isOpen(attempt) || attempt.revision !== undefined) return attempt;
+    await sleep(cli.clock, POLL_MS, cli.interrupt);
+  }
+}
+
+async function watchNext(
+  cli: CliEnv,
+  api: ApiConnection,
+  watched: Watched,
+  options: WatchOptions,
+): Promise<number> {
+  const { stack } = watched;
+  const { number = 0 } = (await api.call('source.attempts', { stack })).at(-1) ?? {};
+  if (number > watched.number) {
+    if (!options.quiet) printLine(cli, 'A newer commit or setting has replaced this deployment');
+    return await watchAttempt(cli, api, { ...watched, number }, options);
+  }
+  printError(
+    cli,
+    `Error: another deployment replaced this one before it was up; see swarmd stack commits ${stack}`,
+  );
+  return 1;
+}
+
+function reportFailure(cli: CliEnv, stack: string, { problem, state }: Attempt): void {
+  const lines = problem === undefined ? [state] : problemLines(problem);
+  printError(cli, `Error: ${lines.map(escapeValue).join('\n  ')}`);
+  printError(
+    cli,
+    `Stack ${stack} still follows its repository. To stop that: swarmd stack unfollow ${stack}`,
+  );
+}
+
+async function awaitRollout(
+  cli: CliEnv,
+  api: ApiConnection,
+  { stack, existing }: Watched,
+  { state, changed = [], revision }: Attempt,
+  options: WatchOptions,
+): Promise<number> {
+  const { source, atomic } = await api.call('stack.inspect', { stack });
+  if (options.quiet || options.quietBuild === true) printWarnings(cli, source?.applied.warnings);
+  if (state === 'unchanged' && !options.quiet) printLine(cli, `Nothing new to deploy to stack ${stack}`);
+  const specs = (await api.call('service.list', { stack }))
+    .filter(({ spec, pendingDelete }) => !pendingDelete && !isOneOff(spec))
+    .map(({ spec }) => spec);
+  const deployed = {
+    stack,
+    services: specs.map(({ name }) => name),
+    changed: new Set(changed),
+    before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
+    revision: revision ?? null,
+    hasRoutes: specs.some(({ routes }) => routes !== undefined),
+    hasSharedBundles: specs.some(({ task }) => sharedBundles(task).size > 0),
+    dependencies: specs.flatMap(({ dependsOn = [] }) => dependsOn),
+  };
+  const { monitorMs } = source?.spec.project ?? {};
+  return await waitForStack(cli, api, deployed, {
+    ...options,
+    ...(monitorMs !== undefined && { monitorMs }),
+    atomic: atomic?.revision === revision,
+    retry: true,
+  });
+}

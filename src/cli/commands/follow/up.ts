@@ -1,0 +1,200 @@
+/** `swarmd up --follow`: hands a project's repository and values to the cluster, and watches the first commit. */
+import { existsSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { escapeValue } from '../../../base/control-characters.ts';
+import { errorMessage, hasCode, SwarmdError } from '../../../base/errors.ts';
+import { isRepositoryPath, isSameRepository, repositoryName } from '../../../model/follow/git-names.ts';
+import type { SourceSpec } from '../../../model/follow/source.ts';
+import { type SourceValues, valueNames } from '../../../model/follow/values.ts';
+import type { StackView } from '../../../model/stack/api.ts';
+import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
+import { type Project, type ProjectFlags, readProject } from '../../../projects/find.ts';
+import { readStackName } from '../../../stacks/compose/load-stack.ts';
+import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
+import { withApi } from '../../connection/host.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError, printLine } from '../../output/format.ts';
+import { workspaceOf } from '../stack/compose-files.ts';
+import { deployOptionsOf } from '../stack/deploy-options.ts';
+import { specOf, startFollowing } from '../stack/follow.ts';
+import { requireLevel } from '../../../projects/level.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { withCheckoutValues } from './checkout-values.ts';
+import { type Checkout, findCheckout } from './checkout.ts';
+import { givenFlags, type ValueFlags } from './flags.ts';
+import { givenValues } from './given-values.ts';
+
+interface UpFollowFlags extends ProjectFlags, ValueFlags {
+  readonly follow: string;
+  readonly wait: boolean;
+  readonly backup?: boolean;
+  readonly removeOrphans?: boolean;
+  readonly acceptChanges?: boolean;
+  readonly quietBuild?: boolean;
+}
+
+/** The flags of `up` that cannot apply to every commit, by the reason. */
+const REFUSED: Readonly<Record<string, readonly string[]>> = {
+  'each commit deploys the whole project': ['--no-deps', '--no-start', '--no-recreate', '--no-build'],
+  'a commit replaces only what it changes': ['--force-recreate', '--renew-anon-volumes'],
+  'a commit that fails is always rolled back': ['--no-atomic'],
+  'set deploy.replicas in the compose file': ['--scale'],
+  'set stop_grace_period in the compose file, or give --timeout a unit': ['-t'],
+  'name the compose file with -f': ['--project-directory'],
+  'use -e COMPOSE_COMPATIBILITY=1': ['--compatibility'],
+  'use "swarmd compose logs -f"': [
+    '--attach',
+    '--no-attach',
+    '--attach-dependencies',
+    '--abort-on-container-exit',
+    '--abort-on-container-failure',
+    '--exit-code-from',
+  ],
+};
+
+function refuseFlags(command: SwarmdCommand, services: readonly string[]): void {
+  const given = new Set(givenFlags(command).values());
+  // Other flags, and `compose`, set these.
+  const { t, projectDirectory, compatibility } = command.opts<ProjectFlags & { t?: string }>();
+  const indirect = { '-t': t, '--project-directory': projectDirectory, '--compatibility': compatibility };
+  for (const [flag, value] of Object.entries(indirect)) if (value) given.add(flag);
+  for (const [reason, flags] of Object.entries(REFUSED))
+    for (const flag of flags)
+      if (given.has(flag))
+        throw new UsageError(`${flag} cannot be combined with --follow: ${reason}`, fullName(command));
+  if (services.length > 0)
+    throw new UsageError(
+      '--follow deploys the whole project, and takes no services; name the stack with -p',
+      fullName(command),
+    );
+}
+
+export async function followProject(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  services: readonly string[],
+): Promise<number> {
+  refuseFlags(command, services);
+  const flags = command.opts<UpFollowFlags>();
+  const options = {
+    ...deployOptionsOf(cli, command),
+    prune: flags.removeOrphans === true,
+    detach: !flags.wait,
+    atomic: true,
+    showDiff: true,
+    quietBuild: flags.quietBuild === true,
+  };
+  const checkout = findCheckout(cli, flags.follow);
+  const { paths, ownEnvFiles } = locateFiles(cli, command, checkout);
+  const given = await givenValues(cli, { ...flags, envFile: ownEnvFiles });
+  const local =
+    checkout && (await localProject(cli, checkout, { ...flags, ...paths }, given, flags.envFile.length > 0));
+  const found = (checkout && local?.files.composeFile.map((file) => checkout.pathOf(file))) ?? [];
+  // In the root, each commit chooses its own files.
+  const isChosen = paths.file.length > 0 || dirname(found[0] ?? '') === '.';
+  const spec: SourceSpec = {
+    ...specOf({ ...flags, composeFile: isChosen ? paths.file : found, envFile: paths.envFile }, options),
+    project: {
+      backup: flags.backup === true,
+      traefikLabels: flags.traefikLabels === true,
+      ...(options.monitorMs !== undefined && { monitorMs: options.monitorMs }),
+      ...(flags.acceptChanges === true && { acceptChanges: true }),
+    },
+  };
+  return await withApi(command, cli, async (api) => {
+    await requireLevel(api, LEVEL_0_4, 'up --follow');
+    const stacks = await api.call('stack.list', {});
+    const stack =
+      flags.projectName ??
+      (cli.env['COMPOSE_PROJECT_NAME'] ||
+        (local ? nameInCheckout(local, spec.url, stacks) : await nameInRepository(api, spec, given)));
+    const { source } = stacks.find(({ id }) => id === stack) ?? {};
+    // Later, the command may run in a checkout whose .env is meant for development.
+    const isFirst = source?.spec.project === undefined || source.applied.id === '';
+    const values =
+      checkout && local && isFirst ? await withCheckoutValues(cli, checkout, local, given) : given;
+    if (values === given && flags.envFile.length === 0) noteUnsent(cli, stack, checkout, isFirst);
+    const names = Object.values(valueNames(values)).flat();
+    if (names.length > 0 && !options.quiet)
+      printLine(cli, escapeValue(`Sending values that are not in git: ${names.join(', ')}`));
+    return await startFollowing(cli, api, { stack, spec, values }, options);
+  });
+}
+
+/** Sorts the files of `-f` and `--env-file` into paths of the repository, and files of variables on this machine. */
+function locateFiles(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  checkout: Checkout | null,
+): { readonly paths: Pick<ProjectFlags, 'file' | 'envFile'>; readonly ownEnvFiles: readonly string[] } {
+  const { file, envFile } = command.opts<ProjectFlags>();
+  const isHere = (name: string): boolean => existsSync(resolve(cli.cwd, name));
+  const pathOf = (flag: string, name: string): string => {
+    const path = checkout !== null && isHere(name) ? checkout.pathOf(name) : name;
+    if (isRepositoryPath(path)) return path;
+    throw new UsageError(
+      `${flag} ${name}: no such file in the repository; give its path from the root`,
+      fullName(command),
+    );
+  };
+  const isOwn = (name: string): boolean =>
+    name === '-' || (isHere(name) && !checkout?.list('tracked', [checkout.pathOf(name)]).length);
+  return {
+    paths: {
+      file: file.map((name) => pathOf('-f', name)),
+      envFile: envFile.filter((name) => !isOwn(name)).map((name) => pathOf('--env-file', name)),
+    },
+    ownEnvFiles: envFile.filter(isOwn),
+  };
+}
+
+/** The project as `up` finds it in the checkout, but without the shell. Null if the checkout lacks its files. */
+async function localProject(
+  cli: CliEnv,
+  { root }: Checkout,
+  flags: ProjectFlags,
+  { variables }: SourceValues,
+  skipsDotEnv: boolean,
+): Promise<Project | null> {
+  const inRoot = (paths: readonly string[]): string[] => paths.map((path) => join(root, path));
+  const [file, envFile] = [inRoot(flags.file), inRoot(flags.envFile)];
+  if (![...file, ...envFile].every((path) => existsSync(path))) return null;
+  if (file.length === 0 && !hasProject(cli.cwd, root)) return null;
+  const env = { ...variables, PWD: cli.cwd, ...(skipsDotEnv && { COMPOSE_DISABLE_ENV_FILE: '1' }) };
+  return await readProject({ ...workspaceOf(cli), env }, { ...flags, file, envFile });
+}
+
+/** A `.env` counts, because it may name the compose files. */
+function hasProject(directory: string, root: string): boolean {
+  if ([...DEFAULT_FILES, '.env'].some((name) => existsSync(join(directory, name)))) return true;
+  return directory !== root && hasProject(dirname(directory), root);
+}
+
+/** The name that `up` gives it, which its volumes have. A second clone still finds the stack that follows. */
+function nameInCheckout({ input }: Project, url: string, stacks: readonly StackView[]): string {
+  const name = readStackName(input);
+  if (name !== input.fallbackName || stacks.some(({ id }) => id === name)) return name;
+  const { id, source } = stacks.find((one) => one.id === repositoryName(url)) ?? {};
+  const isSame = source?.spec.composeFiles.length === 0 && isSameRepository(source.spec.url, url);
+  return id !== undefined && isSame && existsSync(join(input.directory, '.git')) ? id : name;
+}
+
+function nameInRepository(api: ApiConnection, spec: SourceSpec, values: SourceValues): Promise<string> {
+  return api.call('source.name', { spec, values }).catch((cause: unknown) => {
+    if (!hasCode(cause, 'PERMISSION_DENIED')) throw cause;
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `${errorMessage(cause)}\nIf your stack has another name, give it with -p`,
+      { cause },
+    );
+  });
+}
+
+function noteUnsent(cli: CliEnv, stack: string, checkout: Checkout | null, isFirst: boolean): void {
+  if (!existsSync(join(cli.cwd, '.env')) || checkout?.list('tracked', [checkout.pathOf('.env')]).length)
+    return;
+  const reason = isFirst
+    ? 'this directory is not a checkout of the project'
+    : `stack ${stack} keeps its values`;
+  printError(cli, `note: .env is not sent, because ${reason}; to send it, add --env-file .env`);
+}

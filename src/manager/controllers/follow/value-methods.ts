@@ -1,0 +1,60 @@
+/** The API methods that list and change the values of a followed project, and that read its name. */
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import type { ApiParams, ApiResult } from '../../../model/api.ts';
+import { repositoryName } from '../../../model/follow/git-names.ts';
+import { changeValues, NO_VALUES, type ValueNames, valueNames } from '../../../model/follow/values.ts';
+import { parseValuesChange } from '../../../model/validation/source-values.ts';
+import { parseSourceSpec } from '../../../model/validation/source.ts';
+import { admitSource } from '../../admission/confinement.ts';
+import { commit } from '../../calls/commit.ts';
+import type { FollowContext } from '../../calls/context.ts';
+import { required } from '../../calls/required.ts';
+import type { StateView } from '../../state/view.ts';
+import { remoteOf, repositoriesOf } from './commit-request.ts';
+import { findSource } from './source-view.ts';
+import { orThrow } from './sources.ts';
+import { keptValues, nextValues, valueActions, valuesVersion } from './values.ts';
+
+/** Values outlast `stack unfollow`. */
+export function listValues(view: StateView, stack: string): ValueNames {
+  if (valuesVersion(view, stack) === '') findSource(view, stack);
+  return valueNames(keptValues(view, stack));
+}
+
+/** The next poll sees that the values have changed, and deploys the latest commit again. */
+export async function setValues(
+  context: FollowContext,
+  { stack, values: change }: ApiParams<'source.setValues'>,
+  signal: AbortSignal,
+): Promise<ApiResult<'source.setValues'>> {
+  const { view, caller } = context;
+  const { spec, by } = findSource(view, stack);
+  if (spec.project === undefined)
+    throw failedPrecondition(`stack ${stack} keeps no values, because "swarmd up --follow" did not start it`);
+  // Before the values are compared, so that the outcome confirms no guess.
+  if (by === undefined && caller.role !== 'admin')
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `an admin set the source of stack ${stack}, so only an admin can change its values`,
+    );
+  const values = nextValues(view, stack, by, change);
+  const actions = valueActions(context, stack, by, values);
+  if (actions.length > 0) await commit(context, actions, signal);
+  return valueNames(values);
+}
+
+/** The name that the latest commit gives its project. The caller needs the rights for the repository's name. */
+export async function readProjectName(
+  context: FollowContext,
+  { spec: given, values: change = {} }: ApiParams<'source.name'>,
+  signal: AbortSignal,
+): Promise<string> {
+  const spec = required(parseSourceSpec(given));
+  const values = changeValues(NO_VALUES, required(parseValuesChange(change)));
+  const fallback = repositoryName(spec.url);
+  admitSource(context.view, context.caller, fallback, spec);
+  const remote = { ...orThrow(remoteOf(context.view, spec)), isProject: true, values };
+  // This names a missing branch more plainly than a fetch does.
+  orThrow(await repositoriesOf(context).head(remote, signal));
+  return orThrow(await repositoriesOf(context).load(remote, '', null, signal)).definition?.name ?? fallback;
+}
