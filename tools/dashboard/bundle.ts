@@ -35,6 +35,7 @@ export async function bundleLoader(): Promise<OutputChunk> {
     ['node:buffer', join(directory, 'node/buffer.ts')],
     ['node:crypto', join(directory, 'node/crypto.ts')],
     ['node:module', join(directory, 'node/module.ts')],
+    ['node:zlib', join(directory, 'node/zlib.ts')],
     ['node:path/posix', fileURLToPath(import.meta.resolve('path-browserify'))],
   ]);
   const resolveId = (id: string): string | null => replacements.get(id) ?? null;
@@ -45,7 +46,7 @@ export async function bundleLoader(): Promise<OutputChunk> {
     external: (id) => id.startsWith('node:') && !replacements.has(id),
     treeshake: { moduleSideEffects: (_id, isExternal) => (isExternal ? false : undefined) },
   });
-  return (await build.generate({ format: 'es', minify: true })).output[0];
+  return (await build.generate({ format: 'es', minify: true, codeSplitting: false })).output[0];
 }
 
 export async function bundleDashboard(): Promise<BrowserBundle> {

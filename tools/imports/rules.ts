@@ -388,6 +388,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   '@codemirror/state': ['dashboard/browser/pages/deploy/**'],
   '@codemirror/view': ['dashboard/browser/pages/deploy/**'],
   '@noble/hashes': ['dashboard/browser/pages/deploy/loader/node/crypto.ts'],
+  pako: ['dashboard/browser/pages/deploy/loader/node/zlib.ts'],
   buffer: ['dashboard/browser/pages/deploy/loader/node/buffer.ts'],
   '@lezer/highlight': ['dashboard/browser/pages/deploy/**'],
   '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],

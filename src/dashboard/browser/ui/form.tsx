@@ -39,3 +39,21 @@ export function Choice<T extends string>({ label, options, value, onChange }: Ch
     </div>
   );
 }
+
+interface CheckProps {
+  readonly label: string;
+  readonly value: boolean;
+  readonly onChange: (value: boolean) => void;
+  readonly isDisabled?: boolean;
+  readonly children: ComponentChildren;
+}
+
+export function Check({ label, value, onChange, isDisabled = false, children }: CheckProps): JSX.Element {
+  return (
+    <label class="deploy-check">
+      <input type="checkbox" checked={value} disabled={isDisabled} onChange={() => onChange(!value)} />
+      <span class="name">{label}</span>
+      <small class="soft">{children}</small>
+    </label>
+  );
+}

@@ -3,27 +3,28 @@ import assert from 'node:assert/strict';
 import { hash } from 'node:crypto';
 import * as posix from 'node:path/posix';
 import { describe, it } from 'node:test';
+import * as zlib from 'node:zlib';
 import { runInNewContext } from 'node:vm';
 import {
-  EMPTY_DRAFT,
   NOT_KEPT,
-  type Project,
+  type Draft,
+  withFilesAt,
+  withFilled,
 } from '../../../../src/dashboard/browser/pages/deploy/editor/draft.ts';
 import { createHash } from '../../../../src/dashboard/browser/pages/deploy/loader/node/crypto.ts';
 import path from 'path-browserify';
 import { problemsIn } from '../../../../src/dashboard/browser/pages/deploy/loader/problems.ts';
-import { loadProject } from '../../../../src/dashboard/browser/pages/deploy/loader/project.ts';
+import { checkDraft } from '../../../../src/dashboard/browser/pages/deploy/loader/project.ts';
 import { bundleLoader } from '../../../../tools/dashboard/bundle.ts';
+import { Calls, type Message } from '../../../../src/dashboard/browser/pages/deploy/loader/calls.ts';
+import { planDraft } from '../../../../src/dashboard/browser/pages/deploy/loader/plan.ts';
+import { crc32 } from '../../../../src/dashboard/browser/pages/deploy/loader/node/zlib.ts';
+import { restoredDraft, storedDraft } from '../../../../src/dashboard/browser/pages/deploy/editor/stored.ts';
+import { EditedCluster, file, project } from './edited-cluster.ts';
 
-const project = (text: string, more: Partial<Project> = {}): Project => ({
-  ...EMPTY_DRAFT,
-  name: 'shop',
-  sources: [{ file: 'stack.yml', text }],
-  ...more,
-});
-const file = (name: string, text: string) => ({ file: name, content: new TextEncoder().encode(text) });
-const placesIn = (text: string): string[] =>
-  loadProject({ project: project(text) }).checked.problems.map(({ level, line }) => `${level} ${line}`);
+const placesIn = async (text: string, more: Partial<Draft> = {}): Promise<string[]> =>
+  (await checkDraft({ project: project(text, more) })).problems.map(({ level, line }) => `${level} ${line}`);
+const binding = (bind: string): string => `services:\n  web:\n    image: a\n    volumes: ["${bind}"]`;
 
 const COMPOSE = `include: [parts/../parts/db.yml]
 services:
@@ -59,24 +60,28 @@ const MARATHON = JSON.stringify({
 });
 
 describe('the worker', () => {
-  it('loads each format as Node does, without eval', async () => {
-    const replies: unknown[] = [];
+  it('plans each format as Node does, without eval', async () => {
+    const { reader } = new EditedCluster();
     let receive = (_event: unknown): void => {};
+    const worker = new Calls(
+      (data) => receive({ data }),
+      (method, params) => reader.call(method as never, params as never),
+    );
     const globals = {
-      ...{ TextDecoder, TextEncoder, URL, atob, crypto, structuredClone },
+      ...{ AbortController, TextDecoder, TextEncoder, URL, atob, crypto, structuredClone },
       addEventListener: (_type: string, listener: typeof receive) => (receive = listener),
-      postMessage: (reply: unknown) => replies.push(reply),
+      postMessage: (message: Message) => worker.receive(structuredClone(message)),
     };
     const code = (await bundleLoader()).code.replaceAll('import.meta.url', '""');
     runInNewContext(code, globals, { contextCodeGeneration: { strings: false } });
-    const formats = [project(COMPOSE, INPUTS), project(KUBERNETES), project(MARATHON)].map((one) => {
-      const result = loadProject({ project: one });
-      assert.notEqual(result.definition, null, JSON.stringify(result.checked.problems));
-      receive({ data: { id: 1, name: 'load', input: { project: one } } });
-      assert.equal(JSON.stringify(replies.pop()), JSON.stringify({ id: 1, result }));
-      return result.checked.format;
-    });
-    assert.deepEqual(formats, ['compose', 'kubernetes', 'marathon']);
+    const bound = project(binding('./site:/site'), { attachments: [file('site/a/index.html', 'grüß')] });
+    const formats: string[] = [];
+    for (const one of [project(COMPOSE, INPUTS), bound, project(KUBERNETES), project(MARATHON)]) {
+      const planned = await worker.call('plan', { project: one, prune: false, updatesImages: false });
+      assert.deepEqual(planned, await planDraft(one, reader));
+      formats.push((await checkDraft({ project: one })).format);
+    }
+    assert.deepEqual(formats, ['compose', 'compose', 'kubernetes', 'marathon']);
   });
 
   it("has Node's paths and hashes", () => {
@@ -101,29 +106,49 @@ describe('the worker', () => {
     for (let length = 0; length < 200; length++) {
       const text = `${'a'.repeat(length)}é`;
       assert.equal(createHash('sha256').update(text).digest('hex'), hash('sha256', text));
+      assert.equal(crc32(text), zlib.crc32(text));
     }
   });
 });
 
 describe('a check', () => {
-  it('names what the files ask for, and which of it is no secret', () => {
-    const { variables, files, plain } = loadProject({ project: project(COMPOSE, INPUTS) }).checked;
+  it('names what the files ask for, and which of it is no secret', async () => {
+    const { variables, files, plain } = await checkDraft({ project: project(COMPOSE, INPUTS) });
     assert.deepEqual(variables.toSorted(), ['PW', 'TAG']);
     assert.deepEqual(files.toSorted(), ['keys/key', 'parts/db.yml', 'web.env']);
     assert.deepEqual(plain, { variables: ['TAG'], files: ['web.env'] });
   });
 
-  it('refuses at its line what needs a directory, and a secret that was not kept', () => {
-    assert.deepEqual(placesIn('services:\n  web:\n    build: .'), ['error 3']);
-    assert.deepEqual(placesIn('services:\n  web:\n    image: a\n    build: .'), ['warning 4']);
-    assert.deepEqual(placesIn('services:\n  web:\n    image: a\n    volumes: ["./a:/a"]'), ['error 4']);
-    assert.deepEqual(placesIn(`services: {web: {image: a}}\nsecrets:\n  a: {content: "${NOT_KEPT}"}`), [
+  it('refuses at its line what needs a directory, and a secret that was not kept', async () => {
+    assert.deepEqual(await placesIn('services:\n  web:\n    build: .', { meaning: 'swarm' }), ['error 3']);
+    assert.deepEqual(await placesIn('services:\n  web:\n    image: a\n    build: .'), ['warning 4']);
+    assert.deepEqual(
+      await placesIn('services:\n  web:\n    image: a\n    volumes: ["./a:/a"]', { meaning: 'swarm' }),
+      ['error 4'],
+    );
+    assert.deepEqual(await placesIn(`services: {web: {image: a}}\nsecrets:\n  a: {content: "${NOT_KEPT}"}`), [
       'error 3',
     ]);
   });
 
-  it('puts an error at each of its lines', () => {
-    assert.deepEqual(placesIn('services:\n  a: {image: a, imgae: 1}\n  b: {image: a, imgae: 1}'), [
+  it('asks for the files of a bind, unless a service fills it', async () => {
+    assert.deepEqual(await placesIn(binding('./data:/a')), []);
+    for (const bind of ['./site:/a:ro', './app.conf:/a', '.:/a', '../data:/a'])
+      assert.deepEqual(await placesIn(binding(bind)), ['error 4'], bind);
+    assert.match((await placesIn(binding('~/data:/a'))).join(), /^error/);
+  });
+
+  it('stores no bound file, and asks for it again after a reload', async () => {
+    const added = withFilesAt(project(binding('./site:/a')), 'site', [file('key', 'k3y')]);
+    const { binds, plain, problems } = await checkDraft({ project: added });
+    assert.ok(plain !== null && problems.length === 0);
+    const restored = restoredDraft(storedDraft(withFilled({ ...added, plain }, binds)));
+    assert.deepEqual(restored.attachments, []);
+    assert.deepEqual(await placesIn('', restored), ['error 4']);
+  });
+
+  it('puts an error at each of its lines', async () => {
+    assert.deepEqual(await placesIn('services:\n  a: {image: a, imgae: 1}\n  b: {image: a, imgae: 1}'), [
       'error 2',
       'error 3',
     ]);

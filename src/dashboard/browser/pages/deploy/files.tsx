@@ -2,6 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { invalidArgument, SwarmdError } from '../../../../base/errors.ts';
+import { SENT_BYTES_MAX, SENT_FILES_MAX } from '../../../../model/stack/bundle.ts';
 import { bytesText } from '../../ui/format.ts';
 import type { Attachment } from './editor/draft.ts';
 
@@ -19,13 +20,22 @@ export function readFiles(files: readonly File[], bytesMax: number): Promise<Att
   return Promise.all(files.map(read));
 }
 
+/** The files of a chosen folder without `.git`, by their paths in it. Throws before it reads too much. */
+export async function readFolder(chosen: readonly File[]): Promise<Attachment[]> {
+  const files = chosen.filter(({ webkitRelativePath }) => !webkitRelativePath.split('/').includes('.git'));
+  if (files.length > SENT_FILES_MAX || files.reduce((sum, { size }) => sum + size, 0) > SENT_BYTES_MAX)
+    throw invalidArgument(`the folder has more than ${SENT_FILES_MAX} files or ${bytesText(SENT_BYTES_MAX)}`);
+  const named = files.map((file) => new File([file], file.webkitRelativePath.replace(/^[^/]*\//, '')));
+  return await readFiles(named, SENT_BYTES_MAX);
+}
+
 interface FilesProps {
   readonly onFiles: (files: readonly File[]) => void;
   readonly children: ComponentChildren;
 }
 
 export function OpenButton(
-  props: FilesProps & { readonly label?: string; readonly isMultiple?: boolean },
+  props: FilesProps & { readonly label?: string; readonly isMultiple?: boolean; readonly isFolder?: boolean },
 ): JSX.Element {
   const input = useRef<HTMLInputElement>(null);
   const open = ({ currentTarget }: { readonly currentTarget: HTMLInputElement }): void => {
@@ -39,7 +49,14 @@ export function OpenButton(
       <button type="button" class="button" aria-label={props.label} onClick={() => input.current?.click()}>
         {props.children}
       </button>
-      <input ref={input} type="file" hidden multiple={props.isMultiple === true} onChange={open} />
+      <input
+        ref={input}
+        type="file"
+        hidden
+        multiple={props.isMultiple === true}
+        {...(props.isFolder && { webkitdirectory: true })}
+        onChange={open}
+      />
     </>
   );
 }

@@ -4,6 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { deepEqual } from '../../../../../base/deep-equal.ts';
 import { type SwarmdError, toSwarmdError } from '../../../../../base/errors.ts';
+import { SENT_BYTES_MAX } from '../../../../../model/stack/bundle.ts';
 import { live, type Query, useRead } from '../../../api/query.ts';
 import { useStore } from '../../../api/store.ts';
 import { Choice, Field } from '../../../ui/form.tsx';
@@ -11,29 +12,40 @@ import { Card } from '../../../ui/layout.tsx';
 import { Failure } from '../../../ui/states.tsx';
 import { Badge } from '../../../ui/status.tsx';
 import { Confirm } from '../confirm.tsx';
-import { DropZone, OpenButton, readFiles } from '../files.tsx';
+import { DropZone, OpenButton, readFiles, readFolder } from '../files.tsx';
 import { runJob } from '../loader/client.ts';
 import type { Problem } from '../loader/problems.ts';
 import type { Checked } from '../loader/project.ts';
-import { readFacts } from '../reads.ts';
 import { Code } from './code.tsx';
-import { type Attachment, type Draft, withAttachment, withOpened, withPlacedAttachments } from './draft.ts';
+import {
+  type Attachment,
+  type Draft,
+  withFilesAt,
+  withFilled,
+  withOpened,
+  withPlacedAttachments,
+} from './draft.ts';
 import { Files, Problems, Variables } from './panels.tsx';
 
 /** Twice the largest stack file, for UTF-16. The loaders state the exact limits. */
 const FILE_BYTES_MAX = 8 * 2 ** 20;
 const TYPING_PAUSE_MS = 200;
-const FORMATS = { compose: 'Compose', kubernetes: 'Kubernetes', marathon: 'Marathon' } as const;
+const FORMATS = {
+  project: 'Compose project',
+  swarm: 'Swarm stack',
+  kubernetes: 'Kubernetes',
+  marathon: 'Marathon',
+} as const;
 const NONE: readonly never[] = [];
 
 export type Change = (change: (draft: Draft) => Draft) => void;
 
 /** Null for blank text. */
 export function useChecked(draft: Draft, change: Change): Query<Checked | null> {
-  const { name, sources, attachments, variables, profiles } = draft;
+  const { name, sources, attachments, variables, profiles, meaning } = draft;
   const [isManifest, setManifest] = useState(false);
   // Of the facts, only `isUpgrade` and the stack's own ports depend on the name. The review reads them again.
-  const facts = useRead(isManifest ? 'facts' : null, () => readFacts(name)).data;
+  const facts = useRead(isManifest ? 'facts' : null, () => runJob('facts', name)).data;
   const isBlank = sources.every(({ text }) => !/\S/.test(text));
   const [query, setQuery] = useState<Query<Checked | null>>({ data: undefined, error: null });
   const running = useRef<Promise<void>>(Promise.resolve());
@@ -54,17 +66,15 @@ export function useChecked(draft: Draft, change: Change): Query<Checked | null> 
       isLatest = false;
       clearTimeout(timer);
     };
-  }, [name, sources, attachments, variables, profiles, facts, epoch]);
+  }, [name, sources, attachments, variables, profiles, meaning, facts, epoch]);
   useEffect(() => {
     if (!query.data || isBlank) return;
-    const { format, files, plain } = query.data;
+    const { format, files, binds, plain } = query.data;
     if (format !== 'compose') setManifest(true);
-    change((before) =>
-      withPlacedAttachments(
-        plain === null || deepEqual(plain, before.plain) ? before : { ...before, plain },
-        files,
-      ),
-    );
+    change((before) => {
+      const known = plain === null || deepEqual(plain, before.plain) ? before : { ...before, plain };
+      return withFilled(withPlacedAttachments(known, [...files, ...binds]), binds);
+    });
   }, [query.data]);
   return query;
 }
@@ -74,9 +84,11 @@ interface EditorProps {
   readonly change: Change;
   readonly check: Query<Checked | null>;
   readonly isNew: boolean;
+  /** The stack has services, so it keeps its meaning. */
+  readonly isDeployed: boolean;
 }
 
-export function Editor({ draft, change, check, isNew }: EditorProps): JSX.Element {
+export function Editor({ draft, change, check, isNew, isDeployed }: EditorProps): JSX.Element {
   const [chosen, setChosen] = useState('');
   const [jump, setJump] = useState<Problem | null>(null);
   const [failure, setFailure] = useState<SwarmdError | null>(null);
@@ -85,9 +97,10 @@ export function Editor({ draft, change, check, isNew }: EditorProps): JSX.Elemen
   const names = draft.sources.map(({ file }) => file);
   const { file = '', text = '' } = draft.sources.find((one) => one.file === chosen) ?? draft.sources[0] ?? {};
   const wanted = checked?.files ?? NONE;
-  const open = (files: readonly File[], add: (before: Draft, read: Attachment[]) => Draft): void => {
+  const binds = checked?.binds ?? NONE;
+  const open = (reading: Promise<Attachment[]>, add: (before: Draft, read: Attachment[]) => Draft): void => {
     setFailure(null);
-    readFiles(files, FILE_BYTES_MAX).then(
+    reading.then(
       (read) => {
         change((before) => add(before, read));
         // The editor shows a replaced text as a change that can be undone.
@@ -97,9 +110,11 @@ export function Editor({ draft, change, check, isNew }: EditorProps): JSX.Elemen
     );
   };
   const openAny = (files: readonly File[]): void =>
-    open(files, (before, read) => withOpened(before, read, wanted));
-  const attach = (path: string, files: readonly File[]): void =>
-    open(files, (before, [one]) => (one ? withAttachment(before, { ...one, file: path }) : before));
+    open(readFiles(files, FILE_BYTES_MAX), (before, read) => withOpened(before, read, [...wanted, ...binds]));
+  const attach = (path: string, files: readonly File[], isFolder: boolean): void =>
+    open(isFolder ? readFolder(files) : readFiles(files, SENT_BYTES_MAX), (before, read) =>
+      withFilesAt(before, path, isFolder ? read : read.map((one) => ({ ...one, file: '' }))),
+    );
   const setText = (next: string): void =>
     change((before) => ({
       ...before,
@@ -142,7 +157,9 @@ export function Editor({ draft, change, check, isNew }: EditorProps): JSX.Elemen
                 </button>
               </>
             )}
-            {checked !== null && <Badge>{FORMATS[checked.format]}</Badge>}
+            {checked !== null && (
+              <Badge>{FORMATS[checked.format === 'compose' ? draft.meaning : checked.format]}</Badge>
+            )}
             <span class="spacer" />
             <OpenButton isMultiple onFiles={openAny}>
               Open files
@@ -156,6 +173,21 @@ export function Editor({ draft, change, check, isNew }: EditorProps): JSX.Elemen
             <Card>
               <div class="stack">
                 {isNew && <Field label="Stack name">{setting('name', checked?.name || 'required')}</Field>}
+                {isNew && !isDeployed && checked?.format === 'compose' && (
+                  <div class="field">
+                    <div>
+                      <Choice
+                        label="Meaning"
+                        options={(['project', 'swarm'] as const).map((one) => [one, FORMATS[one]])}
+                        value={draft.meaning}
+                        onChange={(meaning) => change((before) => ({ ...before, meaning }))}
+                      />
+                    </div>
+                    <small class="soft">
+                      The file is read as by swarmd {draft.meaning === 'project' ? 'up' : 'stack deploy'}.
+                    </small>
+                  </div>
+                )}
                 {checked?.hasProfiles === true && (
                   <Field label="Profiles" hint="Separated by commas; * is all of them.">
                     {setting('profiles', 'none')}
@@ -175,7 +207,7 @@ export function Editor({ draft, change, check, isNew }: EditorProps): JSX.Elemen
             />
           )}
           <Variables draft={draft} change={change} wanted={checked?.variables ?? NONE} />
-          <Files draft={draft} change={change} wanted={wanted} onAttach={attach} />
+          <Files draft={draft} change={change} wanted={wanted} binds={binds} onAttach={attach} />
         </div>
       </div>
       {isClosing && (

@@ -1,6 +1,6 @@
 /** `#/deploy` and `#/deploy/STACK`: the editor, and then the review. */
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { SwarmdError, toSwarmdError } from '../../../../../base/errors.ts';
 import type { StackView } from '../../../../../model/stack/api.ts';
 import { type KeptDraft, keptDraft } from '../../../api/drafts.ts';
@@ -12,11 +12,16 @@ import { Empty, Failure, Loaded, Notice } from '../../../ui/states.tsx';
 import { Confirm } from '../confirm.tsx';
 import { Conflict, useStack } from '../conflict.tsx';
 import { runJob } from '../loader/client.ts';
-import type { Prepared } from '../loader/jobs.ts';
-import { problemText } from '../loader/problems.ts';
-import { readExport, readFacts } from '../reads.ts';
 import { Review } from '../review/review.tsx';
-import { attachmentFor, type Base, type Draft, EMPTY_DRAFT, ENV_FILE } from './draft.ts';
+import {
+  attachmentFor,
+  type Base,
+  type Draft,
+  EMPTY_DRAFT,
+  ENV_FILE,
+  type Meaning,
+  meaningOf,
+} from './draft.ts';
 import { type Change, Editor, useChecked } from './editor.tsx';
 import { restoredDraft, storedDraft } from './stored.ts';
 
@@ -44,9 +49,9 @@ function Unopened({
   const open = async (): Promise<void> => {
     setState('busy');
     try {
-      const { text, warnings, revision } = await readExport(stack);
+      const { text, warnings, revision, meaning } = await runJob('export', stack);
       const sources = [{ file: 'compose.yml', text }];
-      onOpen({ ...EMPTY_DRAFT, name: stack, sources, warnings, base: { stack, revision } });
+      onOpen({ ...EMPTY_DRAFT, name: stack, meaning, sources, warnings, base: { stack, revision } });
     } catch (error) {
       setState(toSwarmdError(error));
     }
@@ -101,7 +106,9 @@ function Editing(props: {
   readonly kept: KeptDraft<Draft>;
   readonly draft: Draft;
 }): JSX.Element {
-  const { id, kept, draft } = props;
+  const { id, kept } = props;
+  const [deployed, setDeployed] = useState<Meaning | undefined>(undefined);
+  const draft = { ...props.draft, meaning: deployed ?? props.draft.meaning };
   const [isReviewing, setReviewing] = useState(false);
   const [isDiscarding, setDiscarding] = useState(false);
   const isUnsaved = useStore(kept.isUnsaved);
@@ -113,6 +120,9 @@ function Editing(props: {
   const check = useChecked(draft, change);
   const stack = draft.name || (check.data?.name ?? '');
   const view = useStack(stack);
+  const services = useQuery('service.list', view ? { stack } : null, [view?.revision]).data;
+  useEffect(() => setDeployed(meaningOf(services ?? [])), [services]);
+  const isProject = check.data?.format === 'compose' && draft.meaning === 'project';
   const base = draft.base?.stack === stack ? draft.base : null;
   const setBase = (next: Base | null): void => change((before) => ({ ...before, base: next }));
   const discard = (): void => kept.draft.set(null);
@@ -124,8 +134,9 @@ function Editing(props: {
           base={base}
           onBase={setBase}
           isPartial={check.data?.format === 'kubernetes'}
-          prepare={() => prepare({ ...draft, name: stack }, check.data?.format !== 'compose')}
-          command={commandOf(draft, stack)}
+          isProject={isProject}
+          prepare={(choices) => runJob('plan', { project: { ...draft, name: stack }, ...choices })}
+          command={commandOf(draft, stack, isProject)}
           files={draft.sources}
           variables={Object.keys(draft.variables)}
           onBack={() => setReviewing(false)}
@@ -136,7 +147,12 @@ function Editing(props: {
   const isValid = check.data?.problems.every(({ level }) => level !== 'error') === true;
   const actions = (
     <>
-      {draft === EMPTY_DRAFT ? (
+      {id === '' && (
+        <a class="button" href={href(['follow'])}>
+          Deploy from git
+        </a>
+      )}
+      {props.draft === EMPTY_DRAFT ? (
         <a class="button" href={href(['install'])}>
           Install a package
         </a>
@@ -174,7 +190,13 @@ function Editing(props: {
           It is too large, and a reload would lose it.
         </Notice>
       )}
-      <Editor draft={draft} change={change} check={check} isNew={id === ''} />
+      <Editor
+        draft={draft}
+        change={change}
+        check={check}
+        isNew={id === ''}
+        isDeployed={deployed !== undefined}
+      />
       {isDiscarding && (
         <Confirm
           title="Discard the draft?"
@@ -187,22 +209,12 @@ function Editing(props: {
   );
 }
 
-async function prepare(project: Draft, isManifest: boolean): Promise<Prepared> {
-  const facts = isManifest ? await readFacts(project.name) : undefined;
-  const { checked, definition, manifests } = await runJob('load', { project, facts });
-  // The last check may have been of an earlier text.
-  if (!isManifest && checked.format !== 'compose') return await prepare(project, true);
-  if (definition !== null) return { definition, manifests, problems: checked.problems };
-  const errors = checked.problems.filter(({ level }) => level === 'error');
-  throw new SwarmdError('INVALID_ARGUMENT', errors.map(problemText).join('\n'));
-}
-
-function commandOf({ sources, attachments, profiles }: Draft, stack: string): string[] {
+function commandOf({ sources, attachments, profiles }: Draft, stack: string, isProject: boolean): string[] {
   return [
-    ...['stack', 'deploy'],
-    ...sources.flatMap(({ file }) => ['-c', file]),
-    ...(attachmentFor(attachments, ENV_FILE) === undefined ? [] : ['--env-file', ENV_FILE]),
+    ...(isProject ? ['up', '--no-build'] : ['stack', 'deploy']),
+    ...sources.flatMap(({ file }) => [isProject ? '-f' : '-c', file]),
+    ...(isProject || attachmentFor(attachments, ENV_FILE) === undefined ? [] : ['--env-file', ENV_FILE]),
     ...profiles.split(/[\s,]+/).flatMap((profile) => (profile === '' ? [] : ['--profile', profile])),
-    stack,
+    ...(isProject ? ['-p', stack] : [stack]),
   ];
 }

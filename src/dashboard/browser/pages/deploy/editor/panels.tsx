@@ -9,7 +9,7 @@ import { Card } from '../../../ui/layout.tsx';
 import { Status } from '../../../ui/status.tsx';
 import { OpenButton } from '../files.tsx';
 import type { Problem } from '../loader/problems.ts';
-import { attachmentFor, type Draft, ENV_FILE } from './draft.ts';
+import { attachmentFor, attachmentsIn, type Draft, ENV_FILE, withFilesAt } from './draft.ts';
 
 const PROBLEMS_SHOWN = 100;
 const SEVERITIES = { error: 'broken', warning: 'troubled', info: 'notice' } as const;
@@ -110,34 +110,70 @@ export function Variables({ draft, change, wanted }: InputsProps): JSX.Element |
   );
 }
 
-export function Files(
-  props: InputsProps & { readonly onAttach: (path: string, files: readonly File[]) => void },
-): JSX.Element | null {
-  const { draft, change, wanted, onAttach } = props;
-  const paths = [...new Set([...wanted, ...draft.attachments.map(({ file }) => file)])].sort();
+interface FilesProps extends InputsProps {
+  readonly binds: readonly string[];
+  readonly onAttach: (path: string, files: readonly File[], isFolder: boolean) => void;
+}
+
+/** To the planner, a directory with only this file is empty. */
+const PLACEHOLDER = { file: '.keep', content: new Uint8Array() };
+
+export function Files({ draft, change, wanted, binds, onAttach }: FilesProps): JSX.Element | null {
+  const { attachments, filled } = draft;
+  // While the text has an error, its binds are unknown.
+  const folders = [...binds, ...filled.filter((path) => attachmentsIn(attachments, path).length > 0)];
+  const inFolders = new Set(folders.flatMap((path) => attachmentsIn(attachments, path)));
+  const others = attachments.flatMap((one) => (inFolders.has(one) ? [] : one.file));
+  const paths = [...new Set([...wanted, ...folders, ...others])].sort();
   if (paths.length === 0) return null;
-  const remove = (path: string): void =>
-    change((before) => ({ ...before, attachments: before.attachments.filter(({ file }) => file !== path) }));
+  const choices = (path: string): JSX.Element => (
+    <span class="row">
+      {path !== '.' && (
+        <OpenButton label={`Choose the file ${path}`} onFiles={(files) => onAttach(path, files, false)}>
+          File
+        </OpenButton>
+      )}
+      {binds.includes(path) && (
+        <>
+          <OpenButton
+            isFolder
+            label={`Choose the folder ${path}`}
+            onFiles={(files) => onAttach(path, files, true)}
+          >
+            Folder
+          </OpenButton>
+          <button
+            type="button"
+            class="button"
+            aria-label={`Leave ${path} empty`}
+            onClick={() => change((before) => withFilesAt(before, path, [PLACEHOLDER]))}
+          >
+            Empty
+          </button>
+        </>
+      )}
+    </span>
+  );
   return (
     <Card title="Files">
       <div class="stack">
         {paths.map((path) => {
-          const found = attachmentFor(draft.attachments, path);
+          const found = attachmentsIn(attachments, path);
+          const bytes = found.reduce((sum, { content }) => sum + content.length, 0);
+          const count = found[0]?.file === path ? '' : `${counted(found.length, 'file')}, `;
           return (
             <div class="row" key={path}>
               <code class="spacer deploy-path">{path}</code>
-              {found === undefined ? (
-                <OpenButton label={`Choose ${path}`} onFiles={(files) => onAttach(path, files)}>
-                  Choose
-                </OpenButton>
+              {found.length === 0 ? (
+                choices(path)
               ) : (
                 <>
-                  <span class="soft small">{bytesText(found.content.length)}</span>
+                  <span class="soft small">{bytes === 0 ? 'empty' : count + bytesText(bytes)}</span>
                   <button
                     type="button"
                     class="icon-button"
                     aria-label={`Remove ${path}`}
-                    onClick={() => remove(path)}
+                    onClick={() => change((before) => withFilesAt(before, path, []))}
                   >
                     <X aria-hidden="true" />
                   </button>
@@ -146,6 +182,7 @@ export function Files(
             </div>
           );
         })}
+        {binds.length > 0 && <small class="soft">A directory that a service fills needs no files.</small>}
       </div>
     </Card>
   );

@@ -1,6 +1,6 @@
 /** A draft as the browser stores it: without the contents of secrets. */
 import { yamlLanguage } from '@codemirror/lang-yaml';
-import { type Draft, NOT_KEPT } from './draft.ts';
+import { type Draft, EMPTY_DRAFT, NOT_KEPT } from './draft.ts';
 
 type Node = ReturnType<typeof yamlLanguage.parser.parse>['topNode'];
 
@@ -30,6 +30,8 @@ export function restoredDraft(stored: unknown): Draft {
   const { attachments, ...rest } = stored as StoredDraft;
   const contentOf = (bytes: string): Uint8Array => Uint8Array.from(bytes, (byte) => byte.charCodeAt(0));
   return {
+    // The tab may have a draft of an earlier version.
+    ...EMPTY_DRAFT,
     ...rest,
     attachments: attachments.map(({ file, bytes }) => ({ file, content: contentOf(bytes) })),
   };

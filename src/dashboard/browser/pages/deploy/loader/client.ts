@@ -1,6 +1,9 @@
 /** Sends jobs to the loaders' worker, which starts at the first. */
 import { SwarmdError } from '../../../../../base/errors.ts';
-import type { Job, Jobs, Reply } from './jobs.ts';
+import type { ApiMethod } from '../../../../../model/api.ts';
+import { call } from '../../../api/client.ts';
+import { Calls, type Message } from './calls.ts';
+import type { Jobs } from './jobs.ts';
 
 interface PolicyFactory {
   createPolicy(name: string, rules: { createScriptURL(): string }): { createScriptURL(url: string): string };
@@ -12,31 +15,27 @@ const policy = (globalThis as { trustedTypes?: PolicyFactory }).trustedTypes?.cr
   createScriptURL: () => SCRIPT,
 });
 
-const waiting = new Map<number, (reply: Reply) => void>();
-let worker: Worker | null = null;
-let lastId = 0;
+let worker: Calls | null = null;
 
-function start(): Worker {
+function start(): Calls {
   const started = new Worker(policy?.createScriptURL(SCRIPT) ?? SCRIPT, { type: 'module' });
-  started.addEventListener('message', ({ data }: MessageEvent<Reply>) => waiting.get(data.id)?.(data));
+  const calls = new Calls(
+    (message) => started.postMessage(message),
+    (method, params) => call(method as ApiMethod, params as never),
+  );
+  started.addEventListener('message', ({ data }: MessageEvent<Message>) => void calls.receive(data));
   started.addEventListener('error', () => {
     started.terminate();
     worker = null;
-    const error = { code: 'UNAVAILABLE', message: 'cannot start the reader of stack files' } as const;
-    for (const [id, settle] of waiting) settle({ id, error });
+    calls.fail(new SwarmdError('UNAVAILABLE', 'cannot start the reader of stack files'));
   });
-  return started;
+  return calls;
 }
 
-export async function runJob<N extends keyof Jobs>(
+export function runJob<N extends keyof Jobs>(
   name: N,
   input: Parameters<Jobs[N]>[0],
-): Promise<ReturnType<Jobs[N]>> {
-  const id = ++lastId;
+): Promise<Awaited<ReturnType<Jobs[N]>>> {
   worker ??= start();
-  worker.postMessage({ id, name, input } satisfies Job);
-  const { result, error } = await new Promise<Reply>((resolve) => waiting.set(id, resolve));
-  waiting.delete(id);
-  if (error !== undefined) throw new SwarmdError(error.code, error.message);
-  return result as ReturnType<Jobs[N]>;
+  return worker.call(name, input) as Promise<Awaited<ReturnType<Jobs[N]>>>;
 }

@@ -1,4 +1,5 @@
 /** The loaders' errors and warnings as items with a place. */
+import type { Reporter } from '../../../../../projects/ports.ts';
 import type { StackWarning } from '../../../../../stacks/compose/yaml/reader.ts';
 
 export interface Problem {
@@ -29,6 +30,10 @@ export function problemsIn(text: string, level: Problem['level']): Problem[] {
       message,
     }));
   });
+}
+
+export function reportTo(problems: Problem[]): Reporter['report'] {
+  return (kind, text) => problems.push(...problemsIn(text, kind === 'warning' ? kind : 'info'));
 }
 
 export function problemText({ file, line, message }: Problem): string {

@@ -1,25 +1,32 @@
-/** Loads the files of the editor with the loaders of `stack deploy`, and reports what else they ask for. */
+/** Loads the files of the editor as `up` or `stack deploy` does, and reports what else they ask for. */
 import { SwarmdError } from '../../../../../base/errors.ts';
 import { LEVEL_0_3 } from '../../../../../base/feature-level.ts';
-import { ok, refuse } from '../../../../../base/result.ts';
+import { refuse } from '../../../../../base/result.ts';
 import { decodeText } from '../../../../../base/text-file.ts';
-import { toDefinition } from '../../../../../stacks/compose/definition.ts';
-import { type LoadStackInput, loadStack, type StackPlan } from '../../../../../stacks/compose/load-stack.ts';
-import { withVariableFiles } from '../../../../../stacks/compose/variables.ts';
-import type { StackWarning } from '../../../../../stacks/compose/yaml/reader.ts';
+import { overlaps, pathInside } from '../../../../../model/volumes/directories.ts';
+import { bindUses } from '../../../../../projects/binds/uses.ts';
+import { readProject } from '../../../../../projects/find.ts';
+import { loadProject, type ProjectPlan } from '../../../../../projects/load.ts';
+import { loadSources, readSources } from '../../../../../projects/sources.ts';
+import type { StackBind } from '../../../../../stacks/compose/load-context.ts';
+import type { LoadStackInput, StackPlan } from '../../../../../stacks/compose/load-stack.ts';
 import { type Format, readManifests } from '../../../../../stacks/formats/detect.ts';
 import { givenManifests } from '../../../../../stacks/formats/kubernetes/given.ts';
 import type { Neighbours } from '../../../../../stacks/formats/kubernetes/objects.ts';
 import { loadManifests, requireStackName } from '../../../../../stacks/formats/load.ts';
 import type { ClusterFacts } from '../../../../../stacks/formats/stack-builder.ts';
-import type { StackDefinition } from '../../../../../model/stack/definition.ts';
 import type { StackManifests } from '../../../../../model/stack/manifests.ts';
-import { attachmentFor, ENV_FILE, NOT_KEPT, type Project } from '../editor/draft.ts';
-import { type Problem, problemOf, problemsIn } from './problems.ts';
+import {
+  attachmentFor,
+  attachmentsIn,
+  type Draft,
+  ENV_FILE,
+  NOT_KEPT,
+  type Project,
+} from '../editor/draft.ts';
+import { type Problem, problemOf, problemsIn, reportTo } from './problems.ts';
+import { DIRECTORY, relative, workspaceOf } from './workspace.ts';
 
-/** Stands for the files' directory, so that paths which depend on it can be found. */
-const DIRECTORY = '/swarmd-editor-has-no-directory';
-const HOME = `${DIRECTORY}/~`;
 const UNNAMED = 'unnamed-stack';
 /** With these, an object that is not in the files is no error: the stack may have it. */
 const NO_NEIGHBOURS: Neighbours = { workloads: () => [], namespaces: () => new Map() };
@@ -37,44 +44,45 @@ export interface Checked {
   /** The variables and the paths that the files asked for. */
   readonly variables: readonly string[];
   readonly files: readonly string[];
+  /** The sources of relative binds, which may be files or directories. */
+  readonly binds: readonly string[];
   readonly hasProfiles: boolean;
   /** The variables and attachments that have no part in a secret. Null if the files have errors. */
   readonly plain: { readonly variables: readonly string[]; readonly files: readonly string[] } | null;
 }
 
-export interface LoadedProject {
+export interface LoadedDraft {
   readonly checked: Checked;
-  readonly definition: StackDefinition | null;
-  /** Set if the managers translate the files, with the objects that the stack has. The definition is then not theirs. */
+  readonly plan: ProjectPlan | null;
+  /** Set if the managers translate the files, with the objects that the stack has. The plan is then not theirs. */
   readonly manifests?: StackManifests;
 }
 
-export function loadProject({ project, facts }: LoadRequest): LoadedProject {
+export async function loadDraft({ project, facts }: LoadRequest): Promise<LoadedDraft> {
   const asked = { variables: new Set<string>(), files: new Set<string>() };
   const problems = omittedSecrets(project);
   let format: Checked['format'] = 'compose';
-  let plan: StackPlan | null = null;
+  let plan: ProjectPlan | null = null;
   let given: StackManifests | undefined;
   try {
     const manifests = readManifests(project.sources);
-    if (manifests === null) {
-      const input = inputOf(project, asked);
-      problems.push(...(input.notes ?? []).flatMap((note) => problemsIn(note, 'warning')));
-      plan = loadStack(input);
-    } else {
+    if (manifests === null) plan = await loadCompose(project, asked, problems);
+    else {
       format = manifests.format;
       if (format === 'kubernetes' && facts !== undefined && (facts.level ?? 0) >= LEVEL_0_3)
         given = givenManifests(manifests.documents, project.sources);
       const cluster = facts && { ...facts, ...(given && { neighbours: NO_NEIGHBOURS }) };
       plan = loadManifests(manifests, requireStackName(project.name || UNNAMED), cluster);
     }
-    problems.push(...localDependencies(plan), ...plan.warnings.map(problemOf));
+    problems.push(...localDependencies(project, plan), ...plan.warnings.map(problemOf));
   } catch (error) {
     if (!(error instanceof SwarmdError)) throw error;
-    const unset = (error.details['unset'] ?? []) as readonly StackWarning[];
-    problems.push(...problemsIn(error.message, 'error'), ...unset.map(problemOf));
+    problems.push(...problemsIn(error.message, 'error'));
   }
   const valid = problems.some(({ level }) => level === 'error') ? null : plan;
+  const binds = [
+    ...new Set(plan && sentBinds(project, plan).map(({ source }) => pathInside(DIRECTORY, source) || '.')),
+  ];
   const checked: Checked = {
     format,
     name: plan === null || (project.name === '' && plan.name === UNNAMED) ? '' : plan.name,
@@ -86,46 +94,66 @@ export function loadProject({ project, facts }: LoadRequest): LoadedProject {
         !/(?:^|\/)\.env$/.test(path) ||
         problems.some(({ message }) => message.includes(`no such file: ${path};`)),
     ),
+    binds,
     hasProfiles: project.profiles !== '' || (plan?.disabledServices.length ?? 0) > 0,
-    plain: valid === null ? null : plainInputs(project, valid, asked.files),
+    plain: valid === null ? null : plainInputs(project, valid, asked.files, binds),
   };
   return {
     checked,
-    definition: valid === null ? null : toDefinition(valid),
+    plan: valid,
     ...(given && { manifests: given }),
   };
 }
 
-function relative(text: string): string {
-  return text.replaceAll(`${DIRECTORY}/`, '');
+/** Also refuses the binds whose files were probably forgotten. The planner would give them an empty directory. */
+export async function checkDraft(request: LoadRequest & { readonly project: Draft }): Promise<Checked> {
+  const { attachments, filled } = request.project;
+  const { checked, plan } = await loadDraft(request);
+  const uses = plan === null ? [] : bindUses(plan);
+  const written = uses.flatMap(({ path, mount }) => (mount.readOnly ? [] : path));
+  const forgotten = uses.flatMap(({ bind, path: inside }) => {
+    const path = inside || '.';
+    const isData = written.some((one) => overlaps(one, inside)) && !/[^/]\.\w+$|^\.$/.test(path);
+    return (isData && !filled.includes(path)) || attachmentsIn(attachments, path).length > 0
+      ? []
+      : problemsIn(relative(`${bind.origin}: add ${path} under Files`), 'error');
+  });
+  return { ...checked, problems: [...checked.problems, ...forgotten] };
 }
 
-function inputOf(project: Project, asked: Record<'variables' | 'files', Set<string>>): LoadStackInput {
-  const { sources, name, profiles, variables, attachments } = project;
-  const formerEnvironment = (variable: string): string | undefined =>
-    Object.hasOwn(variables, variable) ? variables[variable] : undefined;
-  const environment = (variable: string): string | undefined => {
-    asked.variables.add(variable);
-    return formerEnvironment(variable);
-  };
-  const envFiles = attachments.filter(({ file }) => file === ENV_FILE);
-  const read = withVariableFiles({ environment, formerEnvironment }, envFiles);
-  if (!read.ok) throw new SwarmdError('COMPOSE', read.reason);
-  return {
-    sources,
-    stack: name === '' ? null : name,
-    fallbackName: UNNAMED,
-    profiles: profiles.split(/[\s,]+/).filter(Boolean),
-    ...read.value,
+async function loadCompose(
+  project: Project,
+  asked: Record<'variables' | 'files', Set<string>>,
+  problems: Problem[],
+): Promise<ProjectPlan> {
+  const { name, sources, attachments, profiles, meaning } = project;
+  const workspace = workspaceOf(project, reportTo(problems));
+  const file = sources.map((one) => one.file);
+  const envFile = attachmentFor(attachments, ENV_FILE) === undefined ? [] : [ENV_FILE];
+  const profile = profiles.split(/[\s,]+/).filter(Boolean);
+  const files = { composeFile: file, envFile, profile };
+  const read =
+    meaning === 'project'
+      ? (await readProject(workspace, { file, envFile, profile })).input
+      : await readSources(workspace, null, files);
+  const input: LoadStackInput = { ...read, stack: name || read.stack, fallbackName: UNNAMED };
+  const asking: LoadStackInput = {
+    ...input,
+    environment(variable) {
+      asked.variables.add(variable);
+      return input.environment(variable);
+    },
     readFile(absolute) {
       const path = relative(absolute);
       asked.files.add(path);
-      const found = attachmentFor(attachments, path);
-      return found === undefined ? refuse(`no such file: ${path}; add it under Files`) : ok(found.content);
+      return workspace.files.stat(absolute) === undefined
+        ? refuse(`no such file: ${path}; add it under Files`)
+        : input.readFile(absolute);
     },
-    directory: DIRECTORY,
-    home: HOME,
   };
+  // The services of inactive profiles ask for nothing.
+  return (await loadProject(workspace, { input, files }, [], () => loadSources(workspace, asking, files)))
+    .plan;
 }
 
 /** The marker of a restored draft must never become the content of a secret. */
@@ -142,30 +170,49 @@ function omittedSecrets({ sources }: Project): Problem[] {
     );
 }
 
+/** The binds that the planner replaces by the added files. */
+function sentBinds({ meaning }: Project, { relativeBinds }: StackPlan): readonly StackBind[] {
+  return relativeBinds.filter(
+    ({ source, inHome }) =>
+      meaning === 'project' && inHome === undefined && pathInside(DIRECTORY, source) !== null,
+  );
+}
+
 /** What only a command on the machine that has the files can do. */
-function localDependencies({ builds, relativeBinds, services, declaredAt }: StackPlan): Problem[] {
-  const advice =
-    'a browser has no directory to share with the nodes; use an absolute path, a volume or a config';
-  const bound = new Set(relativeBinds.map(({ service }) => service));
+function localDependencies(project: Project, plan: StackPlan): Problem[] {
+  const { builds, relativeBinds, services, declaredAt } = plan;
+  const isProject = project.meaning === 'project';
+  const problem = isProject
+    ? 'a path needs a directory of your machine; use a bind that starts with ./, an absolute path or a volume'
+    : 'a path is relative, and only a Compose project sends files to the nodes; use an absolute path, a volume or a config';
+  const sent = sentBinds(project, plan);
+  const bound = new Set<unknown>(relativeBinds.map(({ source }) => source));
+  const withoutBinds = (key: string, value: unknown): unknown =>
+    key === 'source' && bound.has(value) ? '' : value;
   const places = [
-    ...relativeBinds.map(({ origin }) => origin),
+    ...relativeBinds.flatMap((bind) => (sent.includes(bind) ? [] : bind.origin)),
     ...services
-      .filter((spec) => !bound.has(spec.name) && JSON.stringify(spec).includes(DIRECTORY))
+      .filter(({ task }) => JSON.stringify(task, withoutBinds).includes(DIRECTORY))
       .map(({ name }) => declaredAt.services.get(name) ?? name),
   ];
   return [
     ...builds.map(({ file, line, key, hasImage }): Problem => {
-      const what = hasImage
-        ? 'the service runs the image that it names'
-        : 'name an `image`, or use "swarmd stack deploy --build"';
-      const message = `services.${key}.build: the dashboard builds nothing; ${what}`;
-      return { level: hasImage ? 'warning' : 'error', file, line, message };
+      const start = `services.${key}.build: the editor builds nothing`;
+      if (!hasImage && !isProject)
+        return { level: 'error', file, line, message: `${start}; name an \`image\`, or deploy from git` };
+      const message = `${start}, so the service runs the image that ${hasImage ? 'it names' : 'was built last'}; to build it, deploy from git`;
+      return { level: 'warning', file, line, message };
     }),
-    ...places.flatMap((place) => problemsIn(`${place}: a path is relative, and ${advice}`, 'error')),
+    ...places.flatMap((place) => problemsIn(`${place}: ${problem}`, 'error')),
   ];
 }
 
-function plainInputs(project: Project, { secrets }: StackPlan, read: ReadonlySet<string>): Checked['plain'] {
+function plainInputs(
+  project: Project,
+  { secrets }: StackPlan,
+  read: ReadonlySet<string>,
+  binds: readonly string[],
+): Checked['plain'] {
   const contents = secrets.map(({ data }) =>
     decodeText(Uint8Array.from(atob(data), (byte) => byte.charCodeAt(0))),
   );
@@ -176,8 +223,10 @@ function plainInputs(project: Project, { secrets }: StackPlan, read: ReadonlySet
   // A file of variables, or an included file, may hold a part of a secret, or an encoding of it.
   const mayHoldPart = (file: string): boolean =>
     secrets.length > 0 && (file === ENV_FILE || /\.ya?ml$/.test(file));
+  // Bound files travel as secrets.
+  const sent = new Set(binds.flatMap((path) => attachmentsIn(project.attachments, path)));
   const files = project.attachments
-    .filter((one) => (used.has(one) || one.file === ENV_FILE) && !mayHoldPart(one.file))
+    .filter((one) => (used.has(one) || one.file === ENV_FILE) && !mayHoldPart(one.file) && !sent.has(one))
     .filter(({ content }) => isPlain(decodeText(content)));
   return { variables, files: files.map(({ file }) => file) };
 }

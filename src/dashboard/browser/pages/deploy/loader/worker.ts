@@ -1,13 +1,15 @@
-/** Runs the loaders apart from the page, so that a large file does not freeze it. */
+/** Runs the loaders and the planner apart from the page, so that a large file does not freeze it. */
 import './globals.ts';
-import { toSwarmdError } from '../../../../../base/errors.ts';
-import { type Job, jobs, type Reply } from './jobs.ts';
+import type { ApiCaller } from '../../../../../projects/ports.ts';
+import { Calls, type Message } from './calls.ts';
+import { type Jobs, jobs } from './jobs.ts';
 
-addEventListener('message', ({ data: { id, name, input } }: MessageEvent<Job>) => {
-  try {
-    postMessage({ id, result: jobs[name](input as never) } satisfies Reply);
-  } catch (error) {
-    const { code, message } = toSwarmdError(error);
-    postMessage({ id, error: { code, message } } satisfies Reply);
-  }
-});
+const page: Calls = new Calls(
+  (message) => postMessage(message),
+  // The planner remembers each caller's role, and someone else may sign in before the next job.
+  (name, input) => jobs[name as keyof Jobs](input as never, { ...api }),
+);
+/** The page has the token, so it makes the calls. */
+const api = { call: (method: string, params: unknown) => page.call(method, params) } as ApiCaller;
+
+addEventListener('message', ({ data }: MessageEvent<Message>) => void page.receive(data));

@@ -22,7 +22,7 @@ import { Conflict, useStack } from '../conflict.tsx';
 import type { Base } from '../editor/draft.ts';
 import { DropZone, OpenButton, readFiles } from '../files.tsx';
 import { runJob } from '../loader/client.ts';
-import type { Prepared } from '../loader/jobs.ts';
+import type { Choices, Prepared } from '../loader/plan.ts';
 import { Review } from '../review/review.tsx';
 import { OptionFields } from './form.tsx';
 import {
@@ -65,19 +65,13 @@ async function fromCluster(stack: string): Promise<PackageDraft> {
   };
 }
 
-async function prepare({
-  from: { file, text },
-  name: stack,
-  values,
-  installed,
-}: PackageDraft): Promise<Prepared> {
+async function prepare(
+  { from: { file, text }, name: stack, values, installed }: PackageDraft,
+  choices: Choices,
+): Promise<Prepared> {
   if (installed === null && (await call('stack.list', {})).some(({ id }) => id === stack))
     throw new SwarmdError('ALREADY_EXISTS', `a stack ${stack} already exists; choose another name`);
-  const [services, secrets] = await Promise.all([
-    call('service.list', { stack }),
-    call('secret.list', { stack }),
-  ]);
-  return await runJob('planPackage', { file, text, values, stack, existing: { services, secrets } });
+  return await runJob('planPackage', { file, text, values, stack, ...choices });
 }
 
 /** A package that was removed meanwhile is installed anew. */
@@ -116,7 +110,7 @@ export function InstallPage({ id }: { readonly id: string }): JSX.Element {
         stack={name}
         base={base}
         onBase={(next) => kept.set(withBase(draft, next))}
-        prepare={() => prepare(draft)}
+        prepare={(choices) => prepare(draft, choices)}
         command={packageCommand(draft)}
         files={installed === null ? [from] : []}
         variables={secretsOf(draft)}

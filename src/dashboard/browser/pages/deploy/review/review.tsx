@@ -3,40 +3,40 @@
  * Invariant: the definition and the digest that are applied are those of the plan on the screen.
  */
 import { Download } from 'lucide-preact';
-import type { ComponentChildren, JSX } from 'preact';
+import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { counted } from '../../../../../base/counted.ts';
 import { type SwarmdError, toSwarmdError } from '../../../../../base/errors.ts';
 import { hasChanges, manifestChanges } from '../../../../../presentation/stack-changes.ts';
 import type { StackSource } from '../../../../../stacks/compose/load-stack.ts';
 import type { StackChanges, StackTarget } from '../../../../../model/stack/api.ts';
-import { withChoices } from '../../../../../model/stack/manifests.ts';
 import { call } from '../../../api/client.ts';
 import { useRead } from '../../../api/query.ts';
 import { href } from '../../../app/location.ts';
 import { Command } from '../../../ui/command.tsx';
 import { useMayChange } from '../../../ui/dialog.tsx';
 import { download } from '../../../ui/download.ts';
+import { Check } from '../../../ui/form.tsx';
 import { Card } from '../../../ui/layout.tsx';
 import { Failure, Loading, Notice } from '../../../ui/states.tsx';
 import { applyOnce, newKey } from '../apply.ts';
 import { Conflict, isConflict, useStack } from '../conflict.tsx';
 import { ChangeList } from '../diff.tsx';
 import type { Base } from '../editor/draft.ts';
-import type { Prepared } from '../loader/jobs.ts';
-import { problemOf, problemText } from '../loader/problems.ts';
-import { withImages } from '../reads.ts';
+import type { Choices, Prepared } from '../loader/plan.ts';
+import { type Problem, problemText } from '../loader/problems.ts';
 import { Placement } from './placement.tsx';
 
 /** The default of `--timeout`. */
 const ATOMIC_TIMEOUT_MS = 600_000;
-const WARNINGS_SHOWN = 20;
+const REMARKS_SHOWN = 20;
 
 interface ReviewProps {
   readonly stack: string;
   readonly base: Base | null;
   readonly onBase: (base: Base | null) => void;
-  readonly prepare: () => Promise<Prepared>;
+  readonly prepare: (choices: Choices) => Promise<Prepared>;
+  readonly isProject?: boolean;
   /** A package always prunes, and records its options even if no object changes. */
   readonly isPackage?: boolean;
   /** The files may be only some of the stack's, as Kubernetes manifests may. */
@@ -53,30 +53,21 @@ interface Reviewed {
   readonly target: StackTarget;
   readonly plan: StackChanges;
   readonly warnings: readonly string[];
+  readonly notes: readonly string[];
   readonly once: string;
 }
 
-async function review(
-  prepare: ReviewProps['prepare'],
-  prune: boolean,
-  updatesImages: boolean,
-): Promise<Reviewed> {
-  const loaded = await prepare();
-  const { manifests: given } = loaded;
-  const base = { stack: loaded.definition.name, definition: null, revision: null, prune };
-  const derived = given && (await call('stack.plan', { ...base, manifests: given })).manifests;
-  const services = derived?.workloads.map(({ spec }) => spec) ?? loaded.definition.services;
-  const { definition, warnings } = await withImages(
-    { ...loaded.definition, services },
-    updatesImages ? 'always' : 'changed',
-  );
-  const manifests =
-    given && derived && withChoices({ given, workloads: derived.workloads }, definition.services);
-  const target = { ...base, ...(manifests === undefined ? { definition } : { manifests }) };
+async function review({ target, problems }: Prepared): Promise<Reviewed> {
   const plan = await call('stack.plan', target);
-  const problems = derived?.warnings.map(problemOf) ?? loaded.problems;
-  const own = problems.filter(({ level }) => level === 'warning').map(problemText);
-  return { target, plan, warnings: [...plan.warnings, ...warnings, ...own], once: newKey() };
+  const texts = (wanted: Problem['level']): string[] =>
+    problems.filter(({ level }) => level === wanted).map(problemText);
+  return {
+    target,
+    plan,
+    warnings: [...plan.warnings, ...texts('warning')],
+    notes: texts('info'),
+    once: newKey(),
+  };
 }
 
 export function Review(props: ReviewProps): JSX.Element {
@@ -93,7 +84,9 @@ export function Review(props: ReviewProps): JSX.Element {
   // A restored connection repeats a read. It must not replace a plan that is being reviewed, or was sent.
   const shown = useRef<{ readonly key: string; readonly reviewed: Reviewed }>(null);
   const { data, error } = useRead(key, async () =>
-    shown.current?.key === key ? shown.current.reviewed : await review(prepare, prune, updatesImages),
+    shown.current?.key === key
+      ? shown.current.reviewed
+      : await review(await prepare({ prune, updatesImages })),
   );
   if (data !== undefined) shown.current = { key, reviewed: data };
   useEffect(() => setFailure(null), [key]);
@@ -117,7 +110,7 @@ export function Review(props: ReviewProps): JSX.Element {
     (isPackage || hasChanges(data.plan) || (data.plan.manifests?.changes.length ?? 0) > 0);
   const isCurrent = isUnknown || (view !== undefined && !isConflict(view, base));
   const flags = [
-    ...(prune && !isPackage ? ['--prune'] : []),
+    ...(prune && !isPackage ? [props.isProject ? '--remove-orphans' : '--prune'] : []),
     ...(atomic ? ['--atomic'] : []),
     ...(updatesImages || base === null ? [] : ['--resolve-image', 'changed']),
   ];
@@ -127,6 +120,13 @@ export function Review(props: ReviewProps): JSX.Element {
       <div class="deploy-columns">
         <div class="stack">
           {error !== null && <Failure error={error} />}
+          {error?.details['unbuilt'] !== undefined && (
+            <div class="row">
+              <a class="button primary" href={href(['follow'])}>
+                Deploy from git
+              </a>
+            </div>
+          )}
           {data === undefined ? error === null && <Loading /> : <Plan {...data} />}
         </div>
         <Card title="Apply">
@@ -176,7 +176,7 @@ export function Review(props: ReviewProps): JSX.Element {
   );
 }
 
-function Plan({ target, plan, warnings }: Reviewed): JSX.Element {
+function Plan({ target, plan, warnings, notes }: Reviewed): JSX.Element {
   const { changes, digest } = plan;
   const objects = manifestChanges(plan);
   const counts = (['create', 'update', 'remove'] as const).map(
@@ -185,14 +185,8 @@ function Plan({ target, plan, warnings }: Reviewed): JSX.Element {
   );
   return (
     <>
-      {warnings.length > 0 && (
-        <Notice severity="troubled" title={counted(warnings.length, 'warning')}>
-          {warnings.slice(0, WARNINGS_SHOWN).map((warning) => (
-            <p class="lines">{warning}</p>
-          ))}
-          {warnings.length > WARNINGS_SHOWN && <p>and {warnings.length - WARNINGS_SHOWN} more</p>}
-        </Notice>
-      )}
+      <Remarks noun="warning" texts={warnings} />
+      <Remarks noun="note" texts={notes} />
       <Card title="Changes" actions={<span class="soft">{counts.join(', ')}</span>}>
         <ChangeList changes={changes} objects={objects} />
       </Card>
@@ -200,6 +194,24 @@ function Plan({ target, plan, warnings }: Reviewed): JSX.Element {
         <Placement target={target} digest={digest} changes={changes} />
       </Card>
     </>
+  );
+}
+
+function Remarks({
+  noun,
+  texts,
+}: {
+  readonly noun: 'warning' | 'note';
+  readonly texts: readonly string[];
+}): JSX.Element | null {
+  if (texts.length === 0) return null;
+  return (
+    <Notice severity={noun === 'note' ? 'notice' : 'troubled'} title={counted(texts.length, noun)}>
+      {texts.slice(0, REMARKS_SHOWN).map((text) => (
+        <p class="lines">{text}</p>
+      ))}
+      {texts.length > REMARKS_SHOWN && <p>and {texts.length - REMARKS_SHOWN} more</p>}
+    </Notice>
   );
 }
 
@@ -224,23 +236,5 @@ function Equivalent({ command, files, variables }: ReviewProps): JSX.Element {
         ))}
       </div>
     </div>
-  );
-}
-
-interface CheckProps {
-  readonly label: string;
-  readonly value: boolean;
-  readonly onChange: (value: boolean) => void;
-  readonly isDisabled: boolean;
-  readonly children: ComponentChildren;
-}
-
-function Check({ label, value, onChange, isDisabled, children }: CheckProps): JSX.Element {
-  return (
-    <label class="deploy-check">
-      <input type="checkbox" checked={value} disabled={isDisabled} onChange={() => onChange(!value)} />
-      <span class="name">{label}</span>
-      <small class="soft">{children}</small>
-    </label>
   );
 }

@@ -10,6 +10,10 @@ interface Hash {
   update(text: string): { digest(encoding: 'hex'): string };
 }
 
-export function createHash(_algorithm: 'sha256'): Hash {
-  return { update: (text) => ({ digest: () => bytesToHex(sha256(new TextEncoder().encode(text))) }) };
+export function hash(_algorithm: 'sha256', text: string): string {
+  return bytesToHex(sha256(new TextEncoder().encode(text)));
+}
+
+export function createHash(algorithm: 'sha256'): Hash {
+  return { update: (text) => ({ digest: () => hash(algorithm, text) }) };
 }
