@@ -4,9 +4,9 @@
  */
 import type { Severity } from '../model/summary/api.ts';
 
-/** A service or node that has a page. */
+/** A service, node or stack that has a page. */
 export interface Subject {
-  readonly kind: 'service' | 'node';
+  readonly kind: 'service' | 'node' | 'stack';
   readonly id: string;
   readonly name: string;
 }
@@ -14,7 +14,7 @@ export interface Subject {
 /** A problem, or something else worth reporting. */
 export interface Finding {
   readonly severity: Exclude<Severity, 'fine'>;
-  /** The services or nodes that share this finding; empty for the cluster as a whole. */
+  /** The objects that share this finding; empty for the cluster as a whole. */
   readonly subjects: readonly Subject[];
   /** A predicate of the subject's name: `runs 0 of 2 tasks`. */
   readonly what: string;

@@ -1,4 +1,6 @@
 /** Orders a cluster's problems, worst first. The same problem on many subjects is merged into one finding. */
+import { problemLines } from '../../model/follow/source.ts';
+import type { StackView } from '../../model/stack/api.ts';
 import type { NodeSummary, Problem, ServiceSummary } from '../../model/summary/api.ts';
 import { compareSeverities } from '../../model/summary/severity.ts';
 import type { Finding, Subject } from '../views.ts';
@@ -15,6 +17,16 @@ export function summaryFindings(
     ...nodes.flatMap((node) => about('node', node)),
     ...services.flatMap((service) => about('service', service)),
   ]);
+}
+
+/** The stacks that are not at the latest commit of their repository. */
+export function sourceFindings(stacks: readonly Pick<StackView, 'id' | 'source'>[]): Finding[] {
+  return stacks.flatMap(({ id, source }): Finding[] => {
+    if (source?.problem === undefined) return [];
+    const why = problemLines(source.problem).join('\n');
+    const subjects = [{ kind: 'stack', id, name: id }] as const;
+    return [{ severity: 'troubled', subjects, what: 'cannot follow its repository', why, help: '' }];
+  });
 }
 
 export function findingOf(subject: Subject, { taskId, ...problem }: Problem): Finding {

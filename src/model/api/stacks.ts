@@ -126,7 +126,6 @@ export const stackContracts = {
       locks: 'all',
       retriedBy: 'client',
       isLarge: true,
-      inDashboard: true,
     }),
   }),
 };

@@ -5,8 +5,10 @@
  * @needs hosts chromium
  */
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Browser, Locator } from 'playwright-core';
+import { TestRepository } from '../../support/git-repository.ts';
 import { waitFor } from '../../support/wait.ts';
 import { startChromium, Visitor } from '../lib/browser.ts';
 import { Daemon } from '../lib/daemon.ts';
@@ -28,6 +30,7 @@ import {
   reviewAndApply,
   rows,
   shows,
+  signIn,
   typeText,
 } from './steps.ts';
 
@@ -85,6 +88,15 @@ services:
     deploy: { replicas: "\${COPIES}" }
 `;
 
+const BLOG = `services:
+  web:
+    image: ${BUSYBOX_IMAGE}
+    environment: { RELEASE: "\${TITLE:-none}" }
+    volumes: ["./site:/www/site:ro", "./settings:/www/settings"]
+    x-routes: ["http://blog.test=80"]
+    deploy: { update_config: { monitor: 100ms } }
+`;
+
 const PATIENCE_MS = 60_000;
 
 let bed: TestBed;
@@ -93,6 +105,7 @@ let daemon: Daemon;
 let browser: Browser;
 let ann: Visitor;
 let origin: string;
+let blog: TestRepository;
 
 before(async () => {
   bed = await makeTestBed({ hosts: 1 });
@@ -126,8 +139,10 @@ function step(name: string, steps: () => Promise<void>): void {
 
 const dialog = (): Locator => ann.page.getByRole('dialog');
 
-async function served(): Promise<string> {
-  const { body } = await bed.client.fetch(`http://${host.address}/`, { args: ['-H', 'Host: shop.test'] });
+async function served(name = 'shop.test', path = ''): Promise<string> {
+  const { body } = await bed.client.fetch(`http://${host.address}/${path}`, {
+    args: ['-H', `Host: ${name}`],
+  });
   return body.trim();
 }
 
@@ -173,6 +188,7 @@ step('a pasted stack is corrected at the line of its error, reviewed, applied an
   await shows(ann.page.locator('.cm-activeLineGutter'), /^10$/);
   for (const key of ['End', 'Backspace', 'Backspace', 'Backspace', '2']) await ann.page.keyboard.press(key);
 
+  await button(ann, 'Swarm stack').click();
   await review(ann);
   await shows(card(ann, 'Changes'), /created\s*service\s*shop_web/);
   for (const task of ['shop_web.1', 'shop_web.2', 'shop_db.1'])
@@ -407,6 +423,92 @@ step('a built-in package opens as a form, and its review shows what it would cre
   await review(ann);
   await rows(ann, 'cache_server.1', 'starts').waitFor();
   await ann.sees('swarmd package install redis cache --set EVICTION=allkeys-lru');
+});
+
+async function choose(label: string, files: Parameters<Locator['setInputFiles']>[0]): Promise<void> {
+  const [chooser] = await Promise.all([ann.page.waitForEvent('filechooser'), button(ann, label).click()]);
+  await chooser.setFiles(files);
+}
+
+async function blogServes(path: string, text: string): Promise<void> {
+  await waitFor(`${text} at /${path}`, async () => (await served('blog.test', path)) === text);
+}
+
+step("a project's binds get the folders that are added", async () => {
+  blog = new TestRepository(join(host.directory, 'blog'));
+  blog.commit('Begin', { 'site/posts/first': 'hello', 'settings/theme': 'dark' });
+  await draftStack(ann, 'blog', BLOG);
+  await shows(card(ann, 'Problems'), 'add site under Files');
+  for (const name of ['settings', 'site']) await choose(`Choose the folder ${name}`, join(blog.path, name));
+  await review(ann);
+  await ann.sees('./site: sent as a read-only copy');
+  await apply(ann);
+  await blogServes('site/posts/first', 'hello');
+  await blogServes('settings/theme', 'dark');
+});
+
+step('the project follows git, with a live build log, and the overview names a failed commit', async () => {
+  const dockerfile = (command: string): Record<string, string> => ({
+    Dockerfile: `FROM ${BUSYBOX_IMAGE}\nRUN ${command}`,
+  });
+  const compose = BLOG.replace(/image: .*/, 'build: { context: ., network: none }');
+  blog.commit('<b>Build</b> it', {
+    'compose.yaml': compose,
+    ...dockerfile('echo "<i>$((6 * 7))"; sleep 600'),
+  });
+  await ann.visit('#/stacks');
+  await follow(ann, 'Deploy from git');
+  await ann.page.getByLabel('Variables').fill('TITLE=swordfish');
+  await choose('Add secret files', { name: 'key', mimeType: 'text/plain', buffer: Buffer.from('k3y') });
+  await ann.page.getByLabel('Path of secret file 1').fill('site/key');
+  await ann.page.getByLabel('Repository URL').fill(blog.path);
+  await ann.page.keyboard.press('Enter');
+  await ann.page.getByLabel('Accept changes').check();
+  await button(ann, 'Deploy over blog').click();
+  await shows(ann.page.getByRole('log'), '<i>42');
+  const commits = ann.page.getByRole('navigation', { name: 'Commits' }).getByRole('link');
+  await shows(commits, /building<b>Build<\/b> it/);
+  await shows(card(ann, 'Values outside git'), /TITLE.*site\/key/);
+  assert.doesNotMatch(await ann.page.content(), /swordfish/);
+  assert.deepEqual(await ann.accessibilityProblems(), []);
+
+  blog.commit('Break it', dockerfile('exit 7'));
+  await button(ann, 'Sync now').click();
+  await confirm(ann, 'Sync');
+  await shows(commits, /failedBreak it/);
+  await ann.visit('#/');
+  await shows(ann.page.getByRole('region', { name: 'Findings' }), /blog cannot follow.*is not deployed/);
+  await follow(ann, 'Commits');
+
+  blog.commit('Mend it', dockerfile('true'));
+  await button(ann, 'Change values').click();
+  await dialog().getByLabel('Variables').fill('TITLE=news');
+  await confirm(ann, 'Save and deploy');
+  await shows(commits, /deployedMend it/);
+  await blogServes('', 'news');
+  await blogServes('site/key', 'k3y');
+});
+
+step("the hook's secret is shown on request, and a viewer sees only the outcomes", async () => {
+  const { url, secret } = await daemon.call('source.hook', { stack: 'blog', rotate: false });
+  await button(ann, 'Push hook').click();
+  for (const text of [url, secret]) await shows(dialog(), text);
+  await button(ann, 'Replace the secret').click();
+  await button(ann, 'Replace').click();
+  await ann.page.getByText(secret).waitFor({ state: 'detached' });
+  await shows(dialog(), (await daemon.call('source.hook', { stack: 'blog', rotate: false })).secret);
+
+  const eve = await Visitor.open(browser, origin);
+  await signIn(eve, await createToken(daemon, 'eve', 'viewer'), '#/stack/blog?tab=commits');
+  await eve.sees('Your role does not allow reading build logs');
+  assert.equal(await eve.page.getByRole('main').getByRole('button').count(), 0);
+  await eve.close();
+});
+
+step('the editor keeps the files and the image that came from git', async () => {
+  await editStack(ann, 'blog');
+  await review(ann);
+  await ann.sees('0 to create, 0 to update, 0 to remove');
 });
 
 step('no page had a fault or left its origin', () => ann.close());

@@ -36,6 +36,7 @@ export async function viewsOf(manager: Daemon, stack: string): Promise<View[]> {
     task: { '': `/${web.id}`, broken: `/${broken.id}?tab=details`, waiting: `/${waiting.id}?tab=details` },
     stack: { '': `/${stack}` },
     deploy: { '': '', stack: `/${stack}` },
+    follow: { '': '' },
     install: { '': '' },
     rollout: { '': `/${stack}` },
     logs: { '': `?stack=${stack}` },

@@ -60,6 +60,11 @@ export const pages: Readonly<Record<string, PageEntry>> = {
     section: 'stacks',
     needs: 'stack.apply',
   },
+  follow: {
+    load: async () => (await import('../pages/follow/page.tsx')).FollowPage,
+    section: 'stacks',
+    needs: 'source.follow',
+  },
   install: {
     load: async () => (await import('../pages/deploy/package/page.tsx')).InstallPage,
     section: 'stacks',

@@ -131,6 +131,7 @@ export function useEntries(): Entries {
     const services = [...(data?.services.values() ?? [])];
     const deploying = [
       { path: 'deploy', title: 'Deploy a stack' },
+      { path: 'follow', title: 'Deploy from git' },
       { path: 'install', title: 'Install a package' },
     ];
     return [

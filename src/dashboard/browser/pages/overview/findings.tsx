@@ -1,11 +1,12 @@
-/** What is wrong with some nodes and services, worst first, with the cause, advice and where to go next. */
+/** What is wrong with nodes, services and stacks, worst first, with the cause, advice and where to go next. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { LOGS_METHOD } from '../../../../http/wire.ts';
 import type { ServiceLogBatch } from '../../../../model/api.ts';
 import { READ_OUTPUT_HINT } from '../../../../model/status/texts.ts';
+import type { StackView } from '../../../../model/stack/api.ts';
 import type { NodeSummary, ServiceSummary } from '../../../../model/summary/api.ts';
-import { grouped, managerFindings, summaryFindings } from '../../../shared/findings.ts';
+import { grouped, managerFindings, sourceFindings, summaryFindings } from '../../../shared/findings.ts';
 import { LAST_OUTPUT, Reasons, withReasons } from '../../../shared/reasons.ts';
 import type { Finding } from '../../../views.ts';
 import { call, openStream } from '../../api/client.ts';
@@ -26,6 +27,7 @@ const REASONS_TTL_MS = 120_000;
 interface FindingsProps {
   readonly nodes: readonly NodeSummary[];
   readonly services: readonly ServiceSummary[];
+  readonly stacks?: readonly StackView[] | undefined;
   /** `nodes` are all nodes, so the quorum can be judged. */
   readonly isCluster?: boolean;
 }
@@ -61,14 +63,15 @@ function useReasons(findings: readonly Finding[], services: readonly ServiceSumm
 }
 
 /** Renders nothing if there is nothing to report. */
-export function Findings({ nodes, services, isCluster = false }: FindingsProps): JSX.Element | null {
+export function Findings({ nodes, services, stacks, isCluster = false }: FindingsProps): JSX.Element | null {
   const plain = useMemo(
     () =>
       grouped([
         ...(isCluster ? managerFindings(nodes.map(({ manager }) => manager)) : []),
         ...summaryFindings(nodes, services),
+        ...sourceFindings(stacks ?? []),
       ]),
-    [nodes, services, isCluster],
+    [nodes, services, stacks, isCluster],
   );
   const findings = useReasons(plain, services);
   const [limit, setLimit] = useState(SHOWN.findings);

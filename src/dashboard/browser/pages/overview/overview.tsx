@@ -4,7 +4,7 @@ import { useMemo } from 'preact/hooks';
 import { counted } from '../../../../base/counted.ts';
 import { type Amount, fullest } from '../../../../model/samples/host.ts';
 import { percentText } from '../../../../presentation/host-usage.ts';
-import { useQuery } from '../../api/query.ts';
+import { useQuery, useTopic } from '../../api/query.ts';
 import { useMay } from '../../api/session.ts';
 import { type Cluster, useCluster } from '../../app/cluster.ts';
 import { href, useAt, useNow } from '../../app/location.ts';
@@ -38,14 +38,18 @@ export function OverviewPage(): JSX.Element {
 function Overview(cluster: Cluster): JSX.Element {
   const nodes = useMemo(() => [...cluster.nodes.values()], [cluster.nodes]);
   const services = useMemo(() => [...cluster.services.values()], [cluster.services]);
-  const stacks = useMemo(() => stackRows(services, [], []), [services]);
+  const { data: views } = useQuery('stack.list', useAt(), [useTopic('stack')]);
+  const stacks = useMemo(
+    () => stackRows(services, views?.filter(({ source }) => source !== undefined) ?? [], []),
+    [services, views],
+  );
   const { at } = useAt();
   const seesTargets = useMay('backup-target.list') && at === undefined;
   const targets = useQuery('backup-target.list', seesTargets ? {} : null, [
     Math.floor(useNow(60_000) / 60_000),
   ]);
   const overdue = targets.data?.flatMap(({ conditions = [] }) => conditions) ?? [];
-  const { severity, text } = headline(nodes, services, overdue.length > 0);
+  const { severity, text } = headline(nodes, services, overdue.length > 0, views);
   const mayDeploy = useMayChange('service.create');
   const deploy = (
     <a class="button primary" href={href(['deploy'])}>
@@ -59,7 +63,7 @@ function Overview(cluster: Cluster): JSX.Element {
       subtitle={at === undefined ? undefined : `As of ${momentText(at)}`}
       actions={mayDeploy ? deploy : undefined}
     >
-      <Findings nodes={nodes} services={services} isCluster />
+      <Findings nodes={nodes} services={services} stacks={views} isCluster />
       {overdue.map(({ message, hint }) => (
         <Notice key={message} severity="troubled" title={sentence(message)}>
           {sentence(hint)}
@@ -89,7 +93,8 @@ function FirstSteps({ mayDeploy }: { readonly mayDeploy: boolean }): JSX.Element
         {mayDeploy ? (
           <>
             <a href={href(['deploy'])}>Paste a Compose, Kubernetes or Marathon file</a>,{' '}
-            <a href={href(['install'])}>install a package</a>, or deploy from a shell.
+            <a href={href(['follow'])}>deploy from git</a>, <a href={href(['install'])}>install a package</a>,
+            or deploy from a shell.
           </>
         ) : (
           'Someone with the role deployer can deploy a stack.'

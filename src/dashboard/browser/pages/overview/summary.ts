@@ -1,8 +1,9 @@
 /** What the overview derives from the summaries. */
 import { counted } from '../../../../base/counted.ts';
 import { exitIn } from '../../../../model/status/texts.ts';
+import type { StackView } from '../../../../model/stack/api.ts';
 import type { NodeSummary, ServiceSummary, Severity } from '../../../../model/summary/api.ts';
-import { managerFindings } from '../../../shared/findings.ts';
+import { managerFindings, sourceFindings } from '../../../shared/findings.ts';
 import type { Finding } from '../../../views.ts';
 import { sentence } from '../../ui/format.ts';
 import { isRollingOut, type Rated, taskCounts } from '../services/service-state.ts';
@@ -24,8 +25,14 @@ export function headline(
   nodes: readonly NodeSummary[],
   services: readonly ServiceSummary[],
   isBackupAtRisk = false,
+  stacks: readonly Pick<StackView, 'id' | 'source'>[] = [],
 ): Headline {
-  const clause = (rows: readonly Rated[], severity: Severity, noun: string, state: string): string[] => {
+  const clause = (
+    rows: readonly Pick<Rated, 'severity'>[],
+    severity: Severity,
+    noun: string,
+    state: string,
+  ): string[] => {
     const count = rows.filter((row) => row.severity === severity).length;
     return count === 0 ? [] : [`${counted(count, noun)} ${count === 1 ? 'is' : 'are'} ${state}`];
   };
@@ -40,6 +47,7 @@ export function headline(
     ...(isBackupAtRisk ? ["the cluster's backup needs attention"] : []),
     ...clause(nodes, 'troubled', 'node', 'degraded'),
     ...clause(services, 'troubled', 'service', 'degraded'),
+    ...clause(sourceFindings(stacks), 'troubled', 'stack', 'not up to date'),
   ];
   if (clauses.length > 0)
     return {
@@ -94,6 +102,8 @@ export function nextSteps(
   mayChange: boolean,
 ): NextStep[] {
   if (subjects.length === 0) return [{ label: 'Nodes', segments: ['nodes'] }];
+  if (subjects.length === 1 && subjects[0]?.kind === 'stack')
+    return [{ label: 'Commits', segments: ['stack', subjects[0].id], parameters: { tab: 'commits' } }];
   if (subjects.length > 1 || service === undefined) return [];
   const { id, reason, stack, severity } = service;
   const segments = ['service', id];

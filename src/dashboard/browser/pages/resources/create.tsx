@@ -14,9 +14,11 @@ import { base64Of, creationCommand, type FileKind, sizeProblem } from './content
 
 export function CreateDialog({
   kind,
+  onCreated,
   onClose,
 }: {
   readonly kind: FileKind;
+  readonly onCreated?: (name: string) => void;
   readonly onClose: () => void;
 }): JSX.Element {
   const patterns = useStore(session).caller?.stacks ?? null;
@@ -35,6 +37,7 @@ export function CreateDialog({
       once,
     });
     toast(`Created ${name}`);
+    onCreated?.(name);
   };
   const choose = (next: 'text' | 'file'): void => {
     setSource(next);

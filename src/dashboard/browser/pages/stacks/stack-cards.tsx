@@ -1,96 +1,17 @@
-/** The cards of a stack's page: its repository, its quotas and its other objects. */
+/** The cards of a stack's page: its quotas and its other objects. */
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import { counted } from '../../../../base/counted.ts';
 import { matchesPattern } from '../../../../model/access/caller.ts';
 import { amountText, quotaResources } from '../../../../model/access/quota.ts';
-import { problemLines, refText, shortCommit, type SourceView } from '../../../../model/follow/source.ts';
 import type { StackView } from '../../../../model/stack/api.ts';
-import { call } from '../../api/client.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
 import { useMay } from '../../api/session.ts';
 import { href, useAt } from '../../app/location.ts';
-import { ActionButton, ActionDialog } from '../../ui/dialog.tsx';
 import { bytesText } from '../../ui/format.ts';
 import { Card, type Fact, Facts } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Notice } from '../../ui/states.tsx';
-import { Age, Meter, Status } from '../../ui/status.tsx';
-import { toast } from '../../ui/toast.tsx';
-import { SOURCE_STATES } from './stack-rows.ts';
-
-interface SourceProps {
-  readonly stack: string;
-  readonly source: SourceView;
-}
-
-function SyncDialog({ stack, source, onClose }: SourceProps & { readonly onClose: () => void }): JSX.Element {
-  const [force, setForce] = useState(false);
-  const apply = async (): Promise<void> => {
-    const { commit, changes } = await call('source.sync', { stack, force });
-    toast(`Commit ${shortCommit(commit.id)} is ${changes === null ? 'already ' : ''}deployed`);
-  };
-  return (
-    <ActionDialog
-      title={`Sync ${stack}`}
-      onClose={onClose}
-      command={['stack', 'sync', ...(force ? ['--force'] : []), stack]}
-      confirm="Sync"
-      apply={apply}
-    >
-      <p>
-        The leader fetches the {refText(source.spec)} now, and deploys its latest commit
-        {force ? (
-          ''
-        ) : (
-          <>
-            {' '}
-            unless that is still <code>{shortCommit(source.applied.id)}</code>
-          </>
-        )}
-        .
-      </p>
-      <label class="row">
-        <input type="checkbox" checked={force} onChange={() => setForce(!force)} />
-        Also undo changes and rollbacks that were made by hand
-      </label>
-      {force && source.drift.length > 0 && (
-        <Notice severity="troubled" title="These differences are undone">
-          <span class="lines">{source.drift.join('\n')}</span>
-        </Notice>
-      )}
-    </ActionDialog>
-  );
-}
-
-export function SourceCard({ stack, source }: SourceProps): JSX.Element {
-  const { spec, applied, drift } = source;
-  const { severity, state } = SOURCE_STATES[source.state];
-  const sync = (
-    <ActionButton label="Sync now" needs="source.sync">
-      {(close) => <SyncDialog stack={stack} source={source} onClose={close} />}
-    </ActionButton>
-  );
-  return (
-    <Card title="Repository" actions={sync}>
-      <Facts
-        facts={[
-          ['State', <Status severity={severity}>{state}</Status>],
-          ['Follows', `${spec.url}, ${refText(spec)}`],
-          [
-            'Commit',
-            <>
-              <code>{shortCommit(applied.id)}</code> {applied.subject}
-            </>,
-          ],
-          ['Applied', <Age ms={applied.at} />],
-          ['Differences', drift.join('\n')],
-          ['Warnings', applied.warnings.join('\n')],
-        ]}
-      />
-    </Card>
-  );
-}
+import { Meter } from '../../ui/status.tsx';
 
 const RESOURCE_TITLES = { tasks: 'Tasks', nanoCpus: 'CPUs', memoryBytes: 'Memory' } as const;
 
@@ -166,7 +87,7 @@ export function ObjectsCard({ view }: { readonly view: StackView }): JSX.Element
 
 /** What is wrong with the stack as a whole. */
 export function StackNotices({ view }: { readonly view: StackView }): JSX.Element {
-  const { id, atomic, source, drifted, revision } = view;
+  const { id, atomic, drifted, revision } = view;
   const hasFailed = atomic?.state === 'rolled-back' || atomic?.state === 'rollback-failed';
   return (
     <>
@@ -182,11 +103,6 @@ export function StackNotices({ view }: { readonly view: StackView }): JSX.Elemen
           title={`Revision ${atomic.revision} failed, and ${atomic.state === 'rolled-back' ? 'was' : 'could not be'} rolled back`}
         >
           <span class="lines">{atomic.message}</span>
-        </Notice>
-      )}
-      {source?.problem !== undefined && (
-        <Notice severity="troubled" title="The stack is not at its repository's latest commit">
-          <span class="lines">{problemLines(source.problem).join('\n')}</span>
         </Notice>
       )}
       {drifted.length > 0 && (

@@ -11,6 +11,7 @@ import { Loaded, NotFound } from '../../ui/states.tsx';
 import { Age, Badge } from '../../ui/status.tsx';
 import { UsageCharts } from '../charts/usage.tsx';
 import { StackRollbackButton } from '../deploy/rollback.tsx';
+import { CommitsTab, SourceCard } from '../follow/source.tsx';
 import { RecentEvents } from '../history/recent.tsx';
 import { StackLogs } from '../logs/logs-page.tsx';
 import { TaskMap } from '../nodes/map.tsx';
@@ -21,7 +22,7 @@ import { TaskTable } from '../tasks/task-table.tsx';
 import { Graph } from './graph.tsx';
 import { RemoveStackDialog } from './remove.tsx';
 import { Revisions } from './revisions.tsx';
-import { ObjectsCard, QuotaCards, SourceCard, StackNotices } from './stack-cards.tsx';
+import { ObjectsCard, QuotaCards, StackNotices } from './stack-cards.tsx';
 import { type StackRow, stackRow } from './stack-rows.ts';
 import { useDeployments } from './use-deployments.ts';
 import { UnprotectedData } from '../resources/volumes.tsx';
@@ -60,9 +61,11 @@ export function StackPage({ id: stack }: { readonly id: string }): JSX.Element {
     );
   }
   const row = stackRow(stack, services, view, events);
+  // History has no commits.
+  const source = at.at === undefined ? view?.source : undefined;
   const actions = view !== undefined && (
     <>
-      {mayDeploy && (
+      {mayDeploy && view.source?.applied.id !== '' && (
         <a class="button primary" href={href(['deploy', stack])}>
           Edit
         </a>
@@ -84,6 +87,7 @@ export function StackPage({ id: stack }: { readonly id: string }): JSX.Element {
       <Tabs
         tabs={[
           ['overview', 'Overview', () => <Overview row={row} />],
+          source !== undefined && ['commits', 'Commits', () => <CommitsTab stack={stack} source={source} />],
           [
             'tasks',
             'Tasks',
@@ -135,7 +139,7 @@ function Overview({ row: { name: stack, services, view } }: { readonly row: Stac
   const isPresent = useAt().at === undefined;
   return (
     <>
-      <Findings nodes={NO_NODES} services={services} />
+      <Findings nodes={NO_NODES} services={services} stacks={view && [view]} />
       {view !== undefined && <StackNotices view={view} />}
       {isPresent && <UnprotectedData stack={stack} services={services} />}
       {services.length > 0 && <Graph stack={stack} version={specVersions(services)} />}

@@ -1,10 +1,12 @@
 /** What the list and the page of stacks say about one. */
 import { counted } from '../../../../base/counted.ts';
+import { isOpen } from '../../../../model/follow/attempt.ts';
 import type { SourceView } from '../../../../model/follow/source.ts';
 import type { HistoryEvent } from '../../../../model/history/event.ts';
 import type { StackView } from '../../../../model/stack/api.ts';
 import type { ServiceSummary, Severity } from '../../../../model/summary/api.ts';
 import { worstOf } from '../../../../model/summary/severity.ts';
+import { attemptOutcome } from '../../../../presentation/source.ts';
 import { shownSeverity, type TaskCounts, taskCounts, worstFirst } from '../services/service-state.ts';
 
 export interface StackHealth {
@@ -22,12 +24,18 @@ export interface StackRow extends StackHealth, TaskCounts {
   readonly by: string;
 }
 
-export const SOURCE_STATES: Readonly<Record<SourceView['state'], StackHealth>> = {
+const SOURCE_STATES: Readonly<Record<SourceView['state'], StackHealth>> = {
   synced: { severity: 'fine', state: 'synced' },
   drifted: { severity: 'notice', state: 'drifted' },
   'rolled-back': { severity: 'troubled', state: 'rolled back' },
   failed: { severity: 'troubled', state: 'sync failed' },
 };
+
+export function sourceHealth({ state, latest }: SourceView): StackHealth {
+  return latest !== undefined && isOpen(latest)
+    ? { severity: 'notice', state: attemptOutcome(latest) }
+    : SOURCE_STATES[state];
+}
 
 function healthOf(services: readonly ServiceSummary[], view: StackView | undefined): StackHealth {
   const shown = services.map((service) => ({ severity: shownSeverity(service), state: service.state }));
@@ -38,7 +46,8 @@ function healthOf(services: readonly ServiceSummary[], view: StackView | undefin
       severity,
       state: `${counted(worst.length, 'service')} ${severity === 'broken' ? 'failing' : 'degraded'}`,
     };
-  if (view?.source?.state === 'failed') return SOURCE_STATES.failed;
+  const source = view?.source;
+  if (source?.state === 'failed' || (source?.latest && isOpen(source.latest))) return sourceHealth(source);
   if (severity === 'notice') return { severity, state: worst[0]?.state ?? '' };
   return services.length === 0
     ? { severity: 'notice', state: 'no services' }

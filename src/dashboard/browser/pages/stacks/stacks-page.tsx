@@ -77,6 +77,9 @@ export function StacksPage(): JSX.Element {
       <a class="button" href={href(['install'])}>
         Install a package
       </a>
+      <a class="button" href={href(['follow'])}>
+        Deploy from git
+      </a>
       <a class="button primary" href={href(['deploy'])}>
         Deploy a stack
       </a>
