@@ -290,7 +290,10 @@ function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCo
     evidence.unreachable,
   ].some((tasks) => tasks.length > 0);
   const sinceFailureMs = nowMs - (recentFailures[0]?.status.at ?? 0);
-  const isRetrying = isShort || recentFailures.some(({ desiredState }) => desiredState === 'ready');
+  // A slot that has given up is not retried, for example a migration that failed in two deployments.
+  const hasGivenUp = abandoned.length > 0 && running + done.length + abandoned.length >= desired;
+  const isRetrying =
+    (isShort && !hasGivenUp) || recentFailures.some(({ desiredState }) => desiredState === 'ready');
   // A paused update restarts nothing, so missing tasks are then no sign of a crash loop.
   const isCrashLoop =
     crashing.length > 0 ||

@@ -16,7 +16,8 @@ export function commits(ledger: Ledger, repository: Repository): PromiseCheck {
       const attempts = changes.filter((one) => one.table === 'attempt');
       for (const { id, before, after } of attempts) {
         if (before === null || after === null) continue;
-        if (isOpen(before) && !isOpen(after)) ledger.count(`end.commit.${after.lastReason ?? after.state}`);
+        if (isOpen(before) && !isOpen(after))
+          ledger.count(`action.commit.${after.lastReason ?? after.state}`);
         if (before.revision !== undefined && after.revision !== before.revision)
           violation(`attempt ${id} is deployed again`);
         if (before.problem?.reason === 'BuildFailed' && isOpen(after))
