@@ -4,7 +4,7 @@ import { escapeText, escapeValue } from '../../../base/control-characters.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { AttemptProgress } from '../../../model/follow/api.ts';
 import { type Attempt, isOpen } from '../../../model/follow/attempt.ts';
-import { problemLines, shortCommit } from '../../../model/follow/source.ts';
+import { problemLines } from '../../../model/follow/source.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';
 import { nextPage } from '../../connection/long-poll.ts';
@@ -66,13 +66,8 @@ async function showBuild(
   const isQuiet = options.quiet || options.quietBuild === true;
   const read = (offset: number): Promise<AttemptProgress> =>
     nextPage(cli, cli.interrupt, () => api.call('source.attempt', { stack, number, offset }));
-  let isAnnounced = options.quiet;
   for (let page = await read(0); ; page = await read(page.offset)) {
     const { attempt } = page;
-    if (!isAnnounced && attempt.commit.subject !== '') {
-      printLine(cli, escapeValue(`Commit ${shortCommit(attempt.commit.id)}: ${attempt.commit.subject}`));
-      isAnnounced = true;
-    }
     if (!isQuiet) cli.terminal.stderr.write(logText(page));
     else if (attempt.state === 'failed') cli.terminal.stderr.write(logText(await read(0)));
     if (!isOpen(attempt) || attempt.revision !== undefined) return attempt;
@@ -101,7 +96,7 @@ async function watchNext(
 
 function reportFailure(cli: CliEnv, stack: string, { problem, state }: Attempt): void {
   const lines = problem === undefined ? [state] : problemLines(problem);
-  printError(cli, `Error: ${lines.map(escapeValue).join('\n  ')}`);
+  for (const [index, line] of lines.entries()) printError(cli, `${index === 0 ? 'Error:' : ' '} ${line}`);
   printError(
     cli,
     `Stack ${stack} still follows its repository. To stop that: swarmd stack unfollow ${stack}`,

@@ -5,13 +5,14 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { hasCode, invalidArgument } from '../../../base/errors.ts';
 import { refuse } from '../../../base/result.ts';
 import { type SourceValues, type ValueFile, VALUES_BYTES_MAX } from '../../../model/follow/values.ts';
+import { allMounts } from '../../../model/pod.ts';
 import { DATABASE_FILE } from '../../../projects/binds/seeds.ts';
 import { isWrittenBind, KEY_FILE, withKeptVariables } from '../../../projects/values.ts';
 import type { ReadFile } from '../../../stacks/compose/load-context.ts';
 import { loadStack, type LoadStackInput, type StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { isCredentialName } from '../../../stacks/plan/fields.ts';
-import type { CliEnv } from '../../context.ts';
-import { printWarnings } from '../../output/format.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError, printWarnings } from '../../output/format.ts';
 import type { Project } from '../../../projects/find.ts';
 import type { Checkout } from './checkout.ts';
 import { readValueFile, readVariables, shellValue } from './given-values.ts';
@@ -22,17 +23,38 @@ const GENERATED =
 /** More ignored files in one bind are data, or the output of a build. */
 const BOUND_FILES_MAX = 20;
 
-/** Adds to `given` the project's untracked `.env`, and the ignored files that it reads. */
+/** What the cluster has of a stack already. */
+export interface Holdings {
+  /** The names of its values. */
+  readonly kept: ReadonlySet<string>;
+  /** The paths that its services bind on their nodes. */
+  readonly bound: ReadonlySet<string>;
+}
+
+export async function readHoldings(api: ApiConnection, stack: string): Promise<Holdings> {
+  const names = await api.call('source.values', { stack }).catch((error: unknown) => {
+    if (hasCode(error, 'NOT_FOUND')) return { variables: [], files: [] };
+    throw error;
+  });
+  const mounts = (await api.call('service.list', { stack })).flatMap(({ spec }) => allMounts(spec.task));
+  return {
+    kept: new Set([...names.variables, ...names.files]),
+    bound: new Set(mounts.flatMap(({ type, source = '' }) => (type === 'bind' ? source : []))),
+  };
+}
+
+/** Adds to `given` the project's untracked `.env` and the ignored files that it reads, but replaces no kept value. */
 export async function withCheckoutValues(
   cli: CliEnv,
   checkout: Checkout,
   { input, files: { composeFile, envFile = [] } }: Project,
   given: SourceValues,
+  { kept, bound }: Holdings,
 ): Promise<SourceValues> {
   const untracked = envFile.filter((file) => checkout.list('tracked', [checkout.pathOf(file)]).length === 0);
   const variables = await readVariables(cli, untracked, new Map(Object.entries(given.variables)));
   const { plan, paths, names } = traceLoad(input);
-  checkShell(cli, input, names.difference(new Set(Object.keys(given.variables))));
+  checkShell(cli, input, names.difference(new Set([...Object.keys(given.variables), ...kept])));
   const dotEnv = join(input.directory, '.env');
   if (paths.has(dotEnv) && isSameWithout(dotEnv, input, variables, plan)) paths.delete(dotEnv);
   const read = [...composeFile, ...paths, ...buildSecrets(plan)].map((file) => checkout.pathOf(file));
@@ -44,13 +66,33 @@ export async function withCheckoutValues(
       .filter(isOpen)
       .map((path) => `your edits of ${path} are not deployed until you commit and push them`),
   );
+  // Such a directory stays on its node, where a program such as certbot may renew its files.
+  const staysOnNode = (source: string): boolean =>
+    bound.has(source) &&
+    statSync(source, { throwIfNoEntry: false })?.isDirectory() === true &&
+    checkout.list('tracked', [checkout.pathOf(source)]).length === 0;
+  const sent = plan && {
+    ...plan,
+    relativeBinds: plan.relativeBinds.filter(({ source }) => !staysOnNode(source)),
+  };
+  const ignored = [
+    ...checkout.list('ignored', read).filter(isOpen),
+    ...(sent ? boundFiles(cli, checkout, sent, isOpen) : []),
+  ];
+  const found = Object.keys(variables).filter((name) => !Object.hasOwn(given.variables, name));
+  const skipped = new Set([...found, ...ignored]).intersection(kept);
+  if (skipped.size > 0)
+    printError(
+      cli,
+      `note: the stack keeps its ${[...skipped].join(', ')}; to replace them, add --env-file or --secret-file`,
+    );
   const files = new Map<string, ValueFile>();
-  for (const path of [
-    ...checkout.list('ignored', read),
-    ...(plan ? boundFiles(cli, checkout, plan, isOpen) : []),
-  ])
-    if (isOpen(path)) files.set(path, await readValueFile(cli, join(checkout.root, path)));
-  return { variables, files: { ...Object.fromEntries(files), ...given.files } };
+  for (const path of new Set(ignored).difference(skipped))
+    files.set(path, await readValueFile(cli, join(checkout.root, path)));
+  return {
+    variables: Object.fromEntries(Object.entries(variables).filter(([name]) => !skipped.has(name))),
+    files: { ...Object.fromEntries(files), ...given.files },
+  };
 }
 
 /** Null for invalid files. The commit may differ from them, so errors are left to the managers. */

@@ -37,8 +37,8 @@ export function registerStackCommits(parent: SwarmdCommand, run: Run): void {
       );
     for (const { number } of attempts) {
       const page = await api.call('source.attempt', { stack, number, offset: 0 });
-      const { Commit, Subject, Started, Outcome, Problem, Undo } = rowOf(cli, page.attempt);
-      printLine(cli, escapeValue(`Commit ${Commit}: ${Subject} (${Started})`));
+      const { Commit, Started, Outcome, Problem, Undo } = rowOf(cli, page.attempt);
+      printLine(cli, escapeValue(`Commit ${Commit}, started ${Started}`));
       cli.terminal.stdout.write(logText(page).replace(/(?<=[^\n])$/, '\n'));
       const lines = [`Outcome: ${Outcome}`, ...Problem.split('\n'), Undo && `To undo: ${Undo}`];
       for (const line of lines) if (line !== '') printLine(cli, escapeValue(line));

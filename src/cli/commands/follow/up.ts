@@ -19,7 +19,7 @@ import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { specOf, startFollowing } from '../stack/follow.ts';
 import { requireLevel } from '../../../projects/level.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
-import { withCheckoutValues } from './checkout-values.ts';
+import { readHoldings, withCheckoutValues } from './checkout-values.ts';
 import { type Checkout, findCheckout } from './checkout.ts';
 import { givenFlags, type ValueFlags } from './flags.ts';
 import { givenValues } from './given-values.ts';
@@ -112,7 +112,9 @@ export async function followProject(
     // Later, the command may run in a checkout whose .env is meant for development.
     const isFirst = source?.spec.project === undefined || source.applied.id === '';
     const values =
-      checkout && local && isFirst ? await withCheckoutValues(cli, checkout, local, given) : given;
+      checkout && local && isFirst
+        ? await withCheckoutValues(cli, checkout, local, given, await readHoldings(api, stack))
+        : given;
     if (values === given && flags.envFile.length === 0) noteUnsent(cli, stack, checkout, isFirst);
     const names = Object.values(valueNames(values)).flat();
     if (names.length > 0 && !options.quiet)

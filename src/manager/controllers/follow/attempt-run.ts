@@ -164,7 +164,7 @@ export class AttemptRun {
 
   async #fetched(commit: Commit): Promise<void> {
     this.#attempt = { ...this.#attempt, commit };
-    this.#printLine(`Fetched commit ${shortCommit(commit.id)}`);
+    this.#printLine(`Fetched commit ${shortCommit(commit.id)}: ${commit.subject}`);
     await this.#save();
   }
 
