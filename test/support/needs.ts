@@ -258,6 +258,12 @@ const checks = {
       'docker-compose 5: export PATH="$(.ci/fetch-conda docker-compose 5):$PATH"',
     ),
   ],
+  buildx: [
+    condition(
+      (machine) => machine.hasCommand('docker-buildx'),
+      'buildx: export PATH="$(.ci/fetch-conda docker-buildx 0):$PATH"',
+    ),
+  ],
   restic: [
     root,
     namespaces,
