@@ -71,7 +71,11 @@ export async function examineDaemonHost(
     },
     signal,
   );
-  return { ...host, checks: [...host.checks, await restic] };
+  const { checkFollowTools } = await import('../host/doctor/follow-tools.ts');
+  return {
+    ...host,
+    checks: [...host.checks, ...(await Promise.all([restic, checkFollowTools(dataDir, signal)]))],
+  };
 }
 
 /** Adds the calls of the leader's `cluster.doctor` to the handlers of a connection to a manager. */

@@ -299,7 +299,10 @@ export const importRules: readonly ImportRule[] = [
   { files: ['client/**'], mayImport: [...LEAVES, 'http/client.ts'] },
   { files: ['host/install/**'], mayImport: [...LEAVES, 'system/**', 'data-plane/stop.ts'] },
   { files: ['host/remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'host/install/**'] },
-  { files: ['host/doctor/**'], mayImport: [...LEAVES, 'system/**', 'rpc/**', 'pki/**', 'network/**'] },
+  {
+    files: ['host/doctor/**'],
+    mayImport: [...LEAVES, 'system/**', 'rpc/**', 'pki/**', 'network/**', 'builds/buildx.ts'],
+  },
   { files: ['host/doctor/core/**'], mayImport: [...LEAVES, 'network/plan/**'], pure: true },
   { files: ['daemon/**'], mayImport: ['!(cli|compat|dashboard|presentation)/**'] },
   // What the CLI and the dashboard share. It knows neither a terminal nor a page.
