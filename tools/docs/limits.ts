@@ -97,6 +97,7 @@ import {
 } from '../../src/model/settings/limits.ts';
 import { MEASURED_SERVICES_MAX } from '../../src/manager/api/cluster-metrics.ts';
 import { FILE_BYTES_MAX } from '../../src/daemon/follow/commit-files.ts';
+import { buildLimits as builds } from '../../src/model/images/builds.ts';
 import { ANCESTOR_DEPTHS } from '../../src/daemon/follow/git.ts';
 import { repositoryLimits as git } from '../../src/daemon/follow/repositories.ts';
 import { VALUES_BYTES_MAX, VALUES_MAX } from '../../src/model/follow/values.ts';
@@ -826,6 +827,41 @@ const blocks: readonly string[] = [
       'the lock is removed',
     ],
     ["restic's idle caches on a node", size(RESTIC_CACHE_BYTES_MAX), 'the least recently used are deleted'],
+  ]),
+
+  '## Builds of commits',
+  table(LIMIT_COLUMNS, [
+    ['images of a commit', count(builds.imagesPerCommit), 'the commit fails before any build'],
+    [
+      'contexts of a commit, after `.dockerignore`',
+      `${size(builds.contextBytes)}, ${count(builds.contextFiles)} files`,
+      'the commit fails before any build',
+    ],
+    [
+      'a Dockerfile, `.dockerignore` or build secret',
+      size(builds.fileBytes),
+      'the commit fails before any build',
+    ],
+    ['time of a build', time(builds.timeMs), 'the build is ended, and the commit fails'],
+    ['a built image', size(builds.imageBytes), 'the image is removed, and the commit fails'],
+    ['output of a build', `${count(builds.logCharacters)} characters`, 'the middle is omitted'],
+    ['a line of output', `${count(builds.lineCharacters)} characters`, 'the line is omitted'],
+    [
+      'builds on a node',
+      `${builds.runningPerNode} running, ${builds.waitingPerNode} waiting`,
+      'the next node builds',
+    ],
+    [
+      "free space on the disk of a builder's data directory",
+      `at least ${size(builds.freeBytes)}`,
+      'the build is ended, and the next node builds',
+    ],
+    [
+      "BuildKit's cache on a builder",
+      `${size(builds.cacheBytes)}, and a fifth of that disk`,
+      'the least used entries are deleted',
+    ],
+    ['unnamed images of the classic builder', count(builds.cachedStages), 'the oldest are deleted'],
   ]),
 
   '## Following',
