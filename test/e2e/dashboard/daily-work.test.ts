@@ -2,7 +2,7 @@
  * A team's day in the dashboard, in Chromium, on the HTTPS port of a manager with a real engine.
  * The tests are one story: each begins where the one before it ended.
  *
- * @needs hosts chromium
+ * @needs hosts chromium git
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -483,6 +483,7 @@ step('the project follows git, with a live build log, and the overview names a f
   blog.commit('Mend it', dockerfile('true'));
   await button(ann, 'Change values').click();
   await dialog().getByLabel('Variables').fill('TITLE=news');
+  await dialog().locator('[type=file]').dispatchEvent('cancel');
   await confirm(ann, 'Save and deploy');
   await shows(commits, /deployedMend it/);
   await blogServes('', 'news');

@@ -53,12 +53,12 @@ async function search(page: Page, tour: Tour, text: string): Promise<void> {
 }
 
 const ACTIONS =
-  /^(Deploy a stack|Install a package|Edit|Review|Remove|Scale|Restart|Run now|Roll back|Terminal|Connect|Pause|Drain|Create \w+|Revoke|Show content|Back up|Move)$/;
+  /^(Deploy a stack|Deploy from git|Install a package|Edit|Review|Remove|Scale|Restart|Run now|Roll back|Terminal|Connect|Pause|Drain|Create \w+|Revoke|Show content|Back up|Move)$/;
 /** The alerts that are right, since some tasks of the stack do not run. */
 const ABOUT_TASKS = /^(It failed|\d services? (is|are) failing)/;
 const DEPLOYING = [
   ...['Connect', 'Create config', 'Create secret', 'Deploy a stack', 'Edit', 'Install a package', 'Remove'],
-  ...['Restart', 'Review', 'Run now', 'Scale', 'Show content', 'Terminal', 'Back up'],
+  ...['Restart', 'Review', 'Run now', 'Scale', 'Show content', 'Terminal', 'Back up', 'Deploy from git'],
 ];
 const DIALOGS = [
   ['service', 'Restart'],
@@ -68,6 +68,7 @@ const DIALOGS = [
 const CLOSED_TO_VIEWERS = [
   'deploy',
   'deploy stack',
+  'follow',
   'install',
   'terminal',
   'secrets',

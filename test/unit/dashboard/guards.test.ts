@@ -61,7 +61,7 @@ test('the command forwards the changes that pages make, and no others', () => {
     verb === 'list' || verb === 'inspect' ? [] : kindsOf[verb].map((kind) => `${kind}.${verb}`),
   );
   const offered = code.match(/(?<=\boffer\(')\w+/g).map((verb) => `volume.${verb}`);
-  const named = code.match(/(?<=(?<!useMay\w*\()['"])[a-z-]+\.[a-z-]+(?=['"])/g);
+  const named = code.match(/(?<=(?<!useMay\w*\()['"])[a-z-]+\.[a-zA-Z-]+(?=['"])/g);
   // Its pages need no sign-in.
   const changes = [...new Set([...named, ...built, ...offered])].filter(
     (name) => isOperation(name) && contracts[name].effect !== 'read' && !name.startsWith('oidc.'),

@@ -28,8 +28,12 @@ export function Dialog({ title, onClose, children }: DialogProps): JSX.Element {
       if (opener instanceof HTMLElement) opener.focus();
     };
   }, []);
+  // A dismissed file picker sends the same event.
+  const cancel = ({ target }: Event): void => {
+    if (target === dialog.current) onClose();
+  };
   return (
-    <dialog ref={dialog} class="dialog" aria-labelledby={id} onCancel={onClose}>
+    <dialog ref={dialog} class="dialog" aria-labelledby={id} onCancel={cancel}>
       <div class="card-head">
         <h2 id={id}>{title}</h2>
         <button type="button" class="icon-button" aria-label="Close" onClick={onClose}>

@@ -68,7 +68,7 @@ describe('the worker', () => {
       (method, params) => reader.call(method as never, params as never),
     );
     const globals = {
-      ...{ AbortController, TextDecoder, TextEncoder, URL, atob, crypto, structuredClone },
+      ...{ AbortController, TextDecoder, TextEncoder, URL, atob, crypto, performance, structuredClone },
       addEventListener: (_type: string, listener: typeof receive) => (receive = listener),
       postMessage: (message: Message) => worker.receive(structuredClone(message)),
     };
@@ -133,7 +133,14 @@ describe('a check', () => {
 
   it('asks for the files of a bind, unless a service fills it', async () => {
     assert.deepEqual(await placesIn(binding('./data:/a')), []);
-    for (const bind of ['./site:/a:ro', './app.conf:/a', '.:/a', '../data:/a'])
+    for (const bind of [
+      './site:/a:ro',
+      './app.conf:/a',
+      './Caddyfile:/a',
+      '${PWD}/site:/a:ro',
+      '.:/a',
+      '../data:/a',
+    ])
       assert.deepEqual(await placesIn(binding(bind)), ['error 4'], bind);
     assert.match((await placesIn(binding('~/data:/a'))).join(), /^error/);
   });

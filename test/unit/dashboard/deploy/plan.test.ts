@@ -43,6 +43,10 @@ describe('a draft', () => {
     const cluster = new EditedCluster();
     await cluster.up(SHOP, FILES, false);
     assert.deepEqual(await deploy(cluster, project(SHOP, { attachments: FILES })), []);
+    assert.deepEqual(
+      await deploy(cluster, project(SHOP.replaceAll('./', '${PWD}/'), { attachments: FILES })),
+      [],
+    );
     await assert.rejects(deploy(cluster, project(SHOP)), /\.\/site does not exist here/);
   });
 

@@ -43,19 +43,19 @@ export function Commits({ stack }: { readonly stack: string }): JSX.Element {
     return (
       <div class="revisions">
         <nav class="card" aria-label="Commits">
-          {attempts.toReversed().map(({ number, commit, state, startedAt }) => (
+          {attempts.toReversed().map((one) => (
             <a
-              key={number}
-              href={hrefWith({ attempt: number })}
-              aria-current={number === open.number ? 'true' : undefined}
+              key={one.number}
+              href={hrefWith({ attempt: one.number })}
+              aria-current={one.number === open.number ? 'true' : undefined}
             >
               <span class="row">
-                <code>{shortCommit(commit.id)}</code>
-                <Badge severity={SEVERITIES[state]}>{state.replace('-', ' ')}</Badge>
+                <code>{shortCommit(one.commit.id)}</code>
+                <Badge severity={SEVERITIES[one.state]}>{attemptOutcome(one)}</Badge>
               </span>
-              <span class="lines">{commit.subject}</span>
+              <span class="lines">{one.commit.subject}</span>
               <span class="soft small">
-                <Age ms={startedAt} />
+                <Age ms={one.startedAt} />
               </span>
             </a>
           ))}

@@ -129,7 +129,7 @@ export function FollowPage(): JSX.Element {
               </Notice>
             )}
             <div class="row end">
-              <button type="submit" class="button primary" disabled={!isReady}>
+              <button type="submit" class="button primary" disabled={!isReady || existing !== ''}>
                 {state === 'busy' ? 'Fetching…' : 'Deploy'}
               </button>
             </div>

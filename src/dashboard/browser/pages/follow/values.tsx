@@ -11,6 +11,7 @@ import { Field } from '../../ui/form.tsx';
 import { bytesText } from '../../ui/format.ts';
 import { Card, Facts } from '../../ui/layout.tsx';
 import { Failure, Loaded } from '../../ui/states.tsx';
+import { toast } from '../../ui/toast.tsx';
 import { OpenButton, readFiles } from '../deploy/files.tsx';
 import { runJob } from '../deploy/loader/client.ts';
 import { showCommits } from './commits.tsx';
@@ -37,7 +38,7 @@ export function ValueFields({ form, change }: FieldsProps): JSX.Element {
   };
   return (
     <>
-      <Field label="Variables" hint="As in a .env file. They are kept as a secret, and never shown again.">
+      <Field label="Variables" hint="As in a .env file. The stack keeps them for every commit.">
         <textarea
           class="mono"
           rows={3}
@@ -94,6 +95,9 @@ function ValuesDialog(props: {
   const flags = valueFlags(form);
   const apply = async (): Promise<void> => {
     await call('source.setValues', { stack, values: await readValues(form) });
+    await call('source.sync', { stack, force: false, detach: true }).catch((error: unknown) =>
+      toast('The values are saved, but not deployed yet', [toSwarmdError(error).message]),
+    );
     showCommits(stack);
   };
   const removal = (kind: keyof ValueNames, name: string): JSX.Element => {

@@ -65,7 +65,7 @@ export function StackPage({ id: stack }: { readonly id: string }): JSX.Element {
   const source = at.at === undefined ? view?.source : undefined;
   const actions = view !== undefined && (
     <>
-      {mayDeploy && view.source?.applied.id !== '' && (
+      {mayDeploy && (services.length > 0 || source === undefined) && (
         <a class="button primary" href={href(['deploy', stack])}>
           Edit
         </a>

@@ -2,6 +2,7 @@
 import { systemClock } from '../../../../../base/clock.ts';
 import { invalidArgument, SwarmdError } from '../../../../../base/errors.ts';
 import type { StackTarget } from '../../../../../model/stack/api.ts';
+import { unsupportedPart } from '../../../../../model/unsupported.ts';
 import { pinStack } from '../../../../../projects/images.ts';
 import { watchingTags } from '../../../../../projects/moved-tags.ts';
 import type { ApiCaller, Cluster } from '../../../../../projects/ports.ts';
@@ -27,10 +28,21 @@ export interface Prepared {
   readonly problems: readonly Problem[];
 }
 
+/** `swarmd dashboard` may be connected to a manager that is too old to look up an image. */
+function withAnyManager(api: ApiCaller): ApiCaller {
+  return {
+    call: (method, params) =>
+      api.call(method, params).catch((error: unknown) => {
+        if (method !== 'image.lookup' || unsupportedPart(error) !== 'method') throw error;
+        return { ...params, problem: 'this manager is too old' } as never;
+      }),
+  };
+}
+
 export function clusterOf(api: ApiCaller, problems: Problem[]): Cluster {
   const report = reportTo(problems);
   return {
-    api,
+    api: withAnyManager(api),
     clock: systemClock(),
     interrupt: new AbortController().signal,
     report: (kind, text) => report(kind, relative(text)),

@@ -27,6 +27,8 @@ import {
 import { type Problem, problemOf, problemsIn, reportTo } from './problems.ts';
 import { DIRECTORY, relative, workspaceOf } from './workspace.ts';
 
+/** The project's own directory, and names such as `nginx.conf`, `.env` and `Caddyfile`. */
+const NO_DATA = /^\.$|[^/]\.\w+$|\.env$|[A-Z][a-z]+file$/;
 const UNNAMED = 'unnamed-stack';
 /** With these, an object that is not in the files is no error: the stack may have it. */
 const NO_NEIGHBOURS: Neighbours = { workloads: () => [], namespaces: () => new Map() };
@@ -109,11 +111,11 @@ export async function loadDraft({ project, facts }: LoadRequest): Promise<Loaded
 export async function checkDraft(request: LoadRequest & { readonly project: Draft }): Promise<Checked> {
   const { attachments, filled } = request.project;
   const { checked, plan } = await loadDraft(request);
-  const uses = plan === null ? [] : bindUses(plan);
+  const uses = plan === null ? [] : bindUses({ ...plan, relativeBinds: sentBinds(request.project, plan) });
   const written = uses.flatMap(({ path, mount }) => (mount.readOnly ? [] : path));
   const forgotten = uses.flatMap(({ bind, path: inside }) => {
     const path = inside || '.';
-    const isData = written.some((one) => overlaps(one, inside)) && !/[^/]\.\w+$|^\.$/.test(path);
+    const isData = written.some((one) => overlaps(one, inside)) && !NO_DATA.test(path);
     return (isData && !filled.includes(path)) || attachmentsIn(attachments, path).length > 0
       ? []
       : problemsIn(relative(`${bind.origin}: add ${path} under Files`), 'error');
@@ -170,9 +172,9 @@ function omittedSecrets({ sources }: Project): Problem[] {
     );
 }
 
-/** The binds that the planner replaces by the added files. */
-function sentBinds({ meaning }: Project, { relativeBinds }: StackPlan): readonly StackBind[] {
-  return relativeBinds.filter(
+/** The binds that the planner replaces by the added files: `./site`, and `${PWD}/site`. */
+function sentBinds({ meaning }: Project, { binds }: StackPlan): readonly StackBind[] {
+  return binds.filter(
     ({ source, inHome }) =>
       meaning === 'project' && inHome === undefined && pathInside(DIRECTORY, source) !== null,
   );
@@ -186,7 +188,7 @@ function localDependencies(project: Project, plan: StackPlan): Problem[] {
     ? 'a path needs a directory of your machine; use a bind that starts with ./, an absolute path or a volume'
     : 'a path is relative, and only a Compose project sends files to the nodes; use an absolute path, a volume or a config';
   const sent = sentBinds(project, plan);
-  const bound = new Set<unknown>(relativeBinds.map(({ source }) => source));
+  const bound = new Set<unknown>([...relativeBinds, ...sent].map(({ source }) => source));
   const withoutBinds = (key: string, value: unknown): unknown =>
     key === 'source' && bound.has(value) ? '' : value;
   const places = [

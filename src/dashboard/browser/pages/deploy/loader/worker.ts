@@ -6,8 +6,7 @@ import { type Jobs, jobs } from './jobs.ts';
 
 const page: Calls = new Calls(
   (message) => postMessage(message),
-  // The planner remembers each caller's role, and someone else may sign in before the next job.
-  (name, input) => jobs[name as keyof Jobs](input as never, { ...api }),
+  (name, input) => jobs[name as keyof Jobs](input as never, api),
 );
 /** The page has the token, so it makes the calls. */
 const api = { call: (method: string, params: unknown) => page.call(method, params) } as ApiCaller;
