@@ -1,6 +1,6 @@
 /**
  * Loads the project of a commit with the values that its stack keeps (ADR 161). Nobody reads the warnings of a
- * push, so a value that is missing is an error here, which names the command that sets it.
+ * push, so a missing password or key is an error here, which names the command that sets it.
  */
 import { join, relative } from 'node:path/posix';
 import { SwarmdError } from '../base/errors.ts';
@@ -62,7 +62,7 @@ function quoted(value: string): string {
     .replaceAll('\n', '\\n')}"`;
 }
 
-/** Like `loadStack`, but throws COMPOSE if a variable or a bound file is missing. */
+/** Like `loadStack`, but throws COMPOSE if a password or a bound file is missing. */
 export function loadWithValues(input: LoadStackInput, place: CommitPlace): StackPlan {
   const [unset, absent] = [new Set<string>(), new Map<string, string>()];
   const traced: LoadStackInput = {
@@ -104,7 +104,9 @@ function requireValues(input: LoadStackInput, place: CommitPlace, plan: StackPla
   const inactive = plan.disabledServices.map((name) => `services.${keyOf(plan.name, name)}.`);
   const empty = plan.warnings.filter(
     ({ unsetVariable, key }) =>
-      unsetVariable !== undefined && !inactive.some((start) => key.startsWith(start)),
+      unsetVariable !== undefined &&
+      [unsetVariable, key.split('.').at(-1) ?? ''].some(isCredentialName) &&
+      !inactive.some((start) => key.startsWith(start)),
   );
   // Any other missing source becomes an empty directory, as under Compose.
   const unbound = plan.relativeBinds.filter(

@@ -115,7 +115,7 @@ function report(
   if (changes === null) print([`Nothing new to deploy to stack ${stack}`]);
   else if (dryRun && showDiff === true) {
     printDiff(cli, changes);
-    print(['nothing was changed']);
+    print(['nothing was changed or built; a service with a build is shown with its last image']);
   } else print((dryRun ? dryRunLines : appliedLines)(changes.changes));
 }
 

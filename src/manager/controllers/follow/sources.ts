@@ -88,14 +88,14 @@ export async function followSource(
   if (!STACK_NAME.test(stack)) throw invalidArgument(`invalid stack name: ${STACK_NAME_RULE}`);
   if (spec.project !== undefined) requireLevel(view, LEVEL_0_4, 'following a project');
   else if (change !== undefined) throw invalidArgument('only a project has values; use swarmd up --follow');
-  const values = spec.project && { values: nextValues(view, stack, target.by, change) };
+  const values = nextValues(view, stack, target.by, change);
   const remote = orThrow(remoteOf(view, spec));
   // This names a missing branch more plainly than a fetch does.
   const head = orThrow(await repositoriesOf(context).head(remote, signal));
   if (spec.project !== undefined && !dryRun)
     return await followProject(context, target, head, change, signal);
   const loaded = orThrow(
-    await loadSource(context, target, remote, { ancestor: null, dryRun, ...values }, signal),
+    await loadSource(context, target, remote, { ancestor: null, dryRun, values }, signal),
   );
   const { request, warnings, written } = await prepareCommit(context, target, loaded, signal);
   const result = (changes: StackChanges): ApiResult<'source.follow'> => ({

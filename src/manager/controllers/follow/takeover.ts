@@ -35,7 +35,9 @@ export function requireSameValues(
     const next = settingsOf(stack, spec, planned);
     const changed = [...settingsOf(stack, deployed.spec, stored)]
       .filter(([name, value]) => !deepEqual(next.get(name), value))
-      .map(([name]) => name);
+      .map(([name]) => name)
+      // The planner turns relative binds into copies, and guards their data itself.
+      .filter((name) => next.has(name) || !name.startsWith('bind at '));
     const more = changed.length > SHOWN_MAX ? ` and ${changed.length - SHOWN_MAX} more` : '';
     return changed.length === 0 ? [] : `${spec.name}: ${changed.slice(0, SHOWN_MAX).join(', ')}${more}`;
   });
@@ -60,7 +62,7 @@ function settingsOf(stack: string, { task }: ServiceSpec, find: FindFile): Map<s
     set('command', [container.command, container.args]);
     set('image', container.image.replace(/(?::latest)?(?:@.*)?$/, ''));
     for (const { type, source, target } of container.mounts)
-      if (type === 'volume' && source?.includes('{{') === false) set(`volume at ${target}`, source);
+      if (source?.includes('{{') === false) set(`${type} at ${target}`, source);
     for (const kind of fileKinds)
       for (const { name, file } of container[`${kind}s`]) {
         const found = find(kind, name);

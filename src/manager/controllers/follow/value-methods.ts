@@ -17,7 +17,11 @@ import { keptValues, nextValues, valueActions, valuesVersion } from './values.ts
 
 /** Values outlast `stack unfollow`. */
 export function listValues(view: StateView, stack: string): ValueNames {
-  if (valuesVersion(view, stack) === '') findSource(view, stack);
+  if (valuesVersion(view, stack) === '' && view.get('source', stack) === undefined)
+    throw new SwarmdError(
+      'NOT_FOUND',
+      `stack ${stack} follows no repository; give the first values to "swarmd up --follow", with the same flags`,
+    );
   return valueNames(keptValues(view, stack));
 }
 
