@@ -8,7 +8,8 @@ import { type DockerUser, proxyBuildArgs } from '../registry/docker-config.ts';
 import { type BuildxUser, findBuildx, runBuildx } from './buildx.ts';
 import { PACKED_DOCKERFILE, packContext, readIgnored } from './context.ts';
 import { postToEngine } from './engine-post.ts';
-import { baseImages, readDockerfile, withPlatformArgs } from './dockerfile.ts';
+import { baseImages } from './base-images.ts';
+import { readDockerfile, withPlatformArgs } from './dockerfile.ts';
 
 /** Whose variables, Docker configuration and logins a build has. */
 export interface BuildUser extends DockerUser, BuildxUser {

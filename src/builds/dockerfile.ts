@@ -1,11 +1,9 @@
-/** What a build has to know of its Dockerfile: the images that it uses, and BuildKit's platform arguments. */
+/** Reads a Dockerfile, and gives it BuildKit's platform arguments for the classic builder. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { BuildRecipe } from '../model/images/recipe.ts';
 import { isRemoteContext } from '../stacks/compose/service/build.ts';
 import { platformArgs } from './base-images.ts';
-
-export { baseImages } from './base-images.ts';
 
 /** Empty if only the engine can fetch it. */
 export async function readDockerfile(recipe: BuildRecipe): Promise<string> {

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { dependenciesFirst, inBuildOrder } from '../../../src/builds/order.ts';
-import { baseImages, withPlatformArgs } from '../../../src/builds/dockerfile.ts';
+import { baseImages } from '../../../src/builds/base-images.ts';
+import { withPlatformArgs } from '../../../src/builds/dockerfile.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 test('builds follow depends_on, and base images come first in any case', () => {

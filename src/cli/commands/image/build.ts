@@ -56,7 +56,8 @@ async function runBuilds(
 ): Promise<void> {
   const { chooseBuilder, requireSources } = await import('../../../builds/builders.ts');
   const { enginePlatform, withEngineSocket } = await import('./engine-socket.ts');
-  const { baseImages, readDockerfile } = await import('../../../builds/dockerfile.ts');
+  const { baseImages } = await import('../../../builds/base-images.ts');
+  const { readDockerfile } = await import('../../../builds/dockerfile.ts');
   const bases = new Map<ServiceBuild, string[]>();
   for (const [build, recipe] of builds) {
     try {
