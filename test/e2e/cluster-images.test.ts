@@ -36,6 +36,7 @@ const makeBase = ({ engine }: EngineNode, name: string) =>
 const deploy = (...flags: string[]) =>
   builder.daemon.cli(['stack', 'deploy', ...flags, '-c', join(project, 'compose.yml'), 'shop'], {
     timeoutMs: 120_000,
+    env: { DOCKER_BUILDKIT: '0' },
   });
 const waitForOutput = (node: EngineNode, service: string, line: string, count: number) =>
   waitFor(`${count} tasks to print ${line}`, async () => {
