@@ -96,8 +96,9 @@ import {
   TRAFFIC_TARGET_MIN,
 } from '../../src/model/settings/limits.ts';
 import { MEASURED_SERVICES_MAX } from '../../src/manager/api/cluster-metrics.ts';
-import { FILE_BYTES_MAX } from '../../src/daemon/follow/commit-files.ts';
 import { buildLimits as builds } from '../../src/model/images/builds.ts';
+import { REQUESTS_MAX as PLAN_REQUESTS_MAX } from '../../src/daemon/follow/bridge.ts';
+import { ENTRIES_MAX as COMMIT_ENTRIES_MAX, FILE_BYTES_MAX } from '../../src/daemon/follow/commit-files.ts';
 import { ANCESTOR_DEPTHS } from '../../src/daemon/follow/git.ts';
 import { repositoryLimits as git } from '../../src/daemon/follow/repositories.ts';
 import { VALUES_BYTES_MAX, VALUES_MAX } from '../../src/model/follow/values.ts';
@@ -886,9 +887,15 @@ const blocks: readonly string[] = [
     ['time of one fetch', time(git.fetchMs), '`FetchFailed`'],
     ['size of one fetch', size(git.fetchBytes), '`TooLarge`'],
     ['commits between two deployed ones', count(Math.max(...ANCESTOR_DEPTHS)), '`HistoryRewritten`'],
-    ['a file read from a commit', size(FILE_BYTES_MAX), '`InvalidFiles`'],
+    ['an included file, `env_file`, secret or config of a commit', size(FILE_BYTES_MAX), '`InvalidFiles`'],
     [
-      'loading a commit',
+      'files in the directories that are read of a commit',
+      count(COMMIT_ENTRIES_MAX),
+      'the commit is refused',
+    ],
+    ['API calls and notes of the plan of a commit', count(PLAN_REQUESTS_MAX), '`Refused`'],
+    [
+      'loading a commit, without its builds',
       `${time(git.loadMs)}, ${size(git.loadHeapBytes)} of heap, a stack of ${size(git.definitionBytes)}`,
       '`TooLarge`',
     ],

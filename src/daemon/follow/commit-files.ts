@@ -25,7 +25,7 @@ export function isVirtualPath(path: string): boolean {
 /** Of a file that the loader parses, or that becomes a secret or a config. */
 export const FILE_BYTES_MAX = 4 * 2 ** 20;
 /** Of any file, such as one in a build context. */
-export const OBJECT_BYTES_MAX = 512 * 2 ** 20;
+const OBJECT_BYTES_MAX = 512 * 2 ** 20;
 /** In all directories that are opened. A small commit can name one tree a billion times. */
 export const ENTRIES_MAX = 500_000;
 /** As in Linux. */

@@ -1,6 +1,7 @@
 /** Loading a commit's files, which are given in memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { CommitFiles, ROOT } from '../../../src/daemon/follow/commit-files.ts';
 import type { LoadRequest } from '../../../src/daemon/follow/load-commit.ts';
 import { loadTree } from '../../support/fixtures/commit.ts';
 
@@ -80,4 +81,17 @@ test('automatic updates need a tag', async () => {
   );
   assert.match(await failure(service(`{ image: web, pull_policy: never, ${auto} }`)), /pull policy never/);
   assert.match(await failure(service(`{ runtime: process, command: run, ${auto} }`)), /x-auto-update/);
+});
+
+test('a tree that names another many times is read only as far as needed, and up to a limit', () => {
+  const tree = Buffer.from(
+    Array.from({ length: 1000 }, (_, name) => `40000 ${name}\0${'a'.repeat(20)}`).join(''),
+  );
+  const files = new CommitFiles({ tree: '61'.repeat(20), size: () => tree.length, read: () => tree });
+  assert.equal(files.stat(`${ROOT}/1/2/3/4`)?.type, 'directory');
+  assert.throws(() => files.stat(`${ROOT}${'/1'.repeat(3000)}`), /path is too long/);
+  assert.throws(
+    () => files.list(ROOT).map((name) => files.list(`${ROOT}/${name}`)),
+    /more than 500000 files/,
+  );
 });

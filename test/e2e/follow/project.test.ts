@@ -1,0 +1,71 @@
+/**
+ * `up --follow` of a project with a build, a bound configuration and a written directory.
+ * @needs hosts git
+ */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { TestRepository } from '../../support/git-repository.ts';
+import { BUSYBOX_IMAGE } from '../lib/images.ts';
+import { startOneHost } from '../lib/one-host.ts';
+
+const COMPOSE = `
+services:
+  web:
+    build: ..
+    command: [sh, -c, 'echo $$(cat /version /conf/color) \${WORD} >>/data/starts; exec httpd -f -h /data']
+    volumes: [./conf:/conf:ro, ./data:/data]
+    ports: ["\${PORT}:80"]
+    stop_signal: SIGKILL
+`;
+
+test('each commit is built and deployed, written files last, and a broken build changes nothing', async (t) => {
+  const { bed, host, daemon } = await startOneHost();
+  t.after(() => bed.remove());
+  const repository = new TestRepository(join(bed.directory, 'shop'));
+  const swarmd = async (exitCode: number, ...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await daemon.cli(args, { timeoutMs: 180_000 });
+    assert.equal(code, exitCode, `${stdout}${stderr}`);
+    return `${stdout}${stderr}`;
+  };
+  const starts = async (): Promise<string> =>
+    (await bed.client.fetch(`http://${host.address}:8080/starts`)).body;
+
+  repository.commit('First', {
+    'deploy/compose.yaml': COMPOSE,
+    'deploy/.env': 'PORT=8080\nCOMPOSE_PROJECT_NAME=shop\n',
+    'deploy/conf/color': 'red\n',
+    Dockerfile: `FROM ${BUSYBOX_IMAGE}\nCOPY version /\n`,
+    version: '1\n',
+  });
+  await swarmd(
+    0,
+    'up',
+    '--follow',
+    repository.path,
+    '-f',
+    'deploy/compose.yaml',
+    '-e',
+    'WORD=kept',
+    '--monitor',
+    '500ms',
+  );
+  assert.equal(await starts(), '1 red kept\n');
+
+  repository.commit('Second', { version: '2\n', 'deploy/conf/color': 'blue\n' });
+  await swarmd(0, 'stack', 'sync', 'shop');
+  repository.commit('Explain', { README: 'A shop.\n' });
+  await swarmd(0, 'stack', 'sync', 'shop');
+  repository.commit('Break', { Dockerfile: `FROM ${BUSYBOX_IMAGE}\nCOPY missing /\n` });
+  assert.match(
+    await swarmd(1, 'stack', 'sync', 'shop'),
+    /deploy\/compose.yaml:4: services.web.build: .*failed/,
+  );
+
+  assert.equal(await starts(), '1 red kept\n2 blue kept\n');
+  const attempts = await daemon.call('source.attempts', { stack: 'shop' });
+  assert.deepEqual(
+    attempts.map(({ state }) => state),
+    ['deployed', 'deployed', 'unchanged', 'failed'],
+  );
+});
