@@ -56,10 +56,12 @@ export class CommitFiles implements ProjectFiles {
   readonly #objects: GitObjects;
   readonly #directories = new Map<string, Map<string, Entry>>();
   readonly #values = new Map<string, ValueFile>();
+  readonly #entriesMax: number;
   #entryCount = 0;
 
   /** @param values files that are not in git. They replace those of the commit. */
-  constructor(objects: GitObjects, values: SourceValues['files'] = {}) {
+  constructor(objects: GitObjects, values: SourceValues['files'] = {}, entriesMax = ENTRIES_MAX) {
+    this.#entriesMax = entriesMax;
     this.#objects = objects;
     for (const [name, value] of Object.entries(values)) {
       const parent = this.realPath(dirname(join(ROOT, name)));
@@ -190,8 +192,8 @@ export class CommitFiles implements ProjectFiles {
     const tree = this.#object(path, id, OBJECT_BYTES_MAX);
     const entries = new Map<string, Entry>();
     for (let start = 0; start < tree.length; ) {
-      if (++this.#entryCount > ENTRIES_MAX)
-        throw tooLarge(`the directories that the stack reads have more than ${ENTRIES_MAX} files`);
+      if (++this.#entryCount > this.#entriesMax)
+        throw tooLarge(`the directories that the stack reads have more than ${this.#entriesMax} files`);
       const [space, zero] = [tree.indexOf(' ', start), tree.indexOf(0, start)];
       if (space < 0 || zero < space) throw invalidEntry(path);
       const mode = Number.parseInt(tree.toString('latin1', start, space), 8);

@@ -11,7 +11,7 @@ import type { ReadFile } from '../../stacks/compose/load-context.ts';
 import type { LoadStackInput } from '../../stacks/compose/load-stack.ts';
 import { withVariableFiles } from '../../stacks/compose/variables.ts';
 import { type CommitFiles, ROOT } from './commit-files.ts';
-import type { LoadRequest } from './load-commit.ts';
+import type { LoadRequest } from './load-request.ts';
 
 /** `up --follow` reads them as `up` does in the root of a clone. */
 export async function readCommit(

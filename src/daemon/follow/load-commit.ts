@@ -5,7 +5,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import { LEVEL_0_3, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
-import type { LoadedStack, Planning, ProjectOutcome, Remote } from '../../manager/calls/repositories.ts';
+import type { LoadedStack, ProjectOutcome } from '../../manager/calls/repositories.ts';
 import type { SourceProblem } from '../../model/follow/source.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
@@ -25,26 +25,10 @@ import {
 import { readManifests } from '../../stacks/formats/detect.ts';
 import { givenManifests } from '../../stacks/formats/kubernetes/given.ts';
 import { loadManifests } from '../../stacks/formats/load.ts';
-import type { AskLeader } from './bridge.ts';
 import { CommitFiles, isVirtualPath, ROOT, shown } from './commit-files.ts';
 import { readCommit } from './commit-input.ts';
-import type { GitObjects } from './git-objects.ts';
+import type { LoadPorts, LoadRequest } from './load-request.ts';
 import { planCommit } from './plan-commit.ts';
-
-export interface LoadRequest extends Omit<Remote, 'credentials'> {
-  /** Empty: only the name that the files give is read. */
-  readonly stack: string;
-  readonly commit: string;
-  /** Absent: a project is only read. */
-  readonly planning?: Pick<Planning, 'dryRun' | 'appliedDigest'>;
-}
-
-export interface LoadPorts {
-  readonly objects: GitObjects;
-  readonly ask: AskLeader;
-  /** For the archives of build contexts. */
-  readonly directory: string;
-}
 
 /** Errors and warnings are stored in the cluster's state. */
 const LINES_MAX = 20;

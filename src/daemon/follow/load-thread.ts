@@ -4,7 +4,8 @@ import { BlockingPipe } from './blocking-pipe.ts';
 import { askingThrough } from './bridge.ts';
 import { openObjects } from './git-objects.ts';
 import { REQUEST_FD } from './limited-process.ts';
-import { loadCommit, type LoadRequest } from './load-commit.ts';
+import { loadCommit } from './load-commit.ts';
+import type { LoadRequest } from './load-request.ts';
 
 const request = workerData as LoadRequest;
 const leader = new BlockingPipe('the leader', REQUEST_FD, REQUEST_FD);

@@ -20,7 +20,7 @@ import { warnOfDisabled } from '../../projects/target.ts';
 import { toDefinition } from '../../stacks/compose/definition.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { CommitFiles } from './commit-files.ts';
-import type { LoadPorts, LoadRequest } from './load-commit.ts';
+import type { LoadPorts, LoadRequest } from './load-request.ts';
 
 type Ports = LoadPorts & Reporter & { readonly files: CommitFiles };
 

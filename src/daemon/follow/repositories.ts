@@ -21,7 +21,7 @@ import { STACK_REQUEST_BYTES_MAX } from '../../model/stack/limits.ts';
 import { selfCommand } from '../../system/program.ts';
 import { Git, type GitLimits, localGitEnvironment } from './git.ts';
 import { runLimited } from './limited-process.ts';
-import type { LoadRequest } from './load-commit.ts';
+import type { LoadRequest } from './load-request.ts';
 
 export interface RepositoryLimits extends GitLimits {
   readonly loadMs: number;

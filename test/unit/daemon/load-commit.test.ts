@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CommitFiles, ROOT } from '../../../src/daemon/follow/commit-files.ts';
-import type { LoadRequest } from '../../../src/daemon/follow/load-commit.ts';
+import type { LoadRequest } from '../../../src/daemon/follow/load-request.ts';
 import { loadTree } from '../../support/fixtures/commit.ts';
 
 function load(files: Record<string, string>, fields: Partial<LoadRequest['spec']> = {}) {
@@ -85,13 +85,14 @@ test('automatic updates need a tag', async () => {
 
 test('a tree that names another many times is read only as far as needed, and up to a limit', () => {
   const tree = Buffer.from(
-    Array.from({ length: 1000 }, (_, name) => `40000 ${name}\0${'a'.repeat(20)}`).join(''),
+    Array.from({ length: 10 }, (_, name) => `40000 ${name}\0${'a'.repeat(20)}`).join(''),
   );
-  const files = new CommitFiles({ tree: '61'.repeat(20), size: () => tree.length, read: () => tree });
+  const files = new CommitFiles(
+    { tree: '61'.repeat(20), size: () => tree.length, read: () => tree },
+    {},
+    100,
+  );
   assert.equal(files.stat(`${ROOT}/1/2/3/4`)?.type, 'directory');
   assert.throws(() => files.stat(`${ROOT}${'/1'.repeat(3000)}`), /path is too long/);
-  assert.throws(
-    () => files.list(ROOT).map((name) => files.list(`${ROOT}/${name}`)),
-    /more than 500000 files/,
-  );
+  assert.throws(() => files.list(ROOT).map((name) => files.list(`${ROOT}/${name}`)), /more than 100 files/);
 });
