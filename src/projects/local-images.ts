@@ -18,6 +18,7 @@ import {
   shareableNames,
   sourceOf,
   yieldsToRebuild,
+  keepsSharedImage,
 } from '../stacks/plan/project/local-images.ts';
 import type { ApiCaller, Cluster } from './ports.ts';
 
@@ -66,12 +67,14 @@ export async function shareImages(
   const byService = new Map<string, NamedImage[]>();
   for (const name of shareableNames(facts.inventory, services)) {
     const source = await chooseSource(cluster, facts, name, options.isInRegistry);
-    if (source === undefined) continue;
     const users = services.filter(
-      (spec) => imagesUsedBy(spec).includes(name) && !keepsName(facts, spec, source),
+      (spec) =>
+        imagesUsedBy(spec).includes(name) &&
+        (source ? !keepsName(facts, spec, source) : keepsSharedImage(facts, spec, name)),
     );
+    if (source === undefined && users.length === 0) continue;
     if (users.length > 0) {
-      const image = await share(cluster, facts, source, options);
+      const image = source ? await share(cluster, facts, source, options) : knownImage(facts, name);
       if (image === undefined) continue;
       for (const spec of users)
         byService.getOrInsert(spec.name, []).push({ ...image, names: [imageName(name)] });

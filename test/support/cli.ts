@@ -18,6 +18,7 @@ export class TestCli {
   readonly hosts: string[] = [];
   stdin = '';
   cwd = '/nowhere';
+  home = '/home/user';
   isTty = false;
   color = false;
   executable: string | null = null;
@@ -56,7 +57,7 @@ export class TestCli {
       },
       env: this.env,
       cwd: this.cwd,
-      home: '/home/user',
+      home: this.home,
       isRoot: false,
       clock: new HastyClock(this.api.nowMs + 60_000),
       version: '0.0.0-test',

@@ -100,7 +100,7 @@ function movedOf(
   plan: StackPlan,
   uses: readonly PathUse[],
   facts: DirectoryFacts,
-  known: KnownDirectory,
+  known: KnownDirectory & { readonly outranksHome?: boolean },
 ): Moved[] {
   const { directory, nodeId, hasMoved } = known;
   const path = hasMoved ? pathHere(plan.name, uses, directory) : undefined;
@@ -112,7 +112,7 @@ function movedOf(
     throw failedPrecondition(
       `the data of ${path} is volume ${directory.name}, whose node was removed. If "swarmd volume ls" shows no restore of it, run "swarmd volume restore ${directory.name}" or, ${abandonAdvice([directory.name])}`,
     );
-  if (nodeId === facts.local && isHome(directory.home, node)) {
+  if (!known.outranksHome && nodeId === facts.local && isHome(directory.home, node)) {
     const held = facts.inventory.nodes.find((one) => one.nodeId === nodeId)?.boundPaths;
     // It is back, and the user may have renamed the project's directory since.
     const isGone = isBindName(directory.name) && held?.some((one) => overlaps(one, directory.path)) === false;
@@ -178,7 +178,12 @@ export function withMovedDirectories(
   );
   return {
     plan: { ...plan, services, binds, relativeBinds: binds.filter(({ isRelative }) => isRelative) },
-    lines: moved.map((one) => movedLine(one, facts)),
+    lines: moved
+      .filter(
+        ({ path, directory, node }) =>
+          path !== directory.path || node.id !== facts.local || !isHome(directory.home, node),
+      )
+      .map((one) => movedLine(one, facts)),
   };
 }
 

@@ -2,8 +2,9 @@
  * Finds the data that an `up` on a node has left in its own directory, for a deployment from elsewhere (ADR 157).
  * Invariant: a path that is missing or empty in these files never takes the place of such data.
  */
+import { join } from 'node:path/posix';
 import { allMounts } from '../../model/pod.ts';
-import type { Mount, ServiceSpec } from '../../model/spec.ts';
+import type { Mount, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { SENT_FILES_MAX } from '../../model/stack/bundle.ts';
 import { copyAt } from '../../model/stack/file-copies.ts';
 import {
@@ -21,10 +22,12 @@ import {
   overlaps,
   pathInside,
   rebased,
+  type Directory,
+  boundPath,
 } from '../../model/volumes/directories.ts';
 import type { StackBind } from '../../stacks/compose/load-context.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
-import { pathOfName } from '../../stacks/plan/project/directory-volumes.ts';
+import { pathOfName, directoryVolume } from '../../stacks/plan/project/directory-volumes.ts';
 import { realPath, statTarget } from '../files.ts';
 import { withoutStaleRecords } from '../inventory.ts';
 import type { ProjectPlan } from '../load.ts';
@@ -68,9 +71,14 @@ function isSeed(files: ProjectFiles, use: BindUse): boolean {
   }
 }
 
-function isInVolume(stack: string, path: string, { inventory, deployed }: EarlierFacts): boolean {
-  const roots = heldRoots(stack, { deployed, inventory: withoutDirectories(withoutStaleRecords(inventory)) });
-  return roots.some((root) => pathInside(root.path, path) !== null);
+/** The paths of the project that have volumes. */
+function volumePaths(stack: string, { inventory, deployed }: EarlierFacts): string[] {
+  const held = withoutDirectories(withoutStaleRecords(inventory));
+  return heldRoots(stack, { deployed, inventory: held }).map(({ path }) => path);
+}
+
+function isInVolume(stack: string, path: string, facts: EarlierFacts): boolean {
+  return volumePaths(stack, facts).some((root) => pathInside(root, path) !== null);
 }
 
 /**
@@ -95,10 +103,37 @@ export function withPwdBinds(plan: ProjectPlan, facts: EarlierFacts): ProjectPla
   return { ...plan, binds, relativeBinds: binds.filter(({ isRelative }) => isRelative) };
 }
 
+/** git and the dashboard have no home directory, and keep `~/data` in a volume. That volume serves every way. */
+export function withHomeVolumes(plan: ProjectPlan, facts: EarlierFacts): ProjectPlan {
+  const sources = new Map<string | undefined, string>();
+  for (const { source, directory, inHome } of plan.binds)
+    if (inHome !== undefined && isInVolume(plan.name, inHome, facts))
+      sources.set(source, join(directory, inHome));
+  if (sources.size === 0) return plan;
+  const moved = <T extends { readonly source?: string }>(one: T): T =>
+    sources.has(one.source) ? { ...one, source: sources.get(one.source) } : one;
+  const services = plan.services.map((spec) => ({ ...spec, task: mapMounts(spec.task, moved) }));
+  return { ...plan, services, binds: plan.binds.map(moved), relativeBinds: plan.relativeBinds.map(moved) };
+}
+
+/** `./html/uploads` becomes a directory of its own once `./html` is sent. A name with a dot may be a file. */
+function innerDirectories(stack: string, task: TaskSpec): Directory[] {
+  return allMounts(task).flatMap((mount) => {
+    const [outer, path = ''] = [directoryAt(task, mount), boundPath(mount)];
+    if (outer === undefined || mount.readOnly) return [];
+    const [key, rest] = [pathOfName(stack, outer.name), pathInside(outer.path, path)];
+    if (key === null || !rest || rest.includes('.')) return [];
+    return { name: directoryVolume(stack, join(key, rest)), path, home: outer.home };
+  });
+}
+
 /** The deployed services name their directories. After `down`, the records do, if only one path can be meant. */
 function earlierDirectories(stack: string, facts: EarlierFacts): (KnownDirectory & { isMounted: boolean })[] {
   const { inventory, deployed, nodes } = facts;
-  const mounted = deployed.flatMap(({ task }) => task.placement.directories ?? []);
+  const mounted = deployed.flatMap(({ task }) => [
+    ...(task.placement.directories ?? []),
+    ...innerDirectories(stack, task),
+  ]);
   const recorded = (inventory.directories ?? []).flatMap(({ directory, nodeId }) => {
     const key = pathOfName(stack, directory.name);
     if (key === null) return directory;
@@ -113,7 +148,7 @@ function earlierDirectories(stack: string, facts: EarlierFacts): (KnownDirectory
           (known) => known.directory !== directory && known.directory.path === one,
         ),
     );
-    return others.length === 1 && others[0] === directory.path && !isInVolume(stack, key, facts)
+    return others.length === 1 && others[0] === directory.path && !volumePaths(stack, facts).includes(key)
       ? directory
       : [];
   });
@@ -133,10 +168,13 @@ export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): 
   const [uses, binds] = [pathUses(plan), bindUses(plan)];
   const kept = earlierDirectories(plan.name, facts).filter(({ directory, nodeId, isMounted }) => {
     const path = pathHere(plan.name, uses, directory);
-    if (path === undefined || (path === directory.path && nodeId === local)) return false;
+    if (path === undefined) return false;
     const users = uses.filter((one) => overlaps(one.path, path));
     if (!isMounted && users.every(({ mount }) => mount.readOnly)) return false;
     const own = binds.filter(({ bind }) => overlaps(bind.source, path));
+    // At home, only the volume of a parent could take its place.
+    if (path === directory.path && nodeId === local)
+      return own.some((use) => use.bind.source === path && isInVolume(plan.name, use.path, facts));
     // An absolute path means what it says, except for a volume's device in the project.
     if (own.length === 0)
       return (
@@ -150,7 +188,11 @@ export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): 
   });
   if (kept.length === 0) return inventory;
   const known = inventory.directories ?? [];
-  const all = [...known, ...kept, ...known.filter(({ hasMoved }) => hasMoved)];
+  const moved = known.filter(({ hasMoved }) => hasMoved);
+  const outermost = kept.filter(
+    ({ directory }) => ![...kept, ...moved].some((one) => pathInside(one.directory.path, directory.path)),
+  );
+  const all = [...known, ...outermost.map((one) => ({ ...one, outranksHome: true })), ...moved];
   return { ...inventory, directories: [...new Map(all.map((one) => [one.directory.name, one])).values()] };
 }
 
@@ -173,14 +215,18 @@ function deployedPath(
  */
 export function withEarlierPaths(
   plan: StackPlan,
-  { files, deployed, local }: EarlierFacts,
+  facts: EarlierFacts,
 ): { readonly plan: StackPlan; readonly lines: readonly string[] } {
-  const kept = (local === undefined ? bindUses(plan) : []).flatMap((use) => {
+  const { files, deployed, local } = facts;
+  const kept = bindUses(plan).flatMap((use) => {
     const to = deployedPath(use, deployed);
     const path = use.bind.source;
-    return to !== undefined && (isVacant(files, path) || isSeed(files, use))
-      ? { path, to, shown: shownPath(use) }
-      : [];
+    if (to === undefined) return [];
+    const isKept =
+      local === undefined
+        ? isVacant(files, path) || isSeed(files, use)
+        : to === path && volumePaths(plan.name, facts).some((root) => pathInside(root, use.path));
+    return isKept ? { path, to, shown: shownPath(use) } : [];
   });
   if (kept.length === 0) return { plan, lines: [] };
   const redirected = (mount: Mount): Mount => {
@@ -194,7 +240,11 @@ export function withEarlierPaths(
   return {
     plan: { ...plan, services, binds, relativeBinds: binds.filter(({ isRelative }) => isRelative) },
     lines: [
-      ...new Set(kept.map(({ shown, to }) => `note: ${shown} is not used: its data is in ${to} on the node`)),
+      ...new Set(
+        kept
+          .filter(({ path, to }) => path !== to)
+          .map(({ shown, to }) => `note: ${shown} is not used: its data is in ${to} on the node`),
+      ),
     ],
   };
 }

@@ -6,7 +6,13 @@ import { withoutStaleRecords } from '../inventory.ts';
 import type { ProjectPlan } from '../load.ts';
 import type { ApiCaller, ProjectFiles } from '../ports.ts';
 import { type DirectoryFacts, pathUses, withMovedDirectories, withoutDirectories } from './directories.ts';
-import { unwrittenTrees, withEarlierDirectories, withEarlierPaths, withPwdBinds } from './earlier-data.ts';
+import {
+  unwrittenTrees,
+  withEarlierDirectories,
+  withEarlierPaths,
+  withPwdBinds,
+  withHomeVolumes,
+} from './earlier-data.ts';
 import { withOwnerLabels, withSentOwner } from './owners.ts';
 import { bindReader } from './reader.ts';
 import { replaceBinds } from './replace.ts';
@@ -30,7 +36,7 @@ export async function resolveBinds(
 ): Promise<ResolvedBinds> {
   const { deployed, level, nodes } = facts;
   const isRemote = facts.local === undefined;
-  const { inactive, ...loaded } = withPwdBinds(project, facts);
+  const { inactive, ...loaded } = withPwdBinds(withHomeVolumes(project, facts), facts);
   const inventory = withEarlierDirectories(loaded, facts);
   const moved = withMovedDirectories(loaded, { ...facts, inventory });
   const { plan, lines } = withEarlierPaths(moved.plan, facts);

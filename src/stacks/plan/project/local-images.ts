@@ -181,3 +181,12 @@ export function mayBeLocal(
   // While the registry is down, an old pull must not replace the version that the project has run since.
   return pulls.every(({ image, usedAt }) => image !== exact && usedAt < changedAt);
 }
+
+/** Whether the service runs a shared image of this name, while this node cannot tell what the name means now. */
+export function keepsSharedImage(facts: ImageFacts, spec: ServiceSpec, name: string): boolean {
+  const known = knownImage(facts, name);
+  const before = facts.deployed.find((one) => one.spec.name === spec.name);
+  if (known === undefined || before === undefined) return false;
+  const isSilent = facts.inventory.nodes.some(({ nodeId, isCurrent }) => nodeId === facts.here && !isCurrent);
+  return isSilent && imagesUsedBy(before.spec).includes(clusterReference(name, known.id));
+}

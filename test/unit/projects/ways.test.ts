@@ -1,0 +1,220 @@
+/** A project means the same by every way in, and a change of the way keeps its data. */
+import assert from 'node:assert/strict';
+import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import type { ServiceSpec } from '../../../src/model/spec.ts';
+import { bundleOf } from '../../../src/model/stack/bundle.ts';
+import { HOME_LABEL, pinsOf, SENT_OWNER_LABEL } from '../../../src/model/stack/project.ts';
+import { readBundle } from '../../../src/worker/runtime/docker/storage/bundles.ts';
+import { type Files, startSite, WAYS, writeFiles } from '../../support/fixtures/project-ways.ts';
+
+type Site = Awaited<ReturnType<typeof startSite>>;
+
+const numRuns = Number(process.env['WAYS_RUNS'] ?? 4);
+
+/** What the services write is below /w, and the project's files are below /f. */
+const DATA = [
+  './data:/w/data',
+  './var/state:/w/state',
+  './data/sub:/w/sub',
+  'named:/w/named',
+  '/srv/ways-media:/w/media',
+];
+const SENT = ['./html:/f/html', './conf:/f/conf:ro', './nginx.conf:/f/nginx.conf', './app.ini:/f/app.ini:ro'];
+
+function projectOf(services: readonly object[], more: Files = {}, version = 'one'): Files {
+  const named = services.map((one, at) => [`s${at}`, { image: 'app:${TAG}', ...one }]);
+  return {
+    'compose.yaml': JSON.stringify({ services: Object.fromEntries(named), volumes: { named: {} } }),
+    '.env': 'TAG=1\n',
+    ...Object.fromEntries(
+      ['html/index.html', 'html/css/a.css', 'conf/a', 'nginx.conf', 'app.ini'].map((name) => [name, version]),
+    ),
+    ...more,
+  };
+}
+
+const services = fc.array(
+  fc.record(
+    {
+      volumes: fc.subarray([...DATA, ...SENT]),
+      restart: fc.constantFrom('always', 'no', 'on-failure:2'),
+      env_file: fc.constant('.env'),
+      user: fc.constantFrom('70', 'app'),
+      deploy: fc.constant({ replicas: 2 }),
+      extra_hosts: fc.constant(['host:host-gateway']),
+    },
+    { requiredKeys: ['volumes'] },
+  ),
+  { minLength: 1, maxLength: 3 },
+);
+const extras = fc
+  .subarray([
+    ['data/.gitkeep', ''],
+    ['var/state/.gitignore', '*\n'],
+    ['compose.override.yaml', 'services: { s0: { environment: { A: "${TAG}" } } }'],
+  ])
+  .map((pairs) => Object.fromEntries(pairs));
+
+/** The project's files that a container finds, however they reach it. */
+async function filesIn({ store }: Site, { task }: ServiceSpec): Promise<Files> {
+  const { secrets, mounts } = task.container;
+  const content = ({ id }): Buffer => Buffer.from(store.get('secret', id)?.spec.data ?? '', 'base64');
+  const found: Record<string, string> = {};
+  for (const one of secrets)
+    if (bundleOf(one) === null) found[join(one.directory ?? '/', one.file.name)] = content(one).toString();
+  for (const { type, source = '', target } of mounts.filter((one) => one.target.startsWith('/f/'))) {
+    if (type === 'bind') {
+      for (const path of [source, ...globSync(`${source}/**`)].filter((one) => statSync(one).isFile()))
+        found[target + path.slice(source.length)] = readFileSync(path, 'utf8');
+      continue;
+    }
+    for (const entry of await readBundle(secrets.filter((one) => bundleOf(one) === source).map(content)))
+      if (entry.type === 'file') found[join(target, entry.name)] = entry.data;
+  }
+  return found;
+}
+
+/** Where the data is. A path means something only with its node. */
+function dataOf(site: Site) {
+  return site
+    .specs()
+    .flatMap((spec) =>
+      spec.task.container.mounts
+        .filter(({ target }) => target.startsWith('/w/'))
+        .map((mount) => ({ ...mount, nodes: mount.type === 'bind' ? pinsOf(spec) : [] })),
+    );
+}
+
+function writeRows(site: Site): void {
+  for (const { source = '' } of dataOf(site))
+    if (source.startsWith(site.root)) writeFiles(source, { rows: '1' });
+}
+
+/** On a node, files are bound and not sent, which shows in the mounts, the secrets and the placement. */
+async function meaningOf(site: Site, spec: ServiceSpec) {
+  const { mounts, secrets, ...container } = spec.task.container;
+  const { placement, networks, ...task } = spec.task;
+  const { [SENT_OWNER_LABEL]: _owner, [HOME_LABEL]: _home, ...labels } = spec.labels;
+  const written = mounts.map(({ target }) => target).filter((target) => target.startsWith('/w/'));
+  return {
+    common: {
+      ...spec,
+      labels,
+      task: { ...task, container },
+      written,
+      networks: networks.map(({ aliases }) => aliases),
+      files: await filesIn(site, spec),
+    },
+    sent: { mounts, placement, secrets: secrets.map(({ name, file }) => ({ name, file })) },
+  };
+}
+
+test('every way gives the same services, whichever manager leads', async () => {
+  const property = fc.asyncProperty(services, extras, fc.nat(1), async (list, more, leader) => {
+    const results = [];
+    for (const way of WAYS) {
+      await using site = await startSite();
+      await site.deploy(way, projectOf(list, more), way === 'git' || way === 'dashboard' ? leader : 0);
+      results.push(await Promise.all(site.specs().map((spec) => meaningOf(site, spec))));
+    }
+    const [node, laptop, git, dashboard] = results;
+    assert.equal(node.length, list.length);
+    assert.deepEqual(
+      node.map(({ common }) => common),
+      laptop.map(({ common }) => common),
+    );
+    assert.deepEqual(git, laptop);
+    assert.deepEqual(dashboard, laptop);
+  });
+  await fc.assert(property, { numRuns });
+});
+
+test('a sequence of ways keeps the data, brings each edit, and replaces no task needlessly', async () => {
+  const step = fc.record({ way: fc.constantFrom(...WAYS), manager: fc.nat(1), edits: fc.boolean() });
+  const steps = fc.array(step, { minLength: 2, maxLength: 5 });
+  const property = fc.asyncProperty(services, extras, steps, async (list, more, sequence) => {
+    await using site = await startSite();
+    let [version, last] = [0, undefined];
+    for (const { way, manager, edits } of sequence) {
+      const [before, data] = [site.specs(), dataOf(site)];
+      // An edit that a node's own writable files lack looks like a write of the service.
+      const isEdited = edits && (last !== 'node' || way === 'node');
+      if (isEdited) version++;
+      await site.deploy(way, projectOf(list, more, `v${version}`), way === 'node' ? 0 : manager);
+      if (last !== undefined) assert.deepEqual(dataOf(site), data);
+      for (const [at, spec] of site.specs().entries()) {
+        const hasFiles = list[at].volumes.some((one) => SENT.includes(one));
+        assert.deepEqual(
+          new Set(Object.values(await filesIn(site, spec))),
+          new Set(hasFiles ? [`v${version}`] : []),
+        );
+        const isSameKind = (last === 'node') === (way === 'node');
+        if (last !== undefined && !isEdited && isSameKind) assert.deepEqual(spec, before[at]);
+        if (last !== undefined && !hasFiles) assert.deepEqual(spec.task.container, before[at].task.container);
+      }
+      writeRows(site);
+      last = way;
+    }
+  });
+  // Every ordered pair of ways, from a node's own directories.
+  const tour = [0, 2, 0, 1, 2, 1, 3, 2, 3, 0, 3, 1, 0].map((at) => ({
+    way: WAYS[at],
+    manager: 1,
+    edits: false,
+  }));
+  await fc.assert(property, { numRuns, examples: [[[{ volumes: DATA }, { volumes: SENT }], {}, tour]] });
+});
+
+test("a new clone on another manager, and a laptop's own database, leave the service as it is", async () => {
+  await using site = await startSite();
+  const files = projectOf([{ volumes: ['./pg:/w/pg', '../shared:/w/shared'] }]);
+  await site.deploy('node', files);
+  writeRows(site);
+  const before = site.specs();
+  await site.deploy('node', files, 1);
+  assert.deepEqual(site.specs(), before);
+  assert.equal(existsSync(join(site.cli.cwd, 'pg')), false);
+  await site.deploy('laptop', { ...files, 'pg/PG_VERSION': '16' }, 1);
+  assert.deepEqual(site.specs(), before);
+});
+
+test('committed files do not replace a directory in which a service has written', async () => {
+  await using site = await startSite();
+  const files = projectOf([{ volumes: ['./html:/f/html'] }]);
+  await site.deploy('node', files);
+  writeFiles(site.cli.cwd, { 'html/upload.png': 'x' });
+  await assert.rejects(
+    site.deploy('git', files),
+    /\.\/html is deployed as .* where a service may have written/,
+  );
+});
+
+test('ignored files on the node stay in use, also inside a directory that is sent', async () => {
+  await using site = await startSite();
+  const files = projectOf([
+    {
+      volumes: ['./letsencrypt:/w/certs:ro', './acme.json:/w/acme.json', './html:/f/html', './html/up:/w/up'],
+    },
+  ]);
+  await site.deploy('node', { ...files, 'letsencrypt/key': 'k', 'acme.json': '{}', 'html/up/a': 'a' });
+  const data = dataOf(site);
+  for (const way of ['git', 'git', 'node'] as const) {
+    await site.deploy(way, way === 'git' ? { ...files, 'acme.json': '' } : files);
+    assert.deepEqual(dataOf(site), data);
+  }
+});
+
+for (const first of ['node', 'git'] as const)
+  test(`paths with PWD or ~ keep the data of ${first}`, async () => {
+    await using site = await startSite();
+    const files = projectOf([{ volumes: ['${PWD}/data:/w/data', '~/own:/w/own'] }]);
+    await site.deploy(first, files);
+    const data = dataOf(site);
+    for (const way of ['git', 'laptop', 'node'] as const) {
+      await site.deploy(way, files);
+      assert.deepEqual(dataOf(site), data);
+    }
+  });
