@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
   isRefName,
+  isSameRepository,
   isRepositoryPath,
   parseGitCredentials,
   parseGitUrl,
@@ -79,4 +80,16 @@ test('credentials are read as people save them', () => {
     value: { kind: 'key', privateKey: key, knownHosts: 'host ssh-ed25519 BBBB\n' },
   });
   assert.equal(parseGitCredentials('ssh', key).ok, false);
+});
+
+test('the URLs of one repository match, and those of a fork do not', () => {
+  const matches = (url: string): boolean => isSameRepository(url, 'https://example.com/team/shop.git');
+  for (const url of [
+    'git@example.com:team/shop.git',
+    'ssh://git@example.com:2222/team/shop',
+    'https://u:p@example.com/Team/shop/',
+  ])
+    assert.ok(matches(url), url);
+  for (const url of ['https://example.com/fork/shop.git', 'https://example.org/team/shop.git', '/team/shop'])
+    assert.ok(!matches(url), url);
 });

@@ -58,7 +58,8 @@ function settingsOf(stack: string, { task }: ServiceSpec, find: FindFile): Map<s
   for (const [index, container] of containersOf(task).entries()) {
     const set = (name: string, value: unknown): unknown =>
       settings.set(container === task.container ? name : `${name} of container ${index + 1}`, value);
-    for (const entry of container.env) set(`variable ${entry.split('=', 1)[0]}`, entry);
+    for (const entry of container.env)
+      if (entry.includes('=')) set(`variable ${entry.split('=', 1)[0]}`, entry);
     set('command', [container.command, container.args]);
     set('image', container.image.replace(/(?::latest)?(?:@.*)?$/, ''));
     for (const { type, source, target } of container.mounts)

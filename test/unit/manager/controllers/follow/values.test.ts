@@ -1,0 +1,105 @@
+/** The values of a followed project: how they are stored, and who may use them. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { ok } from '../../../../../src/base/result.ts';
+import { requireSameValues } from '../../../../../src/manager/controllers/follow/takeover.ts';
+import { keptValues } from '../../../../../src/manager/controllers/follow/values.ts';
+import type { SourceSpec } from '../../../../../src/model/follow/source.ts';
+import type { ValuesChange } from '../../../../../src/model/follow/values.ts';
+import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
+
+const [stack, ref] = ['shop', 'shop_git.values'];
+const spec = { url: 'https://example.com/shop.git', project: {} } as SourceSpec;
+const file = { data: 'AA==', mode: 0o600 };
+const FIRST = { variables: { TOKEN: 'PLANTED' }, files: { 'a/key': file } };
+
+async function aProject() {
+  const cluster = new StackCluster(LEVEL_0_4);
+  const { context, store } = cluster;
+  Object.assign(context, { repositories: { head: async () => ok('f'.repeat(40)) } });
+  const follow = (values: ValuesChange = {}) =>
+    cluster.call('source.follow', { stack, spec, values, dryRun: false });
+  await cluster.apply(target('services: {web: {image: v1}}'));
+  await follow(FIRST);
+  return {
+    cluster,
+    follow,
+    set: (values: ValuesChange) => cluster.call('source.setValues', { stack, values }),
+    kept: () => keptValues(store, stack),
+    become: (role: string) => Object.assign(context, { caller: { ...context.caller, role } }),
+  };
+}
+
+test('values outlast a repeated follow, pruning, a rollback and unfollow, but not the stack', async () => {
+  const { cluster, follow, kept } = await aProject();
+  await follow();
+  await cluster.apply({ ...target('services: {web: {image: v2}}'), prune: true });
+  await cluster.rollBack(1);
+  await cluster.call('source.remove', { stack });
+  assert.deepEqual(kept(), FIRST);
+  await cluster.apply(target('{services: {web: {image: v1, volumes: ["db:/d"]}}, volumes: {db: {}}}'));
+  assert.match(String((await cluster.call('stack.remove', { stack })).notes), /its values are deleted/);
+  assert.equal(cluster.store.count('secret'), 0);
+});
+
+test('a change touches only the values that it names, and an invalid one none', async () => {
+  const { set, kept } = await aProject();
+  for (const path of ['../x', '/x', 'a//b', 'b/', ''])
+    await assert.rejects(set({ files: { [path]: file } }), /invalid path/);
+  await assert.rejects(set({ files: { a: file, 'a-b': file } }), /a cannot be both a file and a directory/);
+  await assert.rejects(set({ variables: { 'A\nB': '' } }), /invalid name/);
+  await assert.rejects(set({ variables: { A: 'x'.repeat(400_000) } }), /300 KiB/);
+  assert.deepEqual(kept(), FIRST);
+  assert.deepEqual(await set({ variables: { TOKEN: null, B: '' } }), { variables: ['B'], files: ['a/key'] });
+});
+
+test('the secret cannot be mounted, relabelled, removed or sent to a git server', async () => {
+  const { cluster } = await aProject();
+  const mounting = `{services: {web: {image: v1, secrets: [${ref}]}}, secrets: {${ref}: {external: true}}}`;
+  await assert.rejects(cluster.apply(target(mounting)), /cannot use secret/);
+  const { version } = (await cluster.call('secret.inspect', { ref })).meta;
+  await assert.rejects(
+    cluster.call('secret.update', { ref, version, data: null, labels: {} }),
+    /has the values/,
+  );
+  await assert.rejects(cluster.call('secret.remove', { ref }), /has the values/);
+  await assert.rejects(
+    cluster.call('source.name', { spec: { ...spec, credentials: ref } }),
+    /must hold one line/,
+  );
+});
+
+test("values do not pass between an admin's source and a deployer's", async () => {
+  const { cluster, follow, set, kept, become } = await aProject();
+  const own = cluster.store.byName('secret', ref)?.spec ?? assert.fail();
+  become('deployer');
+  await assert.rejects(set(FIRST), /only an admin/);
+  await cluster.call('source.remove', { stack });
+  await assert.rejects(cluster.call('secret.create', { spec: { ...own, name: 'other' } }), /only an admin/);
+  await assert.rejects(follow(), /source of an admin, which your source cannot use: TOKEN, a\/key;/);
+  await follow({ variables: { TOKEN: 'own' }, files: { 'a/key': null } });
+  await set({ variables: { B: '1' } });
+  assert.deepEqual(kept(), { variables: { TOKEN: 'own', B: '1' }, files: {} });
+  become('admin');
+  await assert.rejects(follow(), /source of a non-admin/);
+});
+
+test('a first commit may add settings to running services, but changes none unasked', async () => {
+  const text = `
+services:
+  db: {image: "db:\${V:-1}", command: "run \${C}", environment: [P, NEW], secrets: [s], volumes: ["\${D}/db:/db"]}
+secrets: {s: {environment: S}}`;
+  const env = { V: '2', C: 'c', P: 'p', S: 's', D: '/srv' };
+  const cluster = new StackCluster(LEVEL_0_4);
+  await cluster.apply(target(text, env));
+  const check = (given: Record<string, string>, project = {}): void =>
+    requireSameValues(
+      cluster.store,
+      { id: stack, spec: { ...spec, project } as SourceSpec },
+      target(text, given).definition,
+    );
+  check({ ...env, NEW: '1' });
+  assert.throws(() => check({ S: 'other' }), /shop_db: variable P, command, image, bind at \/db, secret s\n/);
+  check({ S: 'other' }, { acceptChanges: true });
+});
