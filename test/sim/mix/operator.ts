@@ -434,7 +434,11 @@ export class Operator {
     this.repository.push(same ?? this.#definition(), build);
     for (const name of IN_STACK) this.#ledger.startedServices.add(name);
     if (this.#ledger.store?.get('source', stack)?.spec.project === undefined || dice.chance(100)) {
-      const project = { backup: this.#features.theme.includes('backup'), traefikLabels: false };
+      const project = {
+        backup: this.#features.theme.includes('backup'),
+        traefikLabels: false,
+        acceptChanges: true,
+      };
       await this.#call('source.follow', {
         stack,
         spec: { ...SOURCE, project, atomicTimeoutMs: 15_000 },
