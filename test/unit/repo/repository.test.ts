@@ -96,7 +96,8 @@ test("the cluster's code asks for a trait, and never tests the label of a projec
     // These read files and run commands. They set the label, and work on a project as a whole.
     'src/cli/',
     'src/stacks/',
-    // It asks whether a stack is a project, to deploy it as `up` would.
+    // These ask whether a stack is a project, to deploy it as `up` would.
+    'src/dashboard/browser/pages/deploy/editor/draft.ts',
     'src/manager/controllers/follow/project.ts',
     'src/model/stack/project.ts',
     'src/model/workload/traits.ts',

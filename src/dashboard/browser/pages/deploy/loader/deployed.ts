@@ -6,7 +6,7 @@ import { deepEqual } from '../../../../../base/deep-equal.ts';
 import { allMounts } from '../../../../../model/pod.ts';
 import type { ServiceSpec } from '../../../../../model/spec.ts';
 import { copyAt, copyPartsOf } from '../../../../../model/stack/file-copies.ts';
-import { isOfProject, isPinnedTo, PIN, pinsOf } from '../../../../../model/stack/project.ts';
+import { isPinnedTo, PIN, pinsOf } from '../../../../../model/stack/project.ts';
 import { withDirectoriesOf } from '../../../../../model/volumes/directories.ts';
 import { SAFE_UPDATE_LABEL } from '../../../../../model/workload/safe-update.ts';
 import type { ProjectPlan } from '../../../../../projects/load.ts';
@@ -15,7 +15,7 @@ import type { ProjectPlan } from '../../../../../projects/load.ts';
 export function withoutChosenOrder(spec: ServiceSpec): ServiceSpec {
   const { [SAFE_UPDATE_LABEL]: isChosen, ...labels } = spec.labels;
   const { update, rollback } = spec;
-  if (!isOfProject(spec) || isChosen !== 'true' || update.order !== 'start-first') return spec;
+  if (isChosen !== 'true' || update.order !== 'start-first') return spec;
   const order = 'stop-first';
   return { ...spec, labels, update: { ...update, order }, rollback: { ...rollback, order } };
 }

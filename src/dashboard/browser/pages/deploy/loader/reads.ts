@@ -31,12 +31,13 @@ export async function readExport(
     api.call('config.list', { stack }),
   ]);
   const configs = [...new Map([...allConfigs, ...ownConfigs].map((config) => [config.id, config])).values()];
+  const meaning = meaningOf(all) ?? 'project';
   const services = all
     .filter(({ spec }) => !isOneOff(spec))
-    .map((one) => ({ ...one, spec: withoutChosenOrder(one.spec) }));
+    .map((one) => (meaning === 'project' ? { ...one, spec: withoutChosenOrder(one.spec) } : one));
   return {
     ...exportStack(runningStack(stack, { services, networks, configs })),
-    meaning: meaningOf(all) ?? 'project',
+    meaning,
     revision,
   };
 }
