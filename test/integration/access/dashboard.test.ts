@@ -155,7 +155,7 @@ test("new settings must work at once, and the operator's certificate is reloaded
   const flags = [...NODE_FLAGS, '--dashboard-addr', `127.0.0.1:${ownPort}`, '--dashboard-certs', directory];
   mkdirSync(directory);
   await renew();
-  const squatter = createServer().listen(ownPort, '127.0.0.1');
+  const squatter = createServer().listen(ownPort, '127.0.0.1').unref();
   assert.match((await other.attempt('init', ...flags)).stderr, /listens there; .* --dashboard-addr/);
   await once(squatter.close(), 'close');
 
