@@ -16,7 +16,8 @@ export function stackEvents(entry: Entry, before: Stack | null, after: Stack | n
   const attributes = { revision: String(after.revision) };
   const isNewState = atomic?.state !== before?.atomic?.state || atomic?.revision !== before?.atomic?.revision;
   if (atomic !== undefined && isNewState && atomic.state !== 'watching') {
-    const deployment = `stack ${name} revision ${atomic.revision}`;
+    const commit = atomic.isLenient && entry.view.get('revision', `${name}/${atomic.revision}`)?.note;
+    const deployment = `stack ${name} revision ${atomic.revision}${commit ? ` (${brief(commit)})` : ''}`;
     if (atomic.state === 'succeeded')
       return emit(entry, subject, 'succeeded', `${deployment} is up`, { attributes });
     const [reason, ...warnings] = splitRollbackWarnings(atomic.message).map((part) => brief(part));
