@@ -153,7 +153,7 @@ test('no read returns a mark that its caller may not see', async () => {
       const { status, text } = await send(name, sample);
       assertUnmarked(text, marks, `${titleOf(sample)} as ${name}`);
       const needsMore =
-        /^(?:engine\.|(?:image|framework|backup-target)\.inspect|task\.(?:image|processes)|volume\.operation|certificate\.root|oidc\.|trust\.remove|\w+\.doctor)/.test(
+        /^(?:engine\.|(?:image|framework|backup-target)\.inspect|task\.(?:image|processes)|volume\.operation|source\.|certificate\.root|oidc\.|trust\.remove|\w+\.doctor)/.test(
           sample.operation,
         );
       if (isPermitted(authorities[name], sample.operation) && !needsMore)

@@ -180,7 +180,7 @@ function methodParams({
     'source.sync': { stack: other, force: false },
     'source.attempts': { stack: other },
     'source.attempt': { stack: other, number: 1, offset: 0 },
-    'source.name': { spec: { url: `/${other}.git` } },
+    'source.name': { spec: {} },
     'source.values': { stack: other },
     'source.setValues': { stack: other, values: {} },
     'source.remove': { stack: other },
