@@ -75,7 +75,7 @@ export async function keepWithData(
     inventoryFor(api, loaded, level),
   ]);
   const specs = deployed.map(({ spec }) => spec);
-  const here = files.native ? connected : (homeManager(nodes, specs) ?? connected);
+  const here = files.native || !isRemote ? connected : (homeManager(nodes, specs) ?? connected);
   const paths = {
     inventory: taken,
     nodes,

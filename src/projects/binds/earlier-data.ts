@@ -86,7 +86,7 @@ function isInVolume(stack: string, path: string, facts: EarlierFacts): boolean {
  * earlier deployment has given it the other meaning.
  */
 export function withPwdBinds(plan: ProjectPlan, facts: EarlierFacts): ProjectPlan {
-  const isOfProject = ({ directory, source, service }: StackBind): boolean => {
+  const meansRelative = ({ directory, source, service }: StackBind): boolean => {
     const path = pathInside(directory, source);
     if (path === null || facts.files.native === undefined) return path !== null;
     const before = facts.deployed.find(({ name }) => name === service);
@@ -98,7 +98,7 @@ export function withPwdBinds(plan: ProjectPlan, facts: EarlierFacts): ProjectPla
     return isSent === true || isInVolume(plan.name, path, facts);
   };
   const binds = plan.binds.map((bind) =>
-    !bind.isRelative && isOfProject(bind) ? { ...bind, isRelative: true } : bind,
+    !bind.isRelative && meansRelative(bind) ? { ...bind, isRelative: true } : bind,
   );
   return { ...plan, binds, relativeBinds: binds.filter(({ isRelative }) => isRelative) };
 }
@@ -241,9 +241,9 @@ export function withEarlierPaths(
     plan: { ...plan, services, binds, relativeBinds: binds.filter(({ isRelative }) => isRelative) },
     lines: [
       ...new Set(
-        kept
-          .filter(({ path, to }) => path !== to)
-          .map(({ shown, to }) => `note: ${shown} is not used: its data is in ${to} on the node`),
+        (local === undefined ? kept : []).map(
+          ({ shown, to }) => `note: ${shown} is not used: its data is in ${to} on the node`,
+        ),
       ),
     ],
   };

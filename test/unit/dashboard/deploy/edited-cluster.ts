@@ -6,13 +6,16 @@ import {
   type Draft,
   EMPTY_DRAFT,
 } from '../../../../src/dashboard/browser/pages/deploy/editor/draft.ts';
-import { clusterOf } from '../../../../src/dashboard/browser/pages/deploy/loader/plan.ts';
+import { clusterOf, targetOptions } from '../../../../src/dashboard/browser/pages/deploy/loader/plan.ts';
 import { readExport } from '../../../../src/dashboard/browser/pages/deploy/loader/reads.ts';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { contracts } from '../../../../src/model/access/permissions.ts';
 import type { ApiMethod, LeaderMethod } from '../../../../src/model/api.ts';
 import { memoryFiles } from '../../../../src/projects/memory-files.ts';
-import { planProject } from '../../../../src/projects/plan.ts';
+import { readProject } from '../../../../src/projects/find.ts';
+import { loadProject } from '../../../../src/projects/load.ts';
+import { prepareProject } from '../../../../src/projects/prepare.ts';
+import { targetOf } from '../../../../src/projects/target.ts';
 import type { ApiCaller } from '../../../../src/projects/ports.ts';
 import { StackCluster } from '../../../support/fixtures/stack-cluster.ts';
 
@@ -51,7 +54,11 @@ export class EditedCluster extends StackCluster {
       env: {},
       ...(isOnNode && { onNode: { createDirectory: () => {} } }),
     };
-    await this.apply((await planProject(planner, { file: [], envFile: [], projectName: 'shop' })).target);
+    const found = await readProject(planner, { file: [], envFile: [], projectName: 'shop' });
+    const { plan } = await prepareProject(planner, (await loadProject(planner, found)).plan);
+    const existing = await this.reader.call('service.list', { stack: 'shop' });
+    const options = { ...targetOptions(planner, { prune: false, updatesImages: true }), retry: true };
+    await this.apply(await targetOf(planner, plan, existing, options));
   }
 
   async exported(): Promise<string> {
