@@ -95,6 +95,7 @@ test("the cluster's code asks for a trait, and never tests the label of a projec
   const mayTest = [
     // These read files and run commands. They set the label, and work on a project as a whole.
     'src/cli/',
+    'src/projects/',
     'src/stacks/',
     // These ask whether a stack is a project, to deploy it as `up` would.
     'src/dashboard/browser/pages/deploy/editor/draft.ts',
