@@ -445,6 +445,11 @@ export class Operator {
         dryRun: false,
       });
     } else if (dice.chance(50)) await this.#call('source.remove', { stack });
+    else if (dice.chance(150))
+      await this.#call('source.setValues', {
+        stack,
+        values: { variables: { TOKEN: dice.oneOf('a', 'b', null) } },
+      });
     else if (dice.chance(600))
       await this.#call('source.sync', { stack, force: dice.chance(100), detach: true }, this.#anyCaller());
   }

@@ -27,7 +27,10 @@ async function aProject() {
     follow,
     set: (values: ValuesChange) => cluster.call('source.setValues', { stack, values }),
     kept: () => keptValues(store, stack),
-    become: (role: string) => Object.assign(context, { caller: { ...context.caller, role } }),
+    become: (role: string) =>
+      Object.assign(context, {
+        caller: { ...context.caller, role, stacks: role === 'admin' ? null : [stack] },
+      }),
   };
 }
 
@@ -76,7 +79,10 @@ test("values do not pass between an admin's source and a deployer's", async () =
   become('deployer');
   await assert.rejects(set(FIRST), /only an admin/);
   await cluster.call('source.remove', { stack });
-  await assert.rejects(cluster.call('secret.create', { spec: { ...own, name: 'other' } }), /only an admin/);
+  await assert.rejects(
+    cluster.call('secret.create', { spec: { ...own, name: 'shop_other' } }),
+    /only an admin/,
+  );
   await assert.rejects(follow(), /source of an admin, which your source cannot use: TOKEN, a\/key;/);
   await follow({ variables: { TOKEN: 'own' }, files: { 'a/key': null } });
   await set({ variables: { B: '1' } });
