@@ -96,7 +96,8 @@ async function fail(files: Files, state: string, version: string): Promise<strin
 /** The database has one copy, so its machine must not be the one that is lost. */
 function leaderWithoutDatabase(): Promise<EngineNode> {
   const find = async (): Promise<EngineNode | undefined> => {
-    const id = (await home.daemon.call('node.list', {})).find(({ manager }) => manager?.leader)?.id;
+    const listed = await home.daemon.run('node', 'ls', '--format', '{{.ID}} {{.ManagerStatus}}');
+    const id = /(\w+) Leader/.exec(listed)?.[1];
     if (id !== home.id) return nodes.find((node) => node.id === id);
     await home.daemon.stop();
     await home.daemon.start('daemon');
