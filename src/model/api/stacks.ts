@@ -102,7 +102,6 @@ export const stackContracts = {
     ),
     /** The first call creates the secret. */
     'source.hook': onLeader<{ stack: string; rotate: boolean }, SourceHook>('deployer', 'reveal', {
-      locks: 'all',
       level: [LEVEL_0_4, 'a push hook'],
       inDashboard: true,
     }),

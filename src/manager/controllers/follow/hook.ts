@@ -4,13 +4,13 @@ import type { ApiParams } from '../../../model/api.ts';
 import { HOOK_PATH, HOOK_SECRET_PREFIX, type SourceHook } from '../../../model/follow/hook.ts';
 import { dashboardOrigins } from '../../../model/routes/dashboard.ts';
 import { commitLatest } from '../../calls/commit.ts';
-import type { ApiContext } from '../../calls/context.ts';
+import type { FollowContext } from '../../calls/context.ts';
 import type { Action } from '../../state/actions.ts';
 import { routerConfigOf } from '../../state/ingress-nodes.ts';
 import { findSource } from './source-view.ts';
 
 export async function sourceHook(
-  context: ApiContext,
+  context: FollowContext,
   { stack, rotate }: ApiParams<'source.hook'>,
   signal: AbortSignal,
 ): Promise<SourceHook> {
@@ -22,7 +22,7 @@ export async function sourceHook(
     const object = { ...source, hookSecret: HOOK_SECRET_PREFIX + Buffer.from(buffer).toString('base64') };
     return [{ kind: 'update', table: 'source', object, expect: source.meta.version }];
   };
-  await commitLatest(context, build, signal);
+  await context.withLocks([`source ${stack}`], () => commitLatest(context, build, signal));
   const [origin] = dashboardOrigins(routerConfigOf(view));
   const path = HOOK_PATH + stack;
   return {
