@@ -20,7 +20,15 @@ export class BlockingPipe {
 
   /** Sends a line, and returns the next line of the peer. */
   request(line: string): string {
-    writeFileSync(this.#output, `${line}\n`);
+    this.send([line]);
+    return this.line();
+  }
+
+  send(lines: readonly string[]): void {
+    writeFileSync(this.#output, lines.map((line) => `${line}\n`).join(''));
+  }
+
+  line(): string {
     const parts: Buffer[] = [];
     for (;;) {
       const end = this.#fill().indexOf('\n');

@@ -96,10 +96,15 @@ export class CommitFiles implements ProjectFiles {
         'COMPOSE',
         `${shown(path)} is a submodule, which is not fetched; commit its files, or leave it out of binds and builds`,
       );
-    return Array.from(this.#children(path) ?? [], ([name, { type }]) => {
+    const children = [...(this.#children(path) ?? [])];
+    const names = children.map(([name, { type }]) => {
       if (type === 'invalid') throw invalidEntry(`${path}/${name}`);
       return name;
     });
+    this.#objects.prefetch?.(
+      children.flatMap(([, { type, id }]) => (type === 'submodule' ? [] : (id ?? []))),
+    );
+    return names;
   }
 
   read(path: string): Buffer {

@@ -10,15 +10,51 @@ export interface GitObjects {
   readonly tree: string;
   size(id: string): number;
   read(id: string): Buffer;
+  /** Requests objects that will probably be needed together. A round trip for each is slow on a busy host. */
+  prefetch?(ids: readonly string[]): void;
 }
+
+/** The requests fit into the smallest pipe, so sending them never waits for git, which may wait for its reader. */
+const BATCH_IDS = 60;
+const SMALL_BYTES = 2 ** 16;
+const PREFETCHED_BYTES_MAX = 64 * 2 ** 20;
 
 /** Creates named pipes in the working directory. git exits when this thread does. */
 export function openObjects(commit: string): GitObjects {
   const [headers, contents] = [catFile('batch-check'), catFile('batch')];
+  const [sizes, prefetched] = [new Map<string, number>(), new Map<string, Buffer>()];
+  let prefetchedBytes = 0;
+  const measure = (ids: readonly string[]): void => {
+    headers.send(ids);
+    for (const id of ids) sizes.set(id, headerOf(headers, id).size);
+  };
+  const size = (id: string): number => {
+    if (!sizes.has(id)) measure([id]);
+    return sizes.get(id) as number;
+  };
+  const receive = (id: string): Buffer => contents.bytes(headerOf(contents, id).size + 1).subarray(0, -1);
+  headers.send([`${commit}^{tree}`]);
   return {
-    tree: headerOf(headers, `${commit}^{tree}`).id,
-    size: (id) => headerOf(headers, id).size,
-    read: (id) => contents.bytes(headerOf(contents, id).size + 1).subarray(0, -1),
+    tree: headerOf(headers, commit).id,
+    size,
+    read(id) {
+      if (!prefetched.has(id)) contents.send([id]);
+      return prefetched.get(id) ?? receive(id);
+    },
+    prefetch(ids) {
+      const unknown = [...new Set(ids)].filter((id) => !sizes.has(id));
+      for (let start = 0; start < unknown.length; start += BATCH_IDS) {
+        const batch = unknown.slice(start, start + BATCH_IDS);
+        measure(batch);
+        if (prefetchedBytes > PREFETCHED_BYTES_MAX) continue;
+        const small = batch.filter((id) => size(id) <= SMALL_BYTES);
+        contents.send(small);
+        for (const id of small) {
+          prefetched.set(id, receive(id));
+          prefetchedBytes += size(id);
+        }
+      }
+    },
   };
 }
 
@@ -32,7 +68,7 @@ function catFile(mode: 'batch' | 'batch-check'): BlockingPipe {
 }
 
 function headerOf(git: BlockingPipe, name: string): { readonly id: string; readonly size: number } {
-  const [, id, size] = /^([0-9a-f]+) \w+ (\d+)$/.exec(git.request(name)) ?? [];
+  const [, id, size] = /^([0-9a-f]+) \w+ (\d+)$/.exec(git.line()) ?? [];
   if (id === undefined) throw new SwarmdError('COMPOSE', `the commit lacks its object ${name}`);
   return { id, size: Number(size) };
 }

@@ -1,6 +1,5 @@
 /** A followed repository of Kubernetes manifests. */
 import assert from 'node:assert/strict';
-import { Buffer } from 'node:buffer';
 import { test, type TestContext } from 'node:test';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import { ok } from '../../../../../src/base/result.ts';

@@ -56,7 +56,7 @@ function aLeader(t: TestContext) {
   const callAs = (caller: Caller, method: LeaderMethod, params: unknown): Promise<unknown> =>
     runMethod({ ...context, caller }, method, params, t.signal);
   const context = { ...apiContext(log), repositories, callAs };
-  const load = (files: CommitTree, { spec = UP, by = undefined, ...more } = {}) => {
+  const load = (files: CommitTree, { spec = UP, by, ...more } = {}) => {
     commits.push(files);
     const source = { id: 'shop', spec, by, registryAuth: {} };
     return loadSource(context, source, { spec, credentials: null }, { ancestor: null, ...more }, t.signal);
