@@ -10,8 +10,12 @@ export class Semaphore {
     this.#capacity = capacity;
   }
 
+  get isFull(): boolean {
+    return this.#active >= this.#capacity;
+  }
+
   async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    while (this.#active >= this.#capacity) {
+    while (this.isFull) {
       signal.throwIfAborted();
       await new Promise<void>((resolve) => {
         const go = (): void => {

@@ -80,7 +80,7 @@ export class GitRepositories implements Repositories {
       const { commit, descends } = await git.fetch(ancestor);
       await planning?.onCommit?.(commit);
       if (!descends) {
-        const message = `the ${refText(spec)} no longer contains the deployed commit ${shortCommit(ancestor ?? '')}, as after a force-push; to accept its new history: swarmd stack sync --force ${stack}`;
+        const message = `the ${refText(spec)} no longer contains commit ${shortCommit(ancestor ?? '')}, as after a force-push; to accept its new history: swarmd stack sync --force ${stack}`;
         return refuse({ reason: 'HistoryRewritten', message, commit: commit.id } as const);
       }
       const options = planning && {

@@ -63,8 +63,11 @@ export interface FollowedSource {
   readonly problem?: SourceProblem;
   /** Why a project's applied commit did not come up. It is in the view's `problem`. */
   readonly failure?: SourceProblem;
-  /** A project's next commit is deployed even if its files are unchanged, or history was rewritten. */
-  readonly isForced?: true;
+  /**
+   * The commit that `up --follow` or `sync --force` accepted, until a commit is applied. The next commit must
+   * descend from it, and is deployed even if its files are unchanged.
+   */
+  readonly forcedCommit?: string;
   /** `X-Registry-Auth` values by registry. No API method returns them. */
   readonly registryAuth: Readonly<Record<string, string>>;
   /** Digests of the definition in the applied commit, and of the revision that it became. They cover secrets. */

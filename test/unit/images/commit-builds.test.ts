@@ -130,6 +130,7 @@ describe("a commit's image", () => {
       await assert.rejects(build(), { code, message: /services\.web\.build: the build failed: bad \*\*\*$/ });
     }
     assert.deepEqual([builders, log.at(-1)], [['m1', 'm1'], 'the token is ***\n']);
+    await assert.rejects(build({}, ONE_BUILD, { isLastTry: true }), { code: 'COMPOSE' });
   });
 });
 

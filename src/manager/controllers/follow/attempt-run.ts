@@ -9,6 +9,7 @@ import { assertDefined } from '../../../base/assert.ts';
 import { type Clock, sleep, type Timer } from '../../../base/clock.ts';
 import { escapeText } from '../../../base/control-characters.ts';
 import { errorMessage, hasCode } from '../../../base/errors.ts';
+import type { Semaphore } from '../../../base/semaphore.ts';
 import { type AttemptLog, STORED_LOG_LENGTH_MAX, type StoredAttempt } from '../../../model/follow/attempt.ts';
 import {
   type Commit,
@@ -41,7 +42,7 @@ import {
   problemOf,
 } from './commit-request.ts';
 import { appended, restarted, tailOf } from './core/attempt-log.ts';
-import { failed } from './core/attempts.ts';
+import { failed, loadOptions } from './core/attempts.ts';
 import { filesDigest } from './core/source.ts';
 import { loadSource } from './project.ts';
 import { findSource } from './source-view.ts';
@@ -52,12 +53,13 @@ const LIVE_LOG_LENGTH = 131_072;
 /** New output is stored after this time. */
 const SAVE_MS = 10_000;
 const CHECK_MS = 250;
-/** A migration that hangs must not keep its own fix out. */
+/** After this time a commit replaces a running migration, because the commit may fix a migration that hangs. */
 const MIGRATION_WAIT_MS = 120_000;
 
 export class AttemptRun {
   readonly #context: FollowContext;
   readonly #clock: Clock;
+  readonly #loads: Semaphore;
   readonly #signal: AbortSignal;
   /** Ahead of the stored record. */
   #attempt: StoredAttempt;
@@ -68,11 +70,13 @@ export class AttemptRun {
   constructor(
     context: FollowContext,
     clock: Clock,
+    loads: Semaphore,
     { undo: _outdated, ...attempt }: StoredAttempt,
     signal: AbortSignal,
   ) {
     this.#context = context;
     this.#clock = clock;
+    this.#loads = loads;
     this.#signal = signal;
     this.#attempt = { ...attempt, state: 'building', log: restarted(attempt.log) };
   }
@@ -104,38 +108,33 @@ export class AttemptRun {
 
   async #deploy(): Promise<SourceProblem | null> {
     const [context, signal, source] = [this.#context, this.#signal, this.#source()];
-    const { spec, applied, isForced } = source;
     const remote = admittedRemote(context, source);
     if (!remote.ok) return remote.reason;
     if (this.log.end > 0) this.#printLine('Trying again');
     const places = this.#places();
-    // After a failed rollout, the same files are worth another try.
-    const appliedDigest = isForced ? undefined : source.failure ? '' : source.digests.files;
-    const load = await loadSource(
-      context,
-      source,
-      remote.value,
-      {
-        // A tag is moved on purpose, to any commit.
-        ancestor: isForced || spec.tag !== '' ? null : applied.id,
-
-        appliedDigest,
-        onCommit: (commit) => this.#fetched(commit),
-        onLog: (text) => this.#print(text),
-      },
-      signal,
+    const options = loadOptions(source, this.#attempt);
+    if (this.#loads.isFull) this.#printLine('Waiting for the builds of other stacks');
+    const load = await this.#loads.run(signal, () =>
+      loadSource(
+        context,
+        source,
+        remote.value,
+        { ...options, onCommit: (commit) => this.#fetched(commit), onLog: (text) => this.#print(text) },
+        signal,
+      ),
     );
     if (!load.ok) return load.reason;
     const loaded = load.value;
     this.#attempt = { ...this.#attempt, commit: loaded.commit };
     // Deploying the same files again would pin newer images, and undo changes by hand.
-    if (filesDigest(loaded) === appliedDigest) return await this.#write(() => this.#passed(loaded.commit));
+    if (filesDigest(loaded) === options.appliedDigest)
+      return await this.#write(() => this.#passed(loaded.commit));
     requireSameValues(context.view, source, loaded.definition);
     const prepared = await prepareCommit(context, source, loaded, signal);
-    await this.#awaitQuiet();
+    await this.#waitForOperations();
     const plan = await planStack({ ...context, caller: source.by ?? context.caller }, prepared.request);
     for (const warning of [...prepared.warnings, ...plan.warnings]) this.#printLine(`warning: ${warning}`);
-    const isRetry = isForced === true || loaded.commit.id === applied.id;
+    const isRetry = source.forcedCommit !== undefined || loaded.commit.id === source.applied.id;
     const hasWork = plan.changes.some(
       ({ action, restarts = [] }) => action !== 'keep' || (isRetry && restarts.length > 0),
     );
@@ -169,7 +168,7 @@ export class AttemptRun {
   }
 
   /** Waits for a backup or restore of the stack, and for a migration that the previous commit has started. */
-  async #awaitQuiet(): Promise<void> {
+  async #waitForOperations(): Promise<void> {
     const { view, nowMs } = this.#context;
     const { stack } = this.#attempt;
     const migration = (): string | undefined =>
@@ -238,7 +237,7 @@ export class AttemptRun {
       this.#attempt.state === 'backing-up'
         ? 'BackupFailed'
         : isRefusal(error)
-          ? 'Refused'
+          ? ((error.details['sourceProblem'] as SourceProblem['reason'] | undefined) ?? 'Refused')
           : 'BuildInterrupted';
     return problemOf(reason, errorMessage(error), '');
   }

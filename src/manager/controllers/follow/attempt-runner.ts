@@ -6,6 +6,7 @@ import { abortable } from '../../../base/abort.ts';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
+import { Semaphore } from '../../../base/semaphore.ts';
 import type { AttemptLog, StoredAttempt } from '../../../model/follow/attempt.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
 import { withAdmission } from '../../admission/admission.ts';
@@ -20,6 +21,8 @@ import { isSteady } from '../stacks/atomic.ts';
 import { AttemptRun } from './attempt-run.ts';
 import { isPreparing, retryDelayMs, rolloutOutcome } from './core/attempts.ts';
 
+/** Each load has a clone, a process and its build contexts on the leader, until its builds end. */
+const LOADS_MAX = 8;
 /** The delay after a write that failed. */
 const RETRY_MS = 1_000;
 /** How often a failed deployment that was left running is checked. */
@@ -45,6 +48,7 @@ export class AttemptRunner {
   readonly #context: FollowContext;
   readonly #dependencies: Dependencies;
   readonly #abort = new AbortController();
+  readonly #loads = new Semaphore(LOADS_MAX);
   readonly #rounds: Rounds;
   /** By the attempt's id. A cancelled run stays until it has wound down. */
   readonly #runs = new Map<string, Running>();
@@ -96,7 +100,7 @@ export class AttemptRunner {
     else if (running === undefined && !this.#abort.signal.aborted) {
       const abort = new AbortController();
       const context = withAdmission(withOwnAudit(this.#context, 'git', 'source.sync'));
-      const run = new AttemptRun(context, this.#dependencies.clock, attempt, abort.signal);
+      const run = new AttemptRun(context, this.#dependencies.clock, this.#loads, attempt, abort.signal);
       this.#runs.set(id, { run, abort, ended: this.#run(attempt, run, abort.signal) });
     }
   }

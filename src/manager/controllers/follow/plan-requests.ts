@@ -20,7 +20,8 @@ import { lookUpImage } from './image-lookup.ts';
 
 export interface PlannedSource
   extends Pick<FollowedSource, 'id' | 'by' | 'registryAuth'>,
-    Pick<Planning, 'dryRun' | 'appliedDigest'> {
+    Pick<Planning, 'dryRun' | 'appliedDigest'>,
+    Pick<CommitBuilds, 'isLastTry'> {
   readonly values: SourceValues;
   readonly onLog: (text: string) => void;
 }
@@ -79,7 +80,7 @@ function homeOf(view: StateView, stack: string): string {
 
 async function build(
   context: FollowContext,
-  { id, by, registryAuth, values, appliedDigest, onLog }: PlannedSource,
+  { id, by, registryAuth, values, appliedDigest, isLastTry = false, onLog }: PlannedSource,
   packed: Pick<CommitBuilds, 'builds' | 'readContext'>,
   signal: AbortSignal,
 ): Promise<unknown> {
@@ -90,6 +91,7 @@ async function build(
     registryAuths: Object.values(registryAuth),
     masked: Object.values(values.variables),
     isForced: appliedDigest === undefined,
+    isLastTry,
     onOutput: onLog,
   };
   const { buildOnNodes } = await import('../images/builds.ts');

@@ -1,5 +1,4 @@
 /** Loads the latest commit of a source, with Compose's meaning if its stack is a project. */
-import { failedPrecondition } from '../../../base/errors.ts';
 import type { Result } from '../../../base/result.ts';
 import type { FollowedSource, SourceProblem } from '../../../model/follow/source.ts';
 import type { SourceValues } from '../../../model/follow/values.ts';
@@ -9,6 +8,7 @@ import type { LoadedCommit, Planning, Remote } from '../../calls/repositories.ts
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
+import { repositoriesOf } from './commit-request.ts';
 import { servingPlanner } from './plan-requests.ts';
 import { storedValues } from './values.ts';
 
@@ -21,6 +21,8 @@ type Source = Pick<FollowedSource, 'id' | 'spec' | 'by' | 'registryAuth'>;
 export interface SourceLoad extends Omit<Planning, 'serve'> {
   /** A commit that the latest must descend from; null for any. */
   readonly ancestor: string | null;
+  /** @see CommitBuilds.isLastTry */
+  readonly isLastTry?: boolean;
   /** Default: the stored ones. */
   readonly values?: SourceValues;
   /** Gets the planner's notes and the output of builds. */
@@ -35,8 +37,7 @@ export async function loadSource(
   load: SourceLoad,
   signal: AbortSignal,
 ): Promise<Result<LoadedCommit, SourceProblem>> {
-  const { view, repositories } = context;
-  if (repositories === undefined) throw failedPrecondition('this manager cannot read git repositories');
+  const { view } = context;
   const { id: stack, spec, by } = source;
   const { ancestor, values = storedValues(view, stack, by), onLog = () => {} } = load;
   const serve = servingPlanner(context, { ...source, ...load, values, onLog });
@@ -44,7 +45,7 @@ export async function loadSource(
     isProject: spec.project !== undefined || isProject(view, stack),
     level: clusterLevel(view),
   };
-  return await repositories.load({ ...remote, ...meaning, values }, stack, ancestor, signal, {
+  return await repositoriesOf(context).load({ ...remote, ...meaning, values }, stack, ancestor, signal, {
     ...load,
     serve,
   });

@@ -57,7 +57,7 @@ import {
   settingsOf,
   type Target,
 } from './commit-request.ts';
-import { failed, isPreparing, needsAttempt, obstacleOf } from './core/attempts.ts';
+import { failed, isPreparing, needsAttempt, preparationProblem } from './core/attempts.ts';
 import { filesDigest, nextStep, revisionNote, type SyncMode } from './core/source.ts';
 import { loadSource } from './project.ts';
 import { findSource } from './source-view.ts';
@@ -149,7 +149,7 @@ async function followProject(
         ...settingsOf(view, target),
         applied,
         digests,
-        isForced: true,
+        forcedCommit: head,
         ...(failure && { failure }),
       }),
       ...stored,
@@ -329,9 +329,11 @@ async function syncProject(
     const latest = attempts.at(-1);
     isBegun = needsAttempt(source, attempts, { head, values, mode }, context.nowMs());
     if (!isBegun)
-      return source.problem?.commit === '' ? putProblem(view, source, latest && obstacleOf(latest)) : [];
+      return source.problem?.commit === ''
+        ? putProblem(view, source, latest && preparationProblem(latest))
+        : [];
     return [
-      putSource(view, mode === 'force' ? { ...healthy, isForced: true } : healthy),
+      putSource(view, mode === 'force' ? { ...healthy, forcedCommit: head } : healthy),
       ...recordAttempt(context, source.id, { id: head, subject: '' }, (one) => ({ ...one, values })),
     ];
   };

@@ -44,6 +44,8 @@ export interface CommitBuilds {
   readonly masked: readonly string[];
   /** Also builds the images whose inputs are unchanged. */
   readonly isForced: boolean;
+  /** A step that fails on the network counts as a fault of the commit. */
+  readonly isLastTry?: boolean;
   readonly onOutput: (text: string) => void;
 }
 
@@ -152,7 +154,10 @@ async function buildOnBestNode(
     });
     if (result === null) continue;
     if ('built' in result) return { nodeId: id, built: parseRegistration(result.built) };
-    throw new SwarmdError(result.isPassing ? 'UNAVAILABLE' : 'COMPOSE', `the build failed: ${result.fault}`);
+    throw new SwarmdError(
+      result.isPassing && !request.isLastTry ? 'UNAVAILABLE' : 'COMPOSE',
+      `the build failed: ${result.fault}`,
+    );
   }
   const none =
     "no node can build: a build needs a node that is up and not drained, with a container engine, the service's architecture and swarmd 0.4 or later";

@@ -8,6 +8,8 @@ import { isRetried, type SyncMode } from './source.ts';
 
 const RETRY_MS_MIN = 5_000;
 const RETRY_MS_MAX = 600_000;
+/** About 20 minutes. A mistyped host in a Dockerfile looks like a failure of the network. */
+const NETWORK_RETRIES_MAX = 8;
 /** How long a build that has replaced another is safe from the next push. */
 const PROTECTED_MS = 30_000;
 
@@ -17,11 +19,11 @@ export function isPreparing({ state }: Attempt): boolean {
 }
 
 /** Why its commit could not be applied. */
-export function obstacleOf({ problem, revision }: Attempt): SourceProblem | undefined {
+export function preparationProblem({ problem, revision }: Attempt): SourceProblem | undefined {
   return revision === undefined ? problem : undefined;
 }
 
-export interface Wanted {
+export interface Desired {
   readonly head: string;
   /** The version of the stack's values. */
   readonly values: string;
@@ -32,14 +34,15 @@ export interface Wanted {
 export function needsAttempt(
   source: FollowedSource,
   attempts: readonly StoredAttempt[],
-  { head, values, mode }: Wanted,
+  { head, values, mode }: Desired,
   nowMs: number,
 ): boolean {
   const latest = attempts.at(-1);
   if (latest === undefined || mode === 'force' || latest.values !== values) return true;
   if (!isPreparing(latest))
     return (
-      head !== latest.commit.id || (mode === 'sync' && (obstacleOf(latest) ?? source.failure) !== undefined)
+      head !== latest.commit.id ||
+      (mode === 'sync' && (preparationProblem(latest) ?? source.failure) !== undefined)
     );
   if (head === latest.commit.id) return false;
   if (mode === 'sync') return true;
@@ -55,10 +58,34 @@ export function needsAttempt(
   return latest.state === 'building' && isDue(latest.startedAt, protectedMs, nowMs);
 }
 
+export interface LoadOptions {
+  /** The commit that the latest commit must descend from; null for any. */
+  readonly ancestor: string | null;
+  /** Files with this digest are not deployed. Without a digest, even unchanged images are built. */
+  readonly appliedDigest: string | undefined;
+  /** A build that fails on the network is not tried again. */
+  readonly isLastTry: boolean;
+}
+
+export function loadOptions(
+  { spec, applied, digests, failure, forcedCommit }: FollowedSource,
+  { commit, failures, lastReason }: StoredAttempt,
+): LoadOptions {
+  const hasBuilt = lastReason === 'Refused' || lastReason === 'BackupFailed';
+  // After a failed rollout, the same files are worth another try.
+  const digest = forcedCommit === undefined && failure === undefined ? digests.files : '';
+  return {
+    // A tag is moved on purpose, to any commit.
+    ancestor: applied.id === '' || spec.tag !== '' ? null : (forcedCommit ?? applied.id),
+    appliedDigest: commit.id === forcedCommit && !hasBuilt ? undefined : digest,
+    isLastTry: lastReason === 'BuildInterrupted' && failures >= NETWORK_RETRIES_MAX,
+  };
+}
+
 /** The time until the latest attempt is tried again; Infinity if only another commit can help. */
 export function retryDelayMs(source: FollowedSource, latest: StoredAttempt, nowMs: number): number {
   const { endedAt = 0, failures } = latest;
-  const problem = obstacleOf(latest);
+  const problem = preparationProblem(latest);
   // While even the polls fail, a retry would too.
   if (problem === undefined || !isRetried(problem) || source.problem?.commit === '') return Infinity;
   const delayMs = backoffMs(failures, RETRY_MS_MIN, RETRY_MS_MAX);

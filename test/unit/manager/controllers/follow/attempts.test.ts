@@ -7,6 +7,7 @@ import { ok, refuse } from '../../../../../src/base/result.ts';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import type { CallAs } from '../../../../../src/manager/calls/context.ts';
 import type { Repositories } from '../../../../../src/manager/calls/repositories.ts';
+import type { LoadOptions } from '../../../../../src/manager/controllers/follow/core/attempts.ts';
 import { Following } from '../../../../../src/manager/controllers/follow/following.ts';
 import { inspectStack } from '../../../../../src/manager/controllers/stacks/views.ts';
 import { deriveEvents } from '../../../../../src/manager/records/events/core/derive.ts';
@@ -30,11 +31,13 @@ async function aProject(t: TestContext, first = web('v1'), firstBuild: Build = {
   const cluster = new StackCluster(level);
   const { clock, store, log } = cluster;
   const git = { head: 1, text: first, build: firstBuild, loads: 0, running: 0, values: {} as unknown };
+  const loads: LoadOptions[] = [];
   const backups = { taken: 0, phase: 'done' };
   const headId = (): string => String(git.head).padEnd(40, 'f');
   const repositories: Repositories = {
     head: async () => ok(headId()),
-    async load({ spec, values }, name, _ancestor, signal, planning) {
+    async load({ spec, values }, name, ancestor, signal, planning) {
+      loads.push({ ...planning, ancestor });
       const [commit, { text, build }] = [{ id: headId(), subject: 'Change' }, git];
       Object.assign(git, { loads: git.loads + 1, running: git.running + 1, values: values?.variables });
       using _running = { [Symbol.dispose]: () => git.running-- };
@@ -76,7 +79,7 @@ async function aProject(t: TestContext, first = web('v1'), firstBuild: Build = {
   await follow({}, { values: { variables: { TOKEN: 'kept' } } });
   await cluster.run(8);
   return {
-    ...{ cluster, git, backups, alerts, elect, follow },
+    ...{ cluster, git, loads, backups, alerts, elect, follow },
     async push(text: string, seconds: number, build: Build = {}): Promise<void> {
       Object.assign(git, { head: git.head + 1, text, build });
       following?.pollNow(stack);
@@ -185,6 +188,47 @@ test('long builds hold up no other stack', async (t) => {
   await cluster.run(1);
   await push(web('v2'), 1);
   assert.deepEqual([git.running, image()], [5, 'v2']);
+});
+
+test('eight commits load at once, and the others wait for their turn', async (t) => {
+  const { cluster, git, follow } = await aProject(t);
+  git.build = { seconds: 2 };
+  for (const name of 'abcdefghij') await follow({}, { stack: name });
+  await cluster.run(1);
+  assert.equal(git.running, 8);
+  assert.match((await cluster.call('source.attempt', { stack: 'j', number: 1, offset: 0 })).log, /^Waiting/);
+  await cluster.call('source.remove', { stack: 'i' });
+  await cluster.run(4);
+  assert.deepEqual([git.running, git.loads, cluster.store.count('service')], [0, 10, 10]);
+});
+
+test('a forced commit that fails is rebuilt once, and later pushes must descend from it', async (t) => {
+  const { cluster, push, loads } = await aProject(t);
+  await push(web('v2'), 1, { fails: 'Refused' });
+  await cluster.call('source.sync', { stack, force: true, detach: true });
+  await cluster.run(6);
+  await push(web('v3'), 1);
+  await push(web('v4'), 1);
+  assert.deepEqual(
+    loads.map(
+      ({ ancestor, appliedDigest }) =>
+        `${ancestor?.[0] ?? 'any'}${appliedDigest === undefined ? ' rebuilt' : ''}`,
+    ),
+    ['any rebuilt', '1', '2 rebuilt', '2', '2', '3'],
+  );
+});
+
+test('the eighth retry of an interrupted build is the last for a failing step', async (t) => {
+  const { cluster, loads } = await aProject(t, web('v1'), { fails: 'BuildInterrupted' });
+  for (let retry = 0; retry < 8; retry++) {
+    cluster.log.nowMs += 600_000;
+    cluster.clock.advance(600_000);
+    await cluster.run(0.25);
+  }
+  assert.equal(
+    loads.findIndex(({ isLastTry }) => isLastTry),
+    8,
+  );
 });
 
 for (const method of ['stack.remove', 'source.remove'] as const)
