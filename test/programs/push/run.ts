@@ -87,7 +87,7 @@ async function fail(files: Files, state: string, version: string): Promise<strin
   const commit = await push(files);
   const log = await expectOutcome(commit, state, version);
   const { revision } = await attemptAt(scene, 'shop', commit);
-  const subject = revision === undefined ? commit.slice(0, 12) : `revision ${revision} failed`;
+  const subject = revision === undefined ? commit.slice(0, 12) : `stack shop revision ${revision} `;
   const hasAlert = (): boolean => recorded().some((one) => 'text' in one && one.text.includes(subject));
   await waitFor(`the alert of push ${pushes}`, hasAlert, { timeoutMs: 120_000, everyMs: 500 });
   return log;
