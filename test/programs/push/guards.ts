@@ -86,6 +86,27 @@ test('a build starts from another image of its commit', async () => {
   }
 });
 
+test("the policy admits an image that must be pulled, a digest, and Docker's frontend", async () => {
+  const make = async (image: string, step: string): Promise<void> => {
+    writeFiles(`${home.host.directory}/image`, { Dockerfile: FROM + step });
+    await home.docker('build', '-t', image, `${home.host.directory}/image`);
+  };
+  const image = `${REGISTRY}/public`;
+  await make(image, 'RUN echo public >/result');
+  const digest = /sha256:\w+/.exec(await home.docker('push', image))?.[0];
+  await home.docker('rmi', image);
+  await red(
+    `FROM ${image}\nCOPY --from=${image}@${digest} /result /a\nCOPY --from=${image}:latest@${digest} /result /b`,
+  );
+  assert.equal(await resultOf('red'), 'public\n');
+  // The hosts cannot reach Docker Hub. This stand-in shows that BuildKit starts the image.
+  await make('docker/dockerfile:1', 'ENTRYPOINT ["sh", "-c", "exit 42"]');
+  await assert.rejects(
+    red(`# syntax=docker/dockerfile:1\n${FROM}`),
+    /exit code: 42|frontend grpc server closed/,
+  );
+});
+
 test('an image that only the engine has needs a grant, however the build names it', async () => {
   const held = `${REGISTRY}/private:1`;
   const [built] = (
