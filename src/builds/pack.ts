@@ -6,11 +6,11 @@
  */
 import { createHash } from 'node:crypto';
 import { createWriteStream } from 'node:fs';
-import { rename } from 'node:fs/promises';
+import { rename, statfs } from 'node:fs/promises';
 import { join, resolve } from 'node:path/posix';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { errorMessage } from '../base/errors.ts';
+import { errorMessage, hasCode, SwarmdError } from '../base/errors.ts';
 import { buildLimits, type PackedBuild } from '../model/images/builds.ts';
 import type { BuildRecipe } from '../model/images/recipe.ts';
 import { imageName } from '../model/images/reference.ts';
@@ -38,7 +38,7 @@ export async function packBuilds(
   for (const [build, recipe] of inBuildOrder(builds)) {
     const sources = await packer.pack(recipe).catch((cause: unknown) => {
       // A full disk is not the commit's fault.
-      throw cause instanceof Error && 'syscall' in cause
+      throw hasCode(cause, 'UNAVAILABLE') || (cause instanceof Error && 'syscall' in cause)
         ? cause
         : buildError(build, errorMessage(cause), cause);
     });
@@ -56,6 +56,9 @@ export async function packBuilds(
       label: buildLabel(build),
       image: build.image,
       bases: bases.map(({ image }) => image),
+      from: createHash('sha256')
+        .update([...(used.get(build) ?? []), ...bases.map(({ from }) => from)].sort().join())
+        .digest('hex'),
       placement: services.find(({ name }) => name === build.service)?.task.placement,
     });
   }
@@ -176,6 +179,12 @@ class Packer {
   }
 
   async #write(root: string, names: readonly string[]): Promise<string> {
+    const { bavail, bsize } = await statfs(this.#directory);
+    const bytes = names.reduce((sum, name) => sum + (this.#files.stat(join(root, name))?.size ?? 0), 0);
+    if (bavail * bsize < bytes + buildLimits.freeBytes)
+      throw new SwarmdError('UNAVAILABLE', "the leader's disk has no room for the build context", {
+        details: { sourceProblem: 'BuildInterrupted' },
+      });
     const hash = createHash('sha256');
     const partial = join(this.#directory, 'context.partial');
     const archive = Readable.from(tarOf(this.#entries(root, names))).on('data', (chunk: Uint8Array) =>

@@ -35,6 +35,8 @@ export interface PackedBuild {
   readonly secrets: Readonly<Record<string, string>>;
   /** The `image` of each earlier build that this one uses. */
   readonly bases: readonly string[];
+  /** The digest of the names of its base images, including the base images of `bases`. */
+  readonly from: string;
   /** Where its service may run. */
   readonly placement?: Placement | undefined;
 }

@@ -26,6 +26,8 @@ export interface BuildStamp {
   readonly stack: string;
   /** The digest of the build's inputs. */
   readonly inputs: string;
+  /** @see PackedBuild.from */
+  readonly from: string;
   readonly nodeId: NodeId;
   /** Orders the builds of one stack. */
   readonly number: number;

@@ -91,6 +91,20 @@ describe("a commit's image", () => {
     assert.deepEqual(await build({ ...files, app: '2' }, compose), [3, 4, 4]);
   });
 
+  it('records its base images, also through another build', async () => {
+    const { build, view } = cluster(node('m1'));
+    const compose = 'services: {a: {build: a, image: a}, base: {build: ., image: base}}';
+    for (const Dockerfile of ['FROM db:1', 'FROM db:1\nRUN true', 'FROM db:2'])
+      await build({ Dockerfile, 'a/Dockerfile': 'FROM base' }, compose);
+    const bases = view
+      .all('image')
+      .flatMap(({ pushedAs, builds }) => (pushedAs === 'a:latest' ? builds[0].from : []));
+    assert.deepEqual(
+      bases.map((one) => bases.indexOf(one)),
+      [0, 0, 2],
+    );
+  });
+
   it('has two copies when it is returned, and no name if its stack is confined', async () => {
     const { build, view } = cluster(node('m1', { engineVersion: '' }), node('w1'));
     await build({}, ONE_BUILD, { rights: { ...ADMIN_RIGHTS, isConfined: true } });

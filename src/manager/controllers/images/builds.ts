@@ -124,7 +124,7 @@ async function obtain(
   await commitLatest(context, () => registration(view, nodeId, pushed, context.nowMs(), false), signal);
   await commitLatest(
     context,
-    () => [stamping(view, recordOf(context, built.digest), { stack, inputs, nodeId })],
+    () => [stamping(view, recordOf(context, built.digest), { stack, inputs, from: build.from, nodeId })],
     signal,
   );
   return built.digest;

@@ -35,7 +35,7 @@ import { revisionOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { servicesWithKeys } from './adopted-keys.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
-import { isOverdue, SLOW_START_MS } from '../../../model/workload/slow-start.ts';
+import { isLate, isOverdue, SLOW_START_MS } from '../../../model/workload/slow-start.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { failedTaskIn } from '../../../model/status/texts.ts';
 import { awaitsImageOf } from '../../planning/update/pod-updates.ts';
@@ -58,6 +58,16 @@ export function atomicVerdict(
   atomic: AtomicDeployment,
   nowMs: number,
 ): Verdict {
+  const verdict = verdictOfServices(view, stack, atomic, nowMs);
+  // A commit's rollback must not stop a migration or the upgrade of a database halfway.
+  const mayWait =
+    verdict.kind === 'failed' && atomic.isLenient && atomic.previous > 0 && nowMs < atomic.deadline;
+  return mayWait && migrations(view, stack, atomic).some(({ isUnfinished }) => isUnfinished)
+    ? { kind: 'waiting', wakeAt: atomic.deadline }
+    : verdict;
+}
+
+function verdictOfServices(view: StateView, stack: string, atomic: AtomicDeployment, nowMs: number): Verdict {
   let wakeAt = Infinity;
   const late: Service[] = [];
   const before = new Map(servicesWithKeys(view, stack, atomic.previous).map((spec) => [spec.name, spec]));
@@ -76,6 +86,8 @@ export function atomicVerdict(
         return { kind: 'waiting', wakeAt: endedAt + LOG_GRACE_MS };
     }
     if (failure !== null) return { kind: 'failed', message: `service ${service.spec.name}: ${failure}` };
+    for (const { meta } of tasks.filter((task) => !isJudged(task)))
+      wakeAt = Math.min(wakeAt, meta.updatedAt + SLOW_START_MS);
     if (!isReady(view, service, rollout, nowMs)) late.push(service);
     else wakeAt = Math.min(wakeAt, monitoredUntil(service, tasks, nowMs));
   }
@@ -89,22 +101,51 @@ export function atomicVerdict(
 }
 
 /**
- * The services whose new version works and may have changed data, so that the old version might not start:
+ * The services that a commit's rollback skips. Their new version has not failed and may have changed data:
  * - A migration. Many tools fail on a schema that is newer than they are, and that would block the dependants.
- * - A service with data and another image from a registry, such as a database that has upgraded its files.
+ * - A service with data and other software, such as a database that has upgraded its files.
  */
 export function migratedServices(view: StateView, stack: string, atomic: AtomicDeployment): string[] {
-  return servicesWithKeys(view, stack, atomic.previous).flatMap((old) => {
-    const service = view.byName('service', old.name);
-    if (service === undefined || runSameTasks(old, service.spec)) return [];
-    const tasks = currentTasks(view, service);
-    if (runsOnce(view, service)) return tasks.at(-1)?.status.state === 'complete' ? old.name : [];
-    const { image } = service.spec.task.container;
-    if (image === old.task.container.image || clusterDigest(image) !== null) return [];
-    const rollout = rolloutVerdict(service, tallySlots(view, service, tasks));
-    const hasStarted = tasks.some((task) => isUp(task) && hasData(task.spec, task.status.container));
-    return hasStarted && failureOf(view, service, rollout, tasks, 0) === null ? old.name : [];
+  return migrations(view, stack, atomic).flatMap(({ name, isNew, tasks }) =>
+    isNew || tasks.some(isLate) ? [] : name,
+  );
+}
+
+interface Migration {
+  readonly name: string;
+  /** The previous revision lacks the service. */
+  readonly isNew: boolean;
+  readonly isUnfinished: boolean;
+  /** The tasks that have started with the new version. */
+  readonly tasks: readonly Task[];
+}
+
+/** The services that may have begun to migrate data in this deployment, and have not crashed. */
+function migrations(view: StateView, stack: string, atomic: AtomicDeployment): Migration[] {
+  const before = new Map(servicesWithKeys(view, stack, atomic.previous).map((spec) => [spec.name, spec]));
+  return servicesOf(view, revisionOf(view, stack, atomic.revision)).flatMap(({ name }) => {
+    const [old, service] = [before.get(name), view.byName('service', name)];
+    if (service === undefined || (old !== undefined && runSameTasks(old, service.spec))) return [];
+    const all = currentTasks(view, service);
+    const running = all.filter(({ status }) => status.state === 'starting' || status.state === 'running');
+    const found = { name, isNew: old === undefined };
+    const isOnce = runsOnce(view, service);
+    if (isOnce && all.at(-1)?.status.state === 'complete')
+      return { ...found, isUnfinished: false, tasks: [] };
+    // A database that upgrades its files fails its health check meanwhile.
+    const judged = all.filter((task) => !isOverdue(task));
+    const rollout = rolloutVerdict(service, tallySlots(view, service, all));
+    if (service.spec.schedule !== undefined || failureOf(view, service, rollout, judged, 0) !== null)
+      return [];
+    if (!isOnce && (old === undefined || softwareOf(view, old) === softwareOf(view, service.spec))) return [];
+    const tasks = running.filter(({ spec, status }) => isOnce || hasData(spec, status.container));
+    return tasks.length === 0 ? [] : { ...found, isUnfinished: isOnce || !tasks.every(isUp), tasks };
   });
+}
+
+/** A service's image, or the base images if a commit built it: `FROM mariadb:11` decides the format of the data. */
+function softwareOf(view: StateView, { task: { container } }: ServiceSpec): string {
+  return view.get('image', clusterDigest(container.image) ?? '')?.builds?.[0]?.from ?? container.image;
 }
 
 /** Whether the service is ready and past its monitor period, whatever failed before. */
