@@ -5,6 +5,7 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { SwarmdError } from '../../base/errors.ts';
 import { type Caller, isInScope } from '../../model/access/caller.ts';
+import { stackOfIdentity } from '../../model/access/identity.ts';
 import { parseGitUrl } from '../../model/follow/git-names.ts';
 import type { FollowedSource, SourceSpec } from '../../model/follow/source.ts';
 import { DEFAULT_ROLE } from '../../model/frameworks/api.ts';
@@ -93,6 +94,8 @@ function findingsOf(judge: Judge, change: Change): Finding[] {
     const stack = (change.after ?? change.before)?.stack ?? '';
     return outOfScope(caller, `stack ${stack}`, stack);
   }
+  const followed = change.table === 'identity' ? stackOfIdentity(change.id) : null;
+  if (followed !== null) return outOfScope(caller, `stack ${followed}`, followed);
   if (change.table === 'credential') {
     const service = state.get('service', change.id)?.spec ?? { name: change.id, labels: {} };
     return outOfScope(caller, `service ${service.name}`, stackOf(service));

@@ -138,7 +138,8 @@ function noRole(
 
 /** Deletes the person's expired sign-ins and their oldest beyond the limit, or at the cluster's limit any expired one. */
 function roomForSignIn(view: StateView, subject: string, nowMs: number): Action[] {
-  const all = signInsOf(view);
+  // The copy of a sign-in that a followed project keeps has no token, and must not be displaced.
+  const all = signInsOf(view).filter(({ hash }) => hash !== undefined);
   const own = all.filter(({ origin }) => origin?.subject === subject);
   const dropped = own.filter(
     (one, at) => isExpired(one, nowMs) || at <= own.length - SIGN_INS_PER_PERSON_MAX,

@@ -24,6 +24,18 @@ export interface Identity extends Authority {
   readonly origin?: SignInOrigin;
 }
 
+const SOURCE_PREFIX = 'git-';
+
+/** The id of the record that stands for the person who made `stack` follow a repository. It has no credential. */
+export function sourceIdentityId(stack: string): string {
+  return `${SOURCE_PREFIX}${stack}`;
+}
+
+/** The stack of a {@link sourceIdentityId}; null for any other id. */
+export function stackOfIdentity(id: string): string | null {
+  return id.startsWith(SOURCE_PREFIX) ? id.slice(SOURCE_PREFIX.length) : null;
+}
+
 /** An identity as the API returns it. */
 export interface IdentityView extends Omit<Identity, 'hash' | 'rootDigest'> {
   /** A certificate also expires when its root is rotated. */

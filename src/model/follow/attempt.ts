@@ -5,6 +5,8 @@ import type { Meta } from '../meta.ts';
 export const ATTEMPTS_MAX = 25;
 /** The characters at the end of a log that its record keeps. */
 export const STORED_LOG_LENGTH_MAX = 32_768;
+/** A builder or a git server is usually back before this many failures. */
+export const FAILURES_FOR_ALERT = 3;
 
 export interface Commit {
   readonly id: string;
@@ -28,6 +30,8 @@ export interface SourceProblem {
   readonly message: string;
   /** Empty if the latest commit is unknown. */
   readonly commit: string;
+  /** The polls in a row that found no commit, up to {@link FAILURES_FOR_ALERT}. No view has it. */
+  readonly failedPolls?: number;
 }
 
 /** `building` includes fetching and planning. `unchanged`: there was nothing to deploy. */

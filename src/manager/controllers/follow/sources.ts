@@ -34,6 +34,7 @@ import type { LoadedCommit } from '../../calls/repositories.ts';
 import { required } from '../../calls/required.ts';
 import {
   attemptsOf,
+  forgetOwner,
   forgetSource,
   newAttempt,
   putAttempt,
@@ -58,7 +59,8 @@ import {
   type Target,
 } from './commit-request.ts';
 import { failed, isPreparing, needsAttempt, preparationProblem } from './core/attempts.ts';
-import { filesDigest, nextStep, revisionNote, type SyncMode } from './core/source.ts';
+import { counted, filesDigest, nextStep, revisionNote, type SyncMode } from './core/source.ts';
+import { expiryWarnings, lastingOwner } from './owner.ts';
 import { loadSource } from './project.ts';
 import { findSource } from './source-view.ts';
 import { nextValues, valueActions, valuesVersion } from './values.ts';
@@ -118,10 +120,14 @@ export async function followSource(
       [
         putSource(view, appliedSource(context, target, loaded, [...warnings, ...changes.warnings])),
         ...recordAttempt(context, stack, loaded.commit, (one) => appliedAttempt(context, one, changes)),
+        ...forgetOwner(view, stack),
       ],
       new AbortController().signal,
     );
-    return result(changes);
+    return result({
+      ...changes,
+      warnings: [...changes.warnings, ...expiryWarnings(target.by, context.nowMs())],
+    });
   });
 }
 
@@ -142,26 +148,33 @@ async function followProject(
       digests = { files: '', revision: '' },
       failure,
     } = view.get('source', stack) ?? {};
+    const { actions, ...owner } = lastingOwner(context, stack, by);
     const stored = valueActions(context, stack, by, nextValues(view, stack, by, change));
     const values = stored.find((one) => one.kind === 'create')?.object.id ?? valuesVersion(view, stack);
     return [
       putSource(view, {
         ...settingsOf(view, target),
+        ...owner,
         applied,
         digests,
         forcedCommit: head,
         ...(failure && { failure }),
       }),
       ...stored,
+      ...actions,
       ...recordAttempt(context, stack, latest, (one) => ({ ...one, values })),
     ];
   };
   return await context.withLocks('all', async () => {
     await commitLatest(context, build, signal);
     const revision = view.get('stack', stack)?.revision ?? 0;
+    const warnings = [
+      ...transportWarnings(spec),
+      ...expiryWarnings(findSource(view, stack).by, context.nowMs()),
+    ];
     return {
       commit: latest,
-      changes: { stack, revision, digest: '', changes: [], warnings: transportWarnings(spec) },
+      changes: { stack, revision, digest: '', changes: [], warnings },
       images: [],
       attempt: attemptsOf(view, stack).at(-1)?.number ?? 0,
     };
@@ -258,12 +271,15 @@ export async function syncSource(
           commit(context, [putSource(view, next), ...attempt()], signal).then(() => outcome),
         );
   const fail = (problem: SourceProblem, subject = ''): Promise<Outcome> =>
-    record({ ...source, problem }, refuse(problem), () =>
-      problem.commit === '' || problem.commit === source.problem?.commit
-        ? []
-        : recordAttempt(context, source.id, { id: problem.commit, subject }, (one) =>
-            failed(one, problem, context.nowMs()),
-          ),
+    record(
+      { ...source, problem: counted(problem, source.problem, mode, clusterLevel(view)) },
+      refuse(problem),
+      () =>
+        problem.commit === '' || problem.commit === source.problem?.commit
+          ? []
+          : recordAttempt(context, source.id, { id: problem.commit, subject }, (one) =>
+              failed(one, problem, context.nowMs()),
+            ),
     );
 
   const remote = admittedRemote(context, source);

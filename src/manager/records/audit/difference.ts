@@ -10,6 +10,7 @@ import {
   type AuditObject,
   clip,
 } from '../../../model/audit/record.ts';
+import { sourceIdentityId } from '../../../model/access/identity.ts';
 import { STACK_IMAGE_LABEL, type TableName } from '../../../model/objects.ts';
 import { differences } from '../../../stacks/plan/fields.ts';
 import type { Action } from '../../state/actions.ts';
@@ -46,7 +47,7 @@ export type Difference = Pick<AuditEntry, 'objects' | 'stack' | 'truncated' | 'd
 
 /** What the actions will change in `view`. A `switch` stands for the actions of its chunks. */
 export function differenceOf(view: StateView, actions: readonly Action[]): Difference {
-  const writes = writesOf(view, actions);
+  const writes = withoutSourceIdentities(writesOf(view, actions));
   const serviceNames = new Map(
     writes.filter(({ table }) => table === 'service').map((write) => [write.id, nameOf(view, write)]),
   );
@@ -78,6 +79,12 @@ export function differenceOf(view: StateView, actions: readonly Action[]): Diffe
     ...(stack === undefined || others.length > 0 ? {} : { stack: clip(stack, AUDIT_NAME_MAX) }),
     ...(room.objects < 0 || room.fields < 0 ? { truncated: true } : {}),
   };
+}
+
+/** A record that named the identity of its source would be hidden from the stack's deployers. */
+function withoutSourceIdentities(writes: readonly Write[]): Write[] {
+  const own = new Set(writes.flatMap(({ table, id }) => (table === 'source' ? sourceIdentityId(id) : [])));
+  return writes.filter(({ table, id }) => table !== 'identity' || !own.has(id));
 }
 
 function writesOf(view: StateView, actions: readonly Action[]): Write[] {

@@ -1,5 +1,6 @@
 /** Reads and writes the source of a stack, and the records of the attempts at its commits. */
 import { deepEqual } from '../../../base/deep-equal.ts';
+import { sourceIdentityId } from '../../../model/access/identity.ts';
 import { ATTEMPTS_MAX, type StoredAttempt } from '../../../model/follow/attempt.ts';
 import type { Commit, FollowedSource, SourceProblem } from '../../../model/follow/source.ts';
 import { NEW_META } from '../../../model/meta.ts';
@@ -60,7 +61,15 @@ export function forgetSource(view: StateView, stack: string): Action[] {
   return [
     { kind: 'delete', table: 'source', id: stack, expect: null },
     ...attemptsOf(view, stack).map(deletion),
+    ...forgetOwner(view, stack),
   ];
+}
+
+export function forgetOwner(view: StateView, stack: string): Action[] {
+  const id = sourceIdentityId(stack);
+  return view.get('identity', id) === undefined
+    ? []
+    : [{ kind: 'delete', table: 'identity', id, expect: null }];
 }
 
 function deletion({ id }: StoredAttempt): Action {

@@ -1,5 +1,7 @@
 /** Decides what a followed repository's latest commit means for its stack, and reports how the two differ. */
 import { hash } from 'node:crypto';
+import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { FAILURES_FOR_ALERT } from '../../../../model/follow/attempt.ts';
 import { withoutAutoUpdates } from '../../../../model/follow/auto-update.ts';
 import {
   type Commit,
@@ -25,6 +27,18 @@ export type SourceStep =
 /** Whether a problem can end without a new commit. */
 export function isRetried({ reason }: SourceProblem): boolean {
   return ['FetchFailed', 'Refused', 'BuildInterrupted', 'BackupFailed'].includes(reason);
+}
+
+/** The problem as it is stored. The count stops at the alert, so that later polls write nothing. */
+export function counted(
+  problem: SourceProblem,
+  former: SourceProblem | undefined,
+  mode: SyncMode,
+  level: number,
+): SourceProblem {
+  if (problem.commit !== '' || level < LEVEL_0_4) return problem;
+  const failedPolls = (former?.failedPolls ?? 0) + Number(mode === 'poll');
+  return { ...problem, failedPolls: Math.min(failedPolls, FAILURES_FOR_ALERT) };
 }
 
 /**
@@ -106,7 +120,7 @@ export function describeSource(
     return {
       spec,
       applied,
-      problem,
+      problem: { reason: problem.reason, message: problem.message, commit: problem.commit },
       state: problem === failure && isRolledBack ? 'rolled-back' : 'failed',
       drift,
     };

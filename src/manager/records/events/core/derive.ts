@@ -15,7 +15,7 @@ import { certificateEvents } from './certificates.ts';
 import type { Entry } from './entry.ts';
 import { nodeEvents } from './nodes.ts';
 import { serviceEvents } from './services.ts';
-import { attemptEvents, resourceEvents, stackEvents } from './stacks.ts';
+import { attemptEvents, resourceEvents, sourceEvents, stackEvents } from './stacks.ts';
 import { taskEvents } from './tasks.ts';
 import { backupEvents, operationEvents, targetEvents, volumeEvents } from './volumes.ts';
 
@@ -31,6 +31,7 @@ export function deriveEvents(
     if (table === 'service') serviceEvents(entry, change.before, change.after);
     else if (table === 'node') nodeEvents(entry, change.before, change.after);
     else if (table === 'stack') stackEvents(entry, change.before, change.after);
+    else if (table === 'source') sourceEvents(entry, change.before, change.after);
     else if (table === 'attempt') attemptEvents(entry, change.before, change.after);
     else if (table === 'certificate') certificateEvents(entry, change.before, change.after);
     else if (table === 'managedVolume') volumeEvents(entry, change.before, change.after);

@@ -1,7 +1,7 @@
 /** The events of stacks, and of networks, secrets and configs. */
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import { ATTEMPTS_MAX, type StoredAttempt } from '../../../../model/follow/attempt.ts';
-import { shortCommit } from '../../../../model/follow/source.ts';
+import { ATTEMPTS_MAX, FAILURES_FOR_ALERT, type StoredAttempt } from '../../../../model/follow/attempt.ts';
+import { type FollowedSource, shortCommit } from '../../../../model/follow/source.ts';
 import { chain } from '../../../../model/history/event.ts';
 import type { Config, Network, Secret } from '../../../../model/objects.ts';
 import type { Stack } from '../../../../model/stack/objects.ts';
@@ -39,8 +39,23 @@ export function stackEvents(entry: Entry, before: Stack | null, after: Stack | n
   }
 }
 
-/** A lost builder or a server's hiccup usually passes before this many failures. */
-const PASSING_FAILURES_FOR_ALERT = 3;
+/** Polls that keep failing, for example with an expired token. They find no commit, so they have no attempt. */
+export function sourceEvents(
+  entry: Entry,
+  before: FollowedSource | null,
+  after: FollowedSource | null,
+): void {
+  const [was, is] = [before, after].map((source) => source?.problem?.failedPolls === FAILURES_FOR_ALERT);
+  if (after === null || was === is) return;
+  const { id: stack, problem } = after;
+  const subject: Subject = { kind: 'stack', objectId: stack, name: stack, stack };
+  if (problem === undefined) emit(entry, subject, 'resolved', `stack ${stack} follows its repository again`);
+  else if (is) {
+    const { reason } = problem;
+    const text = `stack ${stack} cannot follow its repository (${reason}); see "swarmd stack inspect --pretty ${stack}"`;
+    emit(entry, subject, 'poll-failed', text, { attributes: { reason }, alert: 'update-failed' });
+  }
+}
 
 /** A failed rollout has the alert of its atomic deployment. A problem's message may quote values, so no event has it. */
 export function attemptEvents(entry: Entry, before: StoredAttempt | null, after: StoredAttempt | null): void {
@@ -50,9 +65,9 @@ export function attemptEvents(entry: Entry, before: StoredAttempt | null, after:
   const commit = shortCommit(after.commit.id);
   if (state === 'failed' && problem !== undefined && after.revision === undefined) {
     const { reason } = problem;
-    const mayPass = reason === 'BuildInterrupted' || reason === 'FetchFailed';
+    const isTransient = reason === 'BuildInterrupted' || reason === 'FetchFailed';
     const isRepeated = failures > 1 && before?.lastReason === reason;
-    const isAlert = mayPass ? failures === PASSING_FAILURES_FOR_ALERT : !isRepeated;
+    const isAlert = isTransient ? failures === FAILURES_FOR_ALERT : !isRepeated;
     const text = `stack ${stack} cannot deploy commit ${commit} (${reason}); see "swarmd stack commits ${stack} ${commit}"`;
     if (isAlert || !isRepeated)
       emit(entry, subject, 'commit-failed', text, {

@@ -10,10 +10,15 @@ import type { Repositories } from '../../../../../src/manager/calls/repositories
 import type { LoadOptions } from '../../../../../src/manager/controllers/follow/core/attempts.ts';
 import { Following } from '../../../../../src/manager/controllers/follow/following.ts';
 import { inspectStack } from '../../../../../src/manager/controllers/stacks/views.ts';
+import { mayReadStored } from '../../../../../src/manager/records/audit/list.ts';
 import { deriveEvents } from '../../../../../src/manager/records/events/core/derive.ts';
 import { attemptsOf } from '../../../../../src/manager/records/stacks/attempts.ts';
+import type { LeaderMethod } from '../../../../../src/model/api.ts';
 import { ATTEMPTS_MAX, STORED_LOG_LENGTH_MAX } from '../../../../../src/model/follow/attempt.ts';
 import type { SourceProblem, SourceSpec } from '../../../../../src/model/follow/source.ts';
+import { NEW_META } from '../../../../../src/model/meta.ts';
+import { UNHEALTHY_ERROR } from '../../../../../src/model/status/texts.ts';
+import { createCertificateAuthority } from '../../../../../src/pki/certificate-authority.ts';
 import { aConnection, recordingLogger } from '../../../../support/fixtures/manager.ts';
 import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
 
@@ -30,12 +35,21 @@ interface Build {
 async function aProject(t: TestContext, first = web('v1'), firstBuild: Build = {}, level = LEVEL_0_4) {
   const cluster = new StackCluster(level);
   const { clock, store, log } = cluster;
-  const git = { head: 1, text: first, build: firstBuild, loads: 0, running: 0, values: {} as unknown };
+  const git = {
+    isDown: false,
+    head: 1,
+    text: first,
+    build: firstBuild,
+    loads: 0,
+    running: 0,
+    values: {} as unknown,
+  };
   const loads: LoadOptions[] = [];
   const backups = { taken: 0, phase: 'done' };
   const headId = (): string => String(git.head).padEnd(40, 'f');
   const repositories: Repositories = {
-    head: async () => ok(headId()),
+    head: async () =>
+      git.isDown ? refuse({ reason: 'FetchFailed', message: 'denied', commit: '' }) : ok(headId()),
     async load({ spec, values }, name, ancestor, signal, planning) {
       loads.push({ ...planning, ancestor });
       const [commit, { text, build }] = [{ id: headId(), subject: 'Change' }, git];
@@ -155,6 +169,177 @@ volumes: {data: {}}`;
   assert.deepEqual([image(), source().state, alerts], ['v3', 'synced', ['rolled-back', 'resolved']]);
 });
 
+const RUNNING = { state: 'running', error: '' } as const;
+const UNHEALTHY = { state: 'starting', error: UNHEALTHY_ERROR } as const;
+const SLOW = 'deploy: {labels: {swarmd.slow-start: "true"}}';
+const shop = (db: string, migrate: string, image: string): string => `
+services:
+  db: {image: "${db}", volumes: ["data:/data"], ${SLOW}}
+  migrate: {image: "${migrate}", restart: "no"}
+  worker: {image: worker, depends_on: {migrate: {condition: service_completed_successfully}}}
+  web: {image: "${image}", ${SLOW}}
+volumes: {data: {}}`;
+
+for (const [slow, status, end, expected] of [
+  ['db:2', UNHEALTHY, 'works', 'db:2 once:2'],
+  ['db:2', UNHEALTHY, 'crashes', 'db:1 once:2'],
+  ['db:2', UNHEALTHY, 'hangs', 'db:1 once:2'],
+  ['once:2', RUNNING, 'works', 'db:2 once:2'],
+  ['once:2', RUNNING, 'crashes', 'db:2 once:1'],
+  ['once:2', RUNNING, 'hangs', 'db:2 once:2'],
+] as const)
+  test(`a rollback waits while ${slow} migrates data, which then ${end}`, async (t) => {
+    const { cluster, push, image, states } = await aProject(t, shop('db:1', 'once:1', 'v1'));
+    cluster.lingers = ({ spec }) => spec.container.image === slow && status;
+    await push(shop('db:2', 'once:2', 'crash'), 5);
+    await cluster.skip(300);
+    assert.equal(states(), 'deployed deploying');
+    cluster.crashes = ({ spec }) => end === 'crashes' && spec.container.image === slow;
+    if (end === 'hangs') await cluster.skip(300);
+    else cluster.lingers = () => false;
+    await cluster.run(2);
+    assert.deepEqual(
+      [states(), ['db', 'migrate', 'web'].map(image).join(' ')],
+      ['deployed rolled-back', `${expected} v1`],
+    );
+  });
+
+const built = (digit: string): string => `swarmd.internal/db:latest@sha256:${digit.repeat(64)}`;
+
+for (const [base, expected] of [
+  ['mariadb:10', '1'],
+  ['mariadb:11', '2'],
+] as const)
+  test(`a rollback leaves a built database only if its base has changed: mariadb:10 to ${base}`, async (t) => {
+    const { cluster, push, image } = await aProject(t);
+    for (const [digit, from] of [
+      ['1', 'mariadb:10'],
+      ['2', base],
+    ] as const) {
+      const { platform } = cluster.store.all('node')[0].description;
+      const builds = [{ stack, inputs: digit, from, nodeId: 'n1', number: Number(digit) }];
+      const object = {
+        id: `sha256:${digit.repeat(64)}`,
+        meta: NEW_META,
+        names: [],
+        pushedAs: 'db',
+        platform,
+        sizeBytes: 1,
+        holders: ['n1'],
+        builds,
+      };
+      cluster.log.apply([{ kind: 'create', table: 'image', object }]);
+    }
+    await push(shop(built('1'), 'once:1', 'v1'), 8);
+    await push(shop(built('2'), 'once:1', 'crash'), 5);
+    assert.deepEqual([image('db'), image()], [built(expected), 'v1']);
+  });
+
+for (const outcome of ['deployed', 'rolled-back'])
+  test(`a slow starter has two minutes after its health check gives up, and is ${outcome}`, async (t) => {
+    const { cluster, push, states } = await aProject(t);
+    cluster.lingers = ({ spec }) => spec.container.image === 'v2' && UNHEALTHY;
+    await push(`services: {web: {image: v2, ${SLOW}}}`, 3);
+    await cluster.skip(113);
+    assert.equal(states(), 'deployed deploying');
+    if (outcome === 'deployed') cluster.lingers = () => false;
+    await cluster.run(8);
+    assert.equal(states(), `deployed ${outcome}`);
+  });
+
+for (const end of ['completes', 'has run for two minutes'])
+  test(`a push waits until the running migration ${end}`, async (t) => {
+    const { cluster, push, image, read } = await aProject(t, shop('db:1', 'once:1', 'v1'));
+    cluster.lingers = ({ spec }) => spec.container.image === 'once:2' && RUNNING;
+    await push(shop('db:1', 'once:2', 'v1'), 3);
+    await push(shop('db:1', 'once:3', 'v1'), 1);
+    await cluster.skip(100);
+    assert.equal(image('migrate'), 'once:2');
+    assert.match((await read(3)).log, /Waiting for shop_migrate to end\n$/);
+    if (end === 'completes') cluster.lingers = () => false;
+    await cluster.skip(end === 'completes' ? 0 : 20);
+    assert.equal(image('migrate'), 'once:3');
+  });
+
+test('the third failed poll in a row raises one alert, also across leaders', async (t) => {
+  const { cluster, git, alerts, elect } = await aProject(t);
+  const poll = async (...outages: boolean[]): Promise<void> => {
+    for (git.isDown of outages) await cluster.skip(600);
+  };
+  await poll(true, true, false, true, true);
+  assert.equal(alerts.length, 0);
+  await elect();
+  await cluster.run(1);
+  const written = cluster.log.batches.length;
+  await poll(true, true);
+  assert.deepEqual([alerts, cluster.log.batches.length], [['poll-failed'], written]);
+  await poll(false);
+  assert.deepEqual(alerts, ['poll-failed', 'resolved']);
+});
+
+/** A project that the deployer ann has followed with a sign-in that lasts a minute. */
+async function ofSignIn(t: TestContext, origin = {}) {
+  const project = await aProject(t);
+  const { cluster } = project;
+  const terms = {
+    name: 'ann',
+    role: 'deployer',
+    stacks: [stack],
+    expiresAt: cluster.log.nowMs + 60_000,
+  } as const;
+  const object = {
+    ...terms,
+    id: 'a1',
+    meta: NEW_META,
+    kind: 'oidc',
+    hash: 'a1',
+    origin: { subject: 'ann', groups: [], ...origin },
+  } as const;
+  cluster.log.apply([{ kind: 'create', table: 'identity', object }]);
+  const caller = { ...terms, via: 'oidc', from: 'test', identityId: 'a1' } as const;
+  const asAnn = (method: LeaderMethod, params = {}) =>
+    runMethod({ ...cluster.context, caller }, method, params, t.signal);
+  const spec = { url: 'https://git.invalid/shop', resolveImage: 'never', project: {} };
+  const { changes } = await asAnn('source.follow', { stack, spec, values: { variables: { TOKEN: 'kept' } } });
+  await cluster.run(1);
+  return { ...project, caller, asAnn, warnings: changes.warnings };
+}
+
+test("a project keeps a person's rights after they sign out, until an admin revokes them", async (t) => {
+  const { cluster, asAnn, warnings, push, image, source, alerts } = await ofSignIn(t);
+  await asAnn('oidc.logout');
+  await cluster.skip(100);
+  await push(web('v2'), 1);
+  assert.deepEqual([image(), warnings], ['v2', []]);
+  await push('services: {web: {image: v3, privileged: true}}', 1);
+  assert.match(source().problem?.message ?? '', /grant add shop privileged/);
+  const { certificatePem } = await createCertificateAuthority({ clusterId: 'c', nowMs: Date.now() });
+  const object = { ...cluster.store.all('cluster')[0], rootCertificatePem: certificatePem };
+  cluster.log.apply([{ kind: 'update', table: 'cluster', object, expect: object.meta.version }]);
+  await cluster.call('identity.remove', { ref: 'ann' });
+  for (const version of ['v4', 'v5', 'v6']) await push(web(version), 0.25);
+  assert.deepEqual([image(), alerts.at(-1)], ['v2', 'poll-failed']);
+});
+
+test("the copy of a sign-in ends with the person's source", async (t) => {
+  for (const method of ['source.remove', 'stack.remove', null] as const) {
+    const { cluster, caller, asAnn, follow } = await ofSignIn(t);
+    assert.equal(cluster.store.count('identity'), 2);
+    await (method ? asAnn(method, { stack }) : follow({}, { values: { variables: { TOKEN: 'kept' } } }));
+    assert.equal(cluster.store.count('identity'), 1);
+    const readable = cluster.store.all('audit').map((record) => mayReadStored(caller, record));
+    assert.deepEqual(new Set(readable), new Set([true]));
+  }
+});
+
+test('a CI job is warned that its project stops with its token', async (t) => {
+  const { cluster, warnings, push, image } = await ofSignIn(t, { trust: 'github' });
+  assert.match(warnings.join(), /^following stops when your credentials expire/);
+  await cluster.skip(100);
+  await push(web('v2'), 1);
+  assert.equal(image(), 'v1');
+});
+
 test('a failed first deployment stays, and counts as failed until it is up', async (t) => {
   const { cluster, push, states, source } = await aProject(t, web('v1'), { seconds: 10 });
   cluster.crashes = () => true;
@@ -220,11 +405,7 @@ test('a forced commit that fails is rebuilt once, and later pushes must descend 
 
 test('the eighth retry of an interrupted build is the last for a failing step', async (t) => {
   const { cluster, loads } = await aProject(t, web('v1'), { fails: 'BuildInterrupted' });
-  for (let retry = 0; retry < 8; retry++) {
-    cluster.log.nowMs += 600_000;
-    cluster.clock.advance(600_000);
-    await cluster.run(0.25);
-  }
+  for (let retry = 0; retry < 8; retry++) await cluster.skip(600);
   assert.equal(
     loads.findIndex(({ isLastTry }) => isLastTry),
     8,
