@@ -55,5 +55,3 @@ const FAILURES: Readonly<Record<SourceProblem['reason'], string>> = {
 export function attemptOutcome({ state, problem }: Attempt): string {
   return state === 'failed' && problem !== undefined ? FAILURES[problem.reason] : state.replace('-', ' ');
 }
-
-export { repositoryName } from '../model/follow/git-names.ts';

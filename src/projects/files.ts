@@ -2,31 +2,42 @@
 import { dirname, join } from 'node:path/posix';
 import { SwarmdError, errorMessage, systemErrorCode } from '../base/errors.ts';
 import { ok, refuse } from '../base/result.ts';
+import { pathInside } from '../model/volumes/directories.ts';
 import type { ReadFile } from '../stacks/compose/load-context.ts';
 import type { FileStat, ProjectFiles } from './ports.ts';
 
 /** Linux has the same limit. */
 const LINKS_MAX = 40;
 
-function fileError(code: string, text: string, path: string): Error {
-  return Object.assign(new Error(`${text}: ${path}`), { code });
+function fileError(code: string, message: string): Error {
+  return Object.assign(new Error(message), { code });
 }
 
 /** The path without links. Throws an error with a system's code, such as ENOENT. */
 export function realPath(files: ProjectFiles, path: string): string {
-  if (files.native) return files.native.realPath(path);
+  return files.native ? files.native.realPath(path) : followLinks(files, path, { mustExist: true });
+}
+
+/** {@link realPath} for a source that is on no disk. A link out of its root leads nowhere. */
+export function followLinks(
+  files: ProjectFiles,
+  path: string,
+  { mustExist }: { readonly mustExist: boolean },
+): string {
   const rest = path.split('/').reverse();
   let [real, links] = ['/', 0];
   for (let name = rest.pop(); name !== undefined; name = rest.pop()) {
     real = join(real, name);
+    if (links > 0 && pathInside(files.root ?? '/', real) === null)
+      throw fileError('ENOENT', `${path} is a symbolic link that leads out of the repository`);
     const type = real === '/' ? 'directory' : files.stat(real)?.type;
     if (type === 'symlink') {
-      if (++links > LINKS_MAX) throw fileError('ELOOP', 'too many symbolic links', path);
+      if (++links > LINKS_MAX) throw fileError('ELOOP', `${path} is a loop of symbolic links`);
       const target = files.readlink(real);
       rest.push(...target.split('/').reverse());
       real = target.startsWith('/') ? '/' : dirname(real);
-    } else if (type === undefined || (type !== 'directory' && rest.length > 0))
-      throw fileError('ENOENT', 'no such file or directory', path);
+    } else if (mustExist && (type === undefined || (type !== 'directory' && rest.length > 0)))
+      throw fileError('ENOENT', `no such file or directory: ${path}`);
   }
   return real;
 }
@@ -55,7 +66,7 @@ export function exists(files: ProjectFiles, path: string): boolean {
 export function readTarget(files: ProjectFiles, path: string): Uint8Array {
   if (files.native) return files.read(path);
   const real = realPath(files, path);
-  if (files.stat(real)?.type !== 'file') throw fileError('EISDIR', 'not a file', path);
+  if (files.stat(real)?.type !== 'file') throw fileError('EISDIR', `not a file: ${path}`);
   return files.read(real);
 }
 

@@ -2,7 +2,7 @@
 import { basename, dirname, join, relative, resolve } from 'node:path/posix';
 import { SwarmdError } from '../base/errors.ts';
 import { didYouMean } from '../base/nearest-name.ts';
-import { keyOf } from '../model/stack/compose-names.ts';
+import { defaultProjectName, keyOf } from '../model/stack/compose-names.ts';
 import { DEFAULT_FILES } from '../model/stack/file-names.ts';
 import type { LoadStackInput } from '../stacks/compose/load-stack.ts';
 import type { Lookup } from '../stacks/compose/substitute.ts';
@@ -66,7 +66,7 @@ export async function readProject(
       isProject: true,
       hasV1Names: flags.compatibility ?? isOn(input.environment('COMPOSE_COMPATIBILITY')),
       readMode: (path) => readMode(workspace.files, path),
-      fallbackName: nameOfDirectory(directory),
+      fallbackName: defaultProjectName(basename(directory)),
     },
     files,
   };
@@ -159,17 +159,13 @@ function variableFiles(
 
 /** The paths that are not missing and no directories (Python users have a `.env/`), relative to the working directory. */
 function existingFiles(workspace: Workspace, paths: readonly string[]): string[] {
+  const { files } = workspace;
+  for (const path of files.root === undefined ? [] : paths)
+    if (files.stat(path)?.type === 'symlink' && statTarget(files, path) === undefined)
+      workspace.report('warning', `${path} is not read, because it links to no file of the repository`);
   return paths
     .filter((path) => (statTarget(workspace.files, path)?.type ?? 'directory') !== 'directory')
     .map((path) => relative(workspace.cwd, path));
-}
-
-/** The name that Compose gives the project, so that its volumes are found: `My App.v2` is `myappv2`. */
-function nameOfDirectory(directory: string): string {
-  return basename(directory)
-    .toLowerCase()
-    .replace(/[^a-z0-9_-]/g, '')
-    .replace(/^[_-]+/, '');
 }
 
 /** The one of `names` that the files call `key`. Throws NOT_FOUND. */

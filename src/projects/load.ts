@@ -1,5 +1,6 @@
 /** Loads a project for a command that names some of its services. */
 import { hasCode } from '../base/errors.ts';
+import type { StackBind } from '../stacks/compose/load-context.ts';
 import type { LoadStackInput, StackPlan } from '../stacks/compose/load-stack.ts';
 import { nameOf, type Project } from './find.ts';
 import type { Workspace } from './ports.ts';
@@ -32,20 +33,40 @@ export async function loadProject(
   const known = [...enabled, ...plan.disabledServices];
   const names = keys.length === 0 ? enabled : keys.map((key) => nameOf(plan.name, known, key));
   if (names.every((name) => enabled.includes(name)))
-    return { input, files, plan: await asProject(plan, input), names };
+    return { input, files, plan: await asProject(workspace, plan, input), names };
   const { profilesFor } = await import('../stacks/compose/render.ts');
   const wider = { ...input, profiles: profilesFor(input, keys) };
   const widened = await load(wider);
-  return { input: wider, files, plan: await asProject(widened, input), names };
+  return { input: wider, files, plan: await asProject(workspace, widened, input), names };
 }
 
-async function asProject(loaded: StackPlan, input: LoadStackInput): Promise<ProjectPlan> {
+/** The plan, in which the absolute binds that `isMeant` chooses count as relative. */
+export function withRelativeBinds<T extends StackPlan>(plan: T, isMeant: (bind: StackBind) => boolean): T {
+  const binds = plan.binds.map((bind) =>
+    !bind.isRelative && isMeant(bind) ? { ...bind, isRelative: true } : bind,
+  );
+  return { ...plan, binds, relativeBinds: binds.filter(({ isRelative }) => isRelative) };
+}
+
+async function asProject(
+  { files: { root } }: Workspace,
+  loaded: StackPlan,
+  input: LoadStackInput,
+): Promise<ProjectPlan> {
+  // `${PWD}/data` means `./data` if the files are on no disk.
+  const withPwdBinds = (one: StackPlan): StackPlan =>
+    root === undefined
+      ? one
+      : withRelativeBinds(one, ({ source }) => source.split('/')[1] === root.split('/')[1]);
   const usesPwd = input.sources.some(({ text }) => /\$\{?PWD\b/.test(text));
-  const plan = { ...loaded, checkout: { directory: input.directory, usesPwd } };
+  const plan = { ...withPwdBinds(loaded), checkout: { directory: input.directory, usesPwd } };
   if (plan.disabledServices.length === 0) return plan;
   const { loadStack } = await import('../stacks/compose/load-stack.ts');
   try {
-    return { ...plan, inactive: partOf(loadStack({ ...input, profiles: ['*'] }), plan.disabledServices) };
+    return {
+      ...plan,
+      inactive: partOf(withPwdBinds(loadStack({ ...input, profiles: ['*'] })), plan.disabledServices),
+    };
   } catch (error) {
     if (hasCode(error, 'COMPOSE')) return plan;
     throw error;

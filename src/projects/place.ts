@@ -65,8 +65,8 @@ export async function keepWithData(
   const isRemote = planner.onNode === undefined;
   const { name: stack, inactive } = loaded;
   const level = await clusterLevel(api);
-  const [{ nodeId: connected }, nodes, deployed, tasks, networks, pushed, taken] = await Promise.all([
-    api.call('info', {}),
+  const [connected, nodes, deployed, tasks, networks, pushed, taken] = await Promise.all([
+    files.native || !isRemote ? api.call('info', {}) : undefined,
     api.call('node.list', {}),
     api.call('service.list', { stack }),
     api.call('task.list', { service: null, node: null, stack }),
@@ -75,7 +75,7 @@ export async function keepWithData(
     inventoryFor(api, loaded, level),
   ]);
   const specs = deployed.map(({ spec }) => spec);
-  const here = files.native || !isRemote ? connected : (homeManager(nodes, specs) ?? connected);
+  const here = connected?.nodeId ?? defaultNode(nodes, specs);
   const paths = {
     inventory: taken,
     nodes,
@@ -104,7 +104,9 @@ export async function keepWithData(
   if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
   const built = plan.builds.map(({ image }) => image);
   const named = withoutImages(withoutStaleRecords(found), builds ? built : []);
-  const known = { inventory: named, here, nodes, deployed, tasks, pushed };
+  // A worker's image must not pass for the user's own.
+  const trusted = connected?.nodeId ?? defaultNode(nodes.filter(isManager), specs);
+  const known = { inventory: named, here: trusted, nodes, deployed, tasks, pushed };
   const isInRegistry = (image: string): Promise<boolean> => registries.has(image);
   const held = await withOrigins(known, isInRegistry);
   const sharing = { isDryRun: dryRun, readOnly, isInRegistry };
@@ -142,13 +144,17 @@ export async function keepWithData(
   return { ...fitted.plan, services: described, outdated: outdatedServices(known) };
 }
 
-/** Stands for Compose's one machine where nobody has chosen a manager, so that a new leader changes nothing. */
-function homeManager(nodes: readonly NodeView[], deployed: readonly ServiceSpec[]): string | undefined {
-  const used = new Set(deployed.flatMap((spec) => [...pinsOf(spec), spec.labels[HOME_LABEL]]));
-  const managers = nodes
-    .filter(({ managerStatus }) => managerStatus !== undefined)
-    .toSorted((a, b) => a.meta.createdAt - b.meta.createdAt);
-  return (managers.find(({ id }) => used.has(id)) ?? managers.find(isNodeUp))?.id;
+const isManager = ({ managerStatus }: NodeView): boolean => managerStatus !== undefined;
+
+/**
+ * The default node of a deployment from git or the dashboard: a node that the project uses already, or else the
+ * oldest manager that is up. It does not depend on which manager leads.
+ */
+function defaultNode(nodes: readonly NodeView[], deployed: readonly ServiceSpec[]): string {
+  const known = new Set<string>(nodes.map(({ id }) => id));
+  const used = [...deployed.flatMap(pinsOf), ...deployed.flatMap(({ labels }) => labels[HOME_LABEL] ?? [])];
+  const managers = nodes.filter(isManager).toSorted((a, b) => a.meta.createdAt - b.meta.createdAt);
+  return used.find((id) => known.has(id)) ?? (managers.find(isNodeUp) ?? managers[0])?.id ?? '';
 }
 
 /** Only the managers know which of the secrets and configs they have already. */

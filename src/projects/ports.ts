@@ -25,6 +25,11 @@ export interface ProjectFiles {
   list(path: string, limit: number): readonly string[];
   read(path: string): Uint8Array;
   readlink(path: string): string;
+  /**
+   * Only of files that are on no disk, such as a commit's: the directory that has them all. No node has its top-level
+   * directory.
+   */
+  readonly root?: string;
   /** Only of a real file system, whose methods follow links themselves, as `/dev/stdin` needs. */
   readonly native?: {
     realPath(path: string): string;

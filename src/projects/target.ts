@@ -30,16 +30,27 @@ export interface TargetOptions {
   readonly package?: StackPackage;
 }
 
+/** The plan's services with their images resolved. Warns of risky settings. */
+export async function finalServices(
+  cluster: Cluster,
+  { services }: StackPlan,
+  existing: readonly Service[],
+  withImages: TargetOptions['withImages'],
+): Promise<readonly ServiceSpec[]> {
+  await warnOfRootProcesses(cluster, services);
+  warnOfLocalVolumes(cluster, 'compose', services, existing);
+  return await withImages(cluster.api, services, existing);
+}
+
 /** What the managers need to plan the files, with the images resolved. `existing` are the stack's services. */
 export async function targetOf(
   cluster: Cluster,
   plan: StackPlan,
   existing: readonly Service[],
-  { prune, withImages, package: from, retry, skipDependencies, skipDependants }: TargetOptions,
+  options: TargetOptions,
 ): Promise<StackTarget> {
-  await warnOfRootProcesses(cluster, plan.services);
-  warnOfLocalVolumes(cluster, 'compose', plan.services, existing);
-  const services = await withImages(cluster.api, plan.services, existing);
+  const { prune, package: from, retry, skipDependencies, skipDependants } = options;
+  const services = await finalServices(cluster, plan, existing, options.withImages);
   const retries = retry === true && (await prepareRetry(cluster, services, existing));
   const target = {
     stack: plan.name,

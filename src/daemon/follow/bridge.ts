@@ -3,7 +3,7 @@ import { type ErrorCode, SwarmdError, toSwarmdError } from '../../base/errors.ts
 import { ok, refuse, type Result } from '../../base/result.ts';
 import type { PlanRequest } from '../../manager/calls/repositories.ts';
 
-export type AskLeader = (request: PlanRequest) => Promise<unknown>;
+export type SendRequest = (request: PlanRequest) => Promise<unknown>;
 
 interface Failure {
   readonly code: ErrorCode;
@@ -15,7 +15,7 @@ interface Failure {
 export const REQUESTS_MAX = 10_000;
 
 /** The process's end. `exchange` sends a line, and returns the response. */
-export function askingThrough(exchange: (line: string) => string): AskLeader {
+export function requestSender(exchange: (line: string) => string): SendRequest {
   return (request) =>
     Promise.try(() => {
       const response = JSON.parse(exchange(JSON.stringify(request))) as Result<unknown, Failure>;

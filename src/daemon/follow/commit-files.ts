@@ -4,9 +4,11 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { basename, dirname, join } from 'node:path/posix';
-import { SwarmdError } from '../../base/errors.ts';
+import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import type { SourceValues, ValueFile } from '../../model/follow/values.ts';
+import { pathInside } from '../../model/volumes/directories.ts';
+import { followLinks } from '../../projects/files.ts';
 import type { FileStat, ProjectFiles } from '../../projects/ports.ts';
 import type { GitObjects } from './git-objects.ts';
 
@@ -19,7 +21,7 @@ export const ROOT = `${VIRTUAL.repeat(8)}/repository`;
 
 /** Whether the loader made this path from a relative one. */
 export function isVirtualPath(path: string): boolean {
-  return isWithin(VIRTUAL, path);
+  return pathInside(VIRTUAL, path) !== null;
 }
 
 /** Of a file that the loader parses, or that becomes a secret or a config. */
@@ -30,13 +32,12 @@ const OBJECT_BYTES_MAX = 512 * 2 ** 20;
 export const ENTRIES_MAX = 500_000;
 /** As in Linux. */
 const PATH_LENGTH_MAX = 4096;
-const LINKS_MAX = 40;
 const LFS_POINTER = /^version https:\/\/git-lfs\.github\.com\/spec\/v1\r?\n(?:oid |ext-)/;
 const OUTSIDE = 'the path leads out of the repository; a followed stack can read only its own files';
 
 interface Entry {
-  /** `invalid`: git would not check it out, or its name is not UTF-8. */
-  readonly type: 'file' | 'directory' | 'symlink' | 'submodule' | 'invalid';
+  /** `invalid`: git would not check it out. `misnamed`: its name is not UTF-8. */
+  readonly type: 'file' | 'directory' | 'symlink' | 'submodule' | 'invalid' | 'misnamed';
   readonly mode: number;
   /** Absent if the commit does not have it. */
   readonly id?: string;
@@ -53,6 +54,7 @@ const TYPES: Readonly<Record<number, Entry['type']>> = {
 
 /** Its methods throw COMPOSE for what was not fetched, and RESOURCE_EXHAUSTED at a limit. */
 export class CommitFiles implements ProjectFiles {
+  readonly root = ROOT;
   readonly #objects: GitObjects;
   readonly #directories = new Map<string, Map<string, Entry>>();
   readonly #values = new Map<string, ValueFile>();
@@ -77,8 +79,9 @@ export class CommitFiles implements ProjectFiles {
     if (entry === undefined) return undefined;
     const { type, mode, id = '', value } = entry;
     if (type === 'invalid') throw invalidEntry(path);
-    // It is an error only once something needs its files: `.dockerignore` may exclude it.
+    // A submodule or a misnamed file is an error only once it is read: `.dockerignore` may exclude it.
     if (type === 'directory' || type === 'submodule') return { type: 'directory', mode, size: 0 };
+    if (type === 'misnamed') return { type: 'file', mode, size: 0 };
     if (value === undefined) return { type, mode, size: this.#objects.size(id) };
     const { data, uid, gid = 0 } = value;
     return {
@@ -90,7 +93,7 @@ export class CommitFiles implements ProjectFiles {
   }
 
   list(path: string): string[] {
-    if (!isWithin(ROOT, path)) throw new SwarmdError('COMPOSE', OUTSIDE);
+    if (pathInside(ROOT, path) === null) throw new SwarmdError('COMPOSE', OUTSIDE);
     if (this.#entry(path)?.type === 'submodule')
       throw new SwarmdError(
         'COMPOSE',
@@ -109,6 +112,11 @@ export class CommitFiles implements ProjectFiles {
 
   read(path: string): Buffer {
     const { type, id = '', value } = this.#entry(path) ?? {};
+    if (type === 'misnamed')
+      throw new SwarmdError(
+        'COMPOSE',
+        `the name of ${shown(path)} is not UTF-8; rename it, or leave it out of binds and builds`,
+      );
     if (type !== 'file') throw new SwarmdError('COMPOSE', `no such file: ${shown(path)}`);
     if (value !== undefined) return Buffer.from(value.data, 'base64');
     const content = this.#object(path, id, OBJECT_BYTES_MAX);
@@ -145,47 +153,40 @@ export class CommitFiles implements ProjectFiles {
 
   /** The path without links, which need not exist. It refuses one that leaves the fetched files. */
   realPath(path: string): Result<string> {
-    if (!isWithin(ROOT, join(path))) return refuse(OUTSIDE);
-    const leaves = refuse(`${shown(path)} is a symbolic link that leads out of the repository`);
-    const names = join(path)
-      .slice(ROOT.length + 1)
-      .split('/');
-    let [real, links] = [ROOT, 0];
-    for (let name = names.shift(); name !== undefined; name = names.shift()) {
-      if (this.#entry(real)?.type === 'submodule') return refuse(inSubmodule(path, real));
-      const next = join(real, name);
-      if (!isWithin(ROOT, next)) return leaves;
-      if (this.#entry(next)?.type === 'symlink') {
-        const target = this.readlink(next);
-        if (target.startsWith('/')) return leaves;
-        if (++links > LINKS_MAX) return refuse(`${shown(path)} is a loop of symbolic links`);
-        names.unshift(...target.split('/'));
-      } else real = next;
+    if (pathInside(ROOT, join(path)) === null) return refuse(OUTSIDE);
+    try {
+      return ok(followLinks(this, join(path), { mustExist: false }));
+    } catch (error) {
+      if (['ENOENT', 'ELOOP'].includes(systemErrorCode(error) ?? ''))
+        return refuse(shown(errorMessage(error)));
+      const submodule = error instanceof SwarmdError && error.details['submodule'];
+      if (typeof submodule === 'string') return refuse(inSubmodule(path, submodule));
+      throw error;
     }
-    return ok(real);
   }
 
   /** Changes whenever a file at or below the path does. It reads none. */
   versionOf(path: string): unknown {
     const real = this.realPath(path);
     if (!real.ok) return real.reason;
-    const values = [...this.#values].filter(([one]) => isWithin(real.value, one));
+    const values = [...this.#values].filter(([one]) => pathInside(real.value, one) !== null);
     return [this.#entry(real.value) ?? null, Object.fromEntries(values)];
   }
 
   #entry(path: string): Entry | undefined {
     if (path === ROOT) return { ...DIRECTORY, id: this.#objects.tree };
-    if (!isWithin(ROOT, path)) return path === '/' || isWithin(path, ROOT) ? DIRECTORY : undefined;
+    if (pathInside(ROOT, path) === null) return pathInside(path, ROOT) !== null ? DIRECTORY : undefined;
     if (path.length > PATH_LENGTH_MAX) throw tooLarge(`a path is too long: ${shown(path).slice(0, 100)}...`);
     return this.#children(dirname(path), path)?.get(basename(path));
   }
 
   /** Undefined if the path is not a directory. */
-  #children(path: string, wanted = path): Map<string, Entry> | undefined {
+  #children(path: string, requested = path): Map<string, Entry> | undefined {
     const known = this.#directories.get(path);
     if (known !== undefined) return known;
     const { type, id } = this.#entry(path) ?? {};
-    if (type === 'submodule') throw new SwarmdError('COMPOSE', inSubmodule(wanted, path));
+    if (type === 'submodule')
+      throw new SwarmdError('COMPOSE', inSubmodule(requested, path), { details: { submodule: path } });
     if (type !== 'directory') return undefined;
     const children = id === undefined ? new Map<string, Entry>() : this.#tree(path, id);
     this.#directories.set(path, children);
@@ -204,8 +205,9 @@ export class CommitFiles implements ProjectFiles {
       const mode = Number.parseInt(tree.toString('latin1', start, space), 8);
       const bytes = tree.subarray(space + 1, zero);
       const name = bytes.toString('utf8');
-      const isValid = isUtf8(bytes) && !/^(?:\.{0,2}|\.git)$|\//i.test(name) && !entries.has(name);
-      const type = (isValid ? TYPES[mode >> 12] : undefined) ?? 'invalid';
+      const isValid = !/^(?:\.{0,2}|\.git)$|\//i.test(name) && !(isUtf8(bytes) && entries.has(name));
+      const kind = isUtf8(bytes) ? TYPES[mode >> 12] : 'misnamed';
+      const type = (isValid ? kind : undefined) ?? 'invalid';
       start = zero + 1 + id.length / 2;
       entries.set(name, { type, mode: checkoutMode(type, mode), id: tree.toString('hex', zero + 1, start) });
     }
@@ -228,10 +230,6 @@ export class CommitFiles implements ProjectFiles {
 function checkoutMode(type: Entry['type'], mode: number): number {
   if (type === 'symlink') return 0o777;
   return type === 'file' && (mode & 0o100) === 0 ? 0o644 : 0o755;
-}
-
-function isWithin(directory: string, path: string): boolean {
-  return `${path}/`.startsWith(`${directory}/`);
 }
 
 /** The text with paths from the repository's root. */

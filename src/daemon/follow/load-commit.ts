@@ -12,9 +12,8 @@ import type { StackDefinition } from '../../model/stack/definition.ts';
 import { exists } from '../../projects/files.ts';
 import { loadProject } from '../../projects/load.ts';
 import type { Reporter } from '../../projects/ports.ts';
-import { warningText } from '../../projects/sources.ts';
 import { loadWithValues } from '../../projects/values.ts';
-import { hintAtTraefikLabels } from '../../projects/warnings.ts';
+import { hintAtTraefikLabels, reportWarnings } from '../../projects/warnings.ts';
 import { toDefinition } from '../../stacks/compose/definition.ts';
 import {
   type LoadStackInput,
@@ -41,15 +40,15 @@ export async function loadCommit(
   request: LoadRequest,
   ports: LoadPorts,
 ): Promise<Result<LoadedStack, SourceProblem>> {
-  const warnings: string[] = [];
+  const warnings = new Set<string>();
   const report: Reporter['report'] = (kind, text) => {
-    if (kind === 'warning') return void warnings.push(text);
+    if (kind === 'warning') return void warnings.add(text);
     const line = `${kind === 'note' ? 'note: ' : ''}${shown(text)}\n`;
     // A note that is lost is no reason to refuse the commit.
-    ports.ask({ kind: 'log', text: line }).catch(() => {});
+    ports.request({ kind: 'log', text: line }).catch(() => {});
   };
   try {
-    return ok({ ...(await load(request, ports, report)), warnings: shortened(warnings) });
+    return ok({ ...(await load(request, ports, report)), warnings: shortened([...warnings]) });
   } catch (error) {
     if (!(error instanceof SwarmdError)) throw error;
     const message = shortened(error.message.split('\n')).join('\n');
@@ -84,12 +83,13 @@ async function load(
   const read = (given: LoadStackInput): StackPlan => {
     if (manifests !== null) return loadManifests(manifests, stack, undefined, level);
     if (spec.project === undefined) return withoutOptionalBuilds(loadStack(given));
-    return withBindsOfPwd(
-      loadWithValues(given, { root: ROOT, exists: (path) => exists(files, path), report }),
-    );
+    return loadWithValues(given, { root: ROOT, exists: (path) => exists(files, path), report });
   };
   const selection = await loadProject(workspace, project, [], (given) => Promise.try(read, given));
-  check(selection.plan, input, spec.strict, report);
+  const needs = input.isProject === true ? [] : needsOfProject(selection.plan);
+  if (needs.length > 0) throw new SwarmdError('COMPOSE', needs.join('\n'));
+  for (const note of input.notes ?? []) report('warning', note);
+  reportWarnings(workspace, selection.plan, spec.strict);
   if (spec.project !== undefined) hintAtTraefikLabels(workspace, selection.plan, spec.project);
   const { plan, ...outcome } =
     input.isProject === true && request.planning !== undefined
@@ -108,29 +108,6 @@ function isApplied({ digest }: ProjectOutcome, { planning }: LoadRequest): boole
 /** Under `stack deploy --follow`, a service with both `build` and `image` runs the registry's image. */
 function withoutOptionalBuilds(plan: StackPlan): StackPlan {
   return { ...plan, builds: plan.builds.filter(({ hasImage }) => !hasImage) };
-}
-
-/** `${PWD}/conf` is a path of the repository, which no node has. */
-function withBindsOfPwd(plan: StackPlan): StackPlan {
-  const binds = plan.binds.map((bind) => (isVirtualPath(bind.source) ? { ...bind, isRelative: true } : bind));
-  return { ...plan, binds, relativeBinds: binds.filter(({ isRelative }) => isRelative) };
-}
-
-/** Reports the warnings of the files, and throws COMPOSE for what cannot be deployed from a commit. */
-function check(plan: StackPlan, input: LoadStackInput, isStrict: boolean, report: Reporter['report']): void {
-  const linesOf = (isOfUpgrade: boolean): string[] =>
-    plan.warnings
-      .filter(
-        ({ isNotApplicable, isTransitional = false }) => !isNotApplicable && isTransitional === isOfUpgrade,
-      )
-      .map(warningText);
-  const ofFiles = [...(input.notes ?? []), ...linesOf(false)];
-  const problems = [
-    ...(input.isProject === true ? [] : needsOfProject(plan)),
-    ...(isStrict ? ofFiles.map((text) => `${text} (refused by --strict)`) : []),
-  ];
-  if (problems.length > 0) throw new SwarmdError('COMPOSE', problems.join('\n'));
-  for (const text of [...ofFiles, ...linesOf(true)]) report('warning', text);
 }
 
 /** What Swarm's meaning of the files cannot provide. */

@@ -1,6 +1,6 @@
 /** What the `load-commit` process is given. */
 import type { Planning, Remote } from '../../manager/calls/repositories.ts';
-import type { AskLeader } from './bridge.ts';
+import type { SendRequest } from './bridge.ts';
 import type { GitObjects } from './git-objects.ts';
 
 export interface LoadRequest extends Omit<Remote, 'credentials'> {
@@ -13,7 +13,7 @@ export interface LoadRequest extends Omit<Remote, 'credentials'> {
 
 export interface LoadPorts {
   readonly objects: GitObjects;
-  readonly ask: AskLeader;
+  readonly request: SendRequest;
   /** For the archives of build contexts. */
   readonly directory: string;
 }

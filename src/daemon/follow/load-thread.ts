@@ -1,7 +1,7 @@
 /** The thread of the `load-commit` process. Only a thread can be given a heap limit in the executable. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { BlockingPipe } from './blocking-pipe.ts';
-import { askingThrough } from './bridge.ts';
+import { requestSender } from './bridge.ts';
 import { openObjects } from './git-objects.ts';
 import { REQUEST_FD } from './limited-process.ts';
 import { loadCommit } from './load-commit.ts';
@@ -9,7 +9,9 @@ import type { LoadRequest } from './load-request.ts';
 
 const request = workerData as LoadRequest;
 const leader = new BlockingPipe('the leader', REQUEST_FD, REQUEST_FD);
-const ask = askingThrough((line) => leader.request(line));
-void loadCommit(request, { objects: openObjects(request.commit), ask, directory: process.cwd() }).then(
-  (result) => parentPort?.postMessage(JSON.stringify(result)),
-);
+const send = requestSender((line) => leader.request(line));
+void loadCommit(request, {
+  objects: openObjects(request.commit),
+  request: send,
+  directory: process.cwd(),
+}).then((result) => parentPort?.postMessage(JSON.stringify(result)));

@@ -3,20 +3,25 @@ import { hash } from 'node:crypto';
 import { resolve } from 'node:path/posix';
 import { canonicalText } from '../../base/canonical-text.ts';
 import { systemClock } from '../../base/clock.ts';
+import type { Result } from '../../base/result.ts';
 import { decodeText } from '../../base/text-file.ts';
 import { baseImages } from '../../builds/base-images.ts';
 import type { ProjectOutcome } from '../../manager/calls/repositories.ts';
 import { definitionDigest } from '../../manager/controllers/follow/core/source.ts';
+import type { ResolveMode } from '../../model/image-origin.ts';
 import type { BuildSecret } from '../../model/images/recipe.ts';
 import type { NamedImage } from '../../model/images/resolve.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
 import { realPath, statTarget } from '../../projects/files.ts';
-import { registriesThrough } from '../../projects/images.ts';
+import { pinStack } from '../../projects/images.ts';
 import type { Selection } from '../../projects/load.ts';
+import { watchingTags } from '../../projects/moved-tags.ts';
 import { skippingOthers, sparingOthers } from '../../projects/no-deps.ts';
 import type { ApiCaller, Planner, ProjectFiles, Reporter } from '../../projects/ports.ts';
 import { orphanPolicy, prepareProject, warnOfOrphans } from '../../projects/prepare.ts';
-import { warnOfDisabled } from '../../projects/target.ts';
+import { finalServices, type TargetOptions, warnOfDisabled } from '../../projects/target.ts';
+import type { ResolvedImage } from '../../registry/resolve-image.ts';
 import { toDefinition } from '../../stacks/compose/definition.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { CommitFiles } from './commit-files.ts';
@@ -24,7 +29,6 @@ import type { LoadPorts, LoadRequest } from './load-request.ts';
 
 type Ports = LoadPorts & Reporter & { readonly files: CommitFiles };
 
-/** The leader pins the images of registries afterwards, because only it has their credentials. */
 export async function planCommit(
   { spec, planning }: LoadRequest,
   { plan: written, input }: Selection,
@@ -33,7 +37,7 @@ export async function planCommit(
   const { appliedDigest, dryRun = false } = planning ?? {};
   const unbuilt = digestOf(written, ports.files, []);
   if (written.builds.length === 0 && unbuilt === appliedDigest) return { plan: written, digest: unbuilt };
-  const api = { call: (method, params) => ports.ask({ kind: 'call', method, params }) } as ApiCaller;
+  const api = { call: (method, params) => ports.request({ kind: 'call', method, params }) } as ApiCaller;
   let images: readonly NamedImage[] = [];
   const planner: Planner = {
     files: ports.files,
@@ -43,8 +47,12 @@ export async function planCommit(
     // The leader kills the process instead.
     interrupt: new AbortController().signal,
     registries: {
-      ...registriesThrough(api),
-      has: async (image) => (await ports.ask({ kind: 'registry', image })) === true,
+      resolve: async (image) => {
+        const found = (await ports.request({ kind: 'resolve', image })) as Result<ResolvedImage>;
+        if (!found.ok) ports.report('note', `${image}: ${found.reason}`);
+        return found.ok ? found.value : null;
+      },
+      has: async (image) => (await ports.request({ kind: 'registry', image })) === true,
     },
     build: async (plan) => (images = await build(plan, ports)),
   };
@@ -63,7 +71,9 @@ export async function planCommit(
     ...(await sparingOthers(api, plan.name, plan.services)),
   };
   const { monitorMs } = spec.project;
-  const services = plan.services.map((one) =>
+  const existing = await api.call('service.list', { stack: plan.name });
+  const pinned = await finalServices(planner, plan, existing, pinning(planner, spec.resolveImage));
+  const services = pinned.map((one) =>
     monitorMs === undefined || isJob(one) ? one : { ...one, update: { ...one.update, monitorMs } },
   );
   return {
@@ -75,6 +85,19 @@ export async function planCommit(
   };
 }
 
+/** With `changed`, a push upgrades `postgres:latest` only if its service has `pull_policy: always`. */
+function pinning(planner: Planner, mode: ResolveMode): TargetOptions['withImages'] {
+  const modeOf = ({ task }: ServiceSpec): ResolveMode =>
+    mode === 'changed' && task.container.pullPolicy === 'always' ? 'always' : mode;
+  const pin: TargetOptions['withImages'] = async (_api, services, existing) => {
+    const pinned = new Map<string, ServiceSpec>();
+    for (const [own, group] of Map.groupBy(services, modeOf))
+      for (const spec of await pinStack(planner, own, group, existing)) pinned.set(spec.name, spec);
+    return services.map((spec) => pinned.get(spec.name) ?? spec);
+  };
+  return mode === 'never' ? pin : watchingTags(planner, pin, mode === 'changed');
+}
+
 function basesOf({ builds }: StackPlan, files: CommitFiles): string[] {
   return builds.flatMap(({ recipe }) => {
     if ('error' in recipe) return [];
@@ -84,7 +107,7 @@ function basesOf({ builds }: StackPlan, files: CommitFiles): string[] {
 }
 
 /** Contexts have only the commit's files, so that `COPY . .` puts no password into an image. */
-async function build(plan: StackPlan, { objects, files, directory, ask }: Ports): Promise<NamedImage[]> {
+async function build(plan: StackPlan, { objects, files, directory, request }: Ports): Promise<NamedImage[]> {
   const { packBuilds } = await import('../../builds/pack.ts');
   // The files of secrets, which may be values, get paths that are in no context.
   const secrets = new Map<string, string>();
@@ -106,7 +129,7 @@ async function build(plan: StackPlan, { objects, files, directory, ask }: Ports)
     readlink: (path) => committed.readlink(path),
   };
   const builds = await packBuilds(wanted, sources, directory, plan.services);
-  return (await ask({ kind: 'build', builds })) as NamedImage[];
+  return (await request({ kind: 'build', builds })) as NamedImage[];
 }
 
 /** Without binds and builds it is the digest that 0.2 and 0.3 stored, so an upgrade deploys nothing. */

@@ -19,7 +19,7 @@ export interface Remote {
   readonly values?: SourceValues;
 }
 
-/** The stack that a commit's files describe. Its images are not pinned yet. */
+/** The stack that a commit's files describe. Only the images of a planned project are pinned. */
 export interface LoadedFiles {
   readonly definition: StackDefinition;
   readonly warnings: readonly string[];
@@ -52,6 +52,8 @@ export type PlanRequest =
   | { readonly kind: 'log'; readonly text: string }
   /** Whether a registry has the image. */
   | { readonly kind: 'registry'; readonly image: string }
+  /** The image with its digest, as a `Result`. */
+  | { readonly kind: 'resolve'; readonly image: string }
   | { readonly kind: 'build'; readonly builds: readonly PackedBuild[] };
 
 /** The leader's part in loading a commit. */

@@ -5,6 +5,7 @@
  */
 import { normalize } from 'node:path/posix';
 import { ok, refuse, type Result } from '../../base/result.ts';
+import { defaultProjectName } from '../stack/compose-names.ts';
 
 export interface GitUrl {
   readonly protocol: 'https' | 'http' | 'ssh' | 'git' | 'file';
@@ -85,8 +86,5 @@ export function isSameRepository(first: string, second: string): boolean {
 /** The name that Compose gives the project in a clone of the repository. */
 export function repositoryName(url: string): string {
   const directory = url.split(/[/:]/).findLast((part) => part !== '' && part !== '.git') ?? '';
-  return directory
-    .toLowerCase()
-    .replace(/\.git$|[^a-z0-9_-]/g, '')
-    .replace(/^[_-]+/, '');
+  return defaultProjectName(directory.replace(/\.git$/i, ''));
 }

@@ -157,3 +157,11 @@ export function findContainer(all: readonly ProjectContainer[], ref: string): Pr
     `${named.length} containers of ${services} have the name ${ref}: use an id from "swarmd compose ps -q"`,
   );
 }
+
+/** The name that Compose gives the project in a directory, so that its volumes are found: `My App.v2` is `myappv2`. */
+export function defaultProjectName(directoryName: string): string {
+  return directoryName
+    .toLowerCase()
+    .replace(/[^a-z0-9_-]/g, '')
+    .replace(/^[_-]+/, '');
+}

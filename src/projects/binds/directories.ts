@@ -100,7 +100,10 @@ function movedOf(
   plan: StackPlan,
   uses: readonly PathUse[],
   facts: DirectoryFacts,
-  known: KnownDirectory & { readonly outranksHome?: boolean },
+  known: KnownDirectory & {
+    /** Also for an `up` in the very checkout that has the directory. */
+    readonly isAlwaysKept?: boolean;
+  },
 ): Moved[] {
   const { directory, nodeId, hasMoved } = known;
   const path = hasMoved ? pathHere(plan.name, uses, directory) : undefined;
@@ -112,7 +115,7 @@ function movedOf(
     throw failedPrecondition(
       `the data of ${path} is volume ${directory.name}, whose node was removed. If "swarmd volume ls" shows no restore of it, run "swarmd volume restore ${directory.name}" or, ${abandonAdvice([directory.name])}`,
     );
-  if (!known.outranksHome && nodeId === facts.local && isHome(directory.home, node)) {
+  if (!known.isAlwaysKept && nodeId === facts.local && isHome(directory.home, node)) {
     const held = facts.inventory.nodes.find((one) => one.nodeId === nodeId)?.boundPaths;
     // It is back, and the user may have renamed the project's directory since.
     const isGone = isBindName(directory.name) && held?.some((one) => overlaps(one, directory.path)) === false;

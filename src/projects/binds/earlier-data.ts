@@ -30,7 +30,7 @@ import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { pathOfName, directoryVolume } from '../../stacks/plan/project/directory-volumes.ts';
 import { realPath, statTarget } from '../files.ts';
 import { withoutStaleRecords } from '../inventory.ts';
-import type { ProjectPlan } from '../load.ts';
+import { type ProjectPlan, withRelativeBinds } from '../load.ts';
 import type { ApiCaller, ProjectFiles } from '../ports.ts';
 import { type DirectoryFacts, pathHere, pathUses, withoutDirectories } from './directories.ts';
 import { bindReader, isEmpty } from './reader.ts';
@@ -82,13 +82,13 @@ function isInVolume(stack: string, path: string, facts: EarlierFacts): boolean {
 }
 
 /**
- * `${PWD}/data` means `./data` where the files are on no disk. On a disk it is an absolute path, unless an
- * earlier deployment has given it the other meaning.
+ * On a disk, `${PWD}/data` is an absolute path. git and the dashboard read it as `./data`, and keep it in the volume
+ * `shop_bind.data`. After such a deployment it means `./data` on a disk too, so that the service keeps that volume.
  */
 export function withPwdBinds(plan: ProjectPlan, facts: EarlierFacts): ProjectPlan {
   const meansRelative = ({ directory, source, service }: StackBind): boolean => {
     const path = pathInside(directory, source);
-    if (path === null || facts.files.native === undefined) return path !== null;
+    if (path === null) return false;
     const before = facts.deployed.find(({ name }) => name === service);
     if (!plan.checkout?.usesPwd || (before && allMounts(before.task).some((one) => one.source === source)))
       return false;
@@ -97,13 +97,13 @@ export function withPwdBinds(plan: ProjectPlan, facts: EarlierFacts): ProjectPla
       before?.task.container.mounts.every((one) => pathInside(directory, one.source ?? '') === null);
     return isSent === true || isInVolume(plan.name, path, facts);
   };
-  const binds = plan.binds.map((bind) =>
-    !bind.isRelative && meansRelative(bind) ? { ...bind, isRelative: true } : bind,
-  );
-  return { ...plan, binds, relativeBinds: binds.filter(({ isRelative }) => isRelative) };
+  return withRelativeBinds(plan, meansRelative);
 }
 
-/** git and the dashboard have no home directory, and keep `~/data` in a volume. That volume serves every way. */
+/**
+ * git and the dashboard have no home directory, so they keep `~/data` in a volume. A later `up` mounts that volume
+ * too, and not `/home/ann/data`.
+ */
 export function withHomeVolumes(plan: ProjectPlan, facts: EarlierFacts): ProjectPlan {
   const sources = new Map<string | undefined, string>();
   for (const { source, directory, inHome } of plan.binds)
@@ -127,7 +127,10 @@ function innerDirectories(stack: string, task: TaskSpec): Directory[] {
   });
 }
 
-/** The deployed services name their directories. After `down`, the records do, if only one path can be meant. */
+/**
+ * The directories that the deployed services mount, and after `down` the recorded directories. A record is skipped if
+ * it is ambiguous, as when the project has written both `/srv/shop/data` and `/srv/old/data`.
+ */
 function earlierDirectories(stack: string, facts: EarlierFacts): (KnownDirectory & { isMounted: boolean })[] {
   const { inventory, deployed, nodes } = facts;
   const mounted = deployed.flatMap(({ task }) => [
@@ -162,7 +165,10 @@ function earlierDirectories(stack: string, facts: EarlierFacts): (KnownDirectory
   );
 }
 
-/** The inventory, in which the directories that outrank these files count as moved. */
+/**
+ * Marks the earlier directories that the services keep as moved, so that no checkout's files replace them. In the
+ * examples, an `up` in `/srv/shop` on node A came first.
+ */
 export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): StackInventory {
   const { inventory, files, local } = facts;
   const [uses, binds] = [pathUses(plan), bindUses(plan)];
@@ -172,10 +178,12 @@ export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): 
     const users = uses.filter((one) => overlaps(one.path, path));
     if (!isMounted && users.every(({ mount }) => mount.readOnly)) return false;
     const own = binds.filter(({ bind }) => overlaps(bind.source, path));
-    // At home, only the volume of a parent could take its place.
+    // `up` in /srv/shop on A again. If git has since put ./html into a volume, ./html/uploads must stay
+    // /srv/shop/html/uploads, and not become a part of that volume.
     if (path === directory.path && nodeId === local)
       return own.some((use) => use.bind.source === path && isInVolume(plan.name, use.path, facts));
-    // An absolute path means what it says, except for a volume's device in the project.
+    // No relative bind has the path. /mnt/media needs no change, but a volume's `device: ${PWD}/data` must stay
+    // /srv/shop/data when a laptop deploys.
     if (own.length === 0)
       return (
         local === undefined &&
@@ -183,6 +191,7 @@ export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): 
         plan.checkout !== undefined &&
         pathInside(plan.checkout.directory, path) !== null
       );
+    // A fresh clone has no ./data, or only ./data/.gitkeep.
     if (isVacant(files, path)) return true;
     return local === undefined && own.some((use) => use.bind.source === path && isSeed(files, use));
   });
@@ -192,7 +201,7 @@ export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): 
   const outermost = kept.filter(
     ({ directory }) => ![...kept, ...moved].some((one) => pathInside(one.directory.path, directory.path)),
   );
-  const all = [...known, ...outermost.map((one) => ({ ...one, outranksHome: true })), ...moved];
+  const all = [...known, ...outermost.map((one) => ({ ...one, isAlwaysKept: true })), ...moved];
   return { ...inventory, directories: [...new Map(all.map((one) => [one.directory.name, one])).values()] };
 }
 

@@ -59,6 +59,7 @@ export function withSentOwner(
       list: (path, limit) => files.list(path, limit),
       read: (path) => files.read(path),
       readlink: (path) => files.readlink(path),
+      ...(files.root !== undefined && { root: files.root }),
       ...(files.native && { native: files.native }),
     },
   };

@@ -69,7 +69,7 @@ test('errors and warnings name files by their path in the repository; strict tur
   };
   const result = await load(files);
   assert.match(result.ok ? result.value.warnings.join() : '', /^parts\/db.yml:3: .*UNSET/);
-  assert.match(await failure(files, { strict: true }), /^parts\/db.yml:3: .*--strict/);
+  assert.match(await failure(files, { strict: true }), /^refused by --strict:\n {2}parts\/db.yml:3: /);
   assert.match(await failure({}), /root has none of compose.yaml/);
 });
 

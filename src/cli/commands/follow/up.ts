@@ -27,6 +27,7 @@ import { givenValues } from './given-values.ts';
 interface UpFollowFlags extends ProjectFlags, ValueFlags {
   readonly follow: string;
   readonly wait: boolean;
+  readonly resolveImage?: SourceSpec['resolveImage'];
   readonly backup?: boolean;
   readonly removeOrphans?: boolean;
   readonly acceptChanges?: boolean;
@@ -94,6 +95,7 @@ export async function followProject(
   const isChosen = paths.file.length > 0 || dirname(found[0] ?? '') === '.';
   const spec: SourceSpec = {
     ...specOf({ ...flags, composeFile: isChosen ? paths.file : found, envFile: paths.envFile }, options),
+    resolveImage: flags.resolveImage ?? 'changed',
     project: {
       backup: flags.backup === true,
       traefikLabels: flags.traefikLabels === true,

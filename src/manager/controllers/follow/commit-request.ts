@@ -11,12 +11,12 @@ import {
   type SourceProblem,
   type SourceSpec,
 } from '../../../model/follow/source.ts';
-import type { ServiceId } from '../../../model/ids.ts';
 import { registryOf } from '../../../model/image-reference.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
 import { pinServices } from '../../../registry/pin-images.ts';
+import type { ResolvedImage } from '../../../registry/resolve-image.ts';
 import { lapseOf } from '../../admission/confinement.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import type { LoadedCommit, Remote, Repositories } from '../../calls/repositories.ts';
@@ -26,9 +26,8 @@ import type { StateView } from '../../state/view.ts';
 import type { DeploymentRequest } from '../stacks/deployment.ts';
 import type { StoredAttempt } from '../../../model/follow/attempt.ts';
 import { servicesOfCommit } from './commit-services.ts';
-import { storedAuth } from './core/auto-update.ts';
 import { filesDigest, revisionNote } from './core/source.ts';
-import { lookUpImage } from './image-lookup.ts';
+import { sourceLookup } from './image-lookup.ts';
 import { revisionDigest } from './source-view.ts';
 
 /** What a deployment needs of a source, which may not be stored yet. */
@@ -51,11 +50,11 @@ const WARNINGS_MAX = 30;
 export interface Prepared {
   readonly request: DeploymentRequest;
   readonly warnings: readonly string[];
-  /** The services, with their images as the files name them. */
+  /** The services, as they were loaded. */
   readonly written: readonly ServiceSpec[];
 }
 
-/** The deployment of a commit, with its images pinned as `stack deploy` pins them. */
+/** The deployment of a commit. It pins images as `stack deploy` does, unless the planner of projects has. */
 export async function prepareCommit(
   context: FollowContext,
   { id: stack, spec, registryAuth, by }: Target,
@@ -65,35 +64,28 @@ export async function prepareCommit(
   const { view } = context;
   const existing = objectsOf(view, stack).services;
   const auths = new Map(Object.entries(registryAuth));
-  const holdersByRegistry = new Map<string, ServiceId[]>();
-  for (const { id } of existing)
-    for (const registry of Object.keys(view.get('credential', id)?.auths ?? {}))
-      holdersByRegistry.getOrInsert(registry, []).push(id);
   const target = { stack, revision: null, prune: spec.prune, isFromSource: true, ...(by && { by }) } as const;
   const files = await servicesOfCommit(context, target, loaded, spec.strict);
   const warnings = [...files.warnings];
+  const lookUp = sourceLookup(context, { id: stack, registryAuth });
   const lookups = new Semaphore(LOOKUPS_MAX);
-  const services = await pinServices(
-    spec.resolveImage,
-    files.services,
-    { existing, pushed: [...view.all('image')] },
-    async (image) => {
-      if (image === '') return { image };
-      const holders = holdersByRegistry.get(registryOf(image)) ?? [];
-      const auth =
-        auths.get(registryOf(image)) ??
-        (holders[0] === undefined ? null : storedAuth(view, holders[0], image));
-      const found = await lookups.run(signal, () =>
-        lookUpImage(context, { image, registryAuth: auth, keepsLocal: true }, holders, signal),
-      );
-      if (found.ok) return found.value;
-      if (!image.includes('@'))
-        warnings.push(
-          `cannot resolve the digest of ${image}, so services that run it keep their version and others pull it by its tag: ${found.reason}`,
-        );
-      return { image };
-    },
-  );
+  const resolve = async (image: string): Promise<ResolvedImage> => {
+    const found = await lookups.run(signal, () => lookUp(image, signal));
+    if (found.ok) return found.value;
+    warnings.push(
+      `cannot resolve the digest of ${image}, so services that run it keep their version and others pull it by its tag: ${found.reason}`,
+    );
+    return { image };
+  };
+  const services =
+    spec.project === undefined || loaded.definition === null
+      ? await pinServices(
+          spec.resolveImage,
+          files.services,
+          { existing, pushed: [...view.all('image')] },
+          resolve,
+        )
+      : files.services;
   const serviceAuths = services.flatMap(({ name, task }) => {
     const auth = auths.get(registryOf(task.container.image));
     return auth === undefined || task.container.image === '' ? [] : [[name, auth] as const];

@@ -3,12 +3,14 @@ import { errorMessage, invalidArgument } from '../../../base/errors.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
+import type { FollowedSource } from '../../../model/follow/source.ts';
 import type { ServiceId } from '../../../model/ids.ts';
-import { imageReferenceProblem, withoutDigest } from '../../../model/image-reference.ts';
+import { imageReferenceProblem, registryOf, withoutDigest } from '../../../model/image-reference.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { RESOLVE_TIMEOUT_MS, type ResolvedImage } from '../../../registry/resolve-image.ts';
 import type { FollowContext } from '../../calls/context.ts';
-import { lookupNodes, pushedImage } from './core/auto-update.ts';
+import { objectsOf } from '../../records/stacks/snapshot.ts';
+import { lookupNodes, pushedImage, storedAuth } from './core/auto-update.ts';
 
 export const RESOLVE_IMAGE_METHOD = 'image.resolve';
 
@@ -47,6 +49,27 @@ export async function lookUpImage(
     const reason = errorMessage(error).replace(/\s+/g, ' ').trim().slice(0, MESSAGE_LENGTH_MAX);
     return refuse(`${reason} (node ${view.get('node', nodeId ?? '')?.description.hostname})`);
   }
+}
+
+/** Resolves the images of a commit with the source's credentials, or else with those of the stack's services. */
+export function sourceLookup(
+  context: FollowContext,
+  source: Pick<FollowedSource, 'id' | 'registryAuth'>,
+): (image: string, signal: AbortSignal) => Promise<Result<ResolvedImage>> {
+  const { view } = context;
+  const auths = new Map(Object.entries(source.registryAuth));
+  const holdersByRegistry = new Map<string, ServiceId[]>();
+  for (const { id } of objectsOf(view, source.id).services)
+    for (const registry of Object.keys(view.get('credential', id)?.auths ?? {}))
+      holdersByRegistry.getOrInsert(registry, []).push(id);
+  return async (image, signal) => {
+    if (image === '') return ok({ image });
+    const holders = holdersByRegistry.get(registryOf(image)) ?? [];
+    const registryAuth =
+      auths.get(registryOf(image)) ?? (holders[0] === undefined ? null : storedAuth(view, holders[0], image));
+    const found = await lookUpImage(context, { image, registryAuth, keepsLocal: true }, holders, signal);
+    return found.ok || !image.includes('@') ? found : ok({ image });
+  };
 }
 
 /** `image.lookup`: what a client with Docker's API would ask the engine. No service's credentials are used. */

@@ -8,15 +8,12 @@ import { clusterCaller } from '../../../model/access/caller.ts';
 import type { FollowedSource, SourceProblem } from '../../../model/follow/source.ts';
 import type { SourceValues } from '../../../model/follow/values.ts';
 import { registryOf } from '../../../model/image-reference.ts';
-import { pinsOf } from '../../../model/stack/project.ts';
 import { admitBuild } from '../../admission/builds.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import type { Planning, PlanRequest } from '../../calls/repositories.ts';
-import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
-import type { StateView } from '../../state/view.ts';
 import type { CommitBuilds } from '../images/builds.ts';
-import { lookUpImage } from './image-lookup.ts';
+import { lookUpImage, sourceLookup } from './image-lookup.ts';
 
 export interface PlannedSource
   extends Pick<FollowedSource, 'id' | 'by' | 'registryAuth'>,
@@ -40,6 +37,7 @@ const READS: ReadonlySet<string> = new Set([
 const CHANGES: ReadonlySet<string> = new Set(['image.share', 'volume.abandon']);
 
 export function servingPlanner(context: FollowContext, source: PlannedSource): Planning['serve'] {
+  const lookUp = sourceLookup(context, source);
   return async (request, readContext, signal) => {
     switch (request.kind) {
       case 'call':
@@ -51,6 +49,8 @@ export function servingPlanner(context: FollowContext, source: PlannedSource): P
         const registryAuth = new Map(Object.entries(source.registryAuth)).get(registryOf(image)) ?? null;
         return (await lookUpImage(context, { image, registryAuth, keepsLocal: false }, [], signal)).ok;
       }
+      case 'resolve':
+        return await lookUp(request.image, signal);
       case 'build':
         return await build(context, source, { builds: request.builds, readContext }, signal);
     }
@@ -58,24 +58,16 @@ export function servingPlanner(context: FollowContext, source: PlannedSource): P
 }
 
 async function call(
-  { view, callAs }: FollowContext,
-  { id, by = clusterCaller('git'), dryRun }: PlannedSource,
+  { callAs }: FollowContext,
+  { by = clusterCaller('git'), dryRun }: PlannedSource,
   { method, params }: PlanRequest & { readonly kind: 'call' },
   signal: AbortSignal,
 ): Promise<unknown> {
   if (method === 'whoami') return by;
-  if (method === 'info') return { nodeId: homeOf(view, id) };
   if (!READS.has(method) && (dryRun === true || !CHANGES.has(method)))
     throw new SwarmdError('PERMISSION_DENIED', `the plan of a commit cannot call ${method}`);
   if (callAs === undefined) throw failedPrecondition('this manager cannot plan projects');
   return await callAs(by, method, params, signal);
-}
-
-/** The node that stands for the one that `up` talks to. It must not depend on which manager leads. */
-function homeOf(view: StateView, stack: string): string {
-  const [pinned] = objectsOf(view, stack).services.flatMap(({ spec }) => pinsOf(spec));
-  const nodes = [...view.all('node')].toSorted((a, b) => a.meta.createdAt - b.meta.createdAt);
-  return pinned ?? nodes.find(({ manager }) => manager !== undefined)?.id ?? '';
 }
 
 async function build(

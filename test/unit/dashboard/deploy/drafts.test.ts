@@ -55,6 +55,11 @@ describe('a stored draft', () => {
     assert.deepEqual(restored, { ...draft, variables: { TAG: '3' }, attachments: [kept] });
   });
 
+  it("of 0.3 keeps Swarm's meaning", () => {
+    const { meaning: _new, ...stored } = storedDraft(EMPTY_DRAFT);
+    assert.equal(restoredDraft(stored).meaning, 'swarm');
+  });
+
   it("has no package's secret, nor does the command", () => {
     const text = 'x-package: {name: db, version: 1, options: {PW: {type: secret}, A: {}, B: {default: b}}}';
     const values = { PW: 'hunter2', A: 'a' };

@@ -140,9 +140,10 @@ describe('a check', () => {
       '${PWD}/site:/a:ro',
       '.:/a',
       '../data:/a',
+      '~/.ssh:/a:ro',
     ])
       assert.deepEqual(await placesIn(binding(bind)), ['error 4'], bind);
-    assert.match((await placesIn(binding('~/data:/a'))).join(), /^error/);
+    assert.deepEqual(await placesIn(binding('~/data:/a')), []);
   });
 
   it('stores no bound file, and asks for it again after a reload', async () => {

@@ -21,7 +21,7 @@ export function readFiles(files: readonly File[], bytesMax: number): Promise<Att
 }
 
 /** The files of a chosen folder without `.git`, by their paths in it. Throws before it reads too much. */
-export async function readFolder(chosen: readonly File[]): Promise<Attachment[]> {
+export async function readDirectory(chosen: readonly File[]): Promise<Attachment[]> {
   const files = chosen.filter(({ webkitRelativePath }) => !webkitRelativePath.split('/').includes('.git'));
   if (files.length > SENT_FILES_MAX || files.reduce((sum, { size }) => sum + size, 0) > SENT_BYTES_MAX)
     throw invalidArgument(`the folder has more than ${SENT_FILES_MAX} files or ${bytesText(SENT_BYTES_MAX)}`);
@@ -35,7 +35,11 @@ interface FilesProps {
 }
 
 export function OpenButton(
-  props: FilesProps & { readonly label?: string; readonly isMultiple?: boolean; readonly isFolder?: boolean },
+  props: FilesProps & {
+    readonly label?: string;
+    readonly isMultiple?: boolean;
+    readonly isDirectory?: boolean;
+  },
 ): JSX.Element {
   const input = useRef<HTMLInputElement>(null);
   const open = ({ currentTarget }: { readonly currentTarget: HTMLInputElement }): void => {
@@ -54,7 +58,7 @@ export function OpenButton(
         type="file"
         hidden
         multiple={props.isMultiple === true}
-        {...(props.isFolder && { webkitdirectory: true })}
+        {...(props.isDirectory && { webkitdirectory: true })}
         onChange={open}
       />
     </>

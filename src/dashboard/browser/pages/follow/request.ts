@@ -58,7 +58,7 @@ export function specOf(form: FollowForm): SourceSpec {
     credentials: form.credentials.trim(),
     prune: false,
     strict: false,
-    resolveImage: 'always',
+    resolveImage: 'changed',
     project: {
       backup: form.backup,
       traefikLabels: form.traefikLabels,

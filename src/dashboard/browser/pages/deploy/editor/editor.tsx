@@ -12,7 +12,7 @@ import { Card } from '../../../ui/layout.tsx';
 import { Failure } from '../../../ui/states.tsx';
 import { Badge } from '../../../ui/status.tsx';
 import { Confirm } from '../confirm.tsx';
-import { DropZone, OpenButton, readFiles, readFolder } from '../files.tsx';
+import { DropZone, OpenButton, readFiles, readDirectory } from '../files.tsx';
 import { runJob } from '../loader/client.ts';
 import type { Problem } from '../loader/problems.ts';
 import type { Checked } from '../loader/project.ts';
@@ -111,9 +111,9 @@ export function Editor({ draft, change, check, isNew, isDeployed }: EditorProps)
   };
   const openAny = (files: readonly File[]): void =>
     open(readFiles(files, FILE_BYTES_MAX), (before, read) => withOpened(before, read, [...wanted, ...binds]));
-  const attach = (path: string, files: readonly File[], isFolder: boolean): void =>
-    open(isFolder ? readFolder(files) : readFiles(files, SENT_BYTES_MAX), (before, read) =>
-      withFilesAt(before, path, isFolder ? read : read.map((one) => ({ ...one, file: '' }))),
+  const attach = (path: string, files: readonly File[], isDirectory: boolean): void =>
+    open(isDirectory ? readDirectory(files) : readFiles(files, SENT_BYTES_MAX), (before, read) =>
+      withFilesAt(before, path, isDirectory ? read : read.map((one) => ({ ...one, file: '' }))),
     );
   const setText = (next: string): void =>
     change((before) => ({

@@ -112,7 +112,7 @@ export function Variables({ draft, change, wanted }: InputsProps): JSX.Element |
 
 interface FilesProps extends InputsProps {
   readonly binds: readonly string[];
-  readonly onAttach: (path: string, files: readonly File[], isFolder: boolean) => void;
+  readonly onAttach: (path: string, files: readonly File[], isDirectory: boolean) => void;
 }
 
 /** To the planner, a directory with only this file is empty. */
@@ -136,7 +136,7 @@ export function Files({ draft, change, wanted, binds, onAttach }: FilesProps): J
       {binds.includes(path) && (
         <>
           <OpenButton
-            isFolder
+            isDirectory
             label={`Choose the folder ${path}`}
             onFiles={(files) => onAttach(path, files, true)}
           >

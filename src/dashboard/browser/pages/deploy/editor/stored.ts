@@ -4,7 +4,8 @@ import { type Draft, EMPTY_DRAFT, NOT_KEPT } from './draft.ts';
 
 type Node = ReturnType<typeof yamlLanguage.parser.parse>['topNode'];
 
-interface StoredDraft extends Omit<Draft, 'attachments'> {
+interface StoredDraft extends Omit<Draft, 'attachments' | 'meaning'> {
+  readonly meaning?: Draft['meaning'];
   /** Each character of `bytes` is a byte. */
   readonly attachments: readonly { readonly file: string; readonly bytes: string }[];
 }
@@ -30,9 +31,10 @@ export function restoredDraft(stored: unknown): Draft {
   const { attachments, ...rest } = stored as StoredDraft;
   const contentOf = (bytes: string): Uint8Array => Uint8Array.from(bytes, (byte) => byte.charCodeAt(0));
   return {
-    // The tab may have a draft of an earlier version.
+    // The tab may have a draft of an earlier version. Up to 0.3, every draft had Swarm's meaning.
     ...EMPTY_DRAFT,
     ...rest,
+    meaning: rest.meaning ?? 'swarm',
     attachments: attachments.map(({ file, bytes }) => ({ file, content: contentOf(bytes) })),
   };
 }

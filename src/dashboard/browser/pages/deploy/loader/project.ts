@@ -172,11 +172,10 @@ function omittedSecrets({ sources }: Project): Problem[] {
     );
 }
 
-/** The binds that the planner replaces by the added files: `./site`, and `${PWD}/site`. */
-function sentBinds({ meaning }: Project, { binds }: StackPlan): readonly StackBind[] {
-  return binds.filter(
-    ({ source, inHome }) =>
-      meaning === 'project' && inHome === undefined && pathInside(DIRECTORY, source) !== null,
+/** The binds that the planner replaces by the added files, or by volumes. */
+function sentBinds({ meaning }: Project, { relativeBinds }: StackPlan): readonly StackBind[] {
+  return relativeBinds.filter(
+    ({ source }) => meaning === 'project' && pathInside(DIRECTORY, source) !== null,
   );
 }
 
@@ -188,7 +187,7 @@ function localDependencies(project: Project, plan: StackPlan): Problem[] {
     ? 'a path needs a directory of your machine; use a bind that starts with ./, an absolute path or a volume'
     : 'a path is relative, and only a Compose project sends files to the nodes; use an absolute path, a volume or a config';
   const sent = sentBinds(project, plan);
-  const bound = new Set<unknown>([...relativeBinds, ...sent].map(({ source }) => source));
+  const bound = new Set<unknown>(relativeBinds.map(({ source }) => source));
   const withoutBinds = (key: string, value: unknown): unknown =>
     key === 'source' && bound.has(value) ? '' : value;
   const places = [

@@ -26,7 +26,7 @@ export function workspaceOf(
     return found?.type === 'file' && isProgram(plain.read(path)) ? { ...found, mode: 0o755 } : found;
   };
   return withPwd({
-    files: { ...plain, stat },
+    files: { ...plain, stat, root: DIRECTORY },
     cwd: DIRECTORY,
     env: variables,
     home: `${DIRECTORY}/~`,
