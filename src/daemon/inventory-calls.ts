@@ -36,7 +36,7 @@ export function withInventoryCalls(
       const bound = await boundPaths(dataDir, query.stack, ofCompose);
       if (query.trees === undefined) return { ...held, boundPaths: bound };
       const { sameTrees } = await import('../worker/runtime/docker/same-trees.ts');
-      return { ...held, boundPaths: bound, sameTrees: await sameTrees(query.trees, bound, signal) };
+      return { ...held, boundPaths: bound, sameTrees: await sameTrees(query.trees, signal) };
     },
     [REMOVE_VOLUME_METHOD]: async (params, { signal }) => {
       const volume = params as { stack: string | null; name: string };

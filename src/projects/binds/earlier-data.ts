@@ -3,16 +3,20 @@
  * Invariant: a path that is missing or empty in these files never takes the place of such data.
  */
 import { join } from 'node:path/posix';
+import { isNodeUp } from '../../model/objects.ts';
 import { allMounts } from '../../model/pod.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { SENT_FILES_MAX } from '../../model/stack/bundle.ts';
 import { copyAt } from '../../model/stack/file-copies.ts';
 import {
   type KnownDirectory,
+  type NodeInventory,
+  pinsOf,
   type SameTree,
   type StackInventory,
   TREES_MAX,
 } from '../../model/stack/project.ts';
+import { isStoppedService } from '../../model/stack/stopped.ts';
 import { treeDigest } from '../../model/stack/tree-digest.ts';
 import {
   directoryAmong,
@@ -165,6 +169,15 @@ function earlierDirectories(stack: string, facts: EarlierFacts): (KnownDirectory
   );
 }
 
+function isInUse({ name }: Directory, nodeId: string, { nodes, deployed }: EarlierFacts): boolean {
+  return (
+    nodes.some((node) => node.id === nodeId && isNodeUp(node)) &&
+    deployed.some(
+      (spec) => !isStoppedService(spec) && spec.task.placement.directories?.some((one) => one.name === name),
+    )
+  );
+}
+
 /**
  * Marks the earlier directories that the services keep as moved, so that no checkout's files replace them. In the
  * examples, an `up` in `/srv/shop` on node A came first.
@@ -193,7 +206,10 @@ export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): 
       );
     // A fresh clone has no ./data, or only ./data/.gitkeep.
     if (isVacant(files, path)) return true;
-    return local === undefined && own.some((use) => use.bind.source === path && isSeed(files, use));
+    // Neither a laptop's own database, nor a stale ./data on node B, replaces the data that a service is using on A.
+    // To use a copy on B, the user stops the service first.
+    const isElsewhere = local === undefined || (nodeId !== local && isInUse(directory, nodeId, facts));
+    return isElsewhere && own.some((use) => use.bind.source === path && isSeed(files, use));
   });
   if (kept.length === 0) return inventory;
   const known = inventory.directories ?? [];
@@ -264,7 +280,15 @@ export async function unwrittenTrees(
   plan: StackPlan,
   facts: EarlierFacts,
 ): Promise<SameTree[]> {
-  const bound = [...new Set(facts.inventory.nodes.flatMap(({ boundPaths = [] }) => boundPaths))];
+  // A node records a path only once a task starts, which a failing dependency may have prevented.
+  const pathsOn = ({ nodeId, boundPaths = [] }: NodeInventory): string[] => [
+    ...boundPaths,
+    ...facts.deployed
+      .filter((spec) => pinsOf(spec).includes(nodeId))
+      .flatMap(({ task }) => allMounts(task).filter((mount) => !mount.readOnly && !copyAt(task, mount)))
+      .flatMap((mount) => boundPath(mount) ?? []),
+  ];
+  const bound = [...new Set(facts.inventory.nodes.flatMap(pathsOn))];
   const reader = bindReader(facts.files);
   const trees = bindUses(plan).flatMap((use) => {
     const paths = bound.filter((one) => use.path === '' || one.endsWith(`/${use.path}`));
@@ -287,8 +311,9 @@ export async function unwrittenTrees(
     all.filter((one) => one.path === path).length;
   const isSameEverywhere = ({ path }: SameTree): boolean =>
     nodes.every(
-      ({ boundPaths = [], sameTrees = [] }) =>
-        !boundPaths.includes(path) || count(sameTrees, path) === count(trees, path),
+      (node) => !pathsOn(node).includes(path) || count(node.sameTrees ?? [], path) === count(trees, path),
     );
-  return nodes.flatMap(({ sameTrees = [] }) => sameTrees).filter(isSameEverywhere);
+  return nodes
+    .flatMap((node) => (node.sameTrees ?? []).filter(({ path }) => pathsOn(node).includes(path)))
+    .filter(isSameEverywhere);
 }

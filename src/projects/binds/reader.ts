@@ -39,7 +39,7 @@ export function bindReader(files: ProjectFiles, limits = SENT_LIMITS): BindReade
     if (totalBytes > limits.bytes || sizes.size > limits.files) throw bindError(use, limits.text(path));
   };
   const read: BindReader['read'] = (use, isCovered) => {
-    const root = realInside(files, use, realPath(files, use.bind.directory), use.bind.source);
+    const root = realInside(files, use, files.root ?? realPath(files, use.bind.directory), use.bind.source);
     const content: BindContent = { entries: [], mountPoints: [], omitted: [] };
     const visit = (name: string): void => {
       const [path, real] = [join(use.path, name), join(root, name)];
@@ -111,7 +111,7 @@ function kindOf(files: ProjectFiles, use: BindUse): ReturnType<BindReader['kindO
   const { source } = use.bind;
   let existing = source;
   while (existing !== '/' && !isListed(files, existing)) existing = dirname(existing);
-  const real = realInside(files, use, realPath(files, use.bind.directory), existing);
+  const real = realInside(files, use, files.root ?? realPath(files, use.bind.directory), existing);
   if (existing !== source) return 'missing';
   if (files.stat(real)?.type !== 'directory') return 'file';
   return isEmpty(files, real) ? 'empty' : 'directory';

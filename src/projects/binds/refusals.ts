@@ -6,7 +6,7 @@ import { barePath, containersOf } from '../../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
 import { fileCopiesOf } from '../../model/stack/file-copies.ts';
 import type { StackInventory } from '../../model/stack/project.ts';
-import { overlaps } from '../../model/volumes/directories.ts';
+import { overlaps, pathInside } from '../../model/volumes/directories.ts';
 import { bindError, type BindUse, isOutside } from './uses.ts';
 
 /** The path on a node that the deployed stack binds in the place of `use`, if a service may have written there. */
@@ -32,8 +32,19 @@ export function writtenOnNode(
   );
 }
 
-export function requireInProject(use: BindUse): void {
-  if (isOutside(use)) throw bindError(use, "is outside the project's directory, so it is not sent");
+/** A commit may also send `../shared:ro`, if that is below `root`. No volume can be named after such a path. */
+export function requireInProject(use: BindUse, root: string | undefined): void {
+  const { source, directory } = use.bind;
+  if (isOutside(use)) {
+    if (root === undefined || pathInside(root, source) === null || overlaps(source, directory))
+      throw bindError(use, "is outside the project's directory, so it is not sent");
+    if (!use.mount.readOnly)
+      throw bindError(
+        use,
+        "is outside the project's directory, so it cannot be written",
+        'Add ":ro", or use a named volume',
+      );
+  }
   if (use.service.task.runtime !== 'docker')
     throw bindError(use, 'is on this machine, and only containers are sent files');
 }

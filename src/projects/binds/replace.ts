@@ -65,7 +65,7 @@ export function replaceBinds(
   facts: BindFacts,
 ): { readonly plan: StackPlan; readonly lines: readonly string[]; readonly roots: readonly Root[] } {
   const uses = bindUses(plan);
-  if (facts.isRemote) uses.forEach(requireInProject);
+  if (facts.isRemote) for (const use of uses) requireInProject(use, facts.filesRoot);
   const scene: Scene = { ...facts, plan, uses, roots: chooseRoots(plan, uses, facts), bundles: new Map() };
   const treatments = uses.flatMap((use) => treat(scene, use) ?? []);
   const lines = Array.from(
@@ -162,7 +162,7 @@ function asVolume(scene: Scene, use: BindUse, root: Root, inner: readonly Mount[
     return { ...base, text, isWarning: false };
   }
   if (isBlank(kind)) return { ...base, text: KEPT, isWarning: false };
-  const text = `kept on the node, in volume ${root.volume}; the files here are not used. To use them instead, rename the directory, or delete the volume after "swarmd down"`;
+  const text = `kept on the node, in volume ${root.volume}; the files here are not used. To add them, run "swarmd compose cp". To use them instead of what the service wrote, rename the directory, or delete the volume after "swarmd down"`;
   return { ...base, text, isWarning: true };
 }
 

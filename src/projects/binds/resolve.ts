@@ -48,6 +48,7 @@ export async function resolveBinds(
     inventory: withoutDirectories(withoutStaleRecords(inventory)),
     inactive: inactive === undefined ? [] : bindUses(inactive),
     reader: bindReader(files),
+    filesRoot: files.root,
     safePaths: [...redirected, ...unwritten].map(({ path }) => path),
     isRemote,
     hasBundles:

@@ -14,6 +14,8 @@ export interface BindFacts {
   /** The binds of services whose profiles are inactive. */
   readonly inactive: readonly BindUse[];
   readonly reader: BindReader;
+  /** The root of the repository, if the files are a commit's. */
+  readonly filesRoot?: string | undefined;
   /** Paths on the nodes that lose no data: the plan still mounts them, or they have only the project's files. */
   readonly safePaths: readonly string[];
   /** On the daemon's machine, only paths that already have a volume are replaced. */
@@ -68,6 +70,7 @@ export function chooseRoots(plan: StackPlan, uses: readonly BindUse[], facts: Bi
     if (outer !== undefined && !(outer.isNew && outer.isSent)) continue;
     const kind = reader.kindOf(use);
     if (kind === 'missing') requireDispensable(use, facts.deployed);
+    if (isOutside(use)) continue;
     if (isBlank(kind)) {
       if (path !== '' && (mayBeWritten(path) || roots.some((one) => overlaps(path, one.path))))
         roots.push({ path, volume: directoryVolume(plan.name, path), isSent: false, isNew: true });

@@ -7,6 +7,7 @@ import fc from 'fast-check';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { bundleOf } from '../../../src/model/stack/bundle.ts';
 import { HOME_LABEL, pinsOf, SENT_OWNER_LABEL } from '../../../src/model/stack/project.ts';
+import { stopped } from '../../../src/model/stack/stopped.ts';
 import { readBundle } from '../../../src/worker/runtime/docker/storage/bundles.ts';
 import { type Files, startSite, WAYS, writeFiles } from '../../support/fixtures/project-ways.ts';
 
@@ -23,12 +24,22 @@ const DATA = [
   '/srv/ways-media:/w/media',
 ];
 const SENT = ['./html:/f/html', './conf:/f/conf:ro', './nginx.conf:/f/nginx.conf', './app.ini:/f/app.ini:ro'];
+const ENV_FILES = ['.env', 'app.env', { path: 'absent.env', required: false }];
+const BUILD = { context: 'app', args: { TAG: '${TAG}' } };
+const FULL = { env_file: ENV_FILES, secrets: ['password', 'tag'], build: BUILD };
 
 function projectOf(services: readonly object[], more: Files = {}, version = 'one'): Files {
-  const named = services.map((one, at) => [`s${at}`, { image: 'app:${TAG}', ...one }]);
+  const named = services.map((one, at) => [`s${at}`, 'build' in one ? one : { image: 'app:${TAG}', ...one }]);
+  const secrets = { password: { file: 'password' }, tag: { environment: 'TAG' } };
   return {
-    'compose.yaml': JSON.stringify({ services: Object.fromEntries(named), volumes: { named: {} } }),
+    'compose.yaml': JSON.stringify({ services: Object.fromEntries(named), volumes: { named: {} }, secrets }),
     '.env': 'TAG=1\n',
+    'app.env': '\uFEFFURL="db/${TAG}"\r\n',
+    password: 'hunter2',
+    'app/Dockerfile': 'FROM scratch',
+    'app/.dockerignore': '*.log',
+    'app/src/main': 'source:main',
+    'app/debug.log': 'source:log',
     ...Object.fromEntries(
       ['html/index.html', 'html/css/a.css', 'conf/a', 'nginx.conf', 'app.ini'].map((name) => [name, version]),
     ),
@@ -41,7 +52,9 @@ const services = fc.array(
     {
       volumes: fc.subarray([...DATA, ...SENT]),
       restart: fc.constantFrom('always', 'no', 'on-failure:2'),
-      env_file: fc.constant('.env'),
+      env_file: fc.subarray(ENV_FILES),
+      secrets: fc.subarray(['password', 'tag']),
+      build: fc.constantFrom('app', BUILD),
       user: fc.constantFrom('70', 'app'),
       deploy: fc.constant({ replicas: 2 }),
       extra_hosts: fc.constant(['host:host-gateway']),
@@ -53,6 +66,7 @@ const services = fc.array(
 const extras = fc
   .subarray([
     ['data/.gitkeep', ''],
+    ['production.env', 'TAG=2\n'],
     ['var/state/.gitignore', '*\n'],
     ['compose.override.yaml', 'services: { s0: { environment: { A: "${TAG}" } } }'],
   ])
@@ -86,6 +100,13 @@ function dataOf(site: Site) {
         .filter(({ target }) => target.startsWith('/w/'))
         .map((mount) => ({ ...mount, nodes: mount.type === 'bind' ? pinsOf(spec) : [] })),
     );
+}
+
+function changeSpecs({ cli, store }: Site, change: (spec: ServiceSpec) => ServiceSpec): void {
+  for (const service of Array.from(store.all('service'))) {
+    const object = { ...service, spec: change(service.spec) };
+    cli.node.log.apply([{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
+  }
 }
 
 function writeRows(site: Site): void {
@@ -129,7 +150,10 @@ test('every way gives the same services, whichever manager leads', async () => {
     assert.deepEqual(git, laptop);
     assert.deepEqual(dashboard, laptop);
   });
-  await fc.assert(property, { numRuns });
+  await fc.assert(property, {
+    numRuns,
+    examples: [[[{ ...FULL, volumes: [...DATA, ...SENT] }], { 'production.env': 'TAG=2' }, 1]],
+  });
 });
 
 test('a sequence of ways keeps the data, brings each edit, and replaces no task needlessly', async () => {
@@ -148,7 +172,11 @@ test('a sequence of ways keeps the data, brings each edit, and replaces no task 
       for (const [at, spec] of site.specs().entries()) {
         const hasFiles = list[at].volumes.some((one) => SENT.includes(one));
         assert.deepEqual(
-          new Set(Object.values(await filesIn(site, spec))),
+          new Set(
+            Object.entries(await filesIn(site, spec)).flatMap(([path, text]) =>
+              path.startsWith('/f/') ? text : [],
+            ),
+          ),
           new Set(hasFiles ? [`v${version}`] : []),
         );
         const isSameKind = (last === 'node') === (way === 'node');
@@ -165,7 +193,10 @@ test('a sequence of ways keeps the data, brings each edit, and replaces no task 
     manager: 1,
     edits: false,
   }));
-  await fc.assert(property, { numRuns, examples: [[[{ volumes: DATA }, { volumes: SENT }], {}, tour]] });
+  await fc.assert(property, {
+    numRuns,
+    examples: [[[{ ...FULL, volumes: DATA }, { volumes: SENT }], {}, tour]],
+  });
 });
 
 test("a new clone on another manager, and a laptop's own database, leave the service as it is", async () => {
@@ -213,8 +244,105 @@ for (const first of ['node', 'git'] as const)
     const files = projectOf([{ volumes: ['${PWD}/data:/w/data', '~/own:/w/own'] }]);
     await site.deploy(first, files);
     const data = dataOf(site);
-    for (const way of ['git', 'laptop', 'node'] as const) {
+    for (const way of ['git', 'dashboard', 'laptop', 'node'] as const) {
       await site.deploy(way, files);
       assert.deepEqual(dataOf(site), data);
     }
   });
+
+test("another node's own data replaces only that of a stopped service", async () => {
+  await using site = await startSite();
+  const files = projectOf([{ volumes: ['./data:/w/data'] }]);
+  await site.deploy('node', files);
+  writeRows(site);
+  const before = site.specs();
+  await site.deploy('node', { ...files, 'data/rows': 'stale' }, 1);
+  assert.deepEqual(site.specs(), before);
+  changeSpecs(site, stopped);
+  await site.deploy('node', files, 1);
+  assert.equal(dataOf(site)[0].source, join(site.cli.cwd, 'data'));
+});
+
+test('the directory of a service that never started is compared like any other', async () => {
+  await using site = await startSite();
+  const files = projectOf([{ volumes: ['./html:/f/html'] }]);
+  await site.deploy('node', { ...files, 'html/more': 'x' });
+  for (const paths of site.everBound.values()) paths.clear();
+  await assert.rejects(site.deploy('git', files), /may have written/);
+  await site.deploy('git', { ...files, 'html/more': 'x' });
+  assert.equal(site.specs()[0].task.container.mounts[0].source, 'shop_files.html');
+});
+
+test('a push upgrades a moved tag only on request', async () => {
+  await using site = await startSite();
+  const push = async (resolveImage: string): Promise<string[]> => {
+    await site.deploy('git', projectOf([{}, { pull_policy: 'always' }]), 0, { resolveImage });
+    return site.specs().map(({ task }) => task.container.image.slice(-2));
+  };
+  assert.deepEqual(await push('changed'), ['11', '11']);
+  site.registry.digest = `sha256:${'2'.repeat(64)}`;
+  assert.deepEqual(await push('changed'), ['11', '22']);
+  assert.deepEqual(site.warnings, []);
+  assert.deepEqual(await push('always'), ['22', '22']);
+  assert.match(site.warnings.join(), /^upgrading to the registry's newer app:1/);
+});
+
+test("a commit's new service joins the node that the project uses, also a worker", async () => {
+  await using site = await startSite();
+  const service = { extra_hosts: ['host:host-gateway'] };
+  await site.deploy('node', projectOf([service]), 1);
+  const { manager: _demoted, ...object } = site.store.get('node', pinsOf(site.specs()[0])[0]);
+  site.cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: object.meta.version }]);
+  await site.deploy('git', projectOf([service, service]));
+  assert.deepEqual(site.specs().flatMap(pinsOf), [object.id, object.id]);
+});
+
+test('a commit sends read-only files from anywhere in its repository', async () => {
+  await using site = await startSite();
+  const push = (bind: string): Promise<void> => {
+    const files = {
+      'a/b/compose.yaml': `services: {web: {image: web, volumes: ["${bind}"]}}`,
+      'shared/x': '1',
+    };
+    return site.deploy('git', files, 0, { composeFiles: ['a/b/compose.yaml'] });
+  };
+  await push('../../shared:/f/shared:ro');
+  assert.deepEqual(await filesIn(site, site.specs()[0]), { '/f/shared/x': '1' });
+  await assert.rejects(push('../../shared:/f/shared'), /Add ":ro"/);
+  for (const path of ['../../../x', '${PWD}/../x'])
+    await assert.rejects(push(`${path}:/x:ro`), /is not sent/);
+});
+
+test('the label of the owner, which 0.3 did not set, replaces no task and repeats no job', async () => {
+  await using site = await startSite();
+  const { node } = site.cli;
+  const volumes = ['./html:/f/html'];
+  const files = projectOf([
+    { volumes },
+    { volumes, deploy: { mode: 'replicated-job' } },
+    { volumes, depends_on: { s0: { condition: 'service_started', restart: true } } },
+  ]);
+  await site.deploy('laptop', files);
+  changeSpecs(site, ({ labels: { [SENT_OWNER_LABEL]: _owner, ...labels }, ...spec }) => ({
+    ...spec,
+    labels,
+  }));
+  const tasks = () => {
+    node.plan();
+    return Array.from(site.store.all('task'), ({ id, desiredState }) => `${id} ${desiredState}`).sort();
+  };
+  const [before, specs] = [tasks(), site.specs()];
+  assert.notDeepEqual(before, []);
+  for (const way of ['laptop', 'git'] as const) {
+    await site.deploy(way, files);
+    assert.deepEqual(tasks(), before);
+    assert.deepEqual(
+      site.specs().map(({ task }) => task),
+      specs.map(({ task }) => task),
+    );
+  }
+  assert.deepEqual(
+    site.specs().map(({ labels }) => SENT_OWNER_LABEL in labels),
+    [true, false, true],
+  );
+});

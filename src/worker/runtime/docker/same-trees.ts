@@ -6,13 +6,9 @@ import type { SameTree, TreeQuery } from '../../../model/stack/project.ts';
 import { treeDigest } from '../../../model/stack/tree-digest.ts';
 
 /** A path differs if it cannot be read, or has more than a project can send. */
-export async function sameTrees(
-  queries: readonly TreeQuery[],
-  bound: readonly string[],
-  signal: AbortSignal,
-): Promise<SameTree[]> {
+export async function sameTrees(queries: readonly TreeQuery[], signal: AbortSignal): Promise<SameTree[]> {
   const same: SameTree[] = [];
-  for (const query of queries.filter(({ path }) => bound.includes(path))) {
+  for (const query of queries) {
     try {
       const { uid, gid } = await lstat(query.path);
       if ((await digestOf(query, signal)) === query.digest) same.push({ path: query.path, uid, gid });

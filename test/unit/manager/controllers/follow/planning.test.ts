@@ -224,3 +224,25 @@ test("the planner has only its own methods, with the rights of the source's owne
   await assert.rejects(call({ dryRun: true }, 'volume.abandon'), denied);
   await assert.rejects(call({ by: DEPLOYER }, 'image.share'), denied);
 });
+
+test('a name that is not UTF-8 fails only the build that needs it', async (t) => {
+  const { problem, built } = aLeader(t);
+  const files = { ...web('build: .'), Dockerfile: 'FROM scratch', 'caf\xe9': '', 'caf\xe8/a': '' };
+  assert.match(await problem(files), /the name of caf. is not UTF-8/);
+  await problem({ ...files, '.dockerignore': 'caf*' });
+  assert.equal(built.length, 1);
+});
+
+test('a link out of the repository is named, and the notes of the files are logged', async (t) => {
+  const { plan, problem } = aLeader(t);
+  const link = ['120000', '../../other'] as const;
+  assert.match(
+    await problem({ ...web('image: web, volumes: [./conf:/c:ro]'), 'conf/out': link }),
+    /conf\/out is a symbolic link that leads out/,
+  );
+  const log: string[] = [];
+  const files = { ...web('image: web, hostname: "{{.Node.ID}}"'), 'compose.override.yaml': link };
+  const { warnings } = await plan(files, { onLog: (text: string) => log.push(text) });
+  assert.match(warnings.join(), /^compose.override.yaml is not read/);
+  assert.match(log.join(), /expanded as a template/);
+});
