@@ -1,4 +1,7 @@
-/** Every role against every operation and route, with real tokens over TLS, through a manager that does not lead. */
+/**
+ * Every role against every operation and route, with real tokens over TLS, through a manager that does not lead.
+ * @needs git
+ */
 import assert from 'node:assert/strict';
 import { Agent } from 'node:https';
 import { join } from 'node:path';
@@ -31,8 +34,11 @@ import {
   neighbourIds,
   OWN,
   plantMarks,
+  SECRET_MARK,
+  VALUE_MARK,
 } from '../../support/access/scene.ts';
 import { freePort } from '../../support/free-port.ts';
+import { TestRepository } from '../../support/git-repository.ts';
 import { waitFor } from '../../support/wait.ts';
 import { addressOf, LocalCluster, NODE_FLAGS } from '../lib/cluster.ts';
 
@@ -65,6 +71,16 @@ async function subjectOf(stack: string, sinceMs: number): Promise<Subject> {
   };
 }
 
+/** Follows a commit whose error is marked, with a marked name and marked contents among the values. */
+async function plantSource(stack: string): Promise<void> {
+  const repository = new TestRepository(join(cluster.place.directory, stack));
+  repository.commit('Change', { 'compose.yaml': `services: {web: {image: "\${IMAGE:?${VALUE_MARK}}"}}` });
+  const files = { [VALUE_MARK]: { data: btoa(SECRET_MARK), mode: 0o600 } };
+  const values = { variables: { TOKEN: SECRET_MARK }, files };
+  await call('source.follow', { stack, spec: { url: repository.path, project: {} }, values, dryRun: false });
+  await waitFor('the failure', async () => (await call('source.attempts', { stack }))[0]?.problem, slow);
+}
+
 before(async () => {
   const engineSocket = join(cluster.place.directory, 'engine.sock');
   engine = await startRecordingEngine(engineSocket, false);
@@ -87,6 +103,7 @@ before(async () => {
   await waitFor('the history', async () => (await start()).beginsAtMs !== null, slow);
   const sinceMs = Date.now();
   await plantMarks(call);
+  await Promise.all([OWN, NEIGHBOUR].map(plantSource));
   [own, neighbour] = await Promise.all([subjectOf(OWN, sinceMs), subjectOf(NEIGHBOUR, sinceMs)]);
   const ping = { method: 'GET', path: '/_ping' };
   await waitFor('the API on TCP', async () => (await send('admin', ping)).status === 200, slow);
@@ -152,8 +169,10 @@ test('no read returns a mark that its caller may not see', async () => {
     for (const sample of samples(own).filter(isRead)) {
       const { status, text } = await send(name, sample);
       assertUnmarked(text, marks, `${titleOf(sample)} as ${name}`);
+      if (name === 'deployer' && sample.operation.startsWith('source.'))
+        assert.ok(text.includes(VALUE_MARK), text);
       const needsMore =
-        /^(?:engine\.|(?:image|framework|backup-target)\.inspect|task\.(?:image|processes)|volume\.operation|source\.|certificate\.root|oidc\.|trust\.remove|\w+\.doctor)/.test(
+        /^(?:engine\.|(?:image|framework|backup-target)\.inspect|task\.(?:image|processes)|volume\.operation|certificate\.root|oidc\.|trust\.remove|\w+\.doctor)/.test(
           sample.operation,
         );
       if (isPermitted(authorities[name], sample.operation) && !needsMore)

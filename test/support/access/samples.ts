@@ -178,10 +178,10 @@ function methodParams({
     'source.follow': { stack: other, spec: {}, dryRun: true },
     'source.hook': { stack: other, rotate: false },
     'source.sync': { stack: other, force: false },
-    'source.attempts': { stack: other },
-    'source.attempt': { stack: other, number: 1, offset: 0 },
+    'source.attempts': { stack },
+    'source.attempt': { stack, number: 1, offset: 0 },
     'source.name': { spec: {} },
-    'source.values': { stack: other },
+    'source.values': { stack },
     'source.setValues': { stack: other, values: {} },
     'source.remove': { stack: other },
 

@@ -32,7 +32,7 @@ export function aCaller(name: CallerName): Caller {
 
 /** In every value that a viewer may not see. */
 export const VALUE_MARK = 'marked-value';
-const SECRET_MARK = 'marked-secret';
+export const SECRET_MARK = 'marked-secret';
 
 export const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
