@@ -46,6 +46,7 @@ const FAILURES: Readonly<Record<SourceProblem['reason'], string>> = {
   BackupFailed: 'backup failed',
   InvalidFiles: 'invalid files',
   TooLarge: 'too large',
+  NeedsApproval: 'needs approval',
   HistoryRewritten: 'history rewritten',
   BuildFailed: 'build failed',
   RolloutFailed: 'rollout failed',

@@ -86,7 +86,7 @@ async function load(
     return loadWithValues(given, { root: ROOT, exists: (path) => exists(files, path), report });
   };
   const selection = await loadProject(workspace, project, [], (given) => Promise.try(read, given));
-  const needs = input.isProject === true ? [] : needsOfProject(selection.plan);
+  const needs = spec.project === undefined ? needsOfProject(selection.plan, input.isProject === true) : [];
   if (needs.length > 0) throw new SwarmdError('COMPOSE', needs.join('\n'));
   for (const note of input.notes ?? []) report('warning', note);
   reportWarnings(workspace, selection.plan, spec.strict);
@@ -110,10 +110,10 @@ function withoutOptionalBuilds(plan: StackPlan): StackPlan {
   return { ...plan, builds: plan.builds.filter(({ hasImage }) => !hasImage) };
 }
 
-/** What Swarm's meaning of the files cannot provide. */
-function needsOfProject({ relativeBinds, builds }: StackPlan): string[] {
+/** What `stack deploy --follow` cannot provide. It deploys within a poll, which must not wait for a build. */
+function needsOfProject({ relativeBinds, builds }: StackPlan, sendsFiles: boolean): string[] {
   return [
-    ...relativeBinds.map(
+    ...(sendsFiles ? [] : relativeBinds).map(
       ({ origin }) =>
         `${origin}: a followed stack cannot bind a relative path, because ${NO_FILES}; use "swarmd up --follow", a config, a volume or an absolute path`,
     ),

@@ -22,6 +22,7 @@ export interface SourceProblem {
     | 'BuildInterrupted'
     | 'BackupFailed'
     | 'InvalidFiles'
+    | 'NeedsApproval'
     | 'TooLarge'
     | 'HistoryRewritten'
     | 'BuildFailed'

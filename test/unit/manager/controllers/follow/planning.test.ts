@@ -121,6 +121,14 @@ test('a source of 0.3 keeps its files, its registry image and its digest', async
   assert.equal(planned.digest, definitionDigest(written.value.definition));
 });
 
+test('stack deploy --follow builds nothing, even for a stack that up deployed', async (t) => {
+  const { api, problem, built } = aLeader(t);
+  await api('service.create', OF_UP);
+  const files = { ...web('build: .'), Dockerfile: 'FROM scratch' };
+  assert.match(await problem(files, { spec: PLAIN }), /^InvalidFiles: .*use "swarmd up --follow"/);
+  assert.deepEqual(built, []);
+});
+
 test("the project's name needs no values", async () => {
   const nameOf = async (files: CommitTree, composeFiles: string[] = []): Promise<string> =>
     (await loadTree(files, { stack: '', spec: { ...UP, composeFiles } })).value.definition.name;
