@@ -23,8 +23,8 @@ export interface BuildRequest {
   readonly platform: string;
   /** The commit's earlier builds. */
   readonly siblings: readonly BuiltBase[];
-  /** Whether the image's registry gives it to someone who has only the stack's logins. */
-  isServed(image: string): Promise<boolean>;
+  /** The digest that the image's registry gives to someone who has only the stack's logins, or else null. */
+  registryDigest(image: string): Promise<string | null>;
 }
 
 export interface ConfinedBuild {
@@ -72,22 +72,15 @@ export async function confineBuild(request: BuildRequest): Promise<ConfinedBuild
     return { recipe: { ...recipe, args, cacheFrom, cacheTo }, policy: null };
   }
   requireSettings(rights, recipe);
-  const own = new Map(
-    siblings.flatMap(({ image, tags, digest }) =>
-      [image, ...tags].map(
-        (name) => [imageName(name), engineImage(clusterReference(image, digest))] as const,
-      ),
-    ),
-  );
-  const additionalContexts = contextsWith(own, recipe);
+  const own = siblings.map(({ image, digest }) => engineImage(clusterReference(image, digest)));
   const frontend = frontendOf(request);
-  const allowed = [...own.values(), ...frontend, ...(await usableImages(request, own))];
+  const allowed = [...[...own, ...frontend].flatMap(allowImage), ...(await baseImageRules(request))];
   const { BUILDKIT_SYNTAX: _replaced, ...given } = recipe.args;
   const args = { ...given, ...ownCache(stack), ...(frontend[0] && { BUILDKIT_SYNTAX: frontend[0] }) };
   return {
     // An imported cache could plant layers in the engine's.
-    recipe: { ...recipe, args, additionalContexts, cacheFrom: [], cacheTo: [] },
-    policy: sourcePolicy(allowed),
+    recipe: { ...recipe, args, cacheFrom: [], cacheTo: [] },
+    policy: sourcePolicy(rights, allowed),
   };
 }
 
@@ -104,19 +97,9 @@ function requireSettings({ stack, hasHostNetwork }: BuildRights, recipe: BuildRe
   // The builder takes `NAME=VALUE`, and would split such a name.
   const odd = Object.keys({ ...recipe.args, ...additionalContexts }).find((name) => name.includes('='));
   if (odd !== undefined) throw denied(`invalid name "${odd}": must not contain "="`);
-}
-
-/** The recipe's contexts, and those that lead the names of the commit's other images to their names on the engine. */
-function contextsWith(own: ReadonlyMap<string, string>, recipe: BuildRecipe): Record<string, string> {
-  const contexts = new Map(Array.from(own, ([name, image]) => [name.replace(/:latest$/, ''), IMAGE + image]));
-  for (const [name, place] of Object.entries(recipe.additionalContexts)) {
-    const built = place.startsWith(IMAGE) ? own.get(imageName(place.slice(IMAGE.length))) : undefined;
-    contexts.set(name, built === undefined ? place : IMAGE + built);
-  }
   // A context of that name would replace the frontend.
-  if (contexts.keys().some((name) => name.includes('docker/dockerfile')))
-    throw denied('only an admin names an image or a context docker/dockerfile');
-  return Object.fromEntries(contexts);
+  if (Object.keys(additionalContexts).some((name) => name.includes('docker/dockerfile')))
+    throw denied('only an admin names a context docker/dockerfile');
 }
 
 /**
@@ -144,7 +127,7 @@ function frontendOf({ dockerfile, recipe }: BuildRequest): string[] {
 }
 
 /** An image that fails is only left out: it may be the name of a stage, or in a stage that is not built. */
-async function usableImages(request: BuildRequest, own: ReadonlyMap<string, string>): Promise<string[]> {
+async function baseImageRules(request: BuildRequest): Promise<object[]> {
   const { rights, recipe, dockerfile, platform } = request;
   const automatic = platformArgs({ BUILD: platform, TARGET: recipe.platform ?? platform });
   const contexts = Object.values(recipe.additionalContexts).flatMap((place) =>
@@ -154,10 +137,7 @@ async function usableImages(request: BuildRequest, own: ReadonlyMap<string, stri
     (one) => !Object.hasOwn(recipe.additionalContexts, one),
   );
   const named = [...new Set([...bases, ...contexts])].filter(
-    (image) =>
-      imageReferenceProblem(image) === null &&
-      !image.startsWith(CLUSTER_IMAGE_PREFIX) &&
-      !own.has(imageName(image)),
+    (image) => imageReferenceProblem(image) === null && !image.startsWith(CLUSTER_IMAGE_PREFIX),
   );
   if (named.length > BASE_IMAGES_MAX)
     throw new SwarmdError('RESOURCE_EXHAUSTED', `a build uses ${BASE_IMAGES_MAX} images at most`);
@@ -165,28 +145,51 @@ async function usableImages(request: BuildRequest, own: ReadonlyMap<string, stri
     rights.baseImages.some((pattern) =>
       [image, imageName(image)].some((name) => matchesPattern(pattern, name)),
     );
-  const verdicts = await Promise.all(
-    named.map(async (image) => isGranted(image) || (await request.isServed(image))),
-  );
-  return named.filter((_, index) => verdicts[index]);
-}
-
-/** The last rule that matches decides. BuildKit asks for a tag, and again with the digest that it found. */
-function sourcePolicy(images: readonly string[]): string {
-  const rule = (action: string, identifier: string): object => ({ action, selector: { identifier } });
-  const spellings = images.flatMap((image) => {
-    const [repository, digest] = [repositoryOf(image), image.split('@')[1]];
-    const tagged = `${repository}:${imageName(image).split(':').at(-1)}`;
-    return digest === undefined
-      ? [tagged, `${tagged}@*`]
-      : [`${repository}@${digest}`, `${tagged}@${digest}`];
+  const rules = named.map(async (image) => {
+    if (isGranted(image)) return allowImage(image);
+    const digest = await request.registryDigest(image);
+    if (digest === null) return [];
+    if (image.includes('@')) return allowImage(image);
+    // The engine prefers its own image of that name, which may be a private build. So the tag is pinned.
+    const tagged = taggedSource(image);
+    const pin = { ...rule('CONVERT', tagged), updates: { identifier: `${tagged}@${digest}` } };
+    return [pin, ...allowImage(`${image}@${digest}`)];
   });
-  const rules = [rule('DENY', `${IMAGE}*`), ...spellings.map((one) => rule('ALLOW', IMAGE + one))];
-  return JSON.stringify({ rules });
+  return (await Promise.all(rules)).flat();
 }
 
-/** Replaces BuildKit's error for an image that the policy lacks. Any other reason stays as it is. */
+function rule(action: 'ALLOW' | 'CONVERT', identifier: string): object {
+  return { action, selector: { identifier } };
+}
+
+/** BuildKit's spelling: `docker-image://docker.io/library/nginx:latest` for `nginx`. */
+function taggedSource(image: string): string {
+  return `${IMAGE}${repositoryOf(image)}:${imageName(image).split(':').at(-1)}`;
+}
+
+/** BuildKit asks for a tag, and again with the digest that it found. */
+function allowImage(image: string): object[] {
+  const [tagged, digest] = [taggedSource(image), image.split('@')[1]];
+  const sources =
+    digest === undefined
+      ? [tagged, `${tagged}@*`]
+      : [`${IMAGE}${repositoryOf(image)}@${digest}`, `${tagged}@${digest}`];
+  return sources.map((source) => rule('ALLOW', source));
+}
+
+/** The last rule that matches decides. The engine fetches the URL of an `ADD` from the node's own network. */
+function sourcePolicy({ hasHostNetwork }: BuildRights, imageRules: readonly object[]): string {
+  const denyAll = { action: 'DENY', selector: { identifier: '^', match_type: 'REGEX' } };
+  const schemes = ['local', ...(hasHostNetwork ? ['http', 'https', 'git'] : [])];
+  return JSON.stringify({
+    rules: [denyAll, ...schemes.map((scheme) => rule('ALLOW', `${scheme}://*`)), ...imageRules],
+  });
+}
+
+/** Replaces BuildKit's error for an image or a URL that the policy lacks. Any other reason stays as it is. */
 export function explainDenial({ stack }: BuildRights, reason: string): string {
+  if (/"(?:https?|git):\/\/[^"]*" denied by policy/.test(reason))
+    return `ADD of a URL is denied by policy, because it uses the node's own network; download the file in a RUN step, or ask an admin for: swarmd grant add ${stack} host-namespace=network`;
   const [, image] = /"docker-image:\/\/([\w./:@-]+)" denied by policy/.exec(reason) ?? [];
   if (image === undefined) return reason;
   const name = imageName(image);

@@ -853,13 +853,13 @@ const blocks: readonly string[] = [
       'the next node builds',
     ],
     [
-      "free space on the disk of a builder's data directory",
+      "free space on the disks of a builder's data directory and engine",
       `at least ${size(builds.freeBytes)}`,
-      'the build is ended, and the next node builds',
+      'the next node builds; a commit fails after it has filled two disks',
     ],
     [
       "BuildKit's cache on a builder",
-      `${size(builds.cacheBytes)}, and a fifth of that disk`,
+      `${size(builds.cacheBytes)}, and a fifth of the engine's disk`,
       'the least used entries are deleted',
     ],
     ['unnamed images of the classic builder', count(builds.cachedStages), 'the oldest are deleted'],

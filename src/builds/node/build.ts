@@ -1,28 +1,25 @@
 /** Runs one build of a commit on this node's engine, and puts its image into the node's store. */
-import { randomUUID } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import { askEngine } from '../../http/client.ts';
 import {
   buildLimits,
   type BuildMessage,
   type BuildOrder,
-  type BuiltBase,
   contextsOf,
   isArchiveId,
 } from '../../model/images/builds.ts';
 import type { BuildRecipe } from '../../model/images/recipe.ts';
-import { clusterReference, engineImage, imageName } from '../../model/images/reference.ts';
+import { clusterReference, isDigest } from '../../model/images/reference.ts';
 import { imageEngine, requestText } from '../../worker/images/engine.ts';
 import type { NodeImages } from '../../worker/images/node-images.ts';
+import { withBuiltBases } from '../base-images.ts';
 import { type BuildUser, chooseBuilder } from '../builders.ts';
 import { confineBuild, explainDenial } from '../confine.ts';
 import { faultOf } from './faults.ts';
 import { cleanUser, receiveSources } from './workspace.ts';
 
-/** Lists the names that the build gives on the engine. It is written before any is given. */
-export const NAMES_FILE = 'names';
 const TAIL_CHARACTERS = 4_096;
 
 export interface BuildSite {
@@ -46,17 +43,20 @@ export async function runBuild(
   const { Arch } = JSON.parse(await requestText(engineHost, 'GET', '/version', signal)) as { Arch: string };
   const platform = `linux/${Arch}`;
   const outages: string[] = [];
+  const exact = withBuiltBases(order.recipe, order.bases, platform);
   const { recipe, policy } = await confineBuild({
     ...order,
-    recipe: await receiveSources(order, directory, site.messages),
-    dockerfile: order.recipe.dockerfileInline ?? '',
+    recipe: await receiveSources({ ...order, recipe: exact }, directory, site.messages),
+    dockerfile: exact.dockerfileInline ?? '',
     platform,
     siblings: order.bases,
-    isServed: (base) => isServed(engineHost, user, base, outages),
+    registryDigest: (base) => registryDigest(engineHost, user, base, outages),
   });
   const policyFile = policy === null ? undefined : join(directory, 'policy.json');
   if (policyFile !== undefined) await writeFile(policyFile, policy ?? '');
-  const image = await reserveNames(order, site, signal);
+  for (const base of order.bases)
+    await site.images.ensure(clusterReference(base.image, base.digest), base.digest, signal);
+  const image = temporaryName(directory);
   let tail = '';
   const onOutput = (text: string): void => {
     tail = (tail + text).slice(-TAIL_CHARACTERS);
@@ -76,11 +76,16 @@ export async function runBuild(
     signal.throwIfAborted();
     // The policy lacks an image whose registry was down.
     const reason =
-      (/denied by policy/.test(errorMessage(error)) ? outages[0] : undefined) ?? errorMessage(error);
+      (/"docker-image:[^"]*" denied by policy/.test(errorMessage(error)) ? outages[0] : undefined) ??
+      errorMessage(error);
     const fault = faultOf(reason, tail);
     if (error instanceof SwarmdError) throw error;
     if (fault === 'node') throw new SwarmdError('UNAVAILABLE', reason);
-    return { fault: explainDenial(order.rights, reason), isPassing: fault === 'network' };
+    return {
+      fault: explainDenial(order.rights, reason),
+      isTransient: fault === 'network',
+      filledDisk: fault === 'disk',
+    };
   }
   const { imageBytes } = buildLimits;
   if (((await imageEngine(engineHost).inspect(image, signal))?.sizeBytes ?? 0) > imageBytes)
@@ -106,33 +111,21 @@ function requireNoHostFiles(recipe: BuildRecipe): void {
 }
 
 /** Adds the reason to `outages` if the registry does not answer. */
-async function isServed(host: string, user: BuildUser, image: string, outages: string[]): Promise<boolean> {
+async function registryDigest(
+  host: string,
+  user: BuildUser,
+  image: string,
+  outages: string[],
+): Promise<string | null> {
   const auth = user.registryAuth(image);
   const headers = auth === undefined ? {} : { 'X-Registry-Auth': auth };
   const { status, body } = await askEngine(host, `/distribution/${image}/json`, headers, user.signal);
-  const { message = '' } = (body ?? {}) as { readonly message?: string };
+  const { message = '', Descriptor } = (body ?? {}) as { message?: string; Descriptor?: { digest?: string } };
   if (status !== 200 && faultOf(message) !== 'commit') outages.push(`${image}: ${message}`);
-  return status === 200;
+  return status === 200 && isDigest(Descriptor?.digest) ? Descriptor.digest : null;
 }
 
-/**
- * Gives the engine the commit's earlier images, under the names that the build uses. Returns a name for the result:
- * the file's own name could be that of another stack's build, or replace an image of the engine.
- */
-async function reserveNames(
-  { bases, rights }: BuildOrder,
-  { engineHost, images, directory }: BuildSite,
-  signal: AbortSignal,
-): Promise<string> {
-  const result = `swarmd-build:${randomUUID()}`;
-  // A confined build gets them as named contexts.
-  const namesOf = ({ image, tags }: BuiltBase): string[] =>
-    rights.isConfined ? [] : [image, ...tags].map(imageName);
-  await writeFile(join(directory, NAMES_FILE), [result, ...bases.flatMap(namesOf)].join('\n'));
-  for (const base of bases) {
-    const reference = clusterReference(base.image, base.digest);
-    await images.ensure(reference, base.digest, signal);
-    for (const name of namesOf(base)) await imageEngine(engineHost).tag(engineImage(reference), name, signal);
-  }
-  return result;
+/** The name of a build's result. The name in the compose file could replace an image that the engine already has. */
+export function temporaryName(directory: string): string {
+  return `swarmd-build:${basename(directory)}`;
 }

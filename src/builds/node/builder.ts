@@ -1,8 +1,8 @@
 /**
  * Serves the leader's builds on a node, within the limits of time, disk and concurrency.
- * Invariant: a build's files and its names on the engine are removed when it ends, or else at the daemon's next start.
+ * Invariant: a build's files and its name on the engine are removed when it ends, or else at the daemon's next start.
  */
-import { mkdir, mkdtemp, readdir, readFile, rm, statfs } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { timeLimit } from '../../base/abort.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
@@ -12,8 +12,9 @@ import { Semaphore } from '../../base/semaphore.ts';
 import { buildLimits, type BuildMessage, type BuildOrder } from '../../model/images/builds.ts';
 import type { RpcStream } from '../../rpc/types.ts';
 import { imageEngine } from '../../worker/images/engine.ts';
-import { type BuildSite, NAMES_FILE, runBuild } from './build.ts';
+import { type BuildSite, runBuild, temporaryName } from './build.ts';
 import { stepImages, trimBuildKit, trimStages } from './cache.ts';
+import { buildPaths, measureDisks } from './disks.ts';
 import { BuildOutput } from './output.ts';
 
 const DISK_CHECK_MS = 1_000;
@@ -24,11 +25,16 @@ export interface NodeBuilderOptions extends Pick<BuildSite, 'engineHost' | 'imag
   readonly log: Logger;
 }
 
+async function requireFreeSpace(paths: readonly string[]): Promise<void> {
+  const full = (await measureDisks(paths)).find(({ freeBytes }) => freeBytes < buildLimits.freeBytes);
+  if (full === undefined) return;
+  const message = `less than ${buildLimits.freeBytes / 2 ** 20} MiB are free on the disk of ${full.path}`;
+  throw new SwarmdError('RESOURCE_EXHAUSTED', message);
+}
+
 export class NodeBuilder {
   readonly #options: NodeBuilderOptions;
   readonly #running = new Semaphore(buildLimits.runningPerNode);
-  /** Two stacks may give their base images the same name on the engine. */
-  readonly #naming = new Semaphore(1);
   #admitted = 0;
   #trimming: Promise<void> = Promise.resolve();
 
@@ -54,14 +60,14 @@ export class NodeBuilder {
       sent = sent.then(() => stream.write({ output: lines })).catch(() => {});
     });
     if (this.#admitted >= runningPerNode) output.write('Waiting for other builds on this node\n');
-    const run = (): Promise<BuildMessage> =>
-      this.#running.run(signal, () => this.#build(order, stream, output, signal));
     this.#admitted += 1;
-    const result = await (order.bases.length > 0 ? this.#naming.run(signal, run) : run()).finally(() => {
-      this.#admitted -= 1;
-      output.end();
-      return sent;
-    });
+    const result = await this.#running
+      .run(signal, () => this.#build(order, stream, output, signal))
+      .finally(() => {
+        this.#admitted -= 1;
+        output.end();
+        return sent;
+      });
     await stream.write(result);
   }
 
@@ -79,20 +85,24 @@ export class NodeBuilder {
     const signal = AbortSignal.any([limit.signal, ended.signal]);
     await mkdir(this.#options.directory, { recursive: true, mode: 0o700 });
     const directory = await mkdtemp(join(this.#options.directory, 'job-'));
-    this.#watchDisk(signal).catch((error: unknown) => ended.abort(error));
     let steps: string[] = [];
     const onOutput = (text: string): void => {
       steps = [...stepImages(text), ...steps].slice(0, 1_000);
       output.write(text);
     };
     try {
+      const paths = await buildPaths(this.#options.engineHost, this.#options.directory, signal);
+      await requireFreeSpace(paths);
+      this.#watchDisks(paths, signal).catch((error: unknown) => ended.abort(error));
       return await runBuild(
         order,
         { ...this.#options, directory, messages: stream[Symbol.asyncIterator](), onOutput },
         signal,
       );
     } catch (error) {
-      signal.throwIfAborted();
+      limit.signal.throwIfAborted();
+      if (ended.signal.aborted)
+        return { fault: errorMessage(ended.signal.reason), isTransient: false, filledDisk: true };
       throw error;
     } finally {
       ended.abort();
@@ -101,25 +111,19 @@ export class NodeBuilder {
     }
   }
 
-  async #watchDisk(signal: AbortSignal): Promise<never> {
-    const { directory, clock } = this.#options;
+  async #watchDisks(paths: readonly string[], signal: AbortSignal): Promise<never> {
     for (;;) {
-      const { bavail, bsize } = await statfs(directory);
-      if (bavail * bsize < buildLimits.freeBytes)
-        throw new SwarmdError(
-          'RESOURCE_EXHAUSTED',
-          `less than ${buildLimits.freeBytes / 2 ** 20} MiB of its disk are free`,
-        );
-      await sleep(clock, DISK_CHECK_MS, signal);
+      await sleep(this.#options.clock, DISK_CHECK_MS, signal);
+      await requireFreeSpace(paths);
     }
   }
 
   #remove(directory: string): Promise<void> {
     return this.#cleanUp(async (signal) => {
-      const names = await readFile(join(directory, NAMES_FILE), 'utf8').catch(() => '');
-      const engine = imageEngine(this.#options.engineHost);
-      // A build that failed has not given all of its names.
-      await Promise.allSettled((names.match(/.+/g) ?? []).map((name) => engine.untag(name, signal)));
+      // A build that failed has no image.
+      await imageEngine(this.#options.engineHost)
+        .untag(temporaryName(directory), signal)
+        .catch(() => {});
       await rm(directory, { recursive: true, force: true, maxRetries: 3 });
     });
   }

@@ -1,14 +1,15 @@
 /** Keeps what builds leave on an engine from growing: BuildKit's cache, and the classic builder's unnamed images. */
-import { readFile, statfs, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buildLimits } from '../../model/images/builds.ts';
 import { hexOf } from '../../model/images/reference.ts';
 import { requestText } from '../../worker/images/engine.ts';
+import { buildPaths, measureDisks } from './disks.ts';
 
 /** The engine removes what was used least. Engines before 28 know only the first parameter. */
 export async function trimBuildKit(host: string, directory: string, signal: AbortSignal): Promise<void> {
-  const { blocks, bsize } = await statfs(directory);
-  const bytes = Math.min(buildLimits.cacheBytes, Math.ceil((blocks * bsize) / 5));
+  const disk = (await measureDisks(await buildPaths(host, directory, signal))).at(-1);
+  const bytes = Math.min(buildLimits.cacheBytes, Math.ceil((disk?.sizeBytes ?? Infinity) / 5));
   await requestText(host, 'POST', `/build/prune?all=1&keep-storage=${bytes}&reserved-space=${bytes}`, signal);
 }
 

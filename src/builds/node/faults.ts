@@ -1,7 +1,7 @@
 /** Finds who is at fault for a failed build. The builders report only text, so this has to read it. */
 
-/** `commit`: only another commit helps. `network`: a later attempt may succeed. `node`: so may another node. */
-export type Fault = 'commit' | 'network' | 'node';
+/** `commit`: only another commit helps. `network`: a later attempt may succeed. `node`, `disk`: another node may succeed. */
+export type Fault = 'commit' | 'network' | 'node' | 'disk';
 
 const FAILED_COMMAND = /did not complete successfully|returned a non-zero code|executor failed running/;
 /** What apt, apk, pip, npm, curl and Go print if a download breaks. */
@@ -18,9 +18,10 @@ export function faultOf(reason: string, output: string = ''): Fault {
   // These two quote the Dockerfile, which may have any words.
   if (/dockerfile parse error/i.test(reason)) return 'commit';
   if (FAILED_COMMAND.test(reason)) {
-    if (FULL_DISK.test(output)) return 'node';
+    if (FULL_DISK.test(output)) return 'disk';
     return FAILED_DOWNLOAD.test(output) ? 'network' : 'commit';
   }
-  if (FULL_DISK.test(reason) || LOST_ENGINE.test(reason)) return 'node';
+  if (FULL_DISK.test(reason)) return 'disk';
+  if (LOST_ENGINE.test(reason)) return 'node';
   return OUTAGE.test(reason) ? 'network' : 'commit';
 }

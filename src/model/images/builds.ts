@@ -17,7 +17,7 @@ export const buildLimits = {
   lineCharacters: 2 ** 14,
   runningPerNode: 2,
   waitingPerNode: 8,
-  /** A build ends before it fills the disk that has the node's data. */
+  /** A build ends before it fills a disk that has the node's or the engine's data. */
   freeBytes: 256 * 2 ** 20,
   cacheBytes: 20 * 2 ** 30,
   /** Unnamed images of the classic builder: earlier stages, and failed builds. */
@@ -55,11 +55,11 @@ export interface BuildOrder extends Pick<PackedBuild, 'image' | 'recipe' | 'secr
   readonly registryAuths: readonly string[];
 }
 
-/** Output comes in whole lines. A fault is one that another node would have too. */
+/** Output comes in whole lines. Another node would have the same fault, unless the build filled a disk. */
 export type BuildMessage =
   | { readonly output: string }
   | { readonly built: ImageRegistration }
-  | { readonly fault: string; readonly isPassing: boolean };
+  | { readonly fault: string; readonly isTransient: boolean; readonly filledDisk: boolean };
 
 /** An archive's id is the SHA-256 of its bytes. */
 export function isArchiveId(place: string): boolean {

@@ -5,12 +5,13 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
+import { after, before, describe, it, type TestContext } from 'node:test';
 import { busyboxEntries, importImage, rootEntries } from '../../../examples/voting/lib/node-image.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { NodeBuilder } from '../../../src/builds/node/builder.ts';
 import { trimStages } from '../../../src/builds/node/cache.ts';
+import { buildPaths } from '../../../src/builds/node/disks.ts';
 import { archivesOf, buildLimits } from '../../../src/model/images/builds.ts';
 import { readOrEmpty } from '../../../src/system/read-or-empty.ts';
 import { imageEngine, requestText } from '../../../src/worker/images/engine.ts';
@@ -31,7 +32,7 @@ await importImage(engine.socketPath, 'base', [...rootEntries(), ...busyboxEntrie
 const engineHost = `unix://${engine.socketPath}`;
 const directory = join(host.directory, 'builds');
 const never = new AbortController().signal;
-const images = { offer: (image) => imageEngine(engineHost).inspect(image, never) };
+const images = { ensure: async () => {}, offer: (image) => imageEngine(engineHost).inspect(image, never) };
 const builder = await NodeBuilder.open({
   engineHost,
   directory,
@@ -40,7 +41,7 @@ const builder = await NodeBuilder.open({
   log: silentLogger,
 });
 
-async function build(Dockerfile: string, { settings = '', signal = never } = {}) {
+async function build(Dockerfile: string, { settings = '', signal = never, order = {} } = {}) {
   const compose = `services: {web: {build: {network: none, ${settings}}}}\nsecrets: {key: {file: key}}`;
   const files = filesOf({ Dockerfile, app: 'hello', key: 'hunter2', '.dockerignore': 'key' });
   const packs = mkdtempSync(join(host.directory, 'pack-'));
@@ -51,10 +52,19 @@ async function build(Dockerfile: string, { settings = '', signal = never } = {})
     [Symbol.asyncIterator]: () => messages.values(),
     write: async (one) => received.push(one),
   };
-  await builder.serve({ ...packed, rights: ADMIN_RIGHTS, registryAuths: [] }, stream, signal);
+  await builder.serve({ ...packed, rights: ADMIN_RIGHTS, registryAuths: [], ...order }, stream, signal);
   return { ...received.at(-1), log: received.map(({ output }) => output).join('') };
 }
 
+/** Builds an image whose file /name has the given name. */
+async function buildAs(t: TestContext, name: string): Promise<void> {
+  const { tag, untag } = imageEngine(engineHost);
+  t.mock.method(images, 'offer', (image) => tag(image, name, never), { times: 1 });
+  await build(`FROM base\nRUN echo ${name} >/name`);
+  t.after(() => untag(name, never));
+}
+
+const CONFINED = { ...ADMIN_RIGHTS, isConfined: true, hasHostNetwork: false, baseImages: ['base'] };
 const SECONDS = `600.${process.pid}`;
 const sleeps = (): boolean =>
   readdirSync('/proc').some((pid) => readOrEmpty(`/proc/${pid}/cmdline`) === `sleep\0${SECONDS}\0`);
@@ -83,9 +93,21 @@ for (const hasBuildx of [true, false]) {
 
     it('distinguishes a faulty Dockerfile from a registry that is down', async () => {
       for (const text of ['FORM base', 'FROM base\nCOPY app /\nRUN false', 'FROM 127.0.0.1:1/app']) {
-        const { isPassing, fault } = await build(text);
-        assert.equal(isPassing, text.includes('127'), fault);
+        const { isTransient, fault } = await build(text);
+        assert.equal(isTransient, text.includes('127'), fault);
       }
+    });
+
+    it("starts from the commit's own image, and leaves the engine's image of that name", async (t) => {
+      const hex = 'a'.repeat(64);
+      await buildAs(t, `swarmd.internal/base:${hex}`);
+      const held = await imageEngine(engineHost).inspect('base', never);
+      for (const rights of hasBuildx ? [ADMIN_RIGHTS, CONFINED] : [ADMIN_RIGHTS]) {
+        const order = { rights, bases: [{ image: 'base', tags: [], digest: `sha256:${hex}` }] };
+        const { log } = await build('FROM base AS base\nRUN echo got $(cat /name)', { order });
+        assert.match(log, /got swarmd.internal/);
+      }
+      assert.deepEqual(await imageEngine(engineHost).inspect('base', never), held);
     });
 
     it('ends a cancelled build, and leaves no file and no name', async () => {
@@ -115,6 +137,55 @@ it("refuses the node's keys and files", async () => {
       code: 'COMPOSE',
       message: /no SSH agent|keys of the node/,
     });
+});
+
+describe('a confined build', () => {
+  let address = '';
+  before(async () => {
+    const script = `
+      const { Registry } = await import('${import.meta.resolve('../../support/docker/registry.ts')}');
+      const registry = await Registry.start();
+      await registry.add('public', '1');
+      console.log(registry.address);`;
+    const server = host.spawn([process.execPath, '--input-type=module', '-e', script], 'registry');
+    address = await waitFor('the registry', () => /127\S+/.exec(server.output())?.[0]);
+  });
+
+  it("gets the registry's image, although the engine has another image of that name", async (t) => {
+    const image = `${address}/public:1`;
+    await buildAs(t, image);
+    const steps = [`FROM ${image} AS a`, 'FROM base', 'COPY --from=a /name /a', 'COPY --from=b /name /b'];
+    const { log } = await build([...steps, 'RUN echo got $(cat /a) $(cat /b)'].join('\n'), {
+      settings: `additional_contexts: {b: "docker-image://${image}"}`,
+      order: { rights: CONFINED },
+    });
+    assert.match(log, /got public:1 public:1/);
+  });
+
+  it("adds a URL only with the grant of the node's network", async () => {
+    const add = (url: string, rights = CONFINED) =>
+      build(`FROM base\nADD ${url} /file`, { order: { rights } });
+    for (const url of [`http://${address}/v2/`, `http://${address}/a.git`])
+      assert.match((await add(url)).fault, /grant add shop host-namespace=network/);
+    assert.ok((await add(`http://${address}/v2/`, { ...CONFINED, hasHostNetwork: true })).built);
+  });
+});
+
+it('fails a build that takes too long, or whose image is too large', async (t) => {
+  t.mock.property(buildLimits, 'imageBytes', 1);
+  await assert.rejects(build('FROM base'), { code: 'COMPOSE', message: /image is larger/ });
+  t.mock.property(buildLimits, 'timeMs', 200);
+  await assert.rejects(build('FROM base\nRUN sleep 600'), { code: 'COMPOSE', message: /took more than/ });
+});
+
+it('ends a build when a disk gets full, and starts no build on a full disk', async (t) => {
+  assert.ok((await buildPaths(engineHost, directory, never)).includes(join(host.directory, 'engine/data')));
+  const result = build(`FROM base\nRUN ["sleep", "${SECONDS}"]`);
+  await waitFor('the command to run', sleeps);
+  t.mock.property(buildLimits, 'freeBytes', Infinity);
+  assert.equal((await result).filledDisk, true);
+  await waitFor('the command to end', () => !sleeps());
+  await assert.rejects(build('FROM base'), { code: 'RESOURCE_EXHAUSTED', message: /free on the disk of/ });
 });
 
 it('refuses a build at once if its queue is full', async () => {

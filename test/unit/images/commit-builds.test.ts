@@ -10,7 +10,7 @@ import { BuildOutput } from '../../../src/builds/node/output.ts';
 import { unpackContext } from '../../../src/builds/node/unpack.ts';
 import { masking } from '../../../src/manager/controllers/images/build-mask.ts';
 import { buildOnNodes } from '../../../src/manager/controllers/images/builds.ts';
-import { holderChanges, listImages } from '../../../src/manager/controllers/images/records.ts';
+import { holderChanges, listImages, registration } from '../../../src/manager/controllers/images/records.ts';
 import { buildLimits } from '../../../src/model/images/builds.ts';
 import { tarOf } from '../../../src/worker/runtime/artifacts/entries.ts';
 import { ADMIN_RIGHTS, filesOf, ONE_BUILD, packProject } from '../../support/fixtures/builds.ts';
@@ -41,8 +41,10 @@ function cluster(...nodes) {
   }
   const connectionOf = (id) => ({
     openStream: () => Object.assign(answer(id), { write: async () => {} }),
-    call: async () =>
-      applyAll(view, holderChanges(view, id, { whole: listImages(view).map((one) => one.id) })),
+    call: async () => {
+      if (failures.has(`copy ${id}`)) throw new Error('no answer');
+      applyAll(view, holderChanges(view, id, { whole: listImages(view).map((one) => one.id) }));
+    },
   });
   const propose = async (actions) => {
     applyAll(view, actions);
@@ -105,9 +107,9 @@ describe("a commit's image", () => {
     );
   });
 
-  it('has two copies when it is returned, and no name if its stack is confined', async () => {
+  it('has two copies when it is returned, and no name yet', async () => {
     const { build, view } = cluster(node('m1', { engineVersion: '' }), node('w1'));
-    await build({}, ONE_BUILD, { rights: { ...ADMIN_RIGHTS, isConfined: true } });
+    await build();
     assert.deepEqual(
       listImages(view).map(({ holders, names, builds }) => [holders, names, builds]),
       [[['m1', 'w1'], [], undefined]],
@@ -137,10 +139,34 @@ describe("a commit's image", () => {
     assert.deepEqual(builders, ['m1', 'm2', 'm2']);
   });
 
+  it('is first built where up has built it', async () => {
+    const { build, builders, view } = cluster(node('m1'), node('m2'));
+    const pushed = { digest: `sha256:${'a'.repeat(64)}`, name: 'app:1' };
+    for (const id of ['m2', 'm1']) applyAll(view, registration(view, id, pushed, NOW_MS));
+    await build({}, 'services: {web: {build: ., image: "app:1"}}');
+    assert.deepEqual(builders, ['m2']);
+  });
+
+  it('is deployed with a single copy only if its builder still answers', async () => {
+    const { build, failures } = cluster(node('m1'), node('m2'));
+    failures.set('copy m2', true);
+    assert.deepEqual(await build(), [1]);
+    failures.set('copy m1', true);
+    await assert.rejects(build({ app: '2' }), { code: 'UNAVAILABLE', message: /no node that has/ });
+  });
+
+  it('fills two disks at most, and is then not retried', async () => {
+    const { build, failures } = cluster(node('m1'), node('m2'), node('m3'));
+    for (const id of ['m1', 'm2']) failures.set(id, { fault: 'full', filledDisk: true });
+    await assert.rejects(build(), { code: 'COMPOSE', message: /disk space on \S*m1 and \S*m2;/ });
+    failures.delete('m2');
+    assert.deepEqual(await build(), [4]);
+  });
+
   it('fails on one node only, with secrets masked', async () => {
     const { build, builders, failures, log } = cluster(node('m1'), node('m2'));
     for (const code of ['COMPOSE', 'UNAVAILABLE']) {
-      failures.set('m1', { fault: 'bad hunter2', isPassing: code === 'UNAVAILABLE' });
+      failures.set('m1', { fault: 'bad hunter2', isTransient: code === 'UNAVAILABLE' });
       await assert.rejects(build(), { code, message: /services\.web\.build: the build failed: bad \*\*\*$/ });
     }
     assert.deepEqual([builders, log.at(-1)], [['m1', 'm1'], 'the token is ***\n']);
@@ -211,7 +237,7 @@ it('a failed build is blamed on the commit, the network or the node', () => {
     ['network', command, 'npm error code EAI_AGAIN'],
     ['network', 'toomanyrequests: You have reached your pull rate limit'],
     ['network', 'unexpected status from HEAD request: 503 Service Unavailable'],
-    ['node', command, 'write error: No space left on device'],
+    ['disk', command, 'write error: No space left on device'],
     ['node', 'rpc error: code = Unavailable desc = error reading from server: EOF'],
   ])
     assert.equal(faultOf(reason, output), fault, reason);

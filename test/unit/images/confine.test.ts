@@ -1,6 +1,7 @@
 /** What the build of a commit may use. `npm run test:push` shows that BuildKit enforces it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { withBuiltBases } from '../../../src/builds/base-images.ts';
 import {
   BASE_IMAGES_MAX,
   type BuildRequest,
@@ -10,6 +11,7 @@ import {
 import type { BuildRights } from '../../../src/model/access/build-rights.ts';
 import type { BuildRecipe } from '../../../src/model/images/recipe.ts';
 
+const DIGEST = `sha256:${'a'.repeat(64)}`;
 const RECIPE: BuildRecipe = {
   context: '/repository',
   dockerfile: 'Dockerfile',
@@ -38,19 +40,21 @@ function confine(
     dockerfile,
     platform: 'linux/amd64',
     siblings: [],
-    isServed: (image) => Promise.resolve(!image.includes('private')),
+    registryDigest: (image) => Promise.resolve(image.includes('private') ? null : DIGEST),
     ...more,
   });
 }
 
 /** The tags that the policy allows, after it has denied all. */
 function allowed({ policy }: ConfinedBuild): string[] {
-  const [first, ...rest] = (JSON.parse(policy ?? '') as { rules: { selector: { identifier: string } }[] })
-    .rules;
-  assert.deepEqual(first, { action: 'DENY', selector: { identifier: 'docker-image://*' } });
+  const [first, local, ...rest] = (
+    JSON.parse(policy ?? '') as { rules: { selector: { identifier: string } }[] }
+  ).rules;
+  assert.deepEqual(first, { action: 'DENY', selector: { identifier: '^', match_type: 'REGEX' } });
+  assert.equal(local?.selector.identifier, 'local://*');
   return rest
     .map(({ selector }) => selector.identifier.replace(/^docker-image:\/\/(docker.io\/(library\/)?)?/, ''))
-    .filter((name) => !name.endsWith('@*'));
+    .filter((name) => !name.endsWith('@*') && !name.endsWith(DIGEST));
 }
 
 test('the images of an ordinary Dockerfile are allowed, also with a BOM and CRLF', async () => {
@@ -94,15 +98,24 @@ test("an image that no registry gives the stack needs a grant, and no grant open
 test('the name of another image of the commit means exactly that build', async () => {
   const siblings = [{ image: 'nginx', tags: ['redis:7'], digest: `sha256:${'a'.repeat(64)}` }];
   const built = `swarmd.internal/nginx:${'a'.repeat(64)}`;
-  const next = await confine(
-    'FROM nginx',
-    { additionalContexts: { a: 'docker-image://redis:7' } },
-    {},
-    { siblings },
-  );
-  const place = `docker-image://${built}`;
-  assert.deepEqual(next.recipe.additionalContexts, { nginx: place, 'redis:7': place, a: place });
-  assert.deepEqual(new Set(allowed(next)), new Set([built]));
+  const text = (first: string, second: string): string => `\uFEFFARG BASE=nginx\r
+FROM --platform=linux \\\r
+  # A comment.
+  ${first} AS nginx
+RUN --mount=target=/redis:7,from=${second} psql <<-'END'
+FROM redis:7
+END
+FROM nginx
+COPY --from=${second} /a /a
+FROM ${second}`;
+  const given = {
+    dockerfileInline: text('"$BASE"', 'redis:7'),
+    additionalContexts: { a: 'docker-image://redis:7' },
+  };
+  const recipe = withBuiltBases({ ...RECIPE, ...given }, siblings, 'linux/amd64');
+  assert.equal(recipe.dockerfileInline, text(built, built));
+  assert.deepEqual(recipe.additionalContexts, { a: `docker-image://${built}` });
+  assert.deepEqual(allowed(await confine(text(built, built), recipe, {}, { siblings })), [built]);
 });
 
 test("a stack cannot choose another stack's cache, nor import or export one", async () => {

@@ -4,6 +4,7 @@ import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
 import { type BuiltBase, contextsOf, isArchiveId, type PackedBuild } from '../../../model/images/builds.ts';
 import type { BuildStamp, ClusterImage } from '../../../model/images/objects.ts';
 import { imageName } from '../../../model/images/reference.ts';
+import { imageNamed } from '../../../model/images/resolve.ts';
 import { type ClusterNode, isNodeUp, type Platform } from '../../../model/objects.ts';
 import {
   executablePlatforms,
@@ -131,11 +132,14 @@ export function buildNodes(view: StateView, stack: string, build: PackedBuild): 
   const built = [...own, ...earlier].map(({ image }) => image.platform);
   const platform = { os: '', architecture: stated ?? defaultArchitecture(built, [...hosts]) };
   const isNative = ({ description }: ClusterNode): boolean => platformMatches(platform, description.platform);
+  // The first holder of an image of `swarmd up` has built it. Its cache gives the same image, so nothing restarts.
+  const lastBuilder =
+    own[0]?.nodeId ?? imageNamed(view.all('image'), build.image)?.holders[0] ?? earlier[0]?.nodeId;
   const preferences: ((node: ClusterNode) => boolean)[] = [
     isNative,
     ({ description }) => executablePlatforms(description).some((one) => platformMatches(platform, one)),
     isActive,
-    ({ id }) => id === (own[0] ?? earlier[0])?.nodeId,
+    ({ id }) => id === lastBuilder,
     ({ manager }) => manager !== undefined,
   ];
   const rank = (node: ClusterNode): number =>

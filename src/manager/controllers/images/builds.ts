@@ -1,7 +1,7 @@
 /**
  * Has nodes build the images of a commit, and makes cluster images of them (ADR 159).
  * Invariants:
- * - No image takes its name before every build has succeeded.
+ * - No image takes a name here, because its commit may still be refused or rolled back.
  * - Whatever a node sends is masked before anybody sees it.
  */
 import { errorMessage, SwarmdError, toSwarmdError } from '../../../base/errors.ts';
@@ -30,6 +30,9 @@ import { registration } from './records.ts';
 
 /** The nodes that are tried for one build, or for the copies of one image. */
 const NODES_TRIED_MAX = 5;
+/** A build that has filled this many disks would fill the next disk too. */
+const FILLED_DISKS_MAX = 2;
+const HOLDER_TIMEOUT_MS = 30_000;
 const REASON_LENGTH_MAX = 600;
 
 type BuildContext = ApiContext & Pick<FollowContext, 'connectionOf'>;
@@ -55,7 +58,7 @@ export async function buildOnNodes(
   request: CommitBuilds,
   signal: AbortSignal,
 ): Promise<NamedImage[]> {
-  const { builds, rights } = request;
+  const { builds } = request;
   const secrets = builds.flatMap((build) => Object.values(build.secrets));
   const mask = masking([...request.masked, ...secrets.map((data) => Buffer.from(data, 'base64').toString())]);
   const shown = { ...request, onOutput: (text: string) => request.onOutput(mask(text)) };
@@ -70,7 +73,7 @@ export async function buildOnNodes(
     built.set(imageName(build.image), { image: build.image, tags: build.recipe.tags, digest });
   }
   for (const { digest } of built.values()) await spread(context, digest, shown.onOutput, signal);
-  for (const [name, { digest }] of built) await claim(context, digest, name, !rights.isConfined, signal);
+  for (const [name, { digest }] of built) await renew(context, digest, name, signal);
   return Array.from(built, ([name, { digest }]) => ({
     id: digest,
     names: [name],
@@ -84,20 +87,19 @@ function recordOf({ view }: BuildContext, digest: string): ClusterImage {
   throw new SwarmdError('UNAVAILABLE', `the image ${digest} was removed during the build`);
 }
 
-/** Gives an image its name, and keeps an unused image from expiring before it is deployed. */
-async function claim(
+/** Keeps an unused image from expiring before it is deployed. */
+async function renew(
   context: BuildContext,
   digest: string,
   name: string,
-  takesName: boolean,
   signal: AbortSignal,
 ): Promise<void> {
-  const { platform, sizeBytes, holders, names, unusedSince } = recordOf(context, digest);
-  if (unusedSince === undefined && (!takesName || names.includes(name))) return;
+  const { platform, sizeBytes, holders, unusedSince } = recordOf(context, digest);
+  if (unusedSince === undefined) return;
   const pushed = { digest, name, platform, sizeBytes };
   await commitLatest(
     context,
-    () => registration(context.view, holders[0] as NodeId, pushed, context.nowMs(), takesName),
+    () => registration(context.view, holders[0] as NodeId, pushed, context.nowMs(), false),
     signal,
   );
 }
@@ -141,6 +143,7 @@ async function buildOnBestNode(
   const { image, recipe, secrets } = build;
   const order = { image, recipe, secrets, bases, rights, registryAuths };
   const failures: string[] = [];
+  const filled: string[] = [];
   for (const { id, description } of buildNodes(context.view, rights.stack, build)) {
     const connection = context.connectionOf(id);
     if (connection === null || failures.length >= NODES_TRIED_MAX) continue;
@@ -154,11 +157,20 @@ async function buildOnBestNode(
     });
     if (result === null) continue;
     if ('built' in result) return { nodeId: id, built: parseRegistration(result.built) };
-    throw new SwarmdError(
-      result.isPassing && !request.isLastTry ? 'UNAVAILABLE' : 'COMPOSE',
-      `the build failed: ${result.fault}`,
-    );
+    if (!result.filledDisk)
+      throw new SwarmdError(
+        result.isTransient && !request.isLastTry ? 'UNAVAILABLE' : 'COMPOSE',
+        `the build failed: ${result.fault}`,
+      );
+    onOutput(`${result.fault}\n`);
+    if (filled.push(description.hostname) >= FILLED_DISKS_MAX) break;
   }
+  // Each automatic retry would fill a disk that services write to.
+  if (filled.length > 0)
+    throw new SwarmdError(
+      'COMPOSE',
+      `the build ran out of disk space on ${filled.join(' and ')}; free some space, then run "swarmd stack sync ${rights.stack}"`,
+    );
   const none =
     "no node can build: a build needs a node that is up and not drained, with a container engine, the service's architecture and swarmd 0.4 or later";
   throw new SwarmdError('UNAVAILABLE', failures[0] ?? none);
@@ -214,6 +226,13 @@ async function spread(
       });
   }
   const { holders, pushedAs } = recordOf(context, digest);
-  if (holders.every((id) => context.connectionOf(id) === null))
+  const [first, second] = holders.flatMap((id) => context.connectionOf(id) ?? []);
+  const lost = (): never => {
+    signal.throwIfAborted();
     throw new SwarmdError('UNAVAILABLE', `no node that has ${pushedAs} is connected`);
+  };
+  if (first === undefined) lost();
+  // The copies may have failed because the builder is gone, although its connection has not timed out yet.
+  else if (second === undefined && tried.size > 0)
+    await first.call(SYNC_METHOD, { digest }, { signal, timeoutMs: HOLDER_TIMEOUT_MS }).catch(lost);
 }

@@ -407,7 +407,7 @@ export function engineFacts(info: Readonly<Record<string, unknown>>): Partial<No
 }
 
 /** With containerd's image store, the layers are outside the engine's root, at a path that it does not report. */
-function engineDirectories(info: Readonly<Record<string, unknown>>): string[] {
+export function engineDirectories(info: Readonly<Record<string, unknown>>): string[] {
   const usesContainerd = String(info['DriverStatus']).includes('io.containerd.snapshotter');
   return [textOf(info['DockerRootDir']), ...(usesContainerd ? ['/var/lib/containerd'] : [])];
 }
