@@ -83,6 +83,8 @@ export interface StoredAttempt extends Attempt {
   readonly log: AttemptLog;
   /** The version of the stack's values with which it began. */
   readonly values: string;
+  /** The digests of the images whose loss began it. */
+  readonly lostImages?: readonly string[];
   /** How often it has failed before its commit was applied, and why it last did. */
   readonly failures: number;
   readonly lastReason?: SourceProblem['reason'];

@@ -19,12 +19,15 @@ import type { Action, Change } from '../../state/actions.ts';
 import { Rounds } from '../rounds.ts';
 import { isSteady } from '../stacks/atomic.ts';
 import { AttemptRun } from './attempt-run.ts';
+import { nameBuiltImages, rebuildLostImages } from './built-images.ts';
 import { isPreparing, retryDelayMs, rolloutOutcome } from './core/attempts.ts';
 
 /** Each load has a clone, a process and its build contexts on the leader, until its builds end. */
 const LOADS_MAX = 8;
 /** The delay after a write that failed. */
 const RETRY_MS = 1_000;
+/** Changes of nodes and images, which may mean that a built image is lost, are checked together. */
+const BATCH_MS = 1_000;
 /** How often a failed deployment that was left running is checked. */
 const RECOVERY_CHECK_MS = 15_000;
 /** A new leader waits up to this long for the nodes, which plan and build with it, to connect. */
@@ -68,6 +71,8 @@ export class AttemptRunner {
       if (table === 'attempt') this.#reconcile(id);
       const isFollowed = (table === 'stack' || table === 'source') && this.#context.view.get('source', id);
       if (isFollowed) this.#rounds.runWithin(0);
+      else if ((table === 'node' || table === 'image') && this.#context.view.count('attempt') > 0)
+        this.#rounds.runWithin(BATCH_MS);
     }
   }
 
@@ -163,13 +168,16 @@ export class AttemptRunner {
     });
     const actions = ended.flatMap((one) => putAttempt(view, one));
     if (source.spec.project === undefined) return actions;
+    const rebuild = ended.length === 0 ? rebuildLostImages(view, source, latest, nowMs) : [];
+    if (rebuild.length > 0) return rebuild;
+    if (ended.some(({ state }) => state === 'deployed')) actions.push(...nameBuiltImages(view, source));
     const failure = ended.findLast(({ revision }) => revision === source.applied.revision)?.problem;
     if (failure !== undefined) actions.push(putSource(view, { ...source, failure }));
     else if (source.failure !== undefined && atomic?.state === 'rollback-failed') {
       // A first deployment may still come up, for example once its database has initialized.
       const { failure: _over, ...recovered } = source;
       if (deployedServices(objectsOf(view, stack)).every((one) => isSteady(view, one, nowMs)))
-        actions.push(putSource(view, recovered));
+        actions.push(putSource(view, recovered), ...nameBuiltImages(view, recovered));
       else this.#rounds.runWithin(RECOVERY_CHECK_MS);
     }
     const delayMs = retryDelayMs(source, latest, nowMs);

@@ -135,6 +135,56 @@ test('a lost builder is tried again in the same record, and alerts only if that 
   assert.deepEqual([states(), git.loads, alerts], ['deployed deployed', 6, ['commit-failed', 'resolved']]);
 });
 
+/** Records an image as a build does, and returns the files of a commit that runs it. */
+async function built(cluster: StackCluster, digit: number) {
+  const holders = [...cluster.store.all('node')].map((node) => node.id);
+  const id = `sha256:${String(digit).repeat(64)}`;
+  const fields = {
+    names: [],
+    pushedAs: 'app:1',
+    platform: { os: '', architecture: '' },
+    builds: [{ stack }],
+  };
+  const object = { id, meta: NEW_META, holders, ...fields };
+  await cluster.context.proposer.propose(
+    [{ kind: 'create', table: 'image', object }],
+    new AbortController().signal,
+  );
+  return web(`swarmd.internal/app:1@${id}`);
+}
+
+test('a built image takes its name only when its commit is deployed', async (t) => {
+  const { cluster, push, states } = await aProject(t);
+  const names = () => [...cluster.store.all('image')].map((image) => image.names.join());
+  await push(await built(cluster, 1), 15);
+  await push((await built(cluster, 2)).replace('{web:', '{other: {image: crash}, web:'), 20);
+  assert.deepEqual([states(), names()], ['deployed deployed rolled-back', ['app:1', '']]);
+  await push(await built(cluster, 3), 15);
+  assert.deepEqual(names(), ['', '', 'app:1']);
+});
+
+for (const [title, fails, outcome] of [
+  ['is built again without a push', undefined, ' deployed'],
+  ['is built only once if that fails', 'BuildFailed', ' failed'],
+  ['does not undo a deployment by hand', undefined, ''],
+] as const)
+  test(`a lost image ${title}`, async (t) => {
+    const { cluster, git, push, states } = await aProject(t);
+    await push(await built(cluster, 1), 15);
+    if (outcome === '') await cluster.apply(target(git.text.replace('{image', '{command: other, image')));
+    const [image] = cluster.store.all('image');
+    Object.assign(git, { text: await built(cluster, 2), build: { fails } });
+    const loss = {
+      kind: 'update',
+      table: 'image',
+      object: { ...image, holders: [] },
+      expect: image.meta.version,
+    };
+    await cluster.context.proposer.propose([loss], new AbortController().signal);
+    await cluster.run(15);
+    assert.equal(states(), `deployed deployed${outcome}`);
+  });
+
 test('a commit that changes no file leaves a change by hand, and the history is bounded', async (t) => {
   const { cluster, push, image, source } = await aProject(t);
   await cluster.apply(target(web('by-hand')));
