@@ -293,6 +293,7 @@ export const importRules: readonly ImportRule[] = [
       'http/client.ts',
       'worker/images/**',
       'worker/runtime/artifacts/entries.ts',
+      'worker/runtime/docker/engine.ts',
     ],
     mayImportTypes: ['rpc/types.ts'],
   },

@@ -136,7 +136,7 @@ test('a lost builder is tried again in the same record, and alerts only if that 
 });
 
 /** Records an image as a build does, and returns the files of a commit that runs it. */
-async function built(cluster: StackCluster, digit: number) {
+async function aBuild(cluster: StackCluster, digit: number) {
   const holders = [...cluster.store.all('node')].map((node) => node.id);
   const id = `sha256:${String(digit).repeat(64)}`;
   const fields = {
@@ -156,10 +156,10 @@ async function built(cluster: StackCluster, digit: number) {
 test('a built image takes its name only when its commit is deployed', async (t) => {
   const { cluster, push, states } = await aProject(t);
   const names = () => [...cluster.store.all('image')].map((image) => image.names.join());
-  await push(await built(cluster, 1), 15);
-  await push((await built(cluster, 2)).replace('{web:', '{other: {image: crash}, web:'), 20);
+  await push(await aBuild(cluster, 1), 15);
+  await push((await aBuild(cluster, 2)).replace('{web:', '{other: {image: crash}, web:'), 20);
   assert.deepEqual([states(), names()], ['deployed deployed rolled-back', ['app:1', '']]);
-  await push(await built(cluster, 3), 15);
+  await push(await aBuild(cluster, 3), 15);
   assert.deepEqual(names(), ['', '', 'app:1']);
 });
 
@@ -170,10 +170,10 @@ for (const [title, fails, outcome] of [
 ] as const)
   test(`a lost image ${title}`, async (t) => {
     const { cluster, git, push, states } = await aProject(t);
-    await push(await built(cluster, 1), 15);
+    await push(await aBuild(cluster, 1), 15);
     if (outcome === '') await cluster.apply(target(git.text.replace('{image', '{command: other, image')));
     const [image] = cluster.store.all('image');
-    Object.assign(git, { text: await built(cluster, 2), build: { fails } });
+    Object.assign(git, { text: await aBuild(cluster, 2), build: { fails } });
     const loss = {
       kind: 'update',
       table: 'image',
