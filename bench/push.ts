@@ -2,7 +2,8 @@
  * How long an edit takes until its first response on three hosts: by `git push` to Gitea, which sends a webhook, and
  * by `swarmd up` on a node. Both deploy a copy of one project, with a build and a migration, in turns.
  *
- * `node bench/push.ts [--runs 5]`. It needs what `npm run test:push` needs.
+ * `node bench/push.ts [--runs 5] [--files 0]`. `--files` adds files of 5 kB to the build context.
+ * It needs what `npm run test:push` needs.
  */
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
@@ -38,11 +39,18 @@ async function msUntilServed(
   return servedAt - startedAt;
 }
 
-async function measure(scene: Scene, runs: number): Promise<void> {
+async function measure(scene: Scene, runs: number, files: number): Promise<void> {
   const repository = await followShop(scene);
   const directory = join(scene.home.host.directory, 'local');
   cpSync(SHOP, directory, { recursive: true });
   writeFiles(directory, { '.env': `PASSWORD=${PASSWORD}\nSITE=local.test\n` });
+  const sources = Object.fromEntries(
+    Array.from({ length: files }, (_, index) => [
+      `web/src/${index % 100}/${index}`,
+      `${index} `.repeat(5_000).slice(0, 5_000),
+    ]),
+  );
+  for (const root of [directory, repository.directory]) writeFiles(root, sources);
   const up = async (version: string): Promise<void> => {
     writeFiles(directory, { 'web/version': version });
     await scene.home.daemon.run('up', '-f', join(directory, 'compose.yaml'));
@@ -76,11 +84,13 @@ async function measure(scene: Scene, runs: number): Promise<void> {
   print('\nThe goal is a difference of 3 s at most.');
 }
 
-const { values } = parseArgs({ options: { runs: { type: 'string', default: '5' } } });
+const { values } = parseArgs({
+  options: { runs: { type: 'string', default: '5' }, files: { type: 'string', default: '0' } },
+});
 printHeading('From an edit to the new version');
 const bed = await makeTestBed({ hosts: 3 });
 try {
-  await measure(await startScene(bed), Number(values.runs));
+  await measure(await startScene(bed), Number(values.runs), Number(values.files));
 } finally {
   bed.remove();
 }

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { createWriteStream } from 'node:fs';
 import { rename, statfs } from 'node:fs/promises';
-import { join, resolve } from 'node:path/posix';
+import { dirname, join, resolve } from 'node:path/posix';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { errorMessage, hasCode, SwarmdError } from '../base/errors.ts';
@@ -72,6 +72,11 @@ function usedImages({ dockerfileInline = '', args, additionalContexts }: BuildRe
     (place) => /^docker-image:\/\/(.+)/.exec(place)?.[1] ?? [],
   );
   return [...baseImages(dockerfileInline, args), ...named];
+}
+
+/** An exception in `.dockerignore` can keep a file without its directory, which would then get the node's umask. */
+function withParents(name: string): string[] {
+  return name === '.' ? [] : [...withParents(dirname(name)), name];
 }
 
 class Packer {
@@ -165,16 +170,13 @@ class Packer {
   }
 
   *#entries(root: string, names: readonly string[]): Generator<Entry> {
-    for (const name of names) {
+    for (const name of new Set(names.flatMap(withParents))) {
       const path = join(root, name);
       const { type, mode = 0 } = this.#files.stat(path) ?? {};
       const header = { name, mode, mtime: new Date(0) };
       if (type === 'directory') yield { ...header, type };
       else if (type === 'symlink') yield { ...header, type, linkname: this.#files.readlink(path) };
-      else if (type === 'file') {
-        const data = this.#files.read(path);
-        yield { ...header, type, content: { size: data.length, chunks: Readable.from([data]) } };
-      }
+      else if (type === 'file') yield { ...header, type, data: this.#files.read(path) };
     }
   }
 

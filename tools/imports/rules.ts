@@ -290,6 +290,7 @@ export const importRules: readonly ImportRule[] = [
       'stacks/compose/**',
       'registry/**',
       'projects/{files,ports}.ts',
+      'system/archive-program.ts',
       'http/client.ts',
       'worker/images/**',
       'worker/runtime/artifacts/entries.ts',

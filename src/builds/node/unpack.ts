@@ -1,34 +1,26 @@
-/**
- * Unpacks a build context.
- * Invariant: links are created after all files and directories, so nothing is written through a link.
- */
-import { chmod, mkdir, symlink, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import { SwarmdError } from '../../base/errors.ts';
-import { tarEntries } from '../../worker/runtime/artifacts/entries.ts';
+/** Unpacks a build context with GNU tar, which writes nothing outside the directory, not even through a link. */
+import { chmod, mkdir } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import { finished } from 'node:stream/promises';
+import { outputOf } from '../../system/archive-program.ts';
 
-/** Files get the current time: BuildKit takes a file with the size and time of the last build for unchanged. */
+const FLAGS = [
+  '--extract',
+  '--file=-',
+  '--no-same-owner',
+  '--same-permissions',
+  // BuildKit takes a file with the size and time of the last build for unchanged.
+  '--touch',
+  // This makes tar read all of its input.
+  '--ignore-zeros',
+];
+
 export async function unpackContext(archive: AsyncIterable<Uint8Array>, root: string): Promise<void> {
-  const directories = new Set([dirname(root)]);
-  const create = async (path: string): Promise<void> => {
-    if (directories.has(path)) return;
-    await create(dirname(path));
-    await mkdir(path);
-    // The daemon's umask must not reach the image.
-    await chmod(path, 0o755);
-    directories.add(path);
-  };
-  await create(root);
-  const links = new Map<string, string>();
-  for await (const { name, type, mode, linkname = '', content } of tarEntries(archive)) {
-    if (name.split('/').some((part) => ['', '.', '..'].includes(part)))
-      throw new SwarmdError('COMPOSE', `invalid path in the context: ${name}`);
-    const path = join(root, name);
-    await create(type === 'directory' ? path : dirname(path));
-    if (type === 'symlink') links.set(path, linkname);
-    if (content === undefined) continue;
-    await writeFile(path, content.chunks, { flag: 'wx' });
-    await chmod(path, mode & 0o777);
-  }
-  for (const [path, target] of links) await symlink(target, path);
+  await mkdir(root);
+  // The daemon's umask must not reach the image.
+  await chmod(root, 0o755);
+  const input = Readable.from(archive);
+  await Array.fromAsync(outputOf('tar', [...FLAGS, `--directory=${root}`], input));
+  // tar accepts an archive that breaks off between two files.
+  await finished(input);
 }

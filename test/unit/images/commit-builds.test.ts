@@ -205,12 +205,24 @@ describe('a packed context', () => {
     );
   });
 
+  it('is not accepted if it breaks off between two files', async () => {
+    async function* broken() {
+      const chunks = await Array.fromAsync(tarOf([{ name: 'a', type: 'file', mode: 0o644 }]));
+      yield Buffer.concat(chunks).subarray(0, 512);
+      throw new Error('the leader was lost');
+    }
+    await assert.rejects(unpackContext(broken(), join(directory, 'broken')));
+  });
+
   it('is never unpacked outside its directory', async () => {
     for (const name of ['../file', 'link/file']) {
       const parent = mkdtempSync(join(directory, 'parent-'));
       const file = { name, type: 'file', mode: 0o644, content: { size: 0, chunks: Readable.from([]) } };
       const archive = tarOf([{ name: 'link', type: 'symlink', linkname: '..', mode: 0o777 }, file]);
-      await assert.rejects(unpackContext(archive, join(parent, 'context')), /invalid path|EEXIST/);
+      await assert.rejects(
+        unpackContext(archive, join(parent, 'context')),
+        /contains '\.\.'|Not a directory/,
+      );
       assert.deepEqual(readdirSync(parent), ['context']);
     }
   });

@@ -2,7 +2,6 @@
  * What an artifact holds: one file, or a tree. gzip is read by Node, zip by a library, and bzip2 and xz by the node's
  * own programs, which see only a stream.
  */
-import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -11,9 +10,10 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import { createGunzip } from 'node:zlib';
-import { errorMessage, invalidArgument, type SwarmdError, systemErrorCode } from '../../../base/errors.ts';
+import { errorMessage, invalidArgument, type SwarmdError } from '../../../base/errors.ts';
 import { maskUrl } from '../../../model/access/masks.ts';
 import type { Artifact, ContainerSpec } from '../../../model/spec.ts';
+import { outputOf } from '../../../system/archive-program.ts';
 import { artifactName, unpacksByName } from '../../../model/workload/volumes.ts';
 import { downloadName, isUrl, requireDigest } from './downloads.ts';
 import { type Chunks, tarOf, zipEntries } from './entries.ts';
@@ -123,34 +123,6 @@ function decompressed(format: Exclude<Format, 'zip'>, input: Readable): Chunks {
   // Errors reach the reader of the output.
   pipeline(input, output).catch(() => {});
   return output;
-}
-
-async function* outputOf(
-  program: string,
-  args: readonly string[],
-  input: Readable,
-): AsyncGenerator<Uint8Array> {
-  const env = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', XZ_DEFAULTS: '--memlimit-decompress=1GiB' };
-  const child = spawn(program, args, { cwd: '/', env });
-  let stderr = '';
-  child.stderr.on('data', (bytes: Buffer) => (stderr = `${stderr}${bytes.toString()}`.slice(0, 500)));
-  const failure = new Promise<string | null>((resolve) => {
-    child.on('error', (error) =>
-      resolve(systemErrorCode(error) === 'ENOENT' ? `install ${program} on this node` : error.message),
-    );
-    child.on('close', (code) =>
-      resolve(code === 0 ? null : stderr.trim() || `${program} ended with ${code}`),
-    );
-  });
-  // If the program stops reading, its exit tells why.
-  pipeline(input, child.stdin).catch(() => {});
-  try {
-    yield* child.stdout as Chunks;
-    const reason = await failure;
-    if (reason !== null) throw new Error(reason);
-  } finally {
-    child.kill('SIGKILL');
-  }
 }
 
 async function* bounded(chunks: Chunks, artifact: Artifact, bytesMax: number): AsyncGenerator<Uint8Array> {

@@ -22,6 +22,8 @@ export interface Entry extends Partial<Owner> {
   readonly linkname?: string;
   /** Of a file. It must be read before the next entry. */
   readonly content?: { readonly size: number; readonly chunks: Chunks };
+  /** Replaces `content` for a file that is in memory, where a stream would cost more than the file. */
+  readonly data?: Uint8Array;
 }
 
 /** Largest uid or gid that tar-stream writes into a ustar header. It clamps larger ones, so those go in a PAX record. */
@@ -31,7 +33,7 @@ const PATH_MAX = 4_096;
 export async function* tarOf(entries: AsyncIterable<Entry> | Iterable<Entry>): AsyncGenerator<Uint8Array> {
   const archive = (await import('tar-stream')).pack();
   const fill = async (): Promise<void> => {
-    for await (const { content, uid = 0, gid = 0, mode, ...entry } of entries) {
+    for await (const { content, data = Buffer.alloc(0), uid = 0, gid = 0, mode, ...entry } of entries) {
       const header = {
         ...entry,
         uid,
@@ -45,7 +47,9 @@ export async function* tarOf(entries: AsyncIterable<Entry> | Iterable<Entry>): A
         await pipeline(content.chunks, archive.entry(header) as unknown as NodeJS.WritableStream);
       else
         await new Promise<void>((resolve, reject) => {
-          archive.entry(header, (error) => (error ? reject(error) : resolve())).on('error', reject);
+          archive
+            .entry(header, data as Buffer, (error) => (error ? reject(error) : resolve()))
+            .on('error', reject);
         });
     }
     archive.finalize();
