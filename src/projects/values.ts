@@ -8,7 +8,7 @@ import { ok } from '../base/result.ts';
 import { shellWord } from '../base/shell-word.ts';
 import { decodeText } from '../base/text-file.ts';
 import { isRepositoryPath } from '../model/follow/git-names.ts';
-import type { SourceValues } from '../model/follow/values.ts';
+import { NO_DOT_ENV, type SourceValues } from '../model/follow/values.ts';
 import { containersOf } from '../model/pod.ts';
 import { keyOf } from '../model/stack/compose-names.ts';
 import { missingVariables } from '../stacks/compose/compose-error.ts';
@@ -30,8 +30,8 @@ export interface CommitPlace extends Reporter {
 }
 
 /**
- * Passes the variables on to `env_file: .env`. If the project has no such file, they are its content. Otherwise
- * they replace the variables that it defines, so that a committed example never wins over a real password.
+ * Passes the variables on to `env_file: .env`, whether or not that file is committed. They come last, so that a
+ * committed example never wins over a real password.
  */
 export function withKeptVariables(
   input: LoadStackInput,
@@ -43,7 +43,7 @@ export function withKeptVariables(
     const parsed = content.ok ? parseEnvFile(content.value, 'compose', input.environment) : null;
     const own = new Map(parsed?.ok ? parsed.value.assignments.map(({ name, value }) => [name, value]) : []);
     const lines = Object.entries(variables)
-      .filter(([name, value]) => !content.ok || (own.get(name) ?? value) !== value)
+      .filter(([name, value]) => name !== NO_DOT_ENV && own.get(name) !== value)
       .map(([name, value]) => `${name}=${quoted(value)}\n`);
     if (lines.length === 0) return content;
     return ok(

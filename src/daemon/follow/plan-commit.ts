@@ -1,18 +1,19 @@
 /** Runs the planner of projects on a commit, with the leader behind its ports. */
 import { hash } from 'node:crypto';
-import { resolve } from 'node:path/posix';
+import { relative, resolve } from 'node:path/posix';
 import { canonicalText } from '../../base/canonical-text.ts';
 import { systemClock } from '../../base/clock.ts';
 import type { Result } from '../../base/result.ts';
 import { decodeText } from '../../base/text-file.ts';
 import { baseImages } from '../../builds/base-images.ts';
-import type { ProjectOutcome } from '../../manager/calls/repositories.ts';
+import type { ProjectOutcome, RelativeBind } from '../../manager/calls/repositories.ts';
 import { definitionDigest } from '../../manager/controllers/follow/core/source.ts';
 import type { ResolveMode } from '../../model/image-origin.ts';
 import type { BuildSecret } from '../../model/images/recipe.ts';
 import type { NamedImage } from '../../model/images/resolve.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
+import { bindUses } from '../../projects/binds/uses.ts';
 import { realPath, statTarget } from '../../projects/files.ts';
 import { pinStack } from '../../projects/images.ts';
 import type { Selection } from '../../projects/load.ts';
@@ -24,7 +25,7 @@ import { finalServices, type TargetOptions, warnOfDisabled } from '../../project
 import type { ResolvedImage } from '../../registry/resolve-image.ts';
 import { toDefinition } from '../../stacks/compose/definition.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
-import { CommitFiles } from './commit-files.ts';
+import { CommitFiles, ROOT } from './commit-files.ts';
 import type { LoadPorts, LoadRequest } from './load-request.ts';
 
 type Ports = LoadPorts & Reporter & { readonly files: CommitFiles };
@@ -80,6 +81,7 @@ export async function planCommit(
     plan: { ...plan, services },
     digest,
     target,
+    relativeBinds: relativeBindsOf(written),
     ...(backup && { backup }),
     ...(dryRun && { baseImages: basesOf(plan, ports.files) }),
   };
@@ -96,6 +98,19 @@ function pinning(planner: Planner, mode: ResolveMode): TargetOptions['withImages
     return services.map((spec) => pinned.get(spec.name) ?? spec);
   };
   return mode === 'never' ? pin : watchingTags(planner, pin, mode === 'changed');
+}
+
+/** `${PWD}/conf` counts too. */
+function relativeBindsOf(plan: StackPlan): RelativeBind[] {
+  const relativeBinds = plan.binds.filter(
+    ({ source, isRelative }) => isRelative || `${source}/`.startsWith(`${ROOT}/`),
+  );
+  return bindUses({ ...plan, relativeBinds }).map(({ bind: { service, source }, target, path }) => ({
+    service,
+    target,
+    path,
+    repositoryPath: relative(ROOT, source),
+  }));
 }
 
 function basesOf({ builds }: StackPlan, files: CommitFiles): string[] {

@@ -51,7 +51,5 @@ function changeRefusal(
       `only an admin can change the values for an admin's source of stack ${stack}`,
     );
   const isReplaced = changes.some((one) => one.table === 'secret' && one.after?.spec.name === spec.name);
-  // `docker stack rm` removes the services, and then each secret.
-  const isRunning = [...view.all('service')].some((one) => !one.pendingDelete && stackOf(one.spec) === stack);
-  return source !== undefined && isRunning && !isReplaced ? inUse : null;
+  return source !== undefined && !isReplaced ? inUse : null;
 }

@@ -35,12 +35,22 @@ export interface LoadedManifests {
 export type LoadedStack = (LoadedFiles | LoadedManifests) & ProjectOutcome;
 export type LoadedCommit = LoadedStack & { readonly commit: Commit };
 
+/** A bind as the compose file has it, before the planner replaces it. */
+export interface RelativeBind {
+  readonly service: string;
+  readonly target: string;
+  /** Its source, from the project's directory and from the repository's root. */
+  readonly path: string;
+  readonly repositoryPath: string;
+}
+
 /** What a project has besides its definition, which is placed and has its built images. */
 export interface ProjectOutcome {
   /** Of the files as written, the bound files and the built images; not of what the cluster's state decides. */
   readonly digest?: string;
   /** Only of a dry run: the images that its builds start from. */
   readonly baseImages?: readonly string[];
+  readonly relativeBinds?: readonly RelativeBind[];
   /** To take just before the deployment. */
   readonly backup?: ApiParams<'stack.backup'>;
   readonly target?: Pick<StackTarget, 'prune' | 'skipDependencies' | 'skipDependants'>;

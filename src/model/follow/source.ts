@@ -68,6 +68,8 @@ export interface FollowedSource {
    * descend from it, and is deployed even if its files are unchanged.
    */
   readonly forcedCommit?: string;
+  /** Set until the repository's first commit is deployed as a project. It must keep the services' settings. */
+  readonly isTakeover?: true;
   /** `X-Registry-Auth` values by registry. No API method returns them. */
   readonly registryAuth: Readonly<Record<string, string>>;
   /** Digests of the definition in the applied commit, and of the revision that it became. They cover secrets. */

@@ -34,6 +34,17 @@ export interface ValueNames {
 /** Marks the secret with a stack's values. It is `admin` for the source of an admin, and otherwise `deployer`. */
 export const VALUES_LABEL = 'swarmd.values-of';
 
+export function valuesSecretName(stack: string): string {
+  return `${stack}_git.values`;
+}
+
+/** Compose's own switch. `up --follow --env-file` keeps it with the variables that replace `.env`. */
+export const NO_DOT_ENV = 'COMPOSE_DISABLE_ENV_FILE';
+
+/** What tools leave among a project's files, and no service needs. */
+export const SCRATCH_FILE =
+  /(?:^|\/)(?:__pycache__|\.DS_Store|\.gitkeep|\.keep|\.gitignore)(?:\/|$)|(?:\.sw[op]|\.log|~)$/;
+
 export const VALUES_MAX = 1_000;
 /** With their names. In base64 they still fit into one secret. */
 export const VALUES_BYTES_MAX = 300 * 1024;

@@ -42,6 +42,7 @@ const variables = async (): Promise<string[]> =>
 
 test('elsewhere, the password does not become its default', async () => {
   await run(['up', '-q', '--monitor', '100ms']);
+  assert.match(await run([...FOLLOW, '--dry-run'], 0, '/'), /would be refused.* shop_web: variable KEY/);
   assert.match(await run(FOLLOW, 1, '/'), /\n {2}shop_web: variable KEY, variable PASSWORD\n/);
 });
 
@@ -66,4 +67,47 @@ test('a change of values is deployed, and no record has them', async () => {
 
 test('a flag that cannot apply to each commit is refused by name', async () => {
   assert.match(await run([...FOLLOW, '--no-build'], 125), /--no-build cannot be combined with --follow/);
+});
+
+test('a value does not bring back a commit that was undone, unless you ask', async () => {
+  await run(['stack', 'rollback', 'shop']);
+  assert.match(await run(['stack', 'values', 'shop', '-e', 'PASSWORD=4'], 1), /was undone/);
+  await run(['stack', 'values', 'shop', '-e', 'PASSWORD=4', '--redeploy']);
+  assert.deepEqual(await variables(), ['PASSWORD=4']);
+});
+
+const other = new TestRepository(join(cluster.place.directory, 'other'));
+other.commit('Start', {
+  '.env': 'DEBUG=1\n',
+  'compose.yaml':
+    'name: shop\nservices: {web: {runtime: process, command: sleep 3600, environment: ["DEBUG=${DEBUG:-0}"]}}',
+});
+const FOLLOW_OTHER = FOLLOW.with(2, other.path);
+
+test('another repository needs the name of the stack, and must keep its settings', async () => {
+  assert.match(await run(FOLLOW_OTHER, 1, '/'), /follows another repository/);
+  assert.match(await run([...FOLLOW_OTHER, '-p', 'shop'], 1, '/'), /shop_web: variable PASSWORD\n/);
+});
+
+test('the values last until down -v', async () => {
+  await run(['down']);
+  await run(FOLLOW);
+  assert.deepEqual(await variables(), ['PASSWORD=4']);
+  assert.match(await run(['down', '-v']), /Deleted the values/);
+  assert.deepEqual(await manager.call('secret.list', { stack: 'shop' }), []);
+});
+
+test("after stack deploy --follow, a developer's .env is not sent, and the settings are guarded", async () => {
+  await run(['stack', 'deploy', '--follow', repository.path, 'shop']);
+  assert.match(await run([...FOLLOW, '-e', 'PASSWORD=5'], 1), /shop_web: variable PASSWORD\n/);
+  await run(['stack', 'values', 'shop', '--rm', 'PASSWORD']);
+  assert.match(await run(FOLLOW), /.env is not sent/);
+  assert.deepEqual(await variables(), ['PASSWORD=default']);
+  await run(['down']);
+});
+
+test('--env-file turns a committed .env off, also when the command is repeated without it', async () => {
+  await run([...FOLLOW_OTHER, '--env-file', join(repository.path, 'unused.env')], 0, other.path);
+  await run(FOLLOW_OTHER, 0, '/');
+  assert.deepEqual(await variables(), ['DEBUG=0']);
 });

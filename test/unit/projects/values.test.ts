@@ -37,10 +37,16 @@ test('variables reach env_file unchanged, whatever they contain', async () => {
     assert.deepEqual((await load('env_file: .env', { A: value })).env, [`A=${value}`]);
 });
 
-test('variables replace those of a committed .env, and add none to it', async () => {
+test('variables replace those of a committed .env, and are added to it', async () => {
   const files = { '.env': '\uFEFFPASSWORD=example\r\nURL=db/${PASSWORD}' };
   const { env } = await load('env_file: .env', { PASSWORD: 'real', OTHER: 'x' }, files);
-  assert.deepEqual(env?.toSorted(), ['PASSWORD=real', 'URL=db/real']);
+  assert.deepEqual(env?.toSorted(), ['OTHER=x', 'PASSWORD=real', 'URL=db/real']);
+});
+
+test('the switch that --env-file keeps turns a committed .env off, and reaches no service', async () => {
+  const service = 'env_file: .env, environment: {A: "${DEBUG:-0}"}';
+  const { env } = await load(service, { COMPOSE_DISABLE_ENV_FILE: '1' }, { '.env': 'DEBUG=1' });
+  assert.deepEqual(env?.toSorted(), ['A=0', 'DEBUG=1']);
 });
 
 test('a missing value is an error with the command that sets it', async () => {

@@ -160,7 +160,7 @@ test('a sequence of ways keeps the data, brings each edit, and replaces no task 
   const step = fc.record({ way: fc.constantFrom(...WAYS), manager: fc.nat(1), edits: fc.boolean() });
   const steps = fc.array(step, { minLength: 2, maxLength: 5 });
   const property = fc.asyncProperty(services, extras, steps, async (list, more, sequence) => {
-    await using site = await startSite();
+    await using site = await startSite({ guardsTakeover: true });
     let [version, last] = [0, undefined];
     for (const { way, manager, edits } of sequence) {
       const [before, data] = [site.specs(), dataOf(site)];

@@ -4,57 +4,42 @@ import { join } from 'node:path';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { hasCode, invalidArgument } from '../../../base/errors.ts';
 import { refuse } from '../../../base/result.ts';
-import { type SourceValues, type ValueFile, VALUES_BYTES_MAX } from '../../../model/follow/values.ts';
+import {
+  SCRATCH_FILE,
+  type SourceValues,
+  type ValueFile,
+  VALUES_BYTES_MAX,
+} from '../../../model/follow/values.ts';
+import type { Service } from '../../../model/objects.ts';
 import { allMounts } from '../../../model/pod.ts';
 import { DATABASE_FILE } from '../../../projects/binds/seeds.ts';
 import { isWrittenBind, KEY_FILE, withKeptVariables } from '../../../projects/values.ts';
 import type { ReadFile } from '../../../stacks/compose/load-context.ts';
 import { loadStack, type LoadStackInput, type StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { isCredentialName } from '../../../stacks/plan/fields.ts';
-import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError, printWarnings } from '../../output/format.ts';
+import type { CliEnv } from '../../context.ts';
+import { printWarnings } from '../../output/format.ts';
 import type { Project } from '../../../projects/find.ts';
+import { contextWarnings } from './build-contexts.ts';
 import type { Checkout } from './checkout.ts';
 import { readValueFile, readVariables, shellValue } from './given-values.ts';
 
-/** What tools leave among a project's files. */
-const GENERATED =
-  /(?:^|\/)(?:node_modules|vendor|\.?venv|__pycache__|\.DS_Store)(?:\/|$)|(?:\.sw[op]|\.log|~)$/;
+const PACKAGES = /(?:^|\/)(?:node_modules|vendor|\.?venv)(?:\/|$)/;
 /** More ignored files in one bind are data, or the output of a build. */
 const BOUND_FILES_MAX = 20;
 
-/** What the cluster has of a stack already. */
-export interface Holdings {
-  /** The names of its values. */
-  readonly kept: ReadonlySet<string>;
-  /** The paths that its services bind on their nodes. */
-  readonly bound: ReadonlySet<string>;
-}
-
-export async function readHoldings(api: ApiConnection, stack: string): Promise<Holdings> {
-  const names = await api.call('source.values', { stack }).catch((error: unknown) => {
-    if (hasCode(error, 'NOT_FOUND')) return { variables: [], files: [] };
-    throw error;
-  });
-  const mounts = (await api.call('service.list', { stack })).flatMap(({ spec }) => allMounts(spec.task));
-  return {
-    kept: new Set([...names.variables, ...names.files]),
-    bound: new Set(mounts.flatMap(({ type, source = '' }) => (type === 'bind' ? source : []))),
-  };
-}
-
-/** Adds to `given` the project's untracked `.env` and the ignored files that it reads, but replaces no kept value. */
+/** Adds to `given` the project's untracked `.env` and the ignored files that it reads. */
 export async function withCheckoutValues(
   cli: CliEnv,
   checkout: Checkout,
   { input, files: { composeFile, envFile = [] } }: Project,
   given: SourceValues,
-  { kept, bound }: Holdings,
+  deployed: readonly Service[],
 ): Promise<SourceValues> {
   const untracked = envFile.filter((file) => checkout.list('tracked', [checkout.pathOf(file)]).length === 0);
   const variables = await readVariables(cli, untracked, new Map(Object.entries(given.variables)));
   const { plan, paths, names } = traceLoad(input);
-  checkShell(cli, input, names.difference(new Set([...Object.keys(given.variables), ...kept])));
+  checkShell(cli, input, names.difference(new Set(Object.keys(given.variables))));
   const dotEnv = join(input.directory, '.env');
   if (paths.has(dotEnv) && isSameWithout(dotEnv, input, variables, plan)) paths.delete(dotEnv);
   const read = [...composeFile, ...paths, ...buildSecrets(plan)].map((file) => checkout.pathOf(file));
@@ -66,6 +51,8 @@ export async function withCheckoutValues(
       .filter(isOpen)
       .map((path) => `your edits of ${path} are not deployed until you commit and push them`),
   );
+  printWarnings(cli, await contextWarnings(checkout, plan?.builds ?? []));
+  const bound = new Set(deployed.flatMap(({ spec }) => allMounts(spec.task)).map(({ source }) => source));
   // Such a directory stays on its node, where a program such as certbot may renew its files.
   const staysOnNode = (source: string): boolean =>
     bound.has(source) &&
@@ -79,20 +66,9 @@ export async function withCheckoutValues(
     ...checkout.list('ignored', read).filter(isOpen),
     ...(sent ? boundFiles(cli, checkout, sent, isOpen) : []),
   ];
-  const found = Object.keys(variables).filter((name) => !Object.hasOwn(given.variables, name));
-  const skipped = new Set([...found, ...ignored]).intersection(kept);
-  if (skipped.size > 0)
-    printError(
-      cli,
-      `note: the stack keeps its ${[...skipped].join(', ')}; to replace them, add --env-file or --secret-file`,
-    );
   const files = new Map<string, ValueFile>();
-  for (const path of new Set(ignored).difference(skipped))
-    files.set(path, await readValueFile(cli, join(checkout.root, path)));
-  return {
-    variables: Object.fromEntries(Object.entries(variables).filter(([name]) => !skipped.has(name))),
-    files: { ...Object.fromEntries(files), ...given.files },
-  };
+  for (const path of new Set(ignored)) files.set(path, await readValueFile(cli, join(checkout.root, path)));
+  return { variables, files: { ...Object.fromEntries(files), ...given.files } };
 }
 
 /** Null for invalid files. The commit may differ from them, so errors are left to the managers. */
@@ -172,7 +148,7 @@ function boundFiles(
     const bound = checkout.pathOf(source);
     const ignored = checkout
       .list('ignored', [bound === '' ? '.env' : bound])
-      .filter((path) => !GENERATED.test(path) && isOpen(path));
+      .filter((path) => !PACKAGES.test(path) && !SCRATCH_FILE.test(path) && isOpen(path));
     const isWritten = isWrittenBind(plan, source);
     const isSetting = (path: string): boolean =>
       KEY_FILE.test(path) || (path === bound && !DATABASE_FILE.test(path));

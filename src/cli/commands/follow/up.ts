@@ -1,11 +1,11 @@
 /** `swarmd up --follow`: hands a project's repository and values to the cluster, and watches the first commit. */
 import { existsSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { escapeValue } from '../../../base/control-characters.ts';
-import { errorMessage, hasCode, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import { isRepositoryPath, isSameRepository, repositoryName } from '../../../model/follow/git-names.ts';
 import type { SourceSpec } from '../../../model/follow/source.ts';
-import { type SourceValues, valueNames } from '../../../model/follow/values.ts';
+import { changeValues, NO_DOT_ENV, type SourceValues, valueNames } from '../../../model/follow/values.ts';
 import type { StackView } from '../../../model/stack/api.ts';
 import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
 import { type Project, type ProjectFlags, readProject } from '../../../projects/find.ts';
@@ -19,7 +19,7 @@ import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { specOf, startFollowing } from '../stack/follow.ts';
 import { requireLevel } from '../../../projects/level.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
-import { readHoldings, withCheckoutValues } from './checkout-values.ts';
+import { withCheckoutValues } from './checkout-values.ts';
 import { type Checkout, findCheckout } from './checkout.ts';
 import { givenFlags, type ValueFlags } from './flags.ts';
 import { givenValues } from './given-values.ts';
@@ -106,22 +106,34 @@ export async function followProject(
   return await withApi(command, cli, async (api) => {
     await requireLevel(api, LEVEL_0_4, 'up --follow');
     const stacks = await api.call('stack.list', {});
+    const chosen = flags.projectName ?? (cli.env['COMPOSE_PROJECT_NAME'] || undefined);
     const stack =
-      flags.projectName ??
-      (cli.env['COMPOSE_PROJECT_NAME'] ||
-        (local ? nameInCheckout(local, spec.url, stacks) : await nameInRepository(api, spec, given)));
+      chosen ??
+      (local
+        ? nameInCheckout(local, spec.url, stacks)
+        : await api.call('source.name', { spec, values: given }).catch(adviseName));
     const { source } = stacks.find(({ id }) => id === stack) ?? {};
+    const isDeployed = source !== undefined && source.applied.id !== '';
+    // Compose names every project in deploy/compose.yaml "deploy".
+    if (chosen === undefined && source !== undefined && !isSameRepository(source.spec.url, spec.url))
+      throw failedPrecondition(
+        `stack ${stack} follows another repository; give -p another name, or add -p ${stack} to replace it`,
+      );
     // Later, the command may run in a checkout whose .env is meant for development.
-    const isFirst = source?.spec.project === undefined || source.applied.id === '';
-    const values =
+    const isFirst = !isDeployed && !(await hasValues(api, stack));
+    const read =
       checkout && local && isFirst
-        ? await withCheckoutValues(cli, checkout, local, given, await readHoldings(api, stack))
+        ? await withCheckoutValues(cli, checkout, local, given, await api.call('service.list', { stack }))
         : given;
-    if (values === given && flags.envFile.length === 0) noteUnsent(cli, stack, checkout, isFirst);
-    const names = Object.values(valueNames(values)).flat();
+    if (read === given && flags.envFile.length === 0) noteUnsent(cli, stack, checkout, isFirst);
+    // It is a value, so that it lasts when the command is repeated without the file.
+    const replacesDotEnv = ownEnvFiles.length > 0 && flags.envFile.every((file) => basename(file) !== '.env');
+    const values = changeValues(read, replacesDotEnv ? { variables: { [NO_DOT_ENV]: '1' } } : {});
+    const names = Object.values(valueNames(read)).flat();
     if (names.length > 0 && !options.quiet)
       printLine(cli, escapeValue(`Sending values that are not in git: ${names.join(', ')}`));
-    return await startFollowing(cli, api, { stack, spec, values }, options);
+    const started = startFollowing(cli, api, { stack, spec, values }, options);
+    return await (chosen === undefined ? started.catch(adviseName) : started);
   });
 }
 
@@ -164,7 +176,7 @@ async function localProject(
   const [file, envFile] = [inRoot(flags.file), inRoot(flags.envFile)];
   if (![...file, ...envFile].every((path) => existsSync(path))) return null;
   if (file.length === 0 && !hasProject(cli.cwd, root)) return null;
-  const env = { ...variables, PWD: cli.cwd, ...(skipsDotEnv && { COMPOSE_DISABLE_ENV_FILE: '1' }) };
+  const env = { ...variables, PWD: cli.cwd, ...(skipsDotEnv && { [NO_DOT_ENV]: '1' }) };
   return await readProject({ ...workspaceOf(cli), env }, { ...flags, file, envFile });
 }
 
@@ -183,15 +195,20 @@ function nameInCheckout({ input }: Project, url: string, stacks: readonly StackV
   return id !== undefined && isSame && existsSync(join(input.directory, '.git')) ? id : name;
 }
 
-function nameInRepository(api: ApiConnection, spec: SourceSpec, values: SourceValues): Promise<string> {
-  return api.call('source.name', { spec, values }).catch((cause: unknown) => {
-    if (!hasCode(cause, 'PERMISSION_DENIED')) throw cause;
-    throw new SwarmdError(
-      'PERMISSION_DENIED',
-      `${errorMessage(cause)}\nIf your stack has another name, give it with -p`,
-      { cause },
-    );
-  });
+function adviseName(cause: unknown): never {
+  if (!hasCode(cause, 'PERMISSION_DENIED')) throw cause;
+  const message = `${errorMessage(cause)}\nIf your stack has another name, give it with -p`;
+  throw new SwarmdError('PERMISSION_DENIED', message, { cause });
+}
+
+async function hasValues(api: ApiConnection, stack: string): Promise<boolean> {
+  try {
+    return Object.values(await api.call('source.values', { stack })).flat().length > 0;
+  } catch (error) {
+    // If the stack is out of the caller's reach, `source.follow` says so.
+    if (hasCode(error, 'NOT_FOUND', 'PERMISSION_DENIED')) return false;
+    throw error;
+  }
 }
 
 function noteUnsent(cli: CliEnv, stack: string, checkout: Checkout | null, isFirst: boolean): void {
@@ -199,6 +216,6 @@ function noteUnsent(cli: CliEnv, stack: string, checkout: Checkout | null, isFir
     return;
   const reason = isFirst
     ? 'this directory is not a checkout of the project'
-    : `stack ${stack} keeps its values`;
+    : `stack ${stack} has followed a repository before`;
   printError(cli, `note: .env is not sent, because ${reason}; to send it, add --env-file .env`);
 }

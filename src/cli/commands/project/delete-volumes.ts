@@ -3,6 +3,9 @@ import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { VALUES_LABEL } from '../../../model/follow/values.ts';
+import { hostPaths } from '../../../model/placement/host-paths.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ManagedVolumeView } from '../../../model/volumes/views.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
@@ -100,6 +103,28 @@ export async function deleteVolumes(
   }
   await waitUntilUnreported(clusterOf(cli, api), deleted);
   return deleted.length === volumes.length;
+}
+
+/** Deletes the values of a followed stack, unless data stays that may need its passwords, such as `./pgdata`. */
+export async function deleteValues(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  services: readonly ServiceSpec[],
+): Promise<void> {
+  const secret = (await api.call('secret.list', { stack })).find(({ spec }) => VALUES_LABEL in spec.labels);
+  if (secret === undefined) return;
+  const { nodes } = await api.call('volume.inventory', { ...inventoryQuery(stack, services), images: [] });
+  const hasData =
+    services.flatMap(hostPaths).some(({ isWritten }) => isWritten) ||
+    nodes.some(({ volumes, boundPaths = [] }) => volumes.length + boundPaths.length > 0);
+  if (!hasData) await api.call('secret.remove', { ref: secret.id });
+  printLine(
+    cli,
+    hasData
+      ? `Keeping the values of stack ${stack}: some of its data stays; \`swarmd secret rm ${secret.spec.name}\` deletes them`
+      : `Deleted the values of stack ${stack}`,
+  );
 }
 
 /** @param stack refuses a volume that is not this stack's. */

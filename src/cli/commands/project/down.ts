@@ -11,7 +11,7 @@ import { removeServices, passStopHooks } from './remove.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { nameOf, type Project, type ProjectFlags } from '../../../projects/find.ts';
 import { removeExisting } from '../stack/remove.ts';
-import { announceVolumes, deleteVolumes } from './delete-volumes.ts';
+import { announceVolumes, deleteValues, deleteVolumes } from './delete-volumes.ts';
 import { findProject, projectName, withProjectFlags } from './find-project.ts';
 import { withOtherFlags } from './other-flags.ts';
 import { applyTimeout, STOP_TIMEOUT } from './stop-timeout.ts';
@@ -52,7 +52,8 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
   const disabled = plan?.disabledServices ?? [];
   return await withApi(command, cli, async (api) => {
     const volumes = flags.volumes === true ? await announceVolumes(cli, api, name, plan) : [];
-    const deployed = disabled.length === 0 ? [] : await api.call('service.list', { stack: name });
+    const deployed =
+      disabled.length === 0 && flags.volumes !== true ? [] : await api.call('service.list', { stack: name });
     const extra = disabled.filter((one) => deployed.some(({ spec }) => spec.name === one));
     if (extra.length > 0)
       printError(
@@ -62,7 +63,10 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
     if (flags.timeout !== undefined) await applyTimeout(cli, api, name, flags.timeout);
     if (!(await passStopHooks(cli, api, name))) return 1;
     const isRemoved = await removeProject(cli, api, name, volumes.length === 0);
-    return (await deleteVolumes(cli, api, name, volumes)) && isRemoved ? 0 : 1;
+    if (!(await deleteVolumes(cli, api, name, volumes)) || !isRemoved) return 1;
+    if (flags.volumes === true)
+      await deleteValues(cli, api, name, [...(plan?.services ?? []), ...deployed.map(({ spec }) => spec)]);
+    return 0;
   });
 }
 

@@ -38,7 +38,7 @@ export function follow(cli: CliEnv, command: SwarmdCommand, stack: string | null
     throw new UsageError('--plan cannot be combined with --follow', fullName(command));
   if (command.opts<SourceFlags>().traefikLabels === true)
     throw new UsageError(
-      '--traefik-labels cannot be combined with --follow; commit the x-routes that "swarmd stack config --traefik-labels" prints',
+      '--traefik-labels cannot be combined with --follow; use "swarmd up --follow URL --traefik-labels", or commit the x-routes that "swarmd stack config --traefik-labels" prints',
       fullName(command),
     );
   const spec = specOf(command.opts<SourceFlags>(), options);

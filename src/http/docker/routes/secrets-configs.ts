@@ -3,6 +3,7 @@ import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { Config, Secret } from '../../../model/objects.ts';
 import type { ConfigSpec } from '../../../model/spec.ts';
 import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../../model/defaults.ts';
+import { VALUES_LABEL } from '../../../model/follow/values.ts';
 import { FILE_OBJECT_NAME_LENGTH_MAX } from '../../../model/validation/names.ts';
 import { managerError } from '../errors.ts';
 import { matchesLabels, matchesPrefix, parseFilters } from '../filters.ts';
@@ -26,7 +27,9 @@ const bytesMax: Readonly<Record<PayloadKind, number>> = {
 
 export async function listSecrets(swarm: SwarmCalls, request: DockerRequest): Promise<Iterable<object>> {
   const secrets = await swarm.call('secret.list', { stack: null }, request.signal);
-  return secrets.filter(matching(request)).map(payloadToDocker);
+  // `docker stack rm` removes every listed secret of the stack, but its volumes still need their passwords.
+  const listed = secrets.filter(({ spec }) => !(VALUES_LABEL in spec.labels));
+  return listed.filter(matching(request)).map(payloadToDocker);
 }
 
 /**

@@ -129,7 +129,7 @@ export class AttemptRun {
     // Deploying the same files again would pin newer images, and undo changes by hand.
     if (filesDigest(loaded) === options.appliedDigest)
       return await this.#write(() => this.#passed(loaded.commit));
-    requireSameValues(context.view, source, loaded.definition);
+    await requireSameValues(context.view, source, loaded);
     const prepared = await prepareCommit(context, source, loaded, signal);
     await this.#waitForOperations();
     const plan = await planStack({ ...context, caller: source.by ?? context.caller }, prepared.request);

@@ -42,7 +42,6 @@ import {
   putSource,
 } from '../../records/stacks/attempts.ts';
 import { revisionsOf } from '../../records/stacks/revisions.ts';
-import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel, requireLevel } from '../../state/feature-levels.ts';
 import { deploy, forecastStack, parseTarget, planStack } from '../stacks/methods.ts';
@@ -63,7 +62,8 @@ import { counted, filesDigest, nextStep, revisionNote, type SyncMode } from './c
 import { expiryWarnings, lastingOwner } from './owner.ts';
 import { loadSource } from './project.ts';
 import { findSource } from './source-view.ts';
-import { nextValues, valueActions, valuesVersion } from './values.ts';
+import { isTakeover, takeoverWarnings } from './takeover.ts';
+import { nextValues, requireNoValues, valueActions, valuesVersion } from './values.ts';
 
 /** Tries of a sync that other syncs keep overtaking. */
 const TRIES_MAX = 3;
@@ -90,6 +90,7 @@ export async function followSource(
   if (!STACK_NAME.test(stack)) throw invalidArgument(`invalid stack name: ${STACK_NAME_RULE}`);
   if (spec.project !== undefined) requireLevel(view, LEVEL_0_4, 'following a project');
   else if (change !== undefined) throw invalidArgument('only a project has values; use swarmd up --follow');
+  else requireNoValues(view, stack);
   const values = nextValues(view, stack, target.by, change);
   const remote = orThrow(remoteOf(view, spec));
   // This names a missing branch more plainly than a fetch does.
@@ -106,7 +107,9 @@ export async function followSource(
     images: [...new Set([...written.map(({ task }) => task.container.image), ...(loaded.baseImages ?? [])])],
   });
   if (dryRun) {
-    const planned = result(await planStack(context, request));
+    const plan = await planStack(context, request);
+    const refusals = await takeoverWarnings(view, target, loaded);
+    const planned = result({ ...plan, warnings: [...plan.warnings, ...refusals] });
     const specs = [...written, ...Array.from(view.all('service'), (one) => one.spec)];
     return specs.some(hasPriority)
       ? { ...planned, forecast: await forecastStack(context, request) }
@@ -159,6 +162,7 @@ async function followProject(
         digests,
         forcedCommit: head,
         ...(failure && { failure }),
+        ...(isTakeover(view, target) && { isTakeover: true }),
       }),
       ...stored,
       ...actions,
@@ -227,11 +231,7 @@ export async function unfollowSource(
 ): Promise<null> {
   const { view } = context;
   findSource(view, stack);
-  // If nothing was ever deployed, the values would be all that is left of the stack.
-  const isEmpty = view.get('stack', stack) === undefined && objectsOf(view, stack).services.length === 0;
-  const id = isEmpty ? valuesVersion(view, stack) : '';
-  const values: Action[] = id === '' ? [] : [{ kind: 'delete', table: 'secret', id, expect: null }];
-  await commit(context, [...forgetSource(view, stack), ...values], signal);
+  await commit(context, forgetSource(view, stack), signal);
   return null;
 }
 

@@ -15,7 +15,7 @@ import { findSource } from './source-view.ts';
 import { orThrow } from './sources.ts';
 import { keptValues, nextValues, valueActions, valuesVersion } from './values.ts';
 
-/** Values outlast `stack unfollow`. */
+/** Values outlast `stack unfollow` and `down`. */
 export function listValues(view: StateView, stack: string): ValueNames {
   if (valuesVersion(view, stack) === '' && view.get('source', stack) === undefined)
     throw new SwarmdError(

@@ -17,6 +17,7 @@ import {
   VALUES_BYTES_MAX,
   VALUES_LABEL,
   VALUES_MAX,
+  valuesSecretName,
 } from '../../../model/follow/values.ts';
 import { newId, type SecretId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
@@ -29,11 +30,10 @@ import type { Action } from '../../state/actions.ts';
 import { requireRoom } from '../../state/payload-length.ts';
 import type { StateView } from '../../state/view.ts';
 
-const secretName = (stack: string): string => `${stack}_git.values`;
 const ownerOf = (by: Caller | undefined): string => (by === undefined ? 'admin' : 'deployer');
 
 function secretOf(view: StateView, stack: string): Secret | undefined {
-  const secret = view.byName('secret', secretName(stack));
+  const secret = view.byName('secret', valuesSecretName(stack));
   const labels = secret?.spec.labels ?? {};
   return labels[STACK_LABEL] === stack && VALUES_LABEL in labels ? secret : undefined;
 }
@@ -56,6 +56,15 @@ export function keptValues(view: StateView, stack: string): SourceValues {
 export function storedValues(view: StateView, stack: string, by: Caller | undefined): SourceValues {
   const isOwn = secretOf(view, stack)?.spec.labels[VALUES_LABEL] === ownerOf(by);
   return isOwn ? keptValues(view, stack) : NO_VALUES;
+}
+
+/** `stack deploy --follow` uses no values, so `${PASSWORD:-secret}` would fall back to its default. */
+export function requireNoValues(view: StateView, stack: string): void {
+  if (deepEqual(keptValues(view, stack), NO_VALUES)) return;
+  const unfollow = view.get('source', stack) === undefined ? '' : `swarmd stack unfollow ${stack} && `;
+  throw failedPrecondition(
+    `stack ${stack} keeps values, which only "swarmd up --follow" uses; to delete them: ${unfollow}swarmd secret rm ${valuesSecretName(stack)}`,
+  );
 }
 
 /** Changes whenever the values change. */
@@ -116,13 +125,13 @@ export function valueActions(
   const labels = { [STACK_LABEL]: stack, [VALUES_LABEL]: ownerOf(by) };
   if (deepEqual(values, keptValues(view, stack)) && deepEqual(former?.spec.labels ?? labels, labels))
     return [];
-  if (former === undefined) requireFreeName(view, 'secret', secretName(stack));
+  if (former === undefined) requireFreeName(view, 'secret', valuesSecretName(stack));
   // The salt keeps `secret.update` from confirming a guess. With two lines, the secret is invalid as
   // credentials for git, which the leader would send to a server.
   const text = `{"salt":"${newId(random)}",\n"values":${JSON.stringify(values)}}`;
   const data = Buffer.from(text).toString('base64');
   requireRoom(view, data.length - (former?.spec.data.length ?? 0));
-  const spec = { name: secretName(stack), labels, data };
+  const spec = { name: valuesSecretName(stack), labels, data };
   return [
     ...(former === undefined
       ? []

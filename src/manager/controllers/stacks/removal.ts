@@ -1,5 +1,4 @@
 /** Plans the removal of a whole stack. Its services are marked together, so that they can stop in order. */
-import { VALUES_LABEL } from '../../../model/follow/values.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import type { ObjectChange, StackChanges } from '../../../model/stack/api.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
@@ -10,7 +9,7 @@ import type { Action } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { serviceRemoval } from './changes.ts';
-import { lostSecretNotes, storageOf } from './volume-secrets.ts';
+import { lostSecretNotes } from './volume-secrets.ts';
 import { deleteRevisions, retainPayload, revisionsOf } from '../../records/stacks/revisions.ts';
 import { forgetSource } from '../../records/stacks/attempts.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
@@ -76,11 +75,6 @@ export function planRemoval(
     }
   }
   const notes = lostSecretNotes(view, stack);
-  const hasValues = objects.secrets.some(({ spec }) => VALUES_LABEL in spec.labels);
-  if (hasValues && objects.services.some(({ spec }) => storageOf(spec).size > 0))
-    notes.push(
-      `the data of stack ${stack} stays, but its values are deleted; give the next "up --follow" the same passwords`,
-    );
   return {
     actions,
     changes: { stack, revision: 0, digest: '', changes, warnings, ...(notes.length > 0 && { notes }) },

@@ -1,4 +1,5 @@
 /** Reads what a stack has from the state, in the form of a revision. Objects belong to a stack by their label. */
+import { VALUES_LABEL } from '../../../model/follow/values.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../../base/deep-equal.ts';
@@ -28,6 +29,8 @@ export function objectsByStack(view: StateView, only?: string): Map<string, Stac
       const stack = object.spec.labels[STACK_LABEL];
       if (stack === undefined || (only ?? stack) !== stack) continue;
       if ('pendingDelete' in object && object.pendingDelete) continue;
+      // Like volumes, the values of a followed stack outlast it.
+      if (kind === 'secret' && VALUES_LABEL in object.spec.labels) continue;
       (stacks.getOrInsertComputed(stack, noObjects)[`${kind}s`] as (typeof object)[]).push(object);
     }
   }

@@ -45,8 +45,8 @@ export function RemoveStackDialog({ row, view, onClose }: RemoveProps): JSX.Elem
       apply={typed === stack ? apply : null}
     >
       <Notice severity="troubled" title="This cannot be rolled back">
-        The stack's revisions and secrets are removed with it. Volumes stay, as does whatever another stack
-        uses.
+        The stack's revisions and secrets are removed with it. Volumes and values outside git stay, as does
+        whatever another stack uses.
       </Notice>
       <Facts
         facts={[

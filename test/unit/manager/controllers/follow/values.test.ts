@@ -34,7 +34,7 @@ async function aProject() {
   };
 }
 
-test('values outlast a repeated follow, pruning, a rollback and unfollow, but not the stack', async () => {
+test('values outlast a repeated follow, pruning, a rollback, unfollow and the stack', async () => {
   const { cluster, follow, kept } = await aProject();
   await follow();
   await cluster.apply({ ...target('services: {web: {image: v2}}'), prune: true });
@@ -42,7 +42,11 @@ test('values outlast a repeated follow, pruning, a rollback and unfollow, but no
   await cluster.call('source.remove', { stack });
   assert.deepEqual(kept(), FIRST);
   await cluster.apply(target('{services: {web: {image: v1, volumes: ["db:/d"]}}, volumes: {db: {}}}'));
-  assert.match(String((await cluster.call('stack.remove', { stack })).notes), /its values are deleted/);
+  await cluster.call('stack.remove', { stack });
+  await follow();
+  await cluster.call('source.remove', { stack });
+  assert.deepEqual([kept(), await cluster.call('stack.list', {})], [FIRST, []]);
+  await cluster.call('secret.remove', { ref });
   assert.equal(cluster.store.count('secret'), 0);
 });
 
@@ -99,13 +103,47 @@ secrets: {s: {environment: S}}`;
   const env = { V: '2', C: 'c', P: 'p', S: 's', D: '/srv' };
   const cluster = new StackCluster(LEVEL_0_4);
   await cluster.apply(target(text, env));
-  const check = (given: Record<string, string>, project = {}): void =>
+  const check = (given: Record<string, string>, project = {}): Promise<void> =>
     requireSameValues(
       cluster.store,
       { id: stack, spec: { ...spec, project } as SourceSpec },
-      target(text, given).definition,
+      target(text, given),
     );
-  check({ ...env, NEW: '1' });
-  assert.throws(() => check({ S: 'other' }), /shop_db: variable P, command, image, bind at \/db, secret s\n/);
-  check({ S: 'other' }, { acceptChanges: true });
+  await check({ ...env, NEW: '1' });
+  await assert.rejects(
+    check({ S: 'other' }),
+    /shop_db: variable P, command, image, bind at \/db, secret s\n/,
+  );
+  await check({ S: 'other' }, { acceptChanges: true });
+});
+
+test('a first commit keeps the binds, ports, routes and storage of an override file', async () => {
+  const textOf = (keys: string, options = ''): string =>
+    `{services: {db: {image: db, ${keys}}}, volumes: {db: {${options}}}}`;
+  const nfs = 'driver_opts: {type: nfs, device: ":/d", o: addr=nas}';
+  for (const [running, committed, change] of [
+    [textOf('volumes: ["/mnt/pg:/d"]'), textOf('volumes: ["db:/d"]'), 'bind at /d'],
+    [textOf('volumes: ["db:/d"]', nfs), textOf('volumes: ["db:/d"]'), 'volume at /d'],
+    [textOf('ports: ["127.0.0.1:5432:5432"]'), textOf('ports: ["5432:5432"]'), 'ports'],
+    [textOf(''), textOf('ports: ["5432:5432"]'), 'ports'],
+    [
+      textOf('x-routes: ["http://a.test=80,allow=10.0.0.0/8"]'),
+      textOf('x-routes: ["http://a.test=80"]'),
+      'route http://a.test/',
+    ],
+  ]) {
+    const cluster = new StackCluster(LEVEL_0_4);
+    await cluster.apply(target(running));
+    const check = (text: string) => requireSameValues(cluster.store, { id: stack, spec }, target(text));
+    await check(running);
+    await assert.rejects(check(committed), new RegExp(`shop_db: ${change}\n`));
+  }
+});
+
+test('a source that would ignore the values is refused', async () => {
+  const { cluster } = await aProject();
+  await assert.rejects(
+    cluster.call('source.follow', { stack, spec: { url: spec.url }, dryRun: false }),
+    /keeps values.*swarmd stack unfollow shop && swarmd secret rm shop_git.values/,
+  );
 });

@@ -1,0 +1,79 @@
+/** Finds the files that a service has in a bound directory, and that a commit lacks, such as an ignored key. */
+import { Buffer } from 'node:buffer';
+import { join, resolve } from 'node:path/posix';
+import { promisify } from 'node:util';
+import { gunzip } from 'node:zlib';
+import { SCRATCH_FILE } from '../../../model/follow/values.ts';
+import { allMounts, containersOf } from '../../../model/pod.ts';
+import type { Mount, SecretSpec, TaskSpec } from '../../../model/spec.ts';
+import { BUNDLE_BYTES_MAX, BUNDLE_ROOT, bundleOf } from '../../../model/stack/bundle.ts';
+import { withCopiesMounted } from '../../../model/stack/file-copies.ts';
+import { bundleEntries } from '../../../model/validation/bundle.ts';
+import { pathInside } from '../../../model/volumes/directories.ts';
+import { isTaskVolume } from '../../../model/volumes/mounts.ts';
+import type { RelativeBind } from '../../calls/repositories.ts';
+
+/** The names of the files that were sent for a mount's target. Null if the files are only on a node. */
+type ListFiles = (task: TaskSpec, target: string) => Promise<readonly string[] | null>;
+
+export function fileLister(find: (secret: string) => SecretSpec | undefined): ListFiles {
+  const bundles = new Map<string, Promise<string[]>>();
+  return async (given, target) => {
+    const task = withCopiesMounted(given, undefined);
+    const mount = mountAt(task, target);
+    if (mount?.type === 'tmpfs') return [];
+    const { secrets = [] } = containersOf(task).find((one) => mount && one.mounts.includes(mount)) ?? {};
+    const parts = secrets.filter((one) => bundleOf(one) === mount?.source).map(({ name }) => name);
+    if (parts.length === 0) {
+      const singles = containersOf(task).flatMap((one) => one.secrets);
+      const names = singles.filter(({ directory }) => directory === target).map(({ file }) => file.name);
+      return names.length === 0 ? null : names;
+    }
+    const names = await bundles.getOrInsertComputed(parts.join(), () => namesIn(parts.map(find)));
+    return names.flatMap((name) => pathInside(mount?.volume?.subpath ?? '', name) ?? []);
+  };
+}
+
+/** Without the files of data, which a node never removes. */
+async function namesIn(parts: readonly (SecretSpec | undefined)[]): Promise<string[]> {
+  const packed = Buffer.concat(parts.map((part) => Buffer.from(part?.data ?? '', 'base64')));
+  const bytes = await promisify(gunzip)(packed, { maxOutputLength: BUNDLE_BYTES_MAX });
+  return bundleEntries(bytes.toString())
+    .filter(({ type, isSeed }) => type !== 'directory' && !isSeed)
+    .map(({ name }) => join(BUNDLE_ROOT, name))
+    .toArray();
+}
+
+function mountAt(task: TaskSpec, target: string): Mount | undefined {
+  return allMounts(task).find((one) => resolve('/', one.target) === target);
+}
+
+interface Version {
+  readonly task: TaskSpec;
+  readonly list: ListFiles;
+}
+
+/** Describes what one service loses of its binds. */
+export async function lostFiles(
+  binds: readonly RelativeBind[],
+  deployed: Version,
+  planned: Version,
+): Promise<string[]> {
+  const lost = new Set<string>();
+  // A bundle has an empty stand-in for a file that another mount covers.
+  const covered = new Set([...binds, ...allMounts(planned.task)].map(({ target }) => target));
+  for (const { target, repositoryPath } of binds) {
+    const next = await planned.list(planned.task, target);
+    if (next === null || next.includes('')) continue;
+    const former = await deployed.list(deployed.task, target);
+    for (const name of new Set(former).difference(new Set(next)))
+      if (!SCRATCH_FILE.test(name) && !covered.has(join(target, name)))
+        lost.add(`file ${join(repositoryPath, name)}`);
+    const [before, after] = [mountAt(deployed.task, target), mountAt(planned.task, target)];
+    // What services write gets a lasting volume, and the planner has had the node compare those files.
+    const isCompared = after?.type === 'volume' && !isTaskVolume(after);
+    if (former === null && before?.type === 'bind' && !isCompared)
+      lost.add(`any file in ${before.source} that is neither committed nor sent`);
+  }
+  return [...lost];
+}
