@@ -44,7 +44,8 @@ export async function watchAttempt(
     const hasFailed = attempt.state === 'failed' || attempt.state === 'rolled-back';
     if (hasFailed) reportFailure(cli, stack, attempt);
     const exitCode = hasFailed ? 1 : await awaitRollout(cli, api, watched, attempt, options);
-    if (attempt.undo !== undefined) printLine(cli, escapeValue(`To undo: ${attempt.undo}`));
+    if (attempt.undo !== undefined)
+      printLine(cli, escapeValue(`To restore the earlier data: ${attempt.undo}`));
     return exitCode;
   } catch (error) {
     if (!cli.interrupt.aborted) throw error;

@@ -40,7 +40,11 @@ export function registerStackCommits(parent: SwarmdCommand, run: Run): void {
       const { Commit, Started, Outcome, Problem, Undo } = rowOf(cli, page.attempt);
       printLine(cli, escapeValue(`Commit ${Commit}, started ${Started}`));
       cli.terminal.stdout.write(logText(page).replace(/(?<=[^\n])$/, '\n'));
-      const lines = [`Outcome: ${Outcome}`, ...Problem.split('\n'), Undo && `To undo: ${Undo}`];
+      const lines = [
+        `Outcome: ${Outcome}`,
+        ...Problem.split('\n'),
+        Undo && `To restore the earlier data: ${Undo}`,
+      ];
       for (const line of lines) if (line !== '') printLine(cli, escapeValue(line));
     }
   });

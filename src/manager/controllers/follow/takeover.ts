@@ -6,7 +6,7 @@ import { resolve } from 'node:path/posix';
 import { compact } from '../../../base/compact.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { failedPrecondition } from '../../../base/errors.ts';
+import { SwarmdError } from '../../../base/errors.ts';
 import { isSameRepository } from '../../../model/follow/git-names.ts';
 import type { FollowedSource } from '../../../model/follow/source.ts';
 import { containersOf } from '../../../model/pod.ts';
@@ -38,13 +38,15 @@ export function isTakeover(view: StateView, { id, spec }: Source): boolean {
 export async function requireSameValues(view: StateView, source: Source, loaded: LoadedStack): Promise<void> {
   const lines = await changedValues(view, source, loaded);
   if (lines.length === 0) return;
-  throw failedPrecondition(
+  throw new SwarmdError(
+    'FAILED_PRECONDITION',
     [
       'it would change settings that may have come from outside git:',
       ...lines,
       `to keep them, send your values: swarmd stack values ${source.id} --env-file .env --secret-file PATH`,
       'to change them, repeat "swarmd up --follow" with --accept-changes',
     ].join('\n'),
+    { details: { sourceProblem: 'NeedsApproval' } },
   );
 }
 

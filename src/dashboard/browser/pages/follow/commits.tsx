@@ -95,7 +95,10 @@ function Outcome({ stack, attempt }: { readonly stack: string; readonly attempt:
             ],
             ['Problem', problem?.message],
             ['Changed', changed?.join(', ')],
-            ['To undo it', undo !== undefined && <Copyable text={undo} label="the command" />],
+            [
+              'To restore the earlier data',
+              undo !== undefined && <Copyable text={undo} label="the command" />,
+            ],
           ]}
         />
         {mayRead ? (

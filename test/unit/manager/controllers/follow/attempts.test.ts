@@ -453,6 +453,18 @@ test('a forced commit that fails is rebuilt once, and later pushes must descend 
   );
 });
 
+test('a first commit that would change running values is loaded once, until that is accepted', async (t) => {
+  const { cluster, git, follow } = await aProject(t);
+  await cluster.apply(target('services: {web: {image: v1, environment: [A=1]}}', {}, 'blog'));
+  await follow({}, { stack: 'blog' });
+  await cluster.context.following.changesOf('blog/1', t.signal);
+  await cluster.skip(600);
+  assert.deepEqual([git.loads, cluster.store.get('source', 'blog')?.problem?.reason], [2, 'NeedsApproval']);
+  await follow({ acceptChanges: true }, { stack: 'blog' });
+  await cluster.run(1);
+  assert.deepEqual(cluster.service('blog_web').spec.task.container.env, []);
+});
+
 test('the eighth retry of an interrupted build is the last for a failing step', async (t) => {
   const { cluster, loads } = await aProject(t, web('v1'), { fails: 'BuildInterrupted' });
   for (let retry = 0; retry < 8; retry++) await cluster.skip(600);
