@@ -7,7 +7,7 @@ import type { SwarmdError } from '../../base/errors.ts';
 import { type Caller, isInScope } from '../../model/access/caller.ts';
 import { stackOfIdentity } from '../../model/access/identity.ts';
 import { parseGitUrl } from '../../model/follow/git-names.ts';
-import type { FollowedSource, SourceSpec } from '../../model/follow/source.ts';
+import { type FollowedSource, refollowCommand, type SourceSpec } from '../../model/follow/source.ts';
 import { DEFAULT_ROLE } from '../../model/frameworks/api.ts';
 import { builtinNetwork } from '../../model/network/predefined-networks.ts';
 import { type Service, STACK_LABEL, type Task } from '../../model/objects.ts';
@@ -340,6 +340,6 @@ export function lapseOf(view: StateView, { id, spec, by }: FollowedSource, nowMs
   if (by === undefined) return null;
   const identity = view.get('identity', by.identityId ?? '');
   if (identity === undefined || (identity.expiresAt ?? Infinity) <= nowMs)
-    return `the identity of ${by.name}, who followed it, was revoked or has expired; follow it again: swarmd ${spec.project ? `up --follow ${spec.url} -p` : `stack deploy --follow ${spec.url}`} ${id}`;
+    return `the identity of ${by.name}, who followed it, was revoked or has expired; follow it again: ${refollowCommand(id, spec)}`;
   return sourceRefusal(view, by, id, spec)?.message ?? null;
 }

@@ -26,7 +26,7 @@ export interface Identity extends Authority {
 
 const SOURCE_PREFIX = 'git-';
 
-/** The id of the record that stands for the person who made `stack` follow a repository. It has no credential. */
+/** The id of the record of the person who made `stack` follow a repository. It has no credential. */
 export function sourceIdentityId(stack: string): string {
   return `${SOURCE_PREFIX}${stack}`;
 }

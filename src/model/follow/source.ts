@@ -1,7 +1,9 @@
 /** The git repository that a stack follows, and what the leader has done with its commits. */
+import { shellWord } from '../../base/shell-word.ts';
 import type { Caller } from '../access/caller.ts';
 import type { ResolveMode } from '../image-origin.ts';
 import type { Meta } from '../meta.ts';
+import { formatDuration } from '../quantities.ts';
 import type { Attempt, Commit, SourceProblem } from './attempt.ts';
 
 export type { Commit, SourceProblem };
@@ -101,6 +103,40 @@ export function refOf({ branch, tag }: Pick<SourceSpec, 'branch' | 'tag'>): stri
 export function refText({ branch, tag }: Pick<SourceSpec, 'branch' | 'tag'>): string {
   if (tag !== '') return `tag ${tag}`;
   return branch === '' ? 'default branch' : `branch ${branch}`;
+}
+
+/** The command that follows the repository again with the same settings. */
+export function refollowCommand(stack: string, spec: SourceSpec): string {
+  const { project, atomicTimeoutMs } = spec;
+  const each = (flag: string, ...values: string[]): string[] =>
+    values.flatMap((one) => (one === '' ? [] : [flag, one]));
+  const time = (flag: string, ms: number | undefined, usualMs?: number): string[] =>
+    ms === undefined || ms === usualMs ? [] : [flag, formatDuration(ms)];
+  const switches = {
+    [project ? '--remove-orphans' : '--prune']: spec.prune,
+    '--atomic': project === undefined && atomicTimeoutMs !== undefined,
+    '--strict': spec.strict,
+    '--backup': project?.backup,
+    '--traefik-labels': project?.traefikLabels,
+  };
+  const words = [
+    ...each('--branch', spec.branch),
+    ...each('--tag', spec.tag),
+    ...each(project ? '-f' : '-c', ...spec.composeFiles),
+    ...each('--env-file', ...spec.envFiles),
+    ...each('--profile', ...spec.profiles),
+    ...each('--git-credentials', spec.credentials),
+    ...each(
+      '--resolve-image',
+      spec.resolveImage === (project ? 'changed' : 'always') ? '' : spec.resolveImage,
+    ),
+    ...time('--interval', spec.intervalMs, SOURCE_INTERVAL_MS),
+    ...time('--timeout', atomicTimeoutMs, project && ROLLOUT_TIMEOUT_MS),
+    ...time('--monitor', project?.monitorMs),
+    ...Object.entries(switches).flatMap(([flag, isOn]) => (isOn === true ? flag : [])),
+    ...(project ? ['-p', stack] : [stack]),
+  ];
+  return `swarmd ${project ? 'up' : 'stack deploy'} --follow ${[spec.url, ...words].map(shellWord).join(' ')}`;
 }
 
 export function problemLines({ commit, message }: SourceProblem): string[] {

@@ -53,7 +53,7 @@ const LIVE_LOG_LENGTH = 131_072;
 /** New output is stored after this time. */
 const SAVE_MS = 10_000;
 const CHECK_MS = 250;
-/** After this time a commit replaces a running migration, because the commit may fix a migration that hangs. */
+/** After this time a commit replaces a running migration, because the commit may fix a hang. */
 const MIGRATION_WAIT_MS = 120_000;
 
 export class AttemptRun {

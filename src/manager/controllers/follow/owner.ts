@@ -1,6 +1,6 @@
 /**
- * The identity whose rights a project's commits have (ADR 158). A person's sign-in ends within hours, so the stack
- * gets a copy of its record. The copy has no token and no expiry, and whatever revokes the person also deletes it.
+ * The identity whose rights a project's commits have (ADR 158). A person's sign-in ends within hours, so
+ * the stack gets a copy of its record. The copy has no token and no expiry. Revoking the person deletes it.
  */
 import type { Caller } from '../../../model/access/caller.ts';
 import { sourceIdentityId } from '../../../model/access/identity.ts';

@@ -143,7 +143,7 @@ function migrations(view: StateView, stack: string, atomic: AtomicDeployment): M
   });
 }
 
-/** A service's image, or the base images if a commit built it: `FROM mariadb:11` decides the format of the data. */
+/** The image, or its base images if a commit built it: `FROM mariadb:11` decides the format of the data. */
 function softwareOf(view: StateView, { task: { container } }: ServiceSpec): string {
   return view.get('image', clusterDigest(container.image) ?? '')?.builds?.[0]?.from ?? container.image;
 }

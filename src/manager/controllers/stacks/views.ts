@@ -6,6 +6,9 @@ import { withoutAutoUpdates } from '../../../model/follow/auto-update.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import type { ObjectChange, RevisionSummary, StackChanges, StackView } from '../../../model/stack/api.ts';
 import type { Stack, StackRevision, StoredRevision } from '../../../model/stack/objects.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { withPins } from '../../../model/stack/project.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { withheld } from '../../../model/payloads.ts';
 import { serviceFields } from '../../../stacks/plan/fields.ts';
 import { sourceOf } from '../follow/source-view.ts';
@@ -88,12 +91,12 @@ function viewOf(view: StateView, name: string, objects: StackObjects): StackView
     configs: objects.configs.filter((config) => packageRevisionNumber(config) === 0),
   };
   const names = objectKinds.map((kind) => [`${kind}s`, own[`${kind}s`].map(({ spec }) => spec.name).sort()]);
-  const running = deployedServices(objects).map(({ spec }) => withoutAutoUpdates(namedSpec(view, spec)));
+  const running = deployedServices(objects).map(({ spec }) => withoutOwnChanges(namedSpec(view, spec)));
   const followed = rederivedServices(view, current ? objectPartsOf(view, current) : []);
   const drifted =
     current === undefined
       ? []
-      : differingServices(servicesOf(view, current).map(withoutAutoUpdates), running).filter(
+      : differingServices(servicesOf(view, current).map(withoutOwnChanges), running).filter(
           (one) => !followed.has(one),
         );
   return {
@@ -103,6 +106,13 @@ function viewOf(view: StateView, name: string, objects: StackObjects): StackView
     ...sourceOf(view, name, drifted),
     ...packageSummary(view, current),
   };
+}
+
+/** swarmd itself updates images, and pins a project to another node after a drain or a recovery. */
+function withoutOwnChanges(spec: ServiceSpec): ServiceSpec {
+  return withoutAutoUpdates(
+    traitsOf(spec).pinFollowsData ? { ...spec, task: withPins(spec.task, () => '') } : spec,
+  );
 }
 
 function manifestsOf(view: StateView, stack: string): Pick<StackView, 'manifests'> {

@@ -39,7 +39,7 @@ export function stackEvents(entry: Entry, before: Stack | null, after: Stack | n
   }
 }
 
-/** Polls that keep failing, for example with an expired token. They find no commit, so they have no attempt. */
+/** Polls that keep failing, as with an expired token. They find no commit, so they have no attempt. */
 export function sourceEvents(
   entry: Entry,
   before: FollowedSource | null,

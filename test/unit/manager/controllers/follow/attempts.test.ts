@@ -17,6 +17,7 @@ import type { LeaderMethod } from '../../../../../src/model/api.ts';
 import { ATTEMPTS_MAX, STORED_LOG_LENGTH_MAX } from '../../../../../src/model/follow/attempt.ts';
 import type { SourceProblem, SourceSpec } from '../../../../../src/model/follow/source.ts';
 import { NEW_META } from '../../../../../src/model/meta.ts';
+import { withPins } from '../../../../../src/model/stack/project.ts';
 import { UNHEALTHY_ERROR } from '../../../../../src/model/status/texts.ts';
 import { createCertificateAuthority } from '../../../../../src/pki/certificate-authority.ts';
 import { aConnection, recordingLogger } from '../../../../support/fixtures/manager.ts';
@@ -349,7 +350,12 @@ async function ofSignIn(t: TestContext, origin = {}) {
   const caller = { ...terms, via: 'oidc', from: 'test', identityId: 'a1' } as const;
   const asAnn = (method: LeaderMethod, params = {}) =>
     runMethod({ ...cluster.context, caller }, method, params, t.signal);
-  const spec = { url: 'https://git.invalid/shop', resolveImage: 'never', project: {} };
+  const spec = {
+    url: 'https://git.invalid/shop',
+    resolveImage: 'never',
+    composeFiles: ['a b.yml'],
+    project: { traefikLabels: true },
+  };
   const { changes } = await asAnn('source.follow', { stack, spec, values: { variables: { TOKEN: 'kept' } } });
   await cluster.run(1);
   return { ...project, caller, asAnn, warnings: changes.warnings };
@@ -369,6 +375,10 @@ test("a project keeps a person's rights after they sign out, until an admin revo
   await cluster.call('identity.remove', { ref: 'ann' });
   for (const version of ['v4', 'v5', 'v6']) await push(web(version), 0.25);
   assert.deepEqual([image(), alerts.at(-1)], ['v2', 'poll-failed']);
+  assert.match(
+    source().problem?.message ?? '',
+    /swarmd up --follow \S+ -f 'a b.yml' --resolve-image never --traefik-labels -p shop$/,
+  );
 });
 
 test("the copy of a sign-in ends with the person's source", async (t) => {
@@ -531,6 +541,13 @@ test('a commit that changes something waits for its backup, also under a new lea
   backups.phase = 'done';
   await cluster.run(1);
   assert.deepEqual([source().latest?.undo, image()], ['swarmd stack restore shop --backup b3', 'v2']);
+});
+
+test('a project whose pin has moved with its data has not drifted', async (t) => {
+  const deploy = '{labels: {swarmd.project: "true"}, placement: {constraints: [node.id==n1]}}';
+  const { cluster, source } = await aProject(t, `services: {web: {image: v1, deploy: ${deploy}}}`);
+  await cluster.update('shop_web', (spec) => ({ ...spec, task: withPins(spec.task, () => 'n2') }));
+  assert.deepEqual(source().drift, []);
 });
 
 test('a plan is made again if a service has moved during the build', async (t) => {
