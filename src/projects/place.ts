@@ -147,8 +147,8 @@ export async function keepWithData(
 const isManager = ({ managerStatus }: NodeView): boolean => managerStatus !== undefined;
 
 /**
- * The default node of a deployment from git or the dashboard: a node that the project uses already, or else the
- * oldest manager that is up. It does not depend on which manager leads.
+ * The default node of a deployment from git or the dashboard: a node that the project uses already, or else
+ * the oldest manager that is up. It does not depend on which manager leads.
  */
 function defaultNode(nodes: readonly NodeView[], deployed: readonly ServiceSpec[]): string {
   const known = new Set<string>(nodes.map(({ id }) => id));

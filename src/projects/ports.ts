@@ -26,8 +26,8 @@ export interface ProjectFiles {
   read(path: string): Uint8Array;
   readlink(path: string): string;
   /**
-   * Only of files that are on no disk, such as a commit's: the directory that has them all. No node has its top-level
-   * directory.
+   * Only of files that are on no disk, such as a commit's: the directory that has them all. No node has its
+   * top-level directory.
    */
   readonly root?: string;
   /** Only of a real file system, whose methods follow links themselves, as `/dev/stdin` needs. */

@@ -158,7 +158,10 @@ export function findContainer(all: readonly ProjectContainer[], ref: string): Pr
   );
 }
 
-/** The name that Compose gives the project in a directory, so that its volumes are found: `My App.v2` is `myappv2`. */
+/**
+ * The name that Compose gives the project in a directory, so that its volumes are found: `My App.v2` is
+ * `myappv2`.
+ */
 export function defaultProjectName(directoryName: string): string {
   return directoryName
     .toLowerCase()

@@ -86,8 +86,9 @@ function isInVolume(stack: string, path: string, facts: EarlierFacts): boolean {
 }
 
 /**
- * On a disk, `${PWD}/data` is an absolute path. git and the dashboard read it as `./data`, and keep it in the volume
- * `shop_bind.data`. After such a deployment it means `./data` on a disk too, so that the service keeps that volume.
+ * On a disk, `${PWD}/data` is an absolute path. git and the dashboard read it as `./data`, and keep it in the
+ * volume `shop_bind.data`. After such a deployment it means `./data` on a disk too, so that the service keeps
+ * that volume.
  */
 export function withPwdBinds(plan: ProjectPlan, facts: EarlierFacts): ProjectPlan {
   const meansRelative = ({ directory, source, service }: StackBind): boolean => {
@@ -105,8 +106,8 @@ export function withPwdBinds(plan: ProjectPlan, facts: EarlierFacts): ProjectPla
 }
 
 /**
- * git and the dashboard have no home directory, so they keep `~/data` in a volume. A later `up` mounts that volume
- * too, and not `/home/ann/data`.
+ * git and the dashboard have no home directory, so they keep `~/data` in a volume. A later `up` mounts that
+ * volume too, and not `/home/ann/data`.
  */
 export function withHomeVolumes(plan: ProjectPlan, facts: EarlierFacts): ProjectPlan {
   const sources = new Map<string | undefined, string>();
@@ -132,8 +133,8 @@ function innerDirectories(stack: string, task: TaskSpec): Directory[] {
 }
 
 /**
- * The directories that the deployed services mount, and after `down` the recorded directories. A record is skipped if
- * it is ambiguous, as when the project has written both `/srv/shop/data` and `/srv/old/data`.
+ * The directories that the deployed services mount, and after `down` the recorded directories. A record is
+ * skipped if it is ambiguous, as when the project has written both `/srv/shop/data` and `/srv/old/data`.
  */
 function earlierDirectories(stack: string, facts: EarlierFacts): (KnownDirectory & { isMounted: boolean })[] {
   const { inventory, deployed, nodes } = facts;
@@ -179,11 +180,37 @@ function isInUse({ name }: Directory, nodeId: string, { nodes, deployed }: Earli
 }
 
 /**
- * Marks the earlier directories that the services keep as moved, so that no checkout's files replace them. In the
- * examples, an `up` in `/srv/shop` on node A came first.
+ * Once git has sent `./html` into a volume or as a copy, `/srv/shop/html` is obsolete. A drain or a recovery
+ * still moves that directory, which must not bring its files back into use.
+ */
+function withoutObsoleteMoves(plan: ProjectPlan, facts: EarlierFacts): StackInventory {
+  const { inventory, deployed, files, local } = facts;
+  const mounted = deployed.flatMap(({ task }) => task.placement.directories ?? []);
+  const [volumes, binds] = [volumePaths(plan.name, facts), bindUses(plan)];
+  const isCopy = ({ mount, service, bind }: BindUse): boolean =>
+    local === undefined &&
+    mount.readOnly &&
+    deployed.some(({ name }) => name === service.name) &&
+    !isVacant(files, bind.source);
+  const isObsolete = ({ name }: Directory): boolean => {
+    const key = pathOfName(plan.name, name);
+    if (key === null || mounted.some((one) => one.name === name)) return false;
+    const users = binds.filter(({ path }) => pathInside(key, path) !== null);
+    return volumes.includes(key) || (users.length > 0 && users.every(isCopy));
+  };
+  const directories = inventory.directories?.map((one) =>
+    one.hasMoved && isObsolete(one.directory) ? { ...one, hasMoved: false } : one,
+  );
+  return { ...inventory, ...(directories && { directories }) };
+}
+
+/**
+ * Marks the earlier directories that the services keep as moved, so that no checkout's files replace them. In
+ * the examples, an `up` in `/srv/shop` on node A came first.
  */
 export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): StackInventory {
-  const { inventory, files, local } = facts;
+  const { files, local } = facts;
+  const inventory = withoutObsoleteMoves(plan, facts);
   const [uses, binds] = [pathUses(plan), bindUses(plan)];
   const kept = earlierDirectories(plan.name, facts).filter(({ directory, nodeId, isMounted }) => {
     const path = pathHere(plan.name, uses, directory);
@@ -195,8 +222,8 @@ export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): 
     // /srv/shop/html/uploads, and not become a part of that volume.
     if (path === directory.path && nodeId === local)
       return own.some((use) => use.bind.source === path && isInVolume(plan.name, use.path, facts));
-    // No relative bind has the path. /mnt/media needs no change, but a volume's `device: ${PWD}/data` must stay
-    // /srv/shop/data when a laptop deploys.
+    // No relative bind has the path. /mnt/media needs no change, but a volume's `device: ${PWD}/data` must
+    // stay /srv/shop/data when a laptop deploys.
     if (own.length === 0)
       return (
         local === undefined &&
@@ -206,8 +233,8 @@ export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): 
       );
     // A fresh clone has no ./data, or only ./data/.gitkeep.
     if (isVacant(files, path)) return true;
-    // Neither a laptop's own database, nor a stale ./data on node B, replaces the data that a service is using on A.
-    // To use a copy on B, the user stops the service first.
+    // Neither a laptop's own database, nor a stale ./data on node B, replaces the data that a service is
+    // using on A. To use a copy on B, the user stops the service first.
     const isElsewhere = local === undefined || (nodeId !== local && isInUse(directory, nodeId, facts));
     return isElsewhere && own.some((use) => use.bind.source === path && isSeed(files, use));
   });

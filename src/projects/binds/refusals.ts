@@ -32,7 +32,9 @@ export function writtenOnNode(
   );
 }
 
-/** A commit may also send `../shared:ro`, if that is below `root`. No volume can be named after such a path. */
+/**
+ * A commit may also send `../shared:ro`, if that is below `root`. No volume can be named after such a path.
+ */
 export function requireInProject(use: BindUse, root: string | undefined): void {
   const { source, directory } = use.bind;
   if (isOutside(use)) {

@@ -346,3 +346,14 @@ test('the label of the owner, which 0.3 did not set, replaces no task and repeat
     [true, false, true],
   );
 });
+
+for (const bind of ['./html:/f/html', './html:/f/html:ro'])
+  test(`a move of the obsolete directory does not take ${bind} from the commits`, async () => {
+    await using site = await startSite();
+    await site.deploy('node', projectOf([{ volumes: ['./html:/f/html'] }]));
+    const [directory] = site.specs()[0].task.placement.directories;
+    await site.deploy('git', projectOf([{ volumes: [bind] }]));
+    site.moved.push(directory);
+    await site.deploy('git', projectOf([{ volumes: [bind] }], {}, 'two'));
+    assert.equal((await filesIn(site, site.specs()[0]))['/f/html/index.html'], 'two');
+  });

@@ -51,7 +51,9 @@ export async function lookUpImage(
   }
 }
 
-/** Resolves the images of a commit with the source's credentials, or else with those of the stack's services. */
+/**
+ * Resolves the images of a commit with the source's credentials, or else with those of the stack's services.
+ */
 export function sourceLookup(
   context: FollowContext,
   source: Pick<FollowedSource, 'id' | 'registryAuth'>,
