@@ -361,7 +361,7 @@ function consoleSize(size: TerminalSize | undefined): object {
 /** The engine's own message has only the container's id. */
 function execRefusal({ Name, State }: Dockerode.ContainerInspectInfo, cause: unknown): SwarmdError {
   const state = State.Paused
-    ? 'is paused; unpause it first'
+    ? 'is paused; unpause it only if you paused it. A backup also pauses it briefly, so try again'
     : 'is not running; it has exited or is restarting';
   return new SwarmdError('CONFLICT', `container ${Name.slice(1)} ${state}`, { cause });
 }
