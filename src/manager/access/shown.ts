@@ -131,7 +131,8 @@ export function shownStack(scope: CallerScope, stack: StackView): StackView {
     }),
   };
   if (source === undefined) return shown;
-  const text = (message: string): string => (scope.seesValues ? scope.redact(message) : MASK);
+  const text = (message: string): string =>
+    scope.seesValues ? shownSourceText(scope, stack.id, message) : MASK;
   const { applied, problem } = source;
   return {
     ...shown,
@@ -140,17 +141,27 @@ export function shownStack(scope: CallerScope, stack: StackView): StackView {
       drift: scope.messages({ stack: stack.id }, source.drift),
       applied: { ...applied, warnings: applied.warnings.map(text) },
       ...(problem && { problem: { ...problem, message: text(problem.message) } }),
-      ...(source.latest && { latest: shownAttempt(scope, source.latest) }),
+      ...(source.latest && { latest: shownAttempt(scope, stack.id, source.latest) }),
     },
   };
 }
 
-export function shownAttempt(scope: CallerScope, attempt: Attempt): Attempt {
+/** `deploy/compose.yaml` and a commit's subject are the caller's own words, even if a neighbour is named `deploy`. */
+export function shownSourceText(scope: CallerScope, stack: string, text: string, subject = ''): string {
+  const { composeFiles = [], envFiles = [] } = scope.view.get('source', stack)?.spec ?? {};
+  const words = new Set([...composeFiles, ...envFiles, subject].join(' ').split(/[^\w.-]+/));
+  return scope.redact(text, (name) => words.has(name));
+}
+
+export function shownAttempt(scope: CallerScope, stack: string, attempt: Attempt): Attempt {
   const { problem } = attempt;
   if (problem === undefined) return attempt;
   return {
     ...attempt,
-    problem: { ...problem, message: scope.seesValues ? scope.redact(problem.message) : MASK },
+    problem: {
+      ...problem,
+      message: scope.seesValues ? shownSourceText(scope, stack, problem.message) : MASK,
+    },
   };
 }
 

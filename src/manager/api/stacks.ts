@@ -3,7 +3,7 @@ import type { SourceSpec } from '../../model/follow/source.ts';
 import { listValues, readProjectName, setValues } from '../controllers/follow/value-methods.ts';
 import type { StackTarget } from '../../model/stack/api.ts';
 import type { CallerScope } from '../access/caller-scope.ts';
-import { shownAttempt, shownChanges, shownForecast, shownStack } from '../access/shown.ts';
+import { shownAttempt, shownChanges, shownForecast, shownSourceText, shownStack } from '../access/shown.ts';
 import { inScope, listOf, nameOf } from '../access/visibility.ts';
 import { inspectAttempt, listAttempts } from '../controllers/follow/source-view.ts';
 import { followSource, syncSourceNow, unfollowSource } from '../controllers/follow/sources.ts';
@@ -105,16 +105,19 @@ export const stackHandlers = {
   },
   'source.attempts': {
     run: ({ view }, { stack }) => listAttempts(view, stack),
-    visibility: { params: inScope, result: (scope, all) => all.map((one) => shownAttempt(scope, one)) },
+    visibility: {
+      params: inScope,
+      result: (scope, all, { stack }) => all.map((one) => shownAttempt(scope, stack, one)),
+    },
   },
   'source.attempt': {
     run: inspectAttempt,
     visibility: {
       params: inScope,
-      result: (scope, result) => ({
+      result: (scope, result, { stack }) => ({
         ...result,
-        attempt: shownAttempt(scope, result.attempt),
-        log: scope.redact(result.log),
+        attempt: shownAttempt(scope, stack, result.attempt),
+        log: shownSourceText(scope, stack, result.log, result.attempt.commit.subject),
       }),
     },
   },

@@ -4,7 +4,7 @@ import { after, test } from 'node:test';
 import { connectApi } from '../../../src/http/client.ts';
 import { CallerScope } from '../../../src/manager/access/caller-scope.ts';
 import { cleanStatus } from '../../../src/manager/access/hidden-values.ts';
-import { shownEvent } from '../../../src/manager/access/shown.ts';
+import { shownEvent, shownSourceText } from '../../../src/manager/access/shown.ts';
 import { MASK, maskTaskSpec } from '../../../src/model/access/masks.ts';
 import { partTarget } from '../../../src/model/stack/bundle.ts';
 import { sendSample } from '../../support/access/requests.ts';
@@ -124,5 +124,20 @@ test('a stored event is cleaned by its service or stack, and its URLs even witho
   assert.equal(
     shown({ serviceId: 'gone' }, 'no http://ann:pw@host/a?k=v'),
     `no http://${MASK}@host/a?${MASK}`,
+  );
+});
+
+test("a source's own paths and subjects stay whole when neighbours have such names", () => {
+  const objects = {
+    'source/shop': { spec: { composeFiles: ['deploy/compose.yaml'] } },
+    'stack/deploy': {},
+    'stack/fix': {},
+    'stack/other': {},
+  };
+  const view = { get: (table: string, id: string) => objects[`${table}/${id}`], byName: () => undefined };
+  const scope = new CallerScope({ ...aCaller('deployer'), stacks: ['shop'] }, view as never);
+  assert.equal(
+    shownSourceText(scope, 'shop', 'deploy/compose.yaml: fix it, used by other', 'fix it'),
+    'deploy/compose.yaml: fix it, used by [hidden]',
   );
 });
