@@ -82,7 +82,13 @@ export async function keepWithData(
     local: isRemote ? undefined : here,
     kindOf: (path: string) => pathKind(files, path),
   };
-  const resolved = await resolveBinds(api, loaded, { ...paths, files, deployed: specs, level });
+  const resolved = await resolveBinds(api, loaded, {
+    ...paths,
+    files,
+    deployed: specs,
+    level,
+    commit: planner.commit,
+  });
   const { plan: replaced, lines, roots, inventory: found } = resolved;
   const own = nodes.find(
     (node) => node.id === paths.local && Math.min(level, reportedLevel(node)) >= LEVEL_0_4,

@@ -71,8 +71,15 @@ export interface Cluster extends Reporter {
   readonly interrupt: AbortSignal;
 }
 
+export interface CommitFacts {
+  /** Whether the deployed files are those of an earlier commit. A laptop may have sent keys that git never had. */
+  readonly followsCommit: boolean;
+}
+
 export interface Planner extends Cluster {
   readonly files: ProjectFiles;
+  /** Present only if `files` are those of a commit. */
+  readonly commit?: CommitFacts;
   /** Present only if `files` are those of the machine of the manager that answers `api`. */
   readonly onNode?: { createDirectory(path: string): void };
   /** By default, the managers ask the registries, without credentials. */

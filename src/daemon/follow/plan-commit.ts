@@ -35,13 +35,14 @@ export async function planCommit(
   { plan: written, input }: Selection,
   ports: Ports,
 ): Promise<ProjectOutcome & { readonly plan: StackPlan }> {
-  const { appliedDigest, dryRun = false } = planning ?? {};
+  const { appliedDigest, dryRun = false, followsCommit = false } = planning ?? {};
   const unbuilt = digestOf(written, ports.files, []);
   if (written.builds.length === 0 && unbuilt === appliedDigest) return { plan: written, digest: unbuilt };
   const api = { call: (method, params) => ports.request({ kind: 'call', method, params }) } as ApiCaller;
   let images: readonly NamedImage[] = [];
   const planner: Planner = {
     files: ports.files,
+    commit: { followsCommit },
     report: (kind, text) => ports.report(kind, text),
     api,
     clock: systemClock(),

@@ -84,7 +84,11 @@ export class GitRepositories implements Repositories {
         return refuse({ reason: 'HistoryRewritten', message, commit: commit.id } as const);
       }
       const options = planning && {
-        planning: { dryRun: planning.dryRun, appliedDigest: planning.appliedDigest },
+        planning: {
+          dryRun: planning.dryRun,
+          appliedDigest: planning.appliedDigest,
+          followsCommit: planning.followsCommit,
+        },
       };
       const files = await this.#loadFiles(
         { ...source, ...options, stack, commit: commit.id },

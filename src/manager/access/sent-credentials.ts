@@ -13,6 +13,7 @@ import type { Mount, SecretSpec, TaskSpec } from '../../model/spec.ts';
 import { BUNDLE_BYTES_MAX, BUNDLE_ROOT, bundleOf } from '../../model/stack/bundle.ts';
 import { SENT_LABEL } from '../../model/stack/sent-files.ts';
 import { bundleEntries } from '../../model/validation/bundle.ts';
+import { isBindName } from '../../model/volumes/directories.ts';
 import { fileCredentials } from '../../stacks/plan/file-credentials.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -151,8 +152,10 @@ async function* credentialsByFile(spec: TaskSpec, specOf: SpecOf): AsyncGenerato
 function* credentialsInBundle(bytes: Buffer, mounts: readonly Mount[]): Generator<string[]> {
   for (const { name, type, mode, data } of bundleEntries(bytes.toString())) {
     const stored = join(BUNDLE_ROOT, name);
-    yield mounts.flatMap(({ target, volume }) => {
-      const subpath = volume?.subpath ?? BUNDLE_ROOT;
+    yield mounts.flatMap(({ source = '', target, volume }) => {
+      const subpath = isBindName(source)
+        ? join(BUNDLE_ROOT, volume?.subpath ?? '')
+        : (volume?.subpath ?? BUNDLE_ROOT);
       if (type !== 'file' || !`${stored}/`.startsWith(`${subpath}/`)) return [];
       return credentialsIn(target + stored.slice(subpath.length), mode, Buffer.from(data, 'latin1'));
     });

@@ -71,6 +71,8 @@ export interface Planning {
   readonly dryRun?: boolean | undefined;
   /** A project with this digest may be returned without a plan, and must not be deployed. */
   readonly appliedDigest?: string | undefined;
+  /** Whether the stack is as its last commit left it. */
+  readonly followsCommit?: boolean | undefined;
   /** The commit was fetched. */
   readonly onCommit?: (commit: Commit) => Promise<void> | void;
   /** `details.sourceProblem` of an error is the reason of the commit's problem. */

@@ -7,6 +7,7 @@ import { asksForDns, hasNewerMatching, hasNewerOptions } from '../routes/route.t
 import type { ConfigSpec, ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../spec.ts';
 import { bundleOf } from '../stack/bundle.ts';
 import { hasPlainBraces, hasPlaceholder, isTemplate, usesStartFacts } from '../task-template.ts';
+import { isBindName } from '../volumes/directories.ts';
 import {
   CLUSTER_IMAGES_LEVEL,
   CONTAINER_SETTINGS_LEVEL,
@@ -115,6 +116,8 @@ export const workerUses: readonly Use<TaskSpec>[] = [
       containersOf(task).some(({ secrets }) => secrets.some((one) => bundleOf(one) !== null)),
   }),
   ...usesAt<TaskSpec>(LEVEL_0_4, {
+    'a bundle of files for a written directory': (task) =>
+      containersOf(task).some(({ secrets }) => secrets.some((one) => isBindName(bundleOf(one) ?? ''))),
     'a hook with a list of commands': (task) => containersOf(task).some(hasHookCommands),
   }),
   ...usesAt<TaskSpec>(CONTAINER_SETTINGS_LEVEL, {

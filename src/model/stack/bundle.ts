@@ -14,6 +14,8 @@ export const BUNDLE_BYTES_MAX = 2 * SENT_BYTES_MAX;
 
 /** The subpath of the volume that stands for the bound file or directory. */
 export const BUNDLE_ROOT = 'files';
+/** The directory of the records in a volume that has no such subpath. */
+export const BUNDLE_RECORDS = '.swarmd';
 
 export interface BundleEntry {
   /** Relative to the root; '' for the root itself. */

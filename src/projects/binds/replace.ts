@@ -9,13 +9,14 @@ import { payloadFields } from '../../model/payloads.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, Mount, SecretSpec } from '../../model/spec.ts';
 import {
+  BUNDLE_RECORDS,
   BUNDLE_ROOT,
   type BundleEntry,
   parentsOf,
   SENT_PACKED_BYTES_MAX,
   bundleMount,
 } from '../../model/stack/bundle.ts';
-import { SENT_LABEL } from '../../model/stack/sent-files.ts';
+import { SENT_LABEL, sharedBundles } from '../../model/stack/sent-files.ts';
 import { pathInside } from '../../model/volumes/directories.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { engineVolumes } from '../../stacks/plan/project/ties.ts';
@@ -155,6 +156,7 @@ function asVolume(scene: Scene, use: BindUse, root: Root, inner: readonly Mount[
       `is a file here, but lives on its node, in volume ${root.volume}`,
       'Give the file another path',
     );
+  if (scene.commit !== undefined && !root.isNew) return withBundle(scene, use, root, [mount, ...inner]);
   const base = { use, mounts: [mount, ...inner], secrets: [] };
   if (root.isNew) {
     const text =
@@ -173,17 +175,17 @@ function contentOf({ reader, roots }: Scene, use: BindUse): BindContent {
   const content = reader.read(use, (name) => isCovered(use, name) || inner.includes(name));
   // The engine cannot create a mount point in a read-only volume.
   for (const name of inner)
-    if (!content.mountPoints.some((one) => one.name === name))
-      content.mountPoints.push({
-        name,
-        type: 'directory',
-        data: '',
-        mode: 0o755,
-        uid: 0,
-        gid: 0,
-        isSeed: false,
-      });
+    if (!content.mountPoints.some((one) => one.name === name)) content.mountPoints.push(directoryEntry(name));
   return content;
+}
+
+function directoryEntry(name: string): BundleEntry {
+  return { name, type: 'directory', data: '', mode: 0o755, uid: 0, gid: 0, isSeed: false };
+}
+
+/** Whether the node may have files of an earlier commit in the root's volume. */
+function hasCommittedFiles({ commit, deployed }: Scene, { volume }: Root): boolean {
+  return commit?.followsCommit === true && deployed.some(({ task }) => sharedBundles(task).has(volume));
 }
 
 /** All binds of a root get the same bundle, which has only what one of them shows. */
@@ -205,24 +207,32 @@ function bundleFor(scene: Scene, root: Root): Bundle {
     for (const one of content.entries.map(moved)) byName.set(one.name, one);
     omitted.push(...content.omitted.map((name) => join(use.path, name)));
   }
-  const seeds = seedsOf(root.path, uses, [...byName.values()]);
+  const [first = scene.uses.find((use) => use.path === root.path && hasCommittedFiles(scene, root))] = uses;
+  if (first === undefined) return { secrets: [], seeds: [], omitted };
+  if (!root.isSent && byName.has(BUNDLE_RECORDS))
+    throw bindError(first, `has ${BUNDLE_RECORDS}, where the node keeps its records`, 'Remove it from git');
+  // After `git rm -r conf`, an empty bundle makes the node remove the files. As a seed, its root replaces nothing.
+  if (uses.length === 0) byName.set('', directoryEntry(''));
+  // A laptop's ./data has what its own containers wrote, but a commit's has what somebody meant to deploy.
+  const seeds = uses.length === 0 ? [''] : seedsOf(root.path, scene.commit ? [] : uses, [...byName.values()]);
   const ofData = new Set(seeds);
   const entries = Array.from(byName.values(), (one) => ({
     ...one,
     isSeed: [...parentsOf(one.name), one.name].some((name) => ofData.has(name)),
   }));
-  const secrets = uses[0] === undefined ? [] : bundleSecrets(scene.plan.name, uses[0], root.volume, entries);
+  const secrets = bundleSecrets(scene.plan.name, first, root.volume, entries);
   return { secrets, seeds: seeds.map((name) => join('/', root.path, name).slice(1)), omitted };
 }
 
 function asSentVolume(scene: Scene, use: BindUse, root: Root, inner: readonly Mount[]): Treatment {
-  const { secrets, seeds, omitted } = scene.bundles.getOrInsertComputed(root, () => bundleFor(scene, root));
   const subpath = join(BUNDLE_ROOT, pathInside(root.path, use.path) ?? '');
-  const base = {
-    use,
-    secrets,
-    mounts: [volumeMount(scene.plan.name, root, use, { noCopy: true, subpath }), ...inner],
-  };
+  const mount = volumeMount(scene.plan.name, root, use, { noCopy: true, subpath });
+  return withBundle(scene, use, root, [mount, ...inner]);
+}
+
+function withBundle(scene: Scene, use: BindUse, root: Root, mounts: readonly Mount[]): Treatment {
+  const { secrets, seeds, omitted } = scene.bundles.getOrInsertComputed(root, () => bundleFor(scene, root));
+  const base = { use, secrets, mounts };
   if (isBlank(scene.reader.kindOf(use))) return { ...base, text: KEPT, isWarning: false };
   if (seeds.some((seed) => pathInside(seed, use.path) !== null)) {
     const text = `taken for data and ${KEPT}. Only the first "up" copies the files; later edits here are not used (add ":ro" if they are only read)`;

@@ -4,7 +4,7 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import { type StackInventory, predatesProjects } from '../../model/stack/project.ts';
 import { withoutStaleRecords } from '../inventory.ts';
 import type { ProjectPlan } from '../load.ts';
-import type { ApiCaller, ProjectFiles } from '../ports.ts';
+import type { ApiCaller, CommitFacts, ProjectFiles } from '../ports.ts';
 import { type DirectoryFacts, pathUses, withMovedDirectories, withoutDirectories } from './directories.ts';
 import {
   unwrittenTrees,
@@ -22,6 +22,7 @@ interface ResolveFacts extends DirectoryFacts {
   readonly files: ProjectFiles;
   readonly deployed: readonly ServiceSpec[];
   readonly level: number;
+  readonly commit?: CommitFacts | undefined;
 }
 
 interface ResolvedBinds extends ReturnType<typeof replaceBinds> {
@@ -51,6 +52,7 @@ export async function resolveBinds(
     filesRoot: files.root,
     safePaths: [...redirected, ...unwritten].map(({ path }) => path),
     isRemote,
+    commit: level >= LEVEL_0_4 ? facts.commit : undefined,
     hasBundles:
       level >= LEVEL_0_3 && !nodes.some((node) => node.status.state === 'ready' && predatesProjects(node)),
   });

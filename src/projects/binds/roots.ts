@@ -5,6 +5,7 @@ import { overlaps, pathInside } from '../../model/volumes/directories.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { bundleVolume, directoryOf, directoryVolume } from '../../stacks/plan/project/directory-volumes.ts';
 import { engineVolumes } from '../../stacks/plan/project/ties.ts';
+import type { CommitFacts } from '../ports.ts';
 import { requireDispensable } from './refusals.ts';
 import { type BindReader, type BindUse, isBlank, isOutside } from './uses.ts';
 
@@ -16,6 +17,7 @@ export interface BindFacts {
   readonly reader: BindReader;
   /** The root of the repository, if the files are a commit's. */
   readonly filesRoot?: string | undefined;
+  readonly commit: CommitFacts | undefined;
   /** Paths on the nodes that lose no data: the plan still mounts them, or they have only the project's files. */
   readonly safePaths: readonly string[];
   /** On the daemon's machine, only paths that already have a volume are replaced. */
@@ -27,7 +29,7 @@ export interface BindFacts {
 export interface Root {
   readonly path: string;
   readonly volume: string;
-  /** Whether the project's files are sent into it. */
+  /** Whether it was made for the project's files. Only a commit sends files into any other. */
   readonly isSent: boolean;
   readonly isNew: boolean;
 }

@@ -52,8 +52,9 @@ test('each commit is built and deployed, written files last, and a broken build 
   );
   assert.equal(await starts(), '1 red kept\n');
 
-  repository.commit('Second', { version: '2\n', 'deploy/conf/color': 'blue\n' });
+  repository.commit('Second', { version: '2\n', 'deploy/conf/color': 'blue\n', 'deploy/data/logo': 'a' });
   await swarmd(0, 'stack', 'sync', 'shop');
+  assert.equal((await bed.client.fetch(`http://${host.address}:8080/logo`)).body, 'a');
   repository.commit('Explain', { README: 'A shop.\n' });
   await swarmd(0, 'stack', 'sync', 'shop');
   repository.commit('Break', { Dockerfile: `FROM ${BUSYBOX_IMAGE}\nCOPY missing /\n` });
@@ -68,4 +69,11 @@ test('each commit is built and deployed, written files last, and a broken build 
     attempts.map(({ state }) => state),
     ['deployed', 'deployed', 'unchanged', 'failed'],
   );
+
+  repository.git('revert', '--no-commit', 'HEAD');
+  repository.git('rm', '-r', 'deploy/data');
+  repository.commit('Remove the logo');
+  await swarmd(0, 'stack', 'sync', 'shop');
+  assert.equal((await bed.client.fetch(`http://${host.address}:8080/logo`)).status, 404);
+  assert.equal(await starts(), '1 red kept\n2 blue kept\n2 blue kept\n');
 });

@@ -357,3 +357,37 @@ for (const bind of ['./html:/f/html', './html:/f/html:ro'])
     await site.deploy('git', projectOf([{ volumes: [bind] }], {}, 'two'));
     assert.equal((await filesIn(site, site.specs()[0]))['/f/html/index.html'], 'two');
   });
+
+/** The entries of the first service's only bundle. Those that are copied once end with `!`. */
+async function bundled({ store, specs }: Site): Promise<string[]> {
+  const { secrets } = specs()[0].task.container;
+  const parts = secrets.map(({ id }) => Buffer.from(store.get('secret', id).spec.data, 'base64'));
+  return (parts.length === 0 ? [] : await readBundle(parts)).map(
+    ({ name, isSeed }) => `/${name}${isSeed ? '!' : ''}`,
+  );
+}
+
+for (const first of [{}, { 'data/old': '1' }])
+  test(`a written directory with ${Object.keys(first).length} files at first follows the commits`, async () => {
+    await using site = await startSite();
+    const files = projectOf([{ volumes: ['./data:/w/data'] }]);
+    await site.deploy('git', { ...files, ...first });
+    const data = dataOf(site);
+    await site.deploy('git', { ...files, 'data/prices.json': '1', 'data/app.db': '1' });
+    assert.deepEqual(await bundled(site), ['/', '/app.db!', '/prices.json']);
+    await site.deploy('git', files);
+    assert.deepEqual(await bundled(site), ['/!']);
+    const before = site.specs();
+    await site.deploy('git', files);
+    assert.deepEqual([site.specs(), dataOf(site)], [before, data]);
+  });
+
+test('commits do not empty a directory that only a laptop has', async () => {
+  await using site = await startSite();
+  const files = projectOf([{ volumes: ['./keys:/w/keys'] }]);
+  await site.deploy('laptop', { ...files, 'keys/a': 'a' });
+  for (const way of ['git', 'git'] as const) {
+    await site.deploy(way, files);
+    assert.deepEqual(await bundled(site), []);
+  }
+});

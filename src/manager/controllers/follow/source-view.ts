@@ -23,6 +23,15 @@ export function revisionDigest(view: StateView, stack: string, number: number): 
   return digests.getOrInsertComputed(revision, () => deployedDigest(definitionOf(view, revision)));
 }
 
+/** Whether the stack's latest revision is what its applied commit made. */
+export function isAtCommit(view: StateView, stack: string): boolean {
+  const source = view.get('source', stack);
+  if (source === undefined || source.applied.id === '') return false;
+  return (
+    revisionDigest(view, stack, revisionsOf(view, stack).at(-1)?.number ?? 0) === source.digests.revision
+  );
+}
+
 /** The member `source` of a stack's view. `drifted` are the services that differ from its revision. */
 export function sourceOf(
   view: StateView,
@@ -32,9 +41,7 @@ export function sourceOf(
   const source = view.get('source', stack);
   if (source === undefined) return {};
   const revisions = revisionsOf(view, stack);
-  const isReplaced =
-    source.applied.id !== '' &&
-    revisionDigest(view, stack, revisions.at(-1)?.number ?? 0) !== source.digests.revision;
+  const isReplaced = source.applied.id !== '' && !isAtCommit(view, stack);
   const latest = attemptsOf(view, stack).at(-1);
   return {
     source: {

@@ -6,7 +6,6 @@ import { type ImageInfo, imageOrigin } from '../../../model/image-origin.ts';
 import { repositoryOf } from '../../../model/image-reference.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
-import { bundlePrefix } from '../../../model/stack/bundle.ts';
 import {
   type EngineInventory,
   type HeldImage,
@@ -16,6 +15,7 @@ import {
   foreignReason,
   type UsedImage,
 } from '../../../model/stack/project.ts';
+import { isBindName, isProjectPathName } from '../../../model/volumes/directories.ts';
 import { isLocalStorage } from '../../../model/volumes/mounts.ts';
 import { dataNameOf } from './anonymous-volumes.ts';
 import { NODE_LABEL } from './container-options.ts';
@@ -110,8 +110,8 @@ export async function engineInventory(
   );
   const late: string[] = [];
   for (const one of all)
-    if (ownerOf(one) === stack && one.Name.startsWith(bundlePrefix(stack)) && one.Mountpoint)
-      late.push(...(await lateWrites(one.Mountpoint)).slice(0, LATE_WRITES_MAX));
+    if (ownerOf(one) === stack && isProjectPathName(one.Name) && one.Mountpoint)
+      late.push(...(await lateWrites(one.Mountpoint, isBindName(one.Name))).slice(0, LATE_WRITES_MAX));
   const outdatedContainers = await outdatedAmong(request, nodeId, stack, images);
   return { volumes, images, usedImages, outdatedContainers, addresses, runsCompose, lateWrites: late };
 }

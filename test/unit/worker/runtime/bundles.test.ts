@@ -4,6 +4,7 @@ import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import type { BundleEntry } from '../../../../src/model/stack/bundle.ts';
+import { flatVolume } from '../../../../src/worker/runtime/docker/storage/bundle-layout.ts';
 import {
   type BundleVolume,
   readBundle,
@@ -205,4 +206,34 @@ test('a volume that cannot keep replaced files is not changed under a writer', a
   for (const files of [{ a: '2' }, { a: '1', b: '1' }, {}] as Files[])
     assert.match(await send(files), /no file was updated, because another container can write/);
   assert.deepEqual(seen(), { a: '1' });
+});
+
+test('commits update and remove what a laptop sent as data, around what the service wrote', async () => {
+  const { disk, send, seen } = aVolume();
+  await send({ prices: '1', state: '0' }, true);
+  disk.set('files/state', '7');
+  assert.equal(await send({ prices: '2', state: '0' }), '');
+  await send({ prices: 'laptop', state: '0' }, true);
+  assert.equal(await send({ prices: '3' }), '');
+  assert.deepEqual(seen(), { prices: '3', state: '7' });
+  assert.equal(await send({}, true), '');
+  assert.deepEqual(seen(), { state: '7' });
+});
+
+test('a volume that began empty gets files beside those of the service, but no database', async () => {
+  const { disk, volume } = aVolume();
+  disk.set('upload', 'u');
+  const send = async (files: Files, isSeed = false) =>
+    (await unpackBundle(await flatVolume(volume), entriesOf({ '': null, ...files }, isSeed))).join();
+  const seen = () => Object.fromEntries([...disk].filter(([path]) => !path.startsWith('.swarmd/')));
+  assert.equal(await send({ 'app.db': 'd' }, true), '');
+  assert.match(await send({ upload: 'other' }), /upload changed both/);
+  for (const logo of ['1', '2']) {
+    assert.equal(await send({ logo, upload: 'u' }), '');
+    assert.deepEqual(seen(), { logo, upload: 'u' });
+  }
+  await send({}, true);
+  assert.deepEqual(seen(), { upload: 'u' });
+  disk.set('.swarmd', 'own');
+  await assert.rejects(send({}), /not a directory/);
 });

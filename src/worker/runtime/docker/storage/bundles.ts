@@ -26,6 +26,8 @@ import type { Entry } from '../../artifacts/entries.ts';
 export const RECORD = 'sent.json';
 /** What an update is about to write. It is emptied at the end. */
 const JOURNAL = 'writing.json';
+/** What was copied once. A commit may later update `data/prices.json`, which a laptop sent as data. */
+const SEEDS = 'seeds.json';
 export const DIRECTORY = 'directory';
 
 export interface StoredFile {
@@ -107,6 +109,7 @@ export async function unpackBundle(
   const stored = await volume.read(RECORD);
   const record = recordIn(stored);
   const unfinished = recordIn(await volume.read(JOURNAL));
+  const seeds = recordIn(await volume.read(SEEDS));
   const found = new Map<string, string | null>();
   const digestAt = async (name: string): Promise<string | null> => {
     if (!found.has(name)) {
@@ -130,16 +133,21 @@ export async function unpackBundle(
     const cut = names.filter((name) => unfinished.has(name));
     return giveUp(cut.length > 0 ? interruptionText(cut) : conflictText(names));
   };
+  const known = new Map([...seeds, ...record]);
   const next = new Map(record);
   const writes: BundleEntry[] = [];
   const conflicts = new Set<string>();
   const retyped: string[] = [];
   for (const entry of entries) {
     const { name, isSeed } = entry;
-    if (isSeed) next.delete(name);
+    const before = (isSeed ? record : known).get(name);
+    if (before !== undefined) {
+      (isSeed ? next : seeds).delete(name);
+      (isSeed ? seeds : next).set(name, before);
+    }
     const isSettled = stored !== null && !unfinished.has(name);
     if (isSeed && isSettled && ![...parentsOf(name), name].some((one) => absent.has(one))) continue;
-    const [before, wanted] = [record.get(name), sentFile(entry)];
+    const wanted = sentFile(entry);
     const isUnedited = isSettled && before?.digest === wanted.digest;
     if (isUnedited && before.mode === wanted.mode) continue;
     const now = await digestAt(name);
@@ -163,14 +171,16 @@ export async function unpackBundle(
   );
   if (stored !== null && writes.length + gone.length > 0 && (await volume.isBusy?.()))
     return giveUp(BUSY_TEXT);
-  const kept = await removeUnchanged(volume, [...gone, ...retyped], record, digestAt);
+  const kept = await removeUnchanged(volume, [...gone, ...retyped], known, digestAt);
   if (retyped.some((name) => kept.includes(name))) return refuse(retyped);
   for (const name of gone) next.delete(name);
+  for (const one of writes) if (one.isSeed) seeds.set(one.name, sentFile(one));
   const journal = writes.map((one): [string, SentFile] => [one.name, sentFile(one)]);
   if (writes.length + unfinished.size > 0 || stored?.content.toString() !== JSON.stringify([...next]))
     await volume.write([
       recordEntry(JOURNAL, new Map([...unfinished, ...journal])),
       ...writes.map(archiveEntry),
+      recordEntry(SEEDS, seeds),
       recordEntry(RECORD, next),
       recordEntry(JOURNAL, []),
     ]);

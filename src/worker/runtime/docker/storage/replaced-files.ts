@@ -14,6 +14,7 @@ import { tryParseJson } from '../../../../base/json.ts';
 import { BUNDLE_ROOT, parentsOf, SENT_BYTES_MAX } from '../../../../model/stack/bundle.ts';
 import { writersSchema } from '../../../../model/validation/bundle.ts';
 import type { Entry } from '../../artifacts/entries.ts';
+import { flatPath } from './bundle-layout.ts';
 import { type BundleVolume, digestOf, DIRECTORY, RECORD, recordEntry, type StoredFile } from './bundles.ts';
 import { atPath, O_PATH, openBeneath, removeBeneath } from './host-mounts.ts';
 
@@ -24,6 +25,16 @@ const INCOMING = 'incoming';
 const WRITERS = 'writers.json';
 const ATTEMPTS_MAX = 100;
 const NAME_LENGTH_MAX = 150;
+
+interface VolumeDirectory {
+  readonly root: string;
+  /** Whether services mount the root itself; see `bundle-layout.ts`. */
+  readonly isFlat: boolean;
+}
+
+function locate({ root, isFlat }: VolumeDirectory, path: string): [root: string, subpath: string] {
+  return [root, isFlat ? flatPath(path) : path];
+}
 
 const shortDigest = (digest = ''): string => hash('sha256', digest).slice(0, 24);
 const isSent = ({ name }: Entry): boolean => name.split('/')[0] === BUNDLE_ROOT;
@@ -37,9 +48,9 @@ function succeeds(work: Promise<unknown>, ...codes: string[]): Promise<boolean> 
   );
 }
 
-/** Whether the volume at `directory` was sent files before, and this process can move them. */
-export function canKeepReplaced(directory: string): Promise<boolean> {
-  return access(join(directory, RECORD), constants.W_OK).then(
+/** Whether the volume at `directory` has been in use, and this process can move them. */
+export function canKeepReplaced(directory: string, isFlat: boolean): Promise<boolean> {
+  return access(isFlat ? directory : join(directory, RECORD), constants.W_OK).then(
     () => process.getuid?.() === 0,
     () => false,
   );
@@ -48,12 +59,15 @@ export function canKeepReplaced(directory: string): Promise<boolean> {
 /** Runs `update` on a view of `volume` that destroys no file. `writers` lists the containers that can write to it now. */
 export async function keepingReplaced<T>(
   volume: BundleVolume,
-  directory: string,
+  root: string,
   writers: () => Promise<string[]>,
   update: (volume: BundleVolume) => Promise<T>,
+  isFlat = false,
 ): Promise<T> {
+  const directory = { root, isFlat };
   const result = await update(new KeepingVolume(volume, directory));
-  for (const name of await namesIn(directory, INCOMING)) await removeBeneath(directory, join(INCOMING, name));
+  for (const name of await namesIn(directory, INCOMING))
+    await removeBeneath(...locate(directory, join(INCOMING, name)));
   const replaced = await namesIn(directory, REPLACED);
   if (replaced.length === 0) return result;
   const record = (await readBeneath(directory, WRITERS))?.content.toString() ?? '';
@@ -64,28 +78,30 @@ export async function keepingReplaced<T>(
     const left = (earlier.get(id) ?? now).filter((one) => now.includes(one));
     next.set(id, left);
     for (const name of left.length === 0 ? names : [])
-      if (!(await isChanged(directory, name))) await removeBeneath(directory, join(REPLACED, name));
+      if (!(await isChanged(directory, name)))
+        await removeBeneath(...locate(directory, join(REPLACED, name)));
   }
   await volume.write([recordEntry(WRITERS, next)]);
   return result;
 }
 
 /** The paths on this node of the replaced files that a service wrote after they were compared. */
-export async function lateWrites(directory: string): Promise<string[]> {
+export async function lateWrites(root: string, isFlat = false): Promise<string[]> {
+  const directory = { root, isFlat };
   const paths: string[] = [];
   for (const name of await namesIn(directory, REPLACED))
-    if (await isChanged(directory, name)) paths.push(join(directory, REPLACED, name));
+    if (await isChanged(directory, name)) paths.push(join(...locate(directory, join(REPLACED, name))));
   return paths;
 }
 
-async function isChanged(directory: string, name: string): Promise<boolean> {
+async function isChanged(directory: VolumeDirectory, name: string): Promise<boolean> {
   const file = await readBeneath(directory, join(REPLACED, name));
   return file !== null && shortDigest(digestOf(file)) !== name.split('-')[2];
 }
 
-async function namesIn(directory: string, subpath: string): Promise<string[]> {
+async function namesIn(directory: VolumeDirectory, subpath: string): Promise<string[]> {
   try {
-    await using handle = await openBeneath(directory, subpath);
+    await using handle = await openBeneath(...locate(directory, subpath));
     return await readdir(`/proc/self/fd/${handle.fd}`);
   } catch {
     return [];
@@ -93,9 +109,9 @@ async function namesIn(directory: string, subpath: string): Promise<string[]> {
 }
 
 /** What cannot be read has the type `other`. */
-function readBeneath(directory: string, subpath: string): Promise<StoredFile | null> {
+function readBeneath(directory: VolumeDirectory, subpath: string): Promise<StoredFile | null> {
   const other: StoredFile = { type: 'other', content: Buffer.alloc(0) };
-  return atPath(directory, subpath, async (path): Promise<StoredFile> => {
+  return atPath(...locate(directory, subpath), async (path): Promise<StoredFile> => {
     await using handle = await open(path, O_PATH | constants.O_NOFOLLOW);
     const stats = await handle.stat();
     if (stats.isSymbolicLink()) return { type: 'symlink', content: await readlink(path, 'buffer') };
@@ -106,13 +122,13 @@ function readBeneath(directory: string, subpath: string): Promise<StoredFile | n
 
 class KeepingVolume implements BundleVolume {
   readonly #volume: BundleVolume;
-  readonly #directory: string;
+  readonly #directory: VolumeDirectory;
   readonly #id = randomBytes(6).toString('hex');
   /** The digests of what the update has read, by path. */
   readonly #compared = new Map<string, string>();
   #count = 0;
 
-  constructor(volume: BundleVolume, directory: string) {
+  constructor(volume: BundleVolume, directory: VolumeDirectory) {
     this.#volume = volume;
     this.#directory = directory;
   }
@@ -142,15 +158,17 @@ class KeepingVolume implements BundleVolume {
 
   remove(path: string): Promise<boolean> {
     const isDirectory = this.#compared.get(path) === DIRECTORY;
-    return atPath(this.#directory, path, (at) => (isDirectory ? rmdir(at) : this.#keep(path, at))).then(
+    return atPath(...locate(this.#directory, path), (at) =>
+      isDirectory ? rmdir(at) : this.#keep(path, at),
+    ).then(
       () => true,
       () => false,
     );
   }
 
   #place(incoming: string, path: string): Promise<void> {
-    return atPath(this.#directory, incoming, (from) =>
-      atPath(this.#directory, path, async (to) => {
+    return atPath(...locate(this.#directory, incoming), (from) =>
+      atPath(...locate(this.#directory, path), async (to) => {
         for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
           if (await succeeds(link(from, to), 'EEXIST')) return;
           await this.#keep(path, to);
@@ -167,6 +185,8 @@ class KeepingVolume implements BundleVolume {
     if (this.#count++ === 0) await this.#volume.write([{ name: REPLACED, type: 'directory', mode: 0o700 }]);
     const readable = path.replaceAll(/[^\w.-]/g, '_').slice(-NAME_LENGTH_MAX);
     const name = [this.#id, this.#count, shortDigest(this.#compared.get(path)), readable].join('-');
-    await atPath(this.#directory, join(REPLACED, name), (to) => succeeds(rename(at, to), 'ENOENT'));
+    await atPath(...locate(this.#directory, join(REPLACED, name)), (to) =>
+      succeeds(rename(at, to), 'ENOENT'),
+    );
   }
 }

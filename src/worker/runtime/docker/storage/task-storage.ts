@@ -16,6 +16,7 @@ import { STACK_LABEL, type Task } from '../../../../model/objects.ts';
 import { SUBPATH_MAJOR, unmetRequirement } from '../../../../model/placement/engine-requirements.ts';
 import type { Mount } from '../../../../model/spec.ts';
 import { bundleOf, bundlePrefix, SENT_BYTES_MAX } from '../../../../model/stack/bundle.ts';
+import { isBindName, stackOfBind } from '../../../../model/volumes/directories.ts';
 import { isTaskVolume } from '../../../../model/volumes/mounts.ts';
 import { setsOwner } from '../../../../model/workload/volumes.ts';
 import { holderOf, PAUSE_IMAGE } from '../../../core/pod.ts';
@@ -53,6 +54,7 @@ import {
   TASK_VOLUME_PREFIX,
   withBoundSubpaths,
 } from './plan.ts';
+import { flatVolume } from './bundle-layout.ts';
 import { canKeepReplaced, keepingReplaced } from './replaced-files.ts';
 import { isPlain, VolumeGroups } from './volume-groups.ts';
 
@@ -276,7 +278,7 @@ export class TaskStorage {
     setup: TaskSetup,
   ): Promise<string[]> {
     const { container } = task.spec;
-    const prefix = bundlePrefix(task.serviceAnnotations.labels[STACK_LABEL] ?? '');
+    const stack = task.serviceAnnotations.labels[STACK_LABEL] ?? '';
     const warnings: string[] = [];
     for (const [source, parts] of Map.groupBy(container.secrets, bundleOf)) {
       const mount =
@@ -284,7 +286,8 @@ export class TaskStorage {
       if (mount === undefined) continue;
       const { source: Name = '', volume: { labels: Labels = {} } = {} } = mount;
       const refusal = failedPrecondition(`volume ${Name} was not made for the files of this stack`);
-      if (!isTaskVolume(mount) && !Name.startsWith(prefix)) throw refusal;
+      if (!isTaskVolume(mount) && !Name.startsWith(bundlePrefix(stack)) && stackOfBind(Name) !== stack)
+        throw refusal;
       const request = { path: '/volumes/create', query: {}, body: { Name, Labels } };
       const found = await this.#engine.post<Volume>(`create volume ${Name}`, job.signal, request);
       if (!isPlain(found)) throw refusal;
@@ -306,11 +309,12 @@ export class TaskStorage {
     // Half of a file would look like a service's change, so only the reads before it can be cancelled.
     const lasting = { ...job, signal: new AbortController().signal };
     const isLocal = this.#engine.host.startsWith('unix:');
-    const canKeep = isLocal && (await canKeepReplaced(Mountpoint));
+    const isFlat = isBindName(Name);
+    const canKeep = isLocal && (await canKeepReplaced(Mountpoint, isFlat));
     const writers = async (): Promise<string[]> =>
       (await this.#writersOf(Name, lasting.signal)).map(({ Id }) => Id);
-    return await withHelper(lasting, volumeMounts([Name]), (helper) => {
-      const volume: BundleVolume = {
+    return await withHelper(lasting, volumeMounts([Name]), async (helper) => {
+      const stored: BundleVolume = {
         read: (path) => {
           job.signal.throwIfAborted();
           return helper.read(Name, path, SENT_BYTES_MAX);
@@ -318,10 +322,12 @@ export class TaskStorage {
         write: (some) => helper.write(Name, some),
         remove: async (path) => isLocal && (await removeBeneath(Mountpoint, path)),
       };
-      const unpack = (into: BundleVolume): Promise<string[]> => unpackBundle(into, entries, mounted);
+      const volume = isFlat ? await flatVolume(stored) : stored;
+      const unpack = (into: BundleVolume): Promise<string[]> =>
+        unpackBundle(into, entries, isFlat ? [] : mounted);
       return canKeep
-        ? keepingReplaced(volume, Mountpoint, writers, unpack)
-        : this.#overwrite(Name, lasting.signal, (isBusy) => unpack({ ...volume, isBusy }));
+        ? await keepingReplaced(volume, Mountpoint, writers, unpack, isFlat)
+        : await this.#overwrite(Name, lasting.signal, (isBusy) => unpack({ ...volume, isBusy }));
     });
   }
 

@@ -461,6 +461,10 @@ test('a forced commit that fails is rebuilt once, and later pushes must descend 
     ),
     ['any rebuilt', '1', '2 rebuilt', '2', '2', '3'],
   );
+  assert.deepEqual(
+    loads.slice(0, 2).map(({ followsCommit }) => followsCommit),
+    [false, true],
+  );
 });
 
 test('a first commit that would change running values is loaded once, until that is accepted', async (t) => {
