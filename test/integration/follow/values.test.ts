@@ -111,3 +111,13 @@ test('--env-file turns a committed .env off, also when the command is repeated w
   await run(FOLLOW_OTHER, 0, '/');
   assert.deepEqual(await variables(), ['DEBUG=0']);
 });
+
+test('a compose file that has moved starts no second stack unasked', async () => {
+  other.git('rm', 'compose.yaml');
+  other.commit('Move', { 'deploy/compose.yaml': 'services: {}' });
+  await run(['stack', 'sync', 'shop'], 1);
+  assert.match(
+    await run([...FOLLOW_OTHER, '-f', 'deploy/compose.yaml'], 1, other.path),
+    /add -p shop to keep its data/,
+  );
+});

@@ -114,11 +114,7 @@ export async function followProject(
         : await api.call('source.name', { spec, values: given }).catch(adviseName));
     const { source } = stacks.find(({ id }) => id === stack) ?? {};
     const isDeployed = source !== undefined && source.applied.id !== '';
-    // Compose names every project in deploy/compose.yaml "deploy".
-    if (chosen === undefined && source !== undefined && !isSameRepository(source.spec.url, spec.url))
-      throw failedPrecondition(
-        `stack ${stack} follows another repository; give -p another name, or add -p ${stack} to replace it`,
-      );
+    if (chosen === undefined) requireClearName(stack, spec, stacks);
     // Later, the command may run in a checkout whose .env is meant for development.
     const isFirst = !isDeployed && !(await hasValues(api, stack));
     const read =
@@ -193,6 +189,25 @@ function nameInCheckout({ input }: Project, url: string, stacks: readonly StackV
   const { id, source } = stacks.find((one) => one.id === repositoryName(url)) ?? {};
   const isSame = source?.spec.composeFiles.length === 0 && isSameRepository(source.spec.url, url);
   return id !== undefined && isSame && existsSync(join(input.directory, '.git')) ? id : name;
+}
+
+/** Compose names every project in `deploy/compose.yaml` "deploy", even a project that has just moved there. */
+function requireClearName(stack: string, { url }: SourceSpec, stacks: readonly StackView[]): void {
+  const named = stacks.find(({ id }) => id === stack);
+  if (named?.source !== undefined && !isSameRepository(named.source.spec.url, url))
+    throw failedPrecondition(
+      `stack ${stack} follows another repository; give -p another name, or add -p ${stack} to replace it`,
+    );
+  const broken = stacks.find(
+    ({ source }) =>
+      source?.problem?.reason === 'InvalidFiles' &&
+      source.applied.id !== '' &&
+      isSameRepository(source.spec.url, url),
+  );
+  if (named === undefined && broken !== undefined)
+    throw failedPrecondition(
+      `stack ${broken.id} already follows this repository; add -p ${broken.id} to keep its data, or -p ${stack} for a second stack`,
+    );
 }
 
 function adviseName(cause: unknown): never {
