@@ -55,6 +55,7 @@ test('each commit is built and deployed, written files last, and a broken build 
   repository.commit('Second', { version: '2\n', 'deploy/conf/color': 'blue\n', 'deploy/data/logo': 'a' });
   await swarmd(0, 'stack', 'sync', 'shop');
   assert.equal((await bed.client.fetch(`http://${host.address}:8080/logo`)).body, 'a');
+  assert.equal((await bed.client.fetch(`http://${host.address}:8080/.swarmd/sent.json`)).status, 404);
   repository.commit('Explain', { README: 'A shop.\n' });
   await swarmd(0, 'stack', 'sync', 'shop');
   repository.commit('Break', { Dockerfile: `FROM ${BUSYBOX_IMAGE}\nCOPY missing /\n` });

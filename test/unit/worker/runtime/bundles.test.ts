@@ -225,8 +225,9 @@ test('a volume that began empty gets files beside those of the service, but no d
   disk.set('upload', 'u');
   const send = async (files: Files, isSeed = false) =>
     (await unpackBundle(await flatVolume(volume), entriesOf({ '': null, ...files }, isSeed))).join();
-  const seen = () => Object.fromEntries([...disk].filter(([path]) => !path.startsWith('.swarmd/')));
+  const seen = () => Object.fromEntries([...disk].filter(([path]) => !path.startsWith('.swarmd')));
   assert.equal(await send({ 'app.db': 'd' }, true), '');
+  assert.equal(disk.get('.swarmd'), null);
   assert.match(await send({ upload: 'other' }), /upload changed both/);
   for (const logo of ['1', '2']) {
     assert.equal(await send({ logo, upload: 'u' }), '');

@@ -6,9 +6,9 @@
  */
 import { join } from 'node:path/posix';
 import { failedPrecondition } from '../../../../base/errors.ts';
+import type { Mount } from '../../../../model/spec.ts';
 import { BUNDLE_RECORDS, BUNDLE_ROOT } from '../../../../model/stack/bundle.ts';
-import { pathInside } from '../../../../model/volumes/directories.ts';
-import type { Entry } from '../../artifacts/entries.ts';
+import { isBindName, pathInside } from '../../../../model/volumes/directories.ts';
 import { type BundleVolume, RECORD } from './bundles.ts';
 
 /** Translates a path of the first layout to the second. */
@@ -16,10 +16,17 @@ export function flatPath(path: string): string {
   return pathInside(BUNDLE_ROOT, path) ?? join(BUNDLE_RECORDS, path);
 }
 
-/** A service that walks its directory must not fail on the records. `incoming/0` is a sent file on its way. */
-function flatEntry(entry: Entry): Entry {
-  const mode = entry.type === 'directory' ? 0o755 : 0o644;
-  return { ...entry, name: flatPath(entry.name), ...(!entry.name.includes('/') && { mode }) };
+export function showsRecords({ type, source = '', volume }: Mount): boolean {
+  return type === 'volume' && isBindName(source) && volume?.subpath === undefined;
+}
+
+/**
+ * An empty directory over the records, which a web server would otherwise serve with the files that commits
+ * have removed. It is writable, so that `chown -R` succeeds.
+ */
+export function recordsCover({ target, readOnly }: Mount): Mount {
+  const tmpfs = { sizeBytes: 4096, mode: 0o755 };
+  return { type: 'tmpfs', target: join(target, BUNDLE_RECORDS), readOnly, tmpfs };
 }
 
 /** Shows a volume of the second layout as one of the first. */
@@ -29,6 +36,8 @@ export async function flatVolume(volume: BundleVolume): Promise<BundleVolume> {
     throw failedPrecondition(
       `cannot update the files of a volume whose ${BUNDLE_RECORDS} is not a directory; rename it`,
     );
+  // The engine cannot create the cover's mount point in a read-only mount.
+  if (records === null) await volume.write([{ name: BUNDLE_RECORDS, type: 'directory', mode: 0o755 }]);
   return {
     read: async (path) => {
       if (path === BUNDLE_ROOT) return { type: 'directory', content: Buffer.alloc(0) };
@@ -36,7 +45,7 @@ export async function flatVolume(volume: BundleVolume): Promise<BundleVolume> {
       // The volume is not new: without a record, all its files are those of services.
       return file ?? (path === RECORD ? { type: 'file', content: Buffer.from('[]') } : null);
     },
-    write: (entries) => volume.write(entries.map(flatEntry)),
+    write: (entries) => volume.write(entries.map((one) => ({ ...one, name: flatPath(one.name) }))),
     remove: (path) => volume.remove(flatPath(path)),
   };
 }

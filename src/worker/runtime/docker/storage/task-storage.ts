@@ -5,7 +5,7 @@
  * - Everything is found again by labels and mounts, so a new daemon can start and remove what an earlier one created.
  * - Only a plain local volume gets an owner: any other may stand for a directory that is not the task's to change.
  */
-import { mkdir, readdir } from 'node:fs/promises';
+import { lstat, mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Dockerode from 'dockerode';
 import { errorMessage, failedPrecondition } from '../../../../base/errors.ts';
@@ -15,7 +15,7 @@ import { engineImage } from '../../../../model/images/reference.ts';
 import { STACK_LABEL, type Task } from '../../../../model/objects.ts';
 import { SUBPATH_MAJOR, unmetRequirement } from '../../../../model/placement/engine-requirements.ts';
 import type { Mount } from '../../../../model/spec.ts';
-import { bundleOf, bundlePrefix, SENT_BYTES_MAX } from '../../../../model/stack/bundle.ts';
+import { BUNDLE_RECORDS, bundleOf, bundlePrefix, SENT_BYTES_MAX } from '../../../../model/stack/bundle.ts';
 import { isBindName, stackOfBind } from '../../../../model/volumes/directories.ts';
 import { isTaskVolume } from '../../../../model/volumes/mounts.ts';
 import { setsOwner } from '../../../../model/workload/volumes.ts';
@@ -54,7 +54,7 @@ import {
   TASK_VOLUME_PREFIX,
   withBoundSubpaths,
 } from './plan.ts';
-import { flatVolume } from './bundle-layout.ts';
+import { flatVolume, recordsCover, showsRecords } from './bundle-layout.ts';
 import { canKeepReplaced, keepingReplaced } from './replaced-files.ts';
 import { isPlain, VolumeGroups } from './volume-groups.ts';
 
@@ -121,7 +121,9 @@ export class TaskStorage {
   /** Creates the task volumes of a container that is about to be created. */
   async plan(task: Task, setup: TaskSetup, downloads: string, signal: AbortSignal): Promise<StoragePlan> {
     const { container } = task.spec;
-    const isUsed = container.mounts.some((one) => isTaskVolume(one) || setsOwner(one) || hasSubpath(one));
+    const isUsed = container.mounts.some(
+      (one) => isTaskVolume(one) || setsOwner(one) || hasSubpath(one) || showsRecords(one),
+    );
     this.#created.set(task.id, isUsed);
     if (!isUsed) return { task, hostConfig: {}, warnings: [], fill: null };
     const { pod } = setup;
@@ -150,7 +152,10 @@ export class TaskStorage {
     const isBound =
       mounts.some(hasSubpath) &&
       unmetRequirement([{ what: '', major: SUBPATH_MAJOR }], version) !== undefined;
-    const final = isBound ? withBoundSubpaths(mounts, this.#placesOf(task.id)) : mounts;
+    const final = [
+      ...(isBound ? withBoundSubpaths(mounts, this.#placesOf(task.id)) : mounts),
+      ...(await this.#recordsCovers(task, signal)),
+    ];
     return {
       task: { ...task, spec: { ...task.spec, container: { ...container, mounts: final, secrets } } },
       hostConfig: isBound ? { MaskedPaths: await this.#maskedPaths(job, container.privileged === true) } : {},
@@ -268,6 +273,19 @@ export class TaskStorage {
     if (!isOwnMount) return;
     await mountMemory(Mountpoint, memoryOptions(mount));
     this.#memory.getOrInsert(owner, new Set()).add(Mountpoint);
+  }
+
+  /** A volume keeps its records when a task has no bundle for it, as after a rollback. */
+  async #recordsCovers({ spec: { container } }: Task, signal: AbortSignal): Promise<Mount[]> {
+    const hasRecords = async (name: string): Promise<boolean> =>
+      container.secrets.some((one) => bundleOf(one) === name) ||
+      (await this.#inspect(name, signal)
+        .then(async ({ Mountpoint }) => (await lstat(join(Mountpoint, BUNDLE_RECORDS))).isDirectory())
+        .catch(() => false));
+    const covers: Mount[] = [];
+    for (const mount of container.mounts.filter(showsRecords))
+      if (await hasRecords(mount.source ?? '')) covers.push(recordsCover(mount));
+    return covers;
   }
 
   /** `mounts` are the task's, with the engine's names. Resolves to warnings. */
