@@ -114,8 +114,13 @@ export async function deleteValues(
 ): Promise<void> {
   const secret = (await api.call('secret.list', { stack })).find(({ spec }) => VALUES_LABEL in spec.labels);
   if (secret === undefined) return;
-  const { nodes } = await api.call('volume.inventory', { ...inventoryQuery(stack, services), images: [] });
+  const { nodes, directories = [] } = await api.call('volume.inventory', {
+    ...inventoryQuery(stack, services),
+    images: [],
+  });
+  // A node that is away reports no bound paths, so the recorded directories count too.
   const hasData =
+    directories.length > 0 ||
     services.flatMap(hostPaths).some(({ isWritten }) => isWritten) ||
     nodes.some(({ volumes, boundPaths = [] }) => volumes.length + boundPaths.length > 0);
   if (!hasData) await api.call('secret.remove', { ref: secret.id });

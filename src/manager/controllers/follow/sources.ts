@@ -63,7 +63,7 @@ import { expiryWarnings, lastingOwner } from './owner.ts';
 import { loadSource } from './project.ts';
 import { findSource } from './source-view.ts';
 import { isTakeover, takeoverWarnings } from './takeover.ts';
-import { nextValues, requireNoValues, valueActions, valuesVersion } from './values.ts';
+import { nextValues, requireNoValues, requireOwnValues, valueActions, valuesVersion } from './values.ts';
 
 /** Tries of a sync that other syncs keep overtaking. */
 const TRIES_MAX = 3;
@@ -91,6 +91,7 @@ export async function followSource(
   if (spec.project !== undefined) requireLevel(view, LEVEL_0_4, 'following a project');
   else if (change !== undefined) throw invalidArgument('only a project has values; use swarmd up --follow');
   else requireNoValues(view, stack);
+  requireOwnValues(view, stack, spec);
   const values = nextValues(view, stack, target.by, change);
   const remote = orThrow(remoteOf(view, spec));
   // This names a missing branch more plainly than a fetch does.
@@ -152,7 +153,7 @@ async function followProject(
       failure,
     } = view.get('source', stack) ?? {};
     const { actions, ...owner } = lastingOwner(context, stack, by);
-    const stored = valueActions(context, stack, by, nextValues(view, stack, by, change));
+    const stored = valueActions(context, target, nextValues(view, stack, by, change));
     const values = stored.find((one) => one.kind === 'create')?.object.id ?? valuesVersion(view, stack);
     return [
       putSource(view, {

@@ -32,7 +32,8 @@ export async function setValues(
   signal: AbortSignal,
 ): Promise<ApiResult<'source.setValues'>> {
   const { view, caller } = context;
-  const { spec, by } = findSource(view, stack);
+  const source = findSource(view, stack);
+  const { spec, by } = source;
   if (spec.project === undefined)
     throw failedPrecondition(`stack ${stack} keeps no values, because "swarmd up --follow" did not start it`);
   // Before the values are compared, so that the outcome confirms no guess.
@@ -42,7 +43,7 @@ export async function setValues(
       `an admin set the source of stack ${stack}, so only an admin can change its values`,
     );
   const values = nextValues(view, stack, by, change);
-  const actions = valueActions(context, stack, by, values);
+  const actions = valueActions(context, source, values);
   if (actions.length > 0) await commit(context, actions, signal);
   return valueNames(values);
 }

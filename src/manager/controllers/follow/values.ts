@@ -8,7 +8,10 @@
 import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { tryParseJson } from '../../../base/json.ts';
 import type { Caller } from '../../../model/access/caller.ts';
+import { isSameRepository } from '../../../model/follow/git-names.ts';
+import type { FollowedSource, SourceSpec } from '../../../model/follow/source.ts';
 import {
   changeValues,
   NO_VALUES,
@@ -67,6 +70,26 @@ export function requireNoValues(view: StateView, stack: string): void {
   );
 }
 
+function isOfOtherRepository(secret: Secret | undefined, url: string): boolean {
+  const text = Buffer.from(secret?.spec.data ?? '', 'base64').toString();
+  const kept = (tryParseJson(text) as { url?: unknown } | null | undefined)?.url;
+  return typeof kept === 'string' && !isSameRepository(kept, url);
+}
+
+/** After `down`, an unrelated project may get the same name, as all those in `deploy/compose.yaml` do. */
+export function requireOwnValues(view: StateView, stack: string, { url, project }: SourceSpec): void {
+  if (project?.acceptChanges === true || view.get('source', stack) !== undefined) return;
+  if (!isOfOtherRepository(secretOf(view, stack), url) || deepEqual(keptValues(view, stack), NO_VALUES))
+    return;
+  throw failedPrecondition(
+    [
+      `stack ${stack} keeps the values of another repository; choose another name with -p`,
+      'to use them for this repository, run "swarmd up --follow" with --accept-changes',
+      `to delete them: swarmd secret rm ${valuesSecretName(stack)}`,
+    ].join('\n'),
+  );
+}
+
 /** Changes whenever the values change. */
 export function valuesVersion(view: StateView, stack: string): string {
   return secretOf(view, stack)?.id ?? '';
@@ -117,18 +140,21 @@ function requireStorable({ variables, files }: SourceValues): void {
 /** The actions that store the result of {@link nextValues}; none if nothing changes. */
 export function valueActions(
   { view, random }: Pick<ApiContext, 'view' | 'random'>,
-  stack: string,
-  by: Caller | undefined,
+  { id: stack, by, spec: { url } }: Pick<FollowedSource, 'id' | 'by' | 'spec'>,
   values: SourceValues,
 ): Action[] {
   const former = secretOf(view, stack);
   const labels = { [STACK_LABEL]: stack, [VALUES_LABEL]: ownerOf(by) };
-  if (deepEqual(values, keptValues(view, stack)) && deepEqual(former?.spec.labels ?? labels, labels))
+  if (
+    deepEqual(values, keptValues(view, stack)) &&
+    deepEqual(former?.spec.labels ?? labels, labels) &&
+    !isOfOtherRepository(former, url)
+  )
     return [];
   if (former === undefined) requireFreeName(view, 'secret', valuesSecretName(stack));
   // The salt keeps `secret.update` from confirming a guess. With two lines, the secret is invalid as
   // credentials for git, which the leader would send to a server.
-  const text = `{"salt":"${newId(random)}",\n"values":${JSON.stringify(values)}}`;
+  const text = `{"salt":"${newId(random)}",\n"url":${JSON.stringify(url)},"values":${JSON.stringify(values)}}`;
   const data = Buffer.from(text).toString('base64');
   requireRoom(view, data.length - (former?.spec.data.length ?? 0));
   const spec = { name: valuesSecretName(stack), labels, data };

@@ -50,6 +50,20 @@ test('values outlast a repeated follow, pruning, a rollback, unfollow and the st
   assert.equal(cluster.store.count('secret'), 0);
 });
 
+test('another repository gets the values of a removed stack only if that is accepted', async () => {
+  const { cluster, follow, kept } = await aProject();
+  const followOther = (project: object, dryRun = false) =>
+    cluster.call('source.follow', { stack, spec: { url: 'https://example.com/blog.git', project }, dryRun });
+  await cluster.call('stack.remove', { stack });
+  for (const dryRun of [false, true])
+    await assert.rejects(followOther({}, dryRun), /values of another repository/);
+  await followOther({ acceptChanges: true });
+  await cluster.call('source.remove', { stack });
+  await assert.rejects(follow({ variables: { TOKEN: 'other' } }), /values of another repository/);
+  await followOther({});
+  assert.deepEqual(kept(), FIRST);
+});
+
 test('a change touches only the values that it names, and an invalid one none', async () => {
   const { set, kept } = await aProject();
   for (const path of ['../x', '/x', 'a//b', 'b/', ''])
