@@ -439,12 +439,21 @@ export class Operator {
         traefikLabels: false,
         acceptChanges: true,
       };
-      await this.#call('source.follow', {
+      await this.#call(
+        'source.follow',
+        {
+          stack,
+          spec: { ...SOURCE, project, atomicTimeoutMs: 15_000 },
+          dryRun: false,
+        },
+        this.#anyCaller(),
+      );
+    } else if (this.#ledger.store.get('source', stack)?.by !== undefined && dice.chance(600))
+      await this.#call(dice.chance(800) ? 'grant.add' : 'grant.remove', {
         stack,
-        spec: { ...SOURCE, project, atomicTimeoutMs: 15_000 },
-        dryRun: false,
+        allows: ['build', 'base-image=*'],
       });
-    } else if (dice.chance(50)) await this.#call('source.remove', { stack });
+    else if (dice.chance(50)) await this.#call('source.remove', { stack });
     else if (dice.chance(150))
       await this.#call('source.setValues', {
         stack,

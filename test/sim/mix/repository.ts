@@ -1,4 +1,7 @@
 /** The git repository that the stack may follow, and the builder of its commits. */
+import { Readable } from 'node:stream';
+// The leader imports this at its first build, which must take no real time.
+import '../../../src/manager/controllers/images/builds.ts';
 import { type Clock, sleep } from '../../../src/base/clock.ts';
 import { ok, refuse } from '../../../src/base/result.ts';
 import type { LoadedCommit, Repositories } from '../../../src/manager/calls/repositories.ts';
@@ -52,6 +55,8 @@ export class Repository {
         const [{ build }, commit] = [latest, { ...latest.commit, subject: 'Build' }];
         if (project === undefined || build === undefined) return ok(latest);
         await planning?.onCommit?.(commit);
+        // The leader checks the grant, although there is no image to build.
+        await planning?.serve({ kind: 'build', builds: [] }, () => Readable.from([]), signal);
         planning?.onLog?.('building\n');
         await sleep(clock, build.durationMs, signal);
         const reason = build.losses-- > 0 ? 'BuildInterrupted' : build.isBroken ? 'BuildFailed' : null;

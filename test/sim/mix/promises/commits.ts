@@ -56,12 +56,5 @@ export function unfinishedCommits(store: Store, { commits: [head] }: Repository)
   const attempts = store.all('attempt').toSorted((a, b) => b.number - a.number);
   if (attempts[0]?.commit.id !== head?.commit.id || attempts[0]?.problem?.reason === 'BuildInterrupted')
     return ['commits: the last push is not deployed'];
-  // A commit that the cluster refuses is tried again without end.
-  return attempts
-    .filter(
-      (one) =>
-        isOpen(one) &&
-        (one.state === 'deploying' || !['Refused', 'BackupFailed'].includes(one.lastReason ?? '')),
-    )
-    .map(({ id, state }) => `commits: attempt ${id} is still ${state}`);
+  return attempts.filter(isOpen).map(({ id, state }) => `commits: attempt ${id} is still ${state}`);
 }
