@@ -84,9 +84,9 @@ export function requireOwnValues(view: StateView, stack: string, { url, project 
   throw failedPrecondition(
     [
       `stack ${stack} keeps the values of another repository; choose another name with -p`,
-      'to use them for this repository, run "swarmd up --follow" with --accept-changes',
-      `to delete them: swarmd secret rm ${valuesSecretName(stack)}`,
-    ].join('\n'),
+      'To use them for this repository, run "swarmd up --follow" with --accept-changes',
+      `To delete them: swarmd secret rm ${valuesSecretName(stack)}`,
+    ].join('. '),
   );
 }
 
