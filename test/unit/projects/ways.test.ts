@@ -302,13 +302,13 @@ test('a commit sends read-only files from anywhere in its repository', async () 
   const push = (bind: string): Promise<void> => {
     const files = {
       'a/b/compose.yaml': `services: {web: {image: web, volumes: ["${bind}"]}}`,
-      'shared/x': '1',
+      'common/x': '1',
     };
     return site.deploy('git', files, 0, { composeFiles: ['a/b/compose.yaml'] });
   };
-  await push('../../shared:/f/shared:ro');
-  assert.deepEqual(await filesIn(site, site.specs()[0]), { '/f/shared/x': '1' });
-  await assert.rejects(push('../../shared:/f/shared'), /Add ":ro"/);
+  await push('../../common:/f/common:ro');
+  assert.deepEqual(await filesIn(site, site.specs()[0]), { '/f/common/x': '1' });
+  await assert.rejects(push('../../common:/f/common'), /Add ":ro"/);
   for (const path of ['../../../x', '${PWD}/../x'])
     await assert.rejects(push(`${path}:/x:ro`), /is not sent/);
 });
