@@ -86,6 +86,15 @@ describe('an edited export', () => {
       );
     });
 
+  it('runs ended services again only after an edit', async () => {
+    const cluster = new EditedCluster();
+    await cluster.up(SHOP, FILES, false);
+    const text = await cluster.exported();
+    const retries = async (edited: string) => (await planDraft(project(edited), cluster.reader)).target.retry;
+    assert.equal(await retries(text), false);
+    assert.equal(await retries(text.replace('MODE: first', 'MODE: second')), true);
+  });
+
   it('stops updating start-first once it gets a volume', async () => {
     const cluster = new EditedCluster();
     await cluster.up('services: {web: {image: web, x-routes: ["http://shop.test=80"]}}', [], false);

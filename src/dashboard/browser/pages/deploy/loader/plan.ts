@@ -93,7 +93,11 @@ export async function planDraft(
     options = { ...options, retry: true, withImages: watchingTags(cluster, options.withImages, false) };
   }
   await warnOfDisabled(cluster, planned);
-  return { target: await targetOf(cluster, planned, existing, options), problems };
+  const target = await targetOf(cluster, planned, existing, options);
+  if (target.retry !== true || existing.length === 0) return { target, problems };
+  // As with a commit, a draft that changes nothing runs no migration again.
+  const { changes } = await api.call('stack.plan', target);
+  return { target: { ...target, retry: changes.some(({ action }) => action !== 'keep') }, problems };
 }
 
 function rethrow(cause: unknown): never {
