@@ -39,9 +39,10 @@ export function onUndoneFiles(services: readonly Service[], tasks: readonly Task
     if (users.length === 0) return bundle !== use.bundle;
     // The task has outlived other files, and whichever task unpacked them may be deleted by now.
     return users.some(
-      ({ id, spec, previousSpec = spec, previousSpecVersion = 0 }) =>
+      ({ id, spec, previousSpec = spec, previousSpecVersion = 0, dependencyStatus }) =>
         id === task.serviceId &&
         task.specVersion < previousSpecVersion &&
+        dependencyStatus?.withdrawnVersion !== previousSpecVersion &&
         (sharedBundles(previousSpec.task).get(volume) ?? bundle) !== bundle,
     );
   });

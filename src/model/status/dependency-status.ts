@@ -46,6 +46,8 @@ export interface DependencyStatus {
   readonly restartVersion?: number;
   /** The dependants that restart neither after its last update nor after its rollback. From feature level 9. */
   readonly spared?: readonly string[];
+  /** A spec version that was undone during its hold, so that no task ran it. From feature level 9. */
+  readonly withdrawnVersion?: number;
 }
 
 interface Versioned extends WithCanaries {

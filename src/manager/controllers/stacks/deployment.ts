@@ -38,6 +38,7 @@ import type { Action } from '../../state/actions.ts';
 import { serviceStopWarnings } from '../../planning/forecast/stop-warnings.ts';
 import { hostnameWarnings } from '../../planning/forecast/hostname-warnings.ts';
 import type { StateView } from '../../state/view.ts';
+import { withWithdrawal } from '../../planning/orchestrator/hold.ts';
 import { startUpdate } from '../../planning/update/start.ts';
 import { describeChanges, planDigest } from './changes.ts';
 import { conflictsOf } from './checks.ts';
@@ -363,7 +364,7 @@ function writtenServices(
     } else if (change.kind === 'update') {
       const { existing } = change;
       const next = startUpdate(existing, spec, nowMs, isRollback, context.view.tasksOfService(existing.id));
-      const updated = withUpdater(existing, next, by);
+      const updated = withUpdater(existing, withWithdrawal(context.view, existing, next), by);
       written.set(spec.name, isRollback ? withRejectedDigest(existing, updated) : updated);
     }
   }

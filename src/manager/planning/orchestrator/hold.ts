@@ -55,6 +55,14 @@ export function skipDependencies(
   return withHold(service, { ...hold, skipped });
 }
 
+/** `after`, which records it if it undoes a change that was still held. */
+export function withWithdrawal(view: StateView, before: Service, after: Service): Service {
+  const released = before.dependencyStatus?.hold?.released;
+  if (released === undefined || !runSameTasks(released, after.spec) || clusterLevel(view) < LEVEL_0_4)
+    return after;
+  return withDependencyStatus(after, { withdrawnVersion: before.specVersion });
+}
+
 function isBetweenRuns({ scheduleStatus: status }: Service): boolean {
   return status !== undefined && (status.lastRun === undefined || status.lastRun.endedAt !== undefined);
 }

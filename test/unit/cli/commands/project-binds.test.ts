@@ -132,8 +132,8 @@ test('files travel as secrets, follow edits and roll back', async (t) => {
 });
 
 /** A deployed project with a writable bind, and a way to say what its node reports. */
-async function writable(t: TestContext) {
-  const scene = await project(t, { 'app/main': 'one' });
+async function writable(t: TestContext, featureLevel = LEVEL_0_3) {
+  const scene = await project(t, { 'app/main': 'one' }, featureLevel);
   const { cli, store } = scene;
   const up = () => scene.up({ app: ['./app:/app'] });
   const started = (state: 'running' | 'failed', message = ''): Task => {
@@ -154,7 +154,7 @@ async function writable(t: TestContext) {
       report(...tasks);
       return Promise.resolve(tasks);
     });
-  return { ...scene, first: await up(), up, started, report };
+  return { ...scene, first: await up(), up, upOf: scene.up, started, report };
 }
 
 test('up repeats a conflict, also without waiting, or says that it cannot know yet', async (t) => {
@@ -182,6 +182,22 @@ for (const command of ['stack rollback --detach shop', 'service rollback --detac
     report(old, started('running'));
     assert.doesNotMatch(await up(), stays);
   });
+
+test('a rollback does not name a service whose new files still waited for a migration', async (t) => {
+  const { cli, write, upOf, started, report } = await writable(t, LEVEL_0_4);
+  report(started('running'));
+  write({ 'app/main': 'two' });
+  await upOf({
+    migrate: {},
+    app: {
+      volumes: ['./app:/app'],
+      depends_on: { migrate: { condition: 'service_completed_successfully' } },
+    },
+  });
+  const { exitCode, stderr } = await cli.run('stack', 'rollback', '--detach', 'shop');
+  assert.equal(exitCode, 0, stderr);
+  assert.doesNotMatch(stderr, /kept running/);
+});
 
 test('edited and renamed files do not pile up, and the kept revisions still restore theirs', async (t) => {
   const { cli, store, write, at, seen, up } = await project(t);
