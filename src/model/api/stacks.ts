@@ -114,12 +114,16 @@ export const stackContracts = {
     }),
     'source.values': onManager<{ stack: string }, ValueNames>('deployer', 'read'),
     /** Only stores them. The next poll, or `source.sync`, deploys them. */
-    'source.setValues': onLeader<{ stack: string; values: ValuesChange }, ValueNames>('deployer', 'change', {
-      locks: 'all',
-      level: [LEVEL_0_4, 'following a project'],
-      isLarge: true,
-      inDashboard: true,
-    }),
+    'source.setValues': onLeader<{ stack: string; values: ValuesChange; redeploy?: boolean }, ValueNames>(
+      'deployer',
+      'change',
+      {
+        locks: 'all',
+        level: [LEVEL_0_4, 'following a project'],
+        isLarge: true,
+        inDashboard: true,
+      },
+    ),
     /** Leaves the stack as it is. */
     'source.remove': onLeader<{ stack: string; once?: string }, null>('deployer', 'change', {
       locks: 'all',

@@ -413,7 +413,14 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   },
   'source.setValues': {
     summary: 'Sets and removes variables and files of a followed project. Its next poll deploys them.',
-    parameters: { stack: stackName, values: sourceValues },
+    parameters: {
+      stack: stackName,
+      values: sourceValues,
+      redeploy: z
+        .boolean()
+        .describe('Accept that a commit that was undone by hand is deployed again.')
+        .optional(),
+    },
   },
   'source.remove': {
     summary: "Stops following a stack's repository.",

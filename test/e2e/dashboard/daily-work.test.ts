@@ -490,6 +490,17 @@ step('the project follows git, with a live build log, and the overview names a f
   await blogServes('site/key', 'k3y');
 });
 
+step('a new value deploys an undone commit only on request', async () => {
+  await daemon.run('stack', 'rollback', '--detach', 'blog');
+  await button(ann, 'Change values').click();
+  await dialog().getByLabel('Variables').fill('TITLE=again');
+  await button(ann, 'Save and deploy').click();
+  await shows(dialog(), 'was undone');
+  await dialog().getByRole('checkbox', { name: 'Redeploy' }).check();
+  await confirm(ann, 'Save and deploy');
+  await blogServes('', 'again');
+});
+
 step("the hook's secret is shown on request, and a viewer sees only the outcomes", async () => {
   const { url, secret } = await daemon.call('source.hook', { stack: 'blog', rotate: false });
   await button(ann, 'Push hook').click();

@@ -3,7 +3,7 @@
  * @needs git
  */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { TestRepository } from '../../support/git-repository.ts';
@@ -72,6 +72,15 @@ test('a flag that cannot apply to each commit is refused by name', async () => {
 test('a value does not bring back a commit that was undone, unless you ask', async () => {
   await run(['stack', 'rollback', 'shop']);
   assert.match(await run(['stack', 'values', 'shop', '-e', 'PASSWORD=4'], 1), /was undone/);
+  // The leader refuses every client, also while the repository is unreachable.
+  renameSync(repository.path, `${repository.path}.away`);
+  await run(['stack', 'sync', 'shop'], 1, '/');
+  renameSync(`${repository.path}.away`, repository.path);
+  await assert.rejects(
+    manager.call('source.setValues', { stack: 'shop', values: { variables: { A: '1' } } }),
+    { details: { reason: 'undone' } },
+  );
+  assert.equal(await run(['stack', 'values', 'shop', '-q']), 'PASSWORD\n');
   await run(['stack', 'values', 'shop', '-e', 'PASSWORD=4', '--redeploy']);
   assert.deepEqual(await variables(), ['PASSWORD=4']);
 });

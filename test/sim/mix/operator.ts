@@ -458,6 +458,7 @@ export class Operator {
       await this.#call('source.setValues', {
         stack,
         values: { variables: { TOKEN: dice.oneOf('a', 'b', null) } },
+        redeploy: dice.chance(500),
       });
     else if (dice.chance(600))
       await this.#call('source.sync', { stack, force: dice.chance(100), detach: true }, this.#anyCaller());

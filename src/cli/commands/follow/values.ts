@@ -1,11 +1,10 @@
 /** `stack values`: lists and changes what a followed stack keeps beside its repository. */
 import { normalize } from 'node:path/posix';
-import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { ValueNames, ValuesChange } from '../../../model/follow/values.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
-import type { ApiConnection } from '../../context.ts';
 import { columnsOf, printLine, printList } from '../../output/format.ts';
 import { deployOptionsOf, TIMEOUT } from '../stack/deploy-options.ts';
 import { syncNow } from '../stack/follow.ts';
@@ -43,20 +42,10 @@ export function registerStackValues(parent: SwarmdCommand, run: Run): void {
       variables: { ...removed.variables, ...given.variables },
       files: { ...removed.files, ...given.files },
     };
-    if (flags.redeploy !== true) await requireNotUndone(api, stack);
-    await api.call('source.setValues', { stack, values });
+    await api.call('source.setValues', { stack, values, redeploy: flags.redeploy === true });
     if (!quiet) printLine(cli, `Stored the values of stack ${stack}`);
     return await syncNow(cli, command, api, stack);
   });
-}
-
-/** The commit may have a migration that destroyed data. After an automatic rollback, a new value may be the fix. */
-async function requireNotUndone(api: ApiConnection, stack: string): Promise<void> {
-  const { source } = (await api.call('stack.list', {})).find(({ id }) => id === stack) ?? {};
-  if (source?.state === 'rolled-back' && source.problem === undefined)
-    throw failedPrecondition(
-      `the latest commit of stack ${stack} was undone, and a new value would deploy it again; push a fix first, or add --redeploy`,
-    );
 }
 
 /** `./NAME` is the file, if a variable has its name. */

@@ -32,6 +32,16 @@ export function isAtCommit(view: StateView, stack: string): boolean {
   );
 }
 
+/** Whether a user has undone the latest known commit, by a rollback or a restore. */
+export function isUndone(view: StateView, stack: string): boolean {
+  const { problem, ...source } = findSource(view, stack);
+  const { id } = source.applied;
+  // A failed poll names no commit.
+  const isLatest = id !== '' && (problem?.commit || id) === id;
+  if (!isLatest || source.failure !== undefined || isAtCommit(view, stack)) return false;
+  return describeSource(source, revisionsOf(view, stack), []).state === 'rolled-back';
+}
+
 /** The member `source` of a stack's view. `drifted` are the services that differ from its revision. */
 export function sourceOf(
   view: StateView,

@@ -11,7 +11,7 @@ import type { FollowContext } from '../../calls/context.ts';
 import { required } from '../../calls/required.ts';
 import type { StateView } from '../../state/view.ts';
 import { remoteOf, repositoriesOf } from './commit-request.ts';
-import { findSource } from './source-view.ts';
+import { findSource, isUndone } from './source-view.ts';
 import { orThrow } from './sources.ts';
 import { keptValues, nextValues, valueActions, valuesVersion } from './values.ts';
 
@@ -28,7 +28,7 @@ export function listValues(view: StateView, stack: string): ValueNames {
 /** The next poll sees that the values have changed, and deploys the latest commit again. */
 export async function setValues(
   context: FollowContext,
-  { stack, values: change }: ApiParams<'source.setValues'>,
+  { stack, values: change, redeploy = false }: ApiParams<'source.setValues'>,
   signal: AbortSignal,
 ): Promise<ApiResult<'source.setValues'>> {
   const { view, caller } = context;
@@ -41,6 +41,13 @@ export async function setValues(
     throw new SwarmdError(
       'PERMISSION_DENIED',
       `an admin set the source of stack ${stack}, so only an admin can change its values`,
+    );
+  // The commit may have a migration that destroyed data. After an automatic rollback, a value may be the fix.
+  if (!redeploy && isUndone(view, stack))
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      `the latest commit of stack ${stack} was undone, and a new value would deploy it again; push a fix first, or add --redeploy`,
+      { details: { reason: 'undone' } },
     );
   const values = nextValues(view, stack, by, change);
   const actions = valueActions(context, source, values);

@@ -2,12 +2,12 @@
 import { X } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { type SwarmdError, toSwarmdError } from '../../../../base/errors.ts';
+import { failedPrecondition, type SwarmdError, toSwarmdError } from '../../../../base/errors.ts';
 import { type ValueNames, VALUES_BYTES_MAX, type ValuesChange } from '../../../../model/follow/values.ts';
 import { call } from '../../api/client.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
 import { ActionButton, ActionDialog } from '../../ui/dialog.tsx';
-import { Field } from '../../ui/form.tsx';
+import { Check, Field } from '../../ui/form.tsx';
 import { bytesText } from '../../ui/format.ts';
 import { Card, Facts } from '../../ui/layout.tsx';
 import { Failure, Loaded } from '../../ui/states.tsx';
@@ -92,9 +92,17 @@ function ValuesDialog(props: {
 }): JSX.Element {
   const { stack, names, onClose } = props;
   const [form, setForm] = useState(NO_CHANGE);
+  const [isUndone, setUndone] = useState(false);
+  const [redeploy, setRedeploy] = useState(false);
   const flags = valueFlags(form);
   const apply = async (): Promise<void> => {
-    await call('source.setValues', { stack, values: await readValues(form) });
+    await call('source.setValues', { stack, values: await readValues(form), redeploy }).catch(
+      (error: unknown) => {
+        if (toSwarmdError(error).details['reason'] !== 'undone') throw error;
+        setUndone(true);
+        throw failedPrecondition('the latest commit was undone; push a fix first, or choose Redeploy');
+      },
+    );
     await call('source.sync', { stack, force: false, detach: true }).catch((error: unknown) =>
       toast('The values are saved, but not deployed yet', [toSwarmdError(error).message]),
     );
@@ -118,7 +126,7 @@ function ValuesDialog(props: {
   return (
     <ActionDialog
       title={`Change the values of ${stack}`}
-      command={['stack', 'values', stack, ...flags]}
+      command={['stack', 'values', stack, ...flags, ...(redeploy ? ['--redeploy'] : [])]}
       confirm="Save and deploy"
       apply={flags.length > 0 ? apply : null}
       onClose={onClose}
@@ -128,6 +136,11 @@ function ValuesDialog(props: {
       <div>
         {(['variables', 'files'] as const).map((kind) => names[kind].map((name) => removal(kind, name)))}
       </div>
+      {isUndone && (
+        <Check label="Redeploy" value={redeploy} onChange={setRedeploy}>
+          Deploy the undone commit again, with its migrations.
+        </Check>
+      )}
     </ActionDialog>
   );
 }

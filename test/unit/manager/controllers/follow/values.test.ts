@@ -5,6 +5,8 @@ import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { ok } from '../../../../../src/base/result.ts';
 import { requireSameValues } from '../../../../../src/manager/controllers/follow/takeover.ts';
 import { keptValues } from '../../../../../src/manager/controllers/follow/values.ts';
+import { commit } from '../../../../../src/manager/calls/commit.ts';
+import { putSource } from '../../../../../src/manager/records/stacks/attempts.ts';
 import type { SourceSpec } from '../../../../../src/model/follow/source.ts';
 import type { ValuesChange } from '../../../../../src/model/follow/values.ts';
 import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
@@ -160,4 +162,25 @@ test('a source that would ignore the values is refused', async () => {
     cluster.call('source.follow', { stack, spec: { url: spec.url }, dryRun: false }),
     /keeps values.*swarmd stack unfollow shop && swarmd secret rm shop_git.values/,
   );
+});
+
+test('a change is refused after a rollback by hand, but not after an automatic one', async () => {
+  const { cluster, set, kept } = await aProject();
+  await cluster.apply(target('services: {web: {image: v2}}'));
+  await cluster.rollBack(1);
+  const { context, store } = cluster;
+  const source = store.get('source', stack) ?? assert.fail();
+  const applied = { ...source.applied, id: 'f'.repeat(40) };
+  const put = (more: object) =>
+    commit(context, [putSource(store, { ...source, applied, ...more })], new AbortController().signal);
+  const values = { variables: { TOKEN: 'new' } };
+  for (const more of [{}, { problem: { reason: 'FetchFailed', message: '', commit: '' } }]) {
+    await put(more);
+    await assert.rejects(set(values), { details: { reason: 'undone' } });
+  }
+  assert.deepEqual(kept(), FIRST);
+  await cluster.call('source.setValues', { stack, values, redeploy: true });
+  await put({ failure: { reason: 'RolloutFailed', message: '', commit: applied.id } });
+  await set({ variables: { FIX: '1' } });
+  assert.deepEqual(kept().variables, { TOKEN: 'new', FIX: '1' });
 });
