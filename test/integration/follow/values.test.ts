@@ -60,7 +60,7 @@ test('a change of values is deployed, and no record has them', async () => {
   });
   assert.deepEqual(await variables(), ['PASSWORD=PLANTED3']);
   assert.equal(await run(['stack', 'values', 'shop', '-q']), 'PASSWORD\n');
-  assert.match(await run(['stack', 'commits', 'shop']), /refused[^]*deployed +\d+ +Start\n$/);
+  assert.match(await run(['stack', 'commits', 'shop']), /needs approval[^]*deployed +\d+ +Start\n$/);
   assert.match(await run(['stack', 'commits', 'shop', 'last']), /: Start\n[^]*Outcome: deployed/);
   assert.match(await run(['audit', '--format', 'json']), /source.setValues/);
 });
