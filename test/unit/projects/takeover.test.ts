@@ -47,6 +47,15 @@ test('a directory of which up stored no copy counts as changed', async () => {
   await assert.rejects(site.deploy('git', files), /any file in .*conf that is neither committed nor sent/);
 });
 
+test("a file that a node's directory has gained since up is not dropped unasked", async () => {
+  await using site = await startSite({ guardsTakeover: true });
+  const files = { 'compose.yaml': binding('./conf:/c:ro'), 'conf/a': 'a' };
+  await site.deploy('node', files);
+  writeFiles(site.specs()[0].task.container.mounts[0].source, { key: 'k' });
+  await assert.rejects(site.deploy('git', files), /any file in .*conf that is neither committed nor sent/);
+  await site.deploy('git', { ...files, 'conf/key': 'k' });
+});
+
 test('an ignored .env causes a warning only if the build copies it', async () => {
   const warningsOf = async (files: Files): Promise<string> => {
     using scratch = mkdtempDisposableSync(join(tmpdir(), 'swarmd-context-'));

@@ -31,6 +31,7 @@ import type { Action } from '../../state/actions.ts';
 import { isDue } from '../../state/deadline.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import { unsettledOperations } from '../../state/stack-operations.ts';
+import { stackInventory } from '../stacks/inventory.ts';
 import { deploy, parseTarget, planStack } from '../stacks/methods.ts';
 import {
   admittedRemote,
@@ -129,10 +130,11 @@ export class AttemptRun {
     // Deploying the same files again would pin newer images, and undo changes by hand.
     if (filesDigest(loaded) === options.appliedDigest)
       return await this.#write(() => this.#passed(loaded.commit));
-    await requireSameValues(context.view, source, loaded);
+    const asOwner = { ...context, caller: source.by ?? context.caller };
+    await requireSameValues(context.view, source, loaded, (query) => stackInventory(asOwner, query, signal));
     const prepared = await prepareCommit(context, source, loaded, signal);
     await this.#waitForOperations();
-    const plan = await planStack({ ...context, caller: source.by ?? context.caller }, prepared.request);
+    const plan = await planStack(asOwner, prepared.request);
     for (const warning of [...prepared.warnings, ...plan.warnings]) this.#printLine(`warning: ${warning}`);
     const isRetry = source.forcedCommit !== undefined || loaded.commit.id === source.applied.id;
     const hasWork = plan.changes.some(

@@ -44,6 +44,7 @@ import {
 import { revisionsOf } from '../../records/stacks/revisions.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel, requireLevel } from '../../state/feature-levels.ts';
+import { stackInventory } from '../stacks/inventory.ts';
 import { deploy, forecastStack, parseTarget, planStack } from '../stacks/methods.ts';
 import {
   admittedRemote,
@@ -109,7 +110,9 @@ export async function followSource(
   });
   if (dryRun) {
     const plan = await planStack(context, request);
-    const refusals = await takeoverWarnings(view, target, loaded);
+    const refusals = await takeoverWarnings(view, target, loaded, (query) =>
+      stackInventory(context, query, signal),
+    );
     const planned = result({ ...plan, warnings: [...plan.warnings, ...refusals] });
     const specs = [...written, ...Array.from(view.all('service'), (one) => one.spec)];
     return specs.some(hasPriority)

@@ -13,15 +13,18 @@ import { containersOf } from '../../../model/pod.ts';
 import { mapRouteFiles } from '../../../model/routes/files.ts';
 import type { Mount, SecretSpec, ServiceSpec } from '../../../model/spec.ts';
 import { bundleOf } from '../../../model/stack/bundle.ts';
+import type { InventoryQuery, StackInventory } from '../../../model/stack/project.ts';
 import { isSentTo } from '../../../model/stack/sent-files.ts';
 import { isTaskVolume } from '../../../model/volumes/mounts.ts';
 import { fileKinds, type FileKind } from '../../../stacks/plan/file-versions.ts';
 import type { LoadedStack, RelativeBind } from '../../calls/repositories.ts';
 import type { StateView } from '../../state/view.ts';
+import type { HasTree } from './lost-files.ts';
 
 const SHOWN_MAX = 10;
 
 type FindFile = (kind: FileKind, name: string) => SecretSpec | undefined;
+type TakeInventory = (query: InventoryQuery) => Promise<StackInventory>;
 type Source = Pick<FollowedSource, 'id' | 'spec'>;
 
 /** Whether no commit of this repository has been deployed to the stack as a project yet. */
@@ -35,8 +38,13 @@ export function isTakeover(view: StateView, { id, spec }: Source): boolean {
 }
 
 /** Throws FAILED_PRECONDITION if a project's first commit would change or drop a value of a deployed service. */
-export async function requireSameValues(view: StateView, source: Source, loaded: LoadedStack): Promise<void> {
-  const lines = await changedValues(view, source, loaded);
+export async function requireSameValues(
+  view: StateView,
+  source: Source,
+  loaded: LoadedStack,
+  inventory: TakeInventory,
+): Promise<void> {
+  const lines = await changedValues(view, source, loaded, inventory);
   if (lines.length === 0) return;
   throw new SwarmdError(
     'FAILED_PRECONDITION',
@@ -55,8 +63,9 @@ export async function takeoverWarnings(
   view: StateView,
   source: Source,
   loaded: LoadedStack,
+  inventory: TakeInventory,
 ): Promise<string[]> {
-  return (await changedValues(view, source, loaded)).map(
+  return (await changedValues(view, source, loaded, inventory)).map(
     (line) => `the commit would be refused without --accept-changes, because it changes ${line}`,
   );
 }
@@ -66,6 +75,7 @@ async function changedValues(
   view: StateView,
   source: Source,
   { definition, relativeBinds = [] }: LoadedStack,
+  inventory: TakeInventory,
 ): Promise<string[]> {
   const { project } = source.spec;
   if (project === undefined || project.acceptChanges === true || definition === null) return [];
@@ -78,6 +88,10 @@ async function changedValues(
   const planned: FindFile = (kind, name) => declared.get(`${kind} ${name}`) ?? stored(kind, name);
   const listStored = fileLister((name) => stored('secret', name));
   const listPlanned = fileLister((name) => planned('secret', name));
+  const hasTree: HasTree = async (id, trees) => {
+    const { nodes } = await inventory({ stack: source.id, volumes: [], images: [], trees });
+    return nodes.some(({ nodeId, sameTrees = [] }) => nodeId === id && sameTrees.length > 0);
+  };
   const bindsByService = Map.groupBy(relativeBinds, ({ service }) => service);
   const lines: string[] = [];
   for (const spec of definition.services) {
@@ -93,6 +107,7 @@ async function changedValues(
           binds,
           { task: deployed.spec.task, list: listStored },
           { task: spec.task, list: listPlanned },
+          hasTree,
         ),
       );
     const more = changed.length > SHOWN_MAX ? ` and ${changed.length - SHOWN_MAX} more` : '';
