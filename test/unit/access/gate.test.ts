@@ -77,7 +77,7 @@ describe('the table of permissions', () => {
     const revealing = rows.filter(([, { role: least, effect }]) => effect === 'reveal' && least !== 'admin');
     assert.deepEqual(
       revealing.map(([name]) => name),
-      ['task.channel', 'kubernetes.reveal'],
+      ['source.hook', 'task.channel', 'kubernetes.reveal'],
     );
     const ofOperators = rows.filter(
       ([, { role: least, effect }]) => least === 'operator' && effect !== 'read',

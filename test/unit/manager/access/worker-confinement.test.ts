@@ -153,6 +153,7 @@ const rules = {
     'relay.node': MANAGERS,
     'images.register': MANAGERS,
     'samples.list': MANAGERS,
+    'source.pushed': MANAGERS,
     'samples.get': MANAGERS,
     'samples.put': MANAGERS,
     'audit.deliver.forwarded': MANAGERS,
