@@ -41,11 +41,15 @@ const builder = await NodeBuilder.open({
   log: silentLogger,
 });
 
-async function build(Dockerfile: string, { settings = '', signal = never, order = {} } = {}) {
+async function build(
+  Dockerfile: string,
+  { settings = '', signal = never, order = {}, onPacked = () => {} } = {},
+) {
   const compose = `services: {web: {build: {network: none, ${settings}}}}\nsecrets: {key: {file: key}}`;
   const files = filesOf({ Dockerfile, app: 'hello', key: 'hunter2', '.dockerignore': 'key' });
   const packs = mkdtempSync(join(host.directory, 'pack-'));
   const [packed] = await packProject(packs, files, compose);
+  onPacked();
   const messages = archivesOf(packed.recipe).flatMap((id) => [readFileSync(join(packs, id)), null]);
   const received = [];
   const stream = {
@@ -182,10 +186,17 @@ it('ends a build when a disk gets full, and starts no build on a full disk', asy
   assert.ok((await buildPaths(engineHost, directory, never)).includes(join(host.directory, 'engine/data')));
   const result = build(`FROM base\nRUN ["sleep", "${SECONDS}"]`);
   await waitFor('the command to run', sleeps);
+  const { freeBytes } = buildLimits;
   t.mock.property(buildLimits, 'freeBytes', Infinity);
   assert.equal((await result).filledDisk, true);
   await waitFor('the command to end', () => !sleeps());
-  await assert.rejects(build('FROM base'), { code: 'RESOURCE_EXHAUSTED', message: /free on the disk of/ });
+  await assert.rejects(build('FROM base'), /the leader's disk has no room/);
+  buildLimits.freeBytes = freeBytes;
+  const onPacked = () => (buildLimits.freeBytes = Infinity);
+  await assert.rejects(build('FROM base', { onPacked }), {
+    code: 'RESOURCE_EXHAUSTED',
+    message: /free on the disk of/,
+  });
 });
 
 it('refuses a build at once if its queue is full', async () => {
