@@ -1,6 +1,10 @@
 /** The settings of nodes and of the cluster that the mix draws. Each replaces the fields that it has. */
 import type { ClusterSpec, NodeSpec } from '../../../src/model/spec.ts';
 import type { Dice } from '../draws.ts';
+import { HostClaims } from '../../../src/manager/controllers/certificates/core/claims.ts';
+
+// The dashboard's host gets its route but no certificate. Keys are made in real time, which a seed cannot repeat.
+HostClaims.prototype.setRouter = () => [];
 
 export const nodeSettings = {
   label: (dice) => ({ labels: { zone: dice.oneOf('a', 'b', 'c') } }),
