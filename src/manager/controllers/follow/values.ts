@@ -70,17 +70,17 @@ export function requireNoValues(view: StateView, stack: string): void {
   );
 }
 
-function isOfOtherRepository(secret: Secret | undefined, url: string): boolean {
-  const text = Buffer.from(secret?.spec.data ?? '', 'base64').toString();
+/** The repository that the values belong to. Undefined if there are none. */
+function repositoryOfValues(view: StateView, stack: string): string | undefined {
+  const text = Buffer.from(secretOf(view, stack)?.spec.data ?? '', 'base64').toString();
   const kept = (tryParseJson(text) as { url?: unknown } | null | undefined)?.url;
-  return typeof kept === 'string' && !isSameRepository(kept, url);
+  return typeof kept === 'string' && !deepEqual(keptValues(view, stack), NO_VALUES) ? kept : undefined;
 }
 
 /** After `down`, an unrelated project may get the same name, as all those in `deploy/compose.yaml` do. */
 export function requireOwnValues(view: StateView, stack: string, { url, project }: SourceSpec): void {
   if (project?.acceptChanges === true || view.get('source', stack) !== undefined) return;
-  if (!isOfOtherRepository(secretOf(view, stack), url) || deepEqual(keptValues(view, stack), NO_VALUES))
-    return;
+  if (isSameRepository(repositoryOfValues(view, stack) ?? url, url)) return;
   throw failedPrecondition(
     [
       `stack ${stack} keeps the values of another repository; choose another name with -p`,
@@ -140,15 +140,18 @@ function requireStorable({ variables, files }: SourceValues): void {
 /** The actions that store the result of {@link nextValues}; none if nothing changes. */
 export function valueActions(
   { view, random }: Pick<ApiContext, 'view' | 'random'>,
-  { id: stack, by, spec: { url } }: Pick<FollowedSource, 'id' | 'by' | 'spec'>,
+  { id: stack, by, spec }: Pick<FollowedSource, 'id' | 'by' | 'spec'>,
   values: SourceValues,
 ): Action[] {
   const former = secretOf(view, stack);
   const labels = { [STACK_LABEL]: stack, [VALUES_LABEL]: ownerOf(by) };
+  const formerUrl = repositoryOfValues(view, stack) ?? spec.url;
+  // Another repository's first commit may still be refused.
+  const url = spec.project?.acceptChanges === true ? spec.url : formerUrl;
   if (
     deepEqual(values, keptValues(view, stack)) &&
     deepEqual(former?.spec.labels ?? labels, labels) &&
-    !isOfOtherRepository(former, url)
+    url === formerUrl
   )
     return [];
   if (former === undefined) requireFreeName(view, 'secret', valuesSecretName(stack));
@@ -157,11 +160,15 @@ export function valueActions(
   const text = `{"salt":"${newId(random)}",\n"url":${JSON.stringify(url)},"values":${JSON.stringify(values)}}`;
   const data = Buffer.from(text).toString('base64');
   requireRoom(view, data.length - (former?.spec.data.length ?? 0));
-  const spec = { name: valuesSecretName(stack), labels, data };
+  const secret = { name: valuesSecretName(stack), labels, data };
   return [
     ...(former === undefined
       ? []
       : [{ kind: 'delete', table: 'secret', id: former.id, expect: former.meta.version } as const]),
-    { kind: 'create', table: 'secret', object: { id: newId(random) as SecretId, meta: NEW_META, spec } },
+    {
+      kind: 'create',
+      table: 'secret',
+      object: { id: newId(random) as SecretId, meta: NEW_META, spec: secret },
+    },
   ];
 }
