@@ -164,6 +164,7 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
     const wanted = acknowledged.length + WRITES_BETWEEN_STEPS;
     await waitFor('writes in the mixed cluster', () => acknowledged.length >= wanted);
     if (hasUp && daemon === worker) {
+      assert.deepEqual(await placement(), placed, 'the older leader gave up on the restarting worker');
       // The new client, with older managers.
       managers[0].command = swarmdCommand;
       const diff = await upProject(managers[0]);
