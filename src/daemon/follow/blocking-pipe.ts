@@ -4,6 +4,12 @@ import { SwarmdError } from '../../base/errors.ts';
 
 const CHUNK_BYTES = 2 ** 16;
 
+export interface Received {
+  readonly size: number;
+  /** Null if it is larger than the limit. */
+  readonly content: Buffer | null;
+}
+
 export class BlockingPipe {
   readonly #peer: string;
   readonly #output: number;
@@ -45,6 +51,19 @@ export class BlockingPipe {
       done += copied;
     }
     return result;
+  }
+
+  /** Reads up to `end`, an ASCII text after which the peer waits for the next request. */
+  until(end: string, bytesMax: number): Received {
+    const parts: Buffer[] = [];
+    let size = -end.length;
+    for (let tail = ''; tail !== end; ) {
+      const part = this.bytes(this.#fill().length);
+      tail = (tail + part.subarray(-end.length).toString('latin1')).slice(-end.length);
+      size += part.length;
+      if (size <= bytesMax) parts.push(part);
+    }
+    return { size, content: size > bytesMax ? null : Buffer.concat(parts, size) };
   }
 
   #fill(): Buffer {

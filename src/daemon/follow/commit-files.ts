@@ -1,5 +1,5 @@
 /**
- * The files of a commit, read from git's objects as they are needed.
+ * The files of a commit as a clone on Linux has them, read from git's objects as they are needed.
  * Invariant: paths and links are only looked up in these objects, so none leads to a file of the host.
  */
 import { isUtf8 } from 'node:buffer';
@@ -10,6 +10,8 @@ import type { SourceValues, ValueFile } from '../../model/follow/values.ts';
 import { pathInside } from '../../model/volumes/directories.ts';
 import { followLinks } from '../../projects/files.ts';
 import type { FileStat, ProjectFiles } from '../../projects/ports.ts';
+import type { Received } from './blocking-pipe.ts';
+import { ATTRIBUTES_FILE, type AttributesFile } from './git-attributes.ts';
 import type { GitObjects } from './git-objects.ts';
 
 const VIRTUAL = '/.followed';
@@ -57,6 +59,8 @@ export class CommitFiles implements ProjectFiles {
   readonly root = ROOT;
   readonly #objects: GitObjects;
   readonly #directories = new Map<string, Map<string, Entry>>();
+  /** The committed `.gitattributes` in and above each open directory. */
+  readonly #attributes = new Map<string, readonly AttributesFile[]>();
   readonly #values = new Map<string, ValueFile>();
   readonly #entriesMax: number;
   #entryCount = 0;
@@ -82,7 +86,9 @@ export class CommitFiles implements ProjectFiles {
     // A submodule or a misnamed file is an error only once it is read: `.dockerignore` may exclude it.
     if (type === 'directory' || type === 'submodule') return { type: 'directory', mode, size: 0 };
     if (type === 'misnamed') return { type: 'file', mode, size: 0 };
-    if (value === undefined) return { type, mode, size: this.#objects.size(id) };
+    if (type === 'symlink') return { type, mode, size: this.#objects.size(id) };
+    if (value === undefined)
+      return { type, mode, size: this.#converted(path, id)?.size ?? this.#objects.size(id) };
     const { data, uid, gid = 0 } = value;
     return {
       type,
@@ -119,12 +125,15 @@ export class CommitFiles implements ProjectFiles {
       );
     if (type !== 'file') throw new SwarmdError('COMPOSE', `no such file: ${shown(path)}`);
     if (value !== undefined) return Buffer.from(value.data, 'base64');
-    const content = this.#object(path, id, OBJECT_BYTES_MAX);
-    if (!LFS_POINTER.test(content.toString('latin1', 0, 64))) return content;
-    throw new SwarmdError(
-      'COMPOSE',
-      `${shown(path)} is kept in Git LFS, which is not fetched; commit it as a regular file`,
-    );
+    const stored = this.#object(path, id, OBJECT_BYTES_MAX);
+    if (LFS_POINTER.test(stored.toString('latin1', 0, 64)))
+      throw new SwarmdError(
+        'COMPOSE',
+        `${shown(path)} is kept in Git LFS, which is not fetched; commit it as a regular file`,
+      );
+    const { content = stored } = this.#converted(path, id) ?? {};
+    if (content === null) throw tooLarge(`${shown(path)} is larger than ${OBJECT_BYTES_MAX} bytes`);
+    return content;
   }
 
   readlink(path: string): string {
@@ -170,7 +179,20 @@ export class CommitFiles implements ProjectFiles {
     const real = this.realPath(path);
     if (!real.ok) return real.reason;
     const values = [...this.#values].filter(([one]) => pathInside(real.value, one) !== null);
-    return [this.#entry(real.value) ?? null, Object.fromEntries(values)];
+    return [
+      this.#entry(real.value) ?? null,
+      Object.fromEntries(values),
+      ...this.#attributesAbove(real.value),
+    ];
+  }
+
+  #attributesAbove(path: string): readonly AttributesFile[] {
+    return this.#attributes.get(dirname(path)) ?? [];
+  }
+
+  #converted(path: string, id: string): Received | undefined {
+    const file = { path: path.slice(ROOT.length + 1), id, attributes: this.#attributesAbove(path) };
+    return this.#objects.attributes?.convert(file, OBJECT_BYTES_MAX);
   }
 
   #entry(path: string): Entry | undefined {
@@ -190,6 +212,9 @@ export class CommitFiles implements ProjectFiles {
     if (type !== 'directory') return undefined;
     const children = id === undefined ? new Map<string, Entry>() : this.#tree(path, id);
     this.#directories.set(path, children);
+    const [above, own] = [this.#attributesAbove(path), children.get(ATTRIBUTES_FILE)];
+    const directory = path.slice(ROOT.length + 1);
+    this.#attributes.set(path, own?.type === 'file' ? [...above, { directory, id: own.id ?? '' }] : above);
     return children;
   }
 

@@ -4,10 +4,12 @@ import { openSync } from 'node:fs';
 import { SwarmdError } from '../../base/errors.ts';
 import { withoutOomProtection } from '../../system/oom-score.ts';
 import { BlockingPipe } from './blocking-pipe.ts';
+import { GitAttributes } from './git-attributes.ts';
 
 export interface GitObjects {
   /** The id of the commit's tree. */
   readonly tree: string;
+  readonly attributes?: GitAttributes;
   size(id: string): number;
   read(id: string): Buffer;
   /** Requests objects that will probably be needed together. A round trip for each is slow on a busy host. */
@@ -21,7 +23,10 @@ const PREFETCHED_BYTES_MAX = 64 * 2 ** 20;
 
 /** Creates named pipes in the working directory. git exits when this thread does. */
 export function openObjects(commit: string): GitObjects {
-  const [headers, contents] = [catFile('batch-check'), catFile('batch')];
+  const [headers, contents] = [
+    startGit('headers', 'cat-file --batch-check'),
+    startGit('contents', 'cat-file --batch'),
+  ];
   const [sizes, prefetched] = [new Map<string, number>(), new Map<string, Buffer>()];
   let prefetchedBytes = 0;
   const measure = (ids: readonly string[]): void => {
@@ -33,14 +38,20 @@ export function openObjects(commit: string): GitObjects {
     return sizes.get(id) as number;
   };
   const receive = (id: string): Buffer => contents.bytes(headerOf(contents, id).size + 1).subarray(0, -1);
+  const read = (id: string): Buffer => {
+    if (!prefetched.has(id)) contents.send([id]);
+    return prefetched.get(id) ?? receive(id);
+  };
   headers.send([`${commit}^{tree}`]);
   return {
     tree: headerOf(headers, commit).id,
     size,
-    read(id) {
-      if (!prefetched.has(id)) contents.send([id]);
-      return prefetched.get(id) ?? receive(id);
-    },
+    read,
+    attributes: new GitAttributes({
+      size,
+      read,
+      start: (command, workTree) => startGit(workTree, `-C ${workTree} --work-tree=. ${command}`),
+    }),
     prefetch(ids) {
       const unknown = [...new Set(ids)].filter((id) => !sizes.has(id));
       for (let start = 0; start < unknown.length; start += BATCH_IDS) {
@@ -58,11 +69,11 @@ export function openObjects(commit: string): GitObjects {
   };
 }
 
-/** Node's own pipes to a child cannot be read synchronously. */
-function catFile(mode: 'batch' | 'batch-check'): BlockingPipe {
-  const [requests, responses] = [`${mode}.in`, `${mode}.out`];
+/** Node's own pipes to a child cannot be read synchronously. A shell reads both arguments. */
+function startGit(name: string, command: string): BlockingPipe {
+  const [requests, responses] = [`${name}.in`, `${name}.out`];
   execFileSync('mkfifo', [requests, responses]);
-  const script = `exec git cat-file --${mode} <${requests} >${responses}`;
+  const script = `exec git ${command} <${requests} >${responses}`;
   spawn(...withoutOomProtection(['/bin/sh', '-c', script]), { stdio: 'ignore' }).unref();
   return new BlockingPipe('git', openSync(requests, 'w'), openSync(responses, 'r'));
 }

@@ -80,6 +80,7 @@ export function localGitEnvironment(directory: string): Record<string, string> {
     LC_ALL: 'C',
     GIT_DIR: join(directory, 'repository'),
     GIT_CONFIG_NOSYSTEM: '1',
+    GIT_ATTR_NOSYSTEM: '1',
     GIT_TERMINAL_PROMPT: '0',
   };
 }

@@ -130,6 +130,18 @@ test('a file in Git LFS or in a submodule is refused by that name', async () => 
   }
 });
 
+test('the loader reads a file as .gitattributes converts it', async () => {
+  const repository = newRepository();
+  const compose = `${WEB}    environment: ['A=$$Id$$']\n`;
+  repository.commit('First', { 'compose.yaml': compose, '.gitattributes': '* ident eol=crlf' });
+  const loaded = await (await open()).load(remote(repository.path), 'shop', null, signal);
+  assert.ok(loaded.ok, JSON.stringify(loaded));
+  assert.deepEqual(loaded.value.definition.services[0]?.task.container.env, [
+    `A=$Id: ${repository.git('rev-parse', 'HEAD:compose.yaml')} $`,
+  ]);
+  assert.deepEqual(readdirSync(directory), []);
+});
+
 test('a repository with SHA-256 ids is followed', async (t) => {
   const repository = new TestRepository(join(root, 'sha256'), '--object-format=sha256');
   const first = repository.commit('First', { 'compose.yaml': WEB });
