@@ -17,6 +17,7 @@ import { VIRTUAL_IP_LABEL } from '../model/network/lasting-addresses.ts';
 import { CONTAINER_NAME_LABEL } from '../model/stack/compose-names.ts';
 import { DEFAULT_RESTART_LABEL } from '../model/workload/one-shot.ts';
 import { HOME_LABEL, SENT_OWNER_LABEL } from '../model/stack/project.ts';
+import { BLANK_LABEL } from '../model/stack/sent-files.ts';
 import { PAUSE_LABEL } from '../model/workload/safe-update.ts';
 
 /** Tasks named for one service; the rest are counted. */
@@ -193,7 +194,14 @@ export function changesService({ kind, action, fields, restarts = [] }: ObjectCh
 }
 
 /** Labels that record a command or a default. No file has them. */
-const INTERNAL_LABELS = [...STOP_LABELS, DEFAULT_RESTART_LABEL, PAUSE_LABEL, HOME_LABEL, SENT_OWNER_LABEL];
+const INTERNAL_LABELS = [
+  ...STOP_LABELS,
+  DEFAULT_RESTART_LABEL,
+  PAUSE_LABEL,
+  HOME_LABEL,
+  SENT_OWNER_LABEL,
+  BLANK_LABEL,
+];
 
 /** The change in the file's terms: a label that stands for a key becomes that key, and internal labels go. */
 export function withoutInternalLabels(change: ObjectChange): ObjectChange {

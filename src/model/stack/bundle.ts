@@ -30,6 +30,10 @@ export interface BundleEntry {
   readonly isSeed: boolean;
 }
 
+export function directoryEntry(name: string): BundleEntry {
+  return { name, type: 'directory', data: '', mode: 0o755, uid: 0, gid: 0, isSeed: false };
+}
+
 /** '', `a` and `a/b` for `a/b/c`. */
 export function parentsOf(name: string): string[] {
   return name === '' ? [] : ['', ...Array.from(name.matchAll(/\//g), ({ index }) => name.slice(0, index))];

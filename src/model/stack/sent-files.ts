@@ -1,12 +1,17 @@
 /** What the cluster knows of the files that a remote `up` has sent (ADR 100). */
 import { type Secret, type Service, STACK_LABEL, type Task } from '../objects.ts';
 import { containersOf } from '../pod.ts';
-import type { TaskSpec } from '../spec.ts';
+import type { ServiceSpec, TaskSpec } from '../spec.ts';
 import { isTaskVolume } from '../volumes/mounts.ts';
 import { bundleOf, SENT_PACKED_BYTES_MAX } from './bundle.ts';
 
 /** On the secrets that hold them. */
 export const SENT_LABEL = 'swarmd.sent';
+/**
+ * On a service: the volumes that began empty and have no committed files in this version, with commas between them.
+ * It acts as an empty bundle, so a rollback removes the first committed file. Unlike a bundle, it restarts no task.
+ */
+export const BLANK_LABEL = 'swarmd.blank-volumes';
 /** Of all earlier revisions of a stack. Any two fit. */
 export const SENT_HISTORY_BYTES_MAX = 2 * SENT_PACKED_BYTES_MAX;
 
@@ -24,18 +29,31 @@ export function sharedBundles(spec: TaskSpec, key: 'id' | 'name' = 'id'): Map<st
   return bundles;
 }
 
+export function blankVolumes({ labels }: Pick<ServiceSpec, 'labels'>): string[] {
+  return labels[BLANK_LABEL]?.split(',') ?? [];
+}
+
+/** `sharedBundles`, and '' for each blank volume. */
+export function sentVersions(spec: Pick<ServiceSpec, 'labels' | 'task'>): Map<string, string> {
+  return new Map([...blankVolumes(spec).map((volume) => [volume, ''] as const), ...sharedBundles(spec.task)]);
+}
+
 /** The services whose running tasks may see the files of a deployment that was undone. `tasks` has the oldest first. */
 export function onUndoneFiles(services: readonly Service[], tasks: readonly Task[]): Set<string> {
   const uses = tasks
     .filter(({ status }) => status.container !== undefined)
     .flatMap((task) =>
-      Array.from(sharedBundles(task.spec), ([volume, bundle]) => ({ task, volume, bundle })),
+      Array.from(sentVersions({ ...task.serviceAnnotations, task: task.spec }), ([volume, bundle]) => ({
+        task,
+        volume,
+        bundle,
+      })),
     );
   const latest = new Map(uses.map((use) => [`${use.task.nodeId}/${use.volume}`, use]));
   const affected = uses.filter((use) => {
     if (use.task.status.state !== 'running' || use.task.desiredState !== 'running') return false;
     const { task, volume, bundle } = latest.get(`${use.task.nodeId}/${use.volume}`) ?? use;
-    const users = services.filter(({ spec }) => sharedBundles(spec.task).get(volume) === bundle);
+    const users = services.filter(({ spec }) => sentVersions(spec).get(volume) === bundle);
     if (users.length === 0) return bundle !== use.bundle;
     // The task has outlived other files, and whichever task unpacked them may be deleted by now.
     return users.some(
@@ -43,7 +61,7 @@ export function onUndoneFiles(services: readonly Service[], tasks: readonly Task
         id === task.serviceId &&
         task.specVersion < previousSpecVersion &&
         dependencyStatus?.withdrawnVersion !== previousSpecVersion &&
-        (sharedBundles(previousSpec.task).get(volume) ?? bundle) !== bundle,
+        (sentVersions(previousSpec).get(volume) ?? bundle) !== bundle,
     );
   });
   return new Set(affected.map(({ task }) => task.serviceAnnotations.name));

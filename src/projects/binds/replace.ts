@@ -7,17 +7,25 @@ import { join } from 'node:path/posix';
 import { STACK_LABEL } from '../../model/objects.ts';
 import { payloadFields } from '../../model/payloads.ts';
 import { mapContainers } from '../../model/pod.ts';
-import type { ContainerSpec, Mount, SecretSpec } from '../../model/spec.ts';
+import type { ContainerSpec, Mount, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import {
   BUNDLE_RECORDS,
   BUNDLE_ROOT,
   type BundleEntry,
+  directoryEntry,
   parentsOf,
   SENT_PACKED_BYTES_MAX,
   bundleMount,
 } from '../../model/stack/bundle.ts';
-import { SENT_LABEL, sharedBundles } from '../../model/stack/sent-files.ts';
+import {
+  BLANK_LABEL,
+  blankVolumes,
+  SENT_LABEL,
+  sentVersions,
+  sharedBundles,
+} from '../../model/stack/sent-files.ts';
 import { pathInside } from '../../model/volumes/directories.ts';
+import { isJob } from '../../model/workload/service-mode.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { engineVolumes } from '../../stacks/plan/project/ties.ts';
 import { isLent, requireInProject, requireNoEarlierData, writtenOnNode } from './refusals.ts';
@@ -77,7 +85,7 @@ export function replaceBinds(
   const absolute = [...absoluteSources(plan)];
   if (facts.isRemote && absolute.length > 0)
     lines.push(`note: ${listed(absolute)}: on the node; nothing is sent`);
-  return { plan: treatments.length === 0 ? plan : treated(plan, treatments), lines, roots: scene.roots };
+  return { plan: treatments.length === 0 ? plan : treated(scene, treatments), lines, roots: scene.roots };
 }
 
 function listed(names: readonly string[]): string {
@@ -179,8 +187,16 @@ function contentOf({ reader, roots }: Scene, use: BindUse): BindContent {
   return content;
 }
 
-function directoryEntry(name: string): BundleEntry {
-  return { name, type: 'directory', data: '', mode: 0o755, uid: 0, gid: 0, isSeed: false };
+/** Whether the root's volume should have no committed files. Only a commit decides that of a volume in use. */
+function isBlankRoot(scene: Scene, root: Root): boolean {
+  if (root.isSent || !scene.marksBlank) return false;
+  if (root.isNew) return true;
+  if (scene.commit !== undefined)
+    return scene.bundles.get(root)?.secrets.length === 0 && scene.uses.some(({ path }) => path === root.path);
+  return (
+    scene.deployed.some((spec) => blankVolumes(spec).includes(root.volume)) &&
+    !scene.deployed.some(({ task }) => sharedBundles(task).has(root.volume))
+  );
 }
 
 /** Whether the node may have files of an earlier commit in the root's volume. */
@@ -295,7 +311,8 @@ function asCopy(scene: Scene, use: BindUse, inner: readonly Mount[], onNode: str
   };
 }
 
-function treated(plan: StackPlan, treatments: readonly Treatment[]): StackPlan {
+function treated(scene: Scene, treatments: readonly Treatment[]): StackPlan {
+  const { plan, roots } = scene;
   const secrets = new Map<string, SecretSpec>();
   const labels = { [STACK_LABEL]: plan.name, [SENT_LABEL]: 'true' };
   let totalBytes = 0;
@@ -322,13 +339,27 @@ function treated(plan: StackPlan, treatments: readonly Treatment[]): StackPlan {
       ],
     };
   };
+  const blank = roots.filter((root) => isBlankRoot(scene, root));
+  const labelsOf = (spec: ServiceSpec): ServiceSpec['labels'] => {
+    const own = treatments.flatMap(({ use }) => (use.service.name === spec.name ? [rootOf(roots, use)] : []));
+    // A new label alone would make a deployed job run again.
+    const job = isJob(spec) ? scene.deployed.find(({ name }) => name === spec.name) : undefined;
+    const volumes = blank
+      .filter((root) => own.includes(root) && (!job || root.isNew || sentVersions(job).has(root.volume)))
+      .map(({ volume }) => volume);
+    return volumes.length === 0 ? spec.labels : { ...spec.labels, [BLANK_LABEL]: volumes.join() };
+  };
   const gone = treatments.flatMap(({ use, mounts }) => (mounts.includes(use.mount) ? [] : use.bind));
   const binds = plan.binds.filter(
     ({ service, source }) => !gone.some((one) => one.service === service && one.source === source),
   );
   return {
     ...plan,
-    services: plan.services.map((spec) => ({ ...spec, task: mapContainers(spec.task, change) })),
+    services: plan.services.map((spec) => ({
+      ...spec,
+      labels: labelsOf(spec),
+      task: mapContainers(spec.task, change),
+    })),
     secrets: [...plan.secrets, ...secrets.values()],
     versioned: { ...plan.versioned, secrets: plan.versioned.secrets.union(secrets) },
     binds,

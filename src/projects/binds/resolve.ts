@@ -53,6 +53,7 @@ export async function resolveBinds(
     safePaths: [...redirected, ...unwritten].map(({ path }) => path),
     isRemote,
     commit: level >= LEVEL_0_4 ? facts.commit : undefined,
+    marksBlank: level >= LEVEL_0_4,
     hasBundles:
       level >= LEVEL_0_3 && !nodes.some((node) => node.status.state === 'ready' && predatesProjects(node)),
   });

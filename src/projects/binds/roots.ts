@@ -24,6 +24,8 @@ export interface BindFacts {
   readonly isRemote: boolean;
   /** False during an upgrade. */
   readonly hasBundles: boolean;
+  /** Whether the nodes know `BLANK_LABEL`. */
+  readonly marksBlank: boolean;
 }
 
 export interface Root {

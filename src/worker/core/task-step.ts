@@ -11,7 +11,7 @@
  */
 import { assertNever } from '../../base/assert.ts';
 import { backoffMs } from '../../base/backoff.ts';
-import type { TaskStatus } from '../../model/objects.ts';
+import type { Task, TaskStatus } from '../../model/objects.ts';
 import { compareTaskStates, hasEnded, isTerminalState, type TaskState } from '../../model/task-state.ts';
 import {
   type Advance,
@@ -39,7 +39,7 @@ import { AWAITS_PORT_MESSAGE, progressText, UNHEALTHY_ERROR, warningNote } from 
 import { attachesAtCreate } from '../../model/placement/local-volumes.ts';
 import { isPod } from '../../model/pod.ts';
 import { mayStartSlowly } from '../../model/workload/slow-start.ts';
-import { sharedBundles } from '../../model/stack/sent-files.ts';
+import { blankVolumes, sharedBundles } from '../../model/stack/sent-files.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
 import { updatesSafely, mustListen } from '../../model/workload/safe-update.ts';
@@ -185,6 +185,16 @@ function bringUp(local: LocalTask, seen: Observation | null, context: StepContex
   }
 }
 
+/** Whether the task's creation unpacks a bundle, or removes the files of another task's bundle. */
+function changesSentFiles({ spec, serviceAnnotations }: Task, tasks: StepContext['tasks']): boolean {
+  return (
+    sharedBundles(spec).size > 0 ||
+    blankVolumes(serviceAnnotations).some((volume) =>
+      tasks.values().some(({ task }) => task !== null && sharedBundles(task.spec).has(volume)),
+    )
+  );
+}
+
 /** Creates a prepared task, unless it has to wait for a container that it shares with, or for a volume. */
 function createWhenDue(local: LocalTask, context: StepContext): Advance | null {
   const { tasks, nowMs } = context;
@@ -194,7 +204,7 @@ function createWhenDue(local: LocalTask, context: StepContext): Advance | null {
     // The predecessor still has the disk, which may fit only one node at a time, or writes the files that a bundle
     // replaces. A rebuild creates the released task.
     const { task } = local;
-    if (task?.desiredState === 'ready' && (attachesAtCreate(task.spec) || sharedBundles(task.spec).size > 0))
+    if (task?.desiredState === 'ready' && (attachesAtCreate(task.spec) || changesSentFiles(task, tasks)))
       return withStatus({ ...local, neverRan: true }, context, 'ready', { message: 'prepared', error: '' });
     return { kind: 'run', operation: 'create' };
   }

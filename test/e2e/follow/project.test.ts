@@ -71,10 +71,16 @@ test('each commit is built and deployed, written files last, and a broken build 
     ['deployed', 'deployed', 'unchanged', 'failed'],
   );
 
+  await swarmd(0, 'stack', 'rollback', '--detach=false', 'shop');
+  assert.equal((await bed.client.fetch(`http://${host.address}:8080/logo`)).status, 404);
+  assert.equal((await bed.client.fetch(`http://${host.address}:8080/.swarmd/sent.json`)).status, 404);
+  await swarmd(0, 'stack', 'rollback', '--detach=false', 'shop');
+  assert.equal((await bed.client.fetch(`http://${host.address}:8080/logo`)).body, 'a');
+
   repository.git('revert', '--no-commit', 'HEAD');
   repository.git('rm', '-r', 'deploy/data');
   repository.commit('Remove the logo');
   await swarmd(0, 'stack', 'sync', 'shop');
   assert.equal((await bed.client.fetch(`http://${host.address}:8080/logo`)).status, 404);
-  assert.equal(await starts(), '1 red kept\n2 blue kept\n2 blue kept\n');
+  assert.equal(await starts(), '1 red kept\n2 blue kept\n1 red kept\n2 blue kept\n2 blue kept\n');
 });

@@ -7,6 +7,7 @@ import fc from 'fast-check';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { bundleOf } from '../../../src/model/stack/bundle.ts';
 import { HOME_LABEL, pinsOf, SENT_OWNER_LABEL } from '../../../src/model/stack/project.ts';
+import { BLANK_LABEL, blankVolumes } from '../../../src/model/stack/sent-files.ts';
 import { stopped } from '../../../src/model/stack/stopped.ts';
 import { readBundle } from '../../../src/worker/runtime/docker/storage/bundles.ts';
 import { type Files, startSite, WAYS, writeFiles } from '../../support/fixtures/project-ways.ts';
@@ -118,7 +119,7 @@ function writeRows(site: Site): void {
 async function meaningOf(site: Site, spec: ServiceSpec) {
   const { mounts, secrets, ...container } = spec.task.container;
   const { placement, networks, ...task } = spec.task;
-  const { [SENT_OWNER_LABEL]: _owner, [HOME_LABEL]: _home, ...labels } = spec.labels;
+  const { [SENT_OWNER_LABEL]: _owner, [HOME_LABEL]: _home, [BLANK_LABEL]: blank, ...labels } = spec.labels;
   const written = mounts.map(({ target }) => target).filter((target) => target.startsWith('/w/'));
   return {
     common: {
@@ -129,7 +130,7 @@ async function meaningOf(site: Site, spec: ServiceSpec) {
       networks: networks.map(({ aliases }) => aliases),
       files: await filesIn(site, spec),
     },
-    sent: { mounts, placement, secrets: secrets.map(({ name, file }) => ({ name, file })) },
+    sent: { blank, mounts, placement, secrets: secrets.map(({ name, file }) => ({ name, file })) },
   };
 }
 
@@ -380,6 +381,24 @@ for (const first of [{}, { 'data/old': '1' }])
     const before = site.specs();
     await site.deploy('git', files);
     assert.deepEqual([site.specs(), dataOf(site)], [before, data]);
+  });
+
+for (const first of ['git', 'laptop'] as const)
+  test(`a version without committed files names its volume for a rollback, from ${first} on`, async () => {
+    await using site = await startSite();
+    const files = projectOf([{ volumes: ['./data:/w/data'] }, {}]);
+    for (const [way, more, expected] of [
+      [first, {}, ['shop_bind.data']],
+      ['laptop', { 'data/unsent': '1' }, ['shop_bind.data']],
+      ['git', { 'data/logo': '1' }, []],
+      // A checkout may only lack the files.
+      ['laptop', {}, []],
+      ['laptop', {}, []],
+      ['git', {}, ['shop_bind.data']],
+    ] as const) {
+      await site.deploy(way, { ...files, ...more });
+      assert.deepEqual(site.specs().map(blankVolumes), [expected, []]);
+    }
   });
 
 test('commits do not empty a directory that only a laptop has', async () => {

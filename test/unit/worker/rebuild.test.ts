@@ -11,6 +11,7 @@ import { makeTask } from '../../support/fixtures/worker.ts';
 import type { SecretId } from '../../../src/model/ids.ts';
 import { partTarget } from '../../../src/model/stack/bundle.ts';
 import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
+import { BLANK_LABEL } from '../../../src/model/stack/sent-files.ts';
 
 /** One task in the reconciler; delays elapse at once. */
 class Worker {
@@ -127,6 +128,23 @@ test('a waiting task does not unpack files into a volume that its predecessor st
   assert.deepEqual([worker.status?.state, worker.pending], ['ready', null]);
   worker.want('running');
   worker.rebuildsAndRuns();
+});
+
+test('a waiting task of a rollback does not remove the files that its predecessor still uses', () => {
+  const pendingBeside = (source: string): Operation | null => {
+    const worker = new Worker();
+    const { spec } = worker.task;
+    const mounts = [{ type: 'volume', source, target: '/d', readOnly: false } as const];
+    const file = { name: partTarget(source, 0), uid: '0', gid: '0', mode: 0o400 };
+    const container = { ...spec.container, mounts, secrets: [{ id: 's' as SecretId, name: 's', file }] };
+    const old = { ...worker.task, id: 'old' as Task['id'], spec: { ...spec, container } };
+    const serviceAnnotations = { name: 'web', labels: { [BLANK_LABEL]: 'v' } };
+    worker.task = { ...worker.task, serviceAnnotations, desiredState: 'ready' };
+    worker.feed({ kind: 'assignments', complete: true, put: [old, worker.task], remove: [] });
+    worker.done('prepare');
+    return worker.pending;
+  };
+  assert.deepEqual(['v', 'other'].map(pendingBeside), [null, 'create']);
 });
 
 test("a project's task keeps its warning when it fails", () => {

@@ -238,3 +238,22 @@ test('a volume that began empty gets files beside those of the service, but no d
   disk.set('.swarmd', 'own');
   await assert.rejects(send({}), /not a directory/);
 });
+
+test('the advice for a conflict needs no checkout, and works', async () => {
+  const { disk, volume, send, seen } = aVolume();
+  await send({ conf: '1' });
+  disk.set('files/conf', 'node');
+  const restart = async () => (await unpackBundle(volume, entriesOf({ conf: '2' }), [], 'shop_web')).join();
+  assert.match(await restart(), /delete the node's copy, then run "swarmd service update --force shop_web"$/);
+  disk.delete('files/conf');
+  assert.deepEqual([await restart(), seen()], ['', { conf: '2' }]);
+});
+
+test('the first committed file outlasts a rollback if the service changed it', async () => {
+  const { disk, volume } = aVolume();
+  const flat = await flatVolume(volume);
+  await unpackBundle(flat, entriesOf({ '': null, conf: '1' }));
+  disk.set('conf', 'own');
+  assert.match((await unpackBundle(flat, entriesOf({ '': null }, true))).join(), /keeps conf/);
+  assert.equal(disk.get('conf'), 'own');
+});

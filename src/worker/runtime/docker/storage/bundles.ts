@@ -82,11 +82,11 @@ function listed(names: readonly string[]): string {
 }
 
 function conflictText(names: readonly string[]): string {
-  return `no file was updated, because ${listed(names)} changed both on the node and in the project. Undo the edit, or delete one of the two copies, then run "swarmd up --force-recreate"`;
+  return `no file was updated, because ${listed(names)} changed both on the node and in the project. Undo the edit and deploy again. Or delete the node's copy`;
 }
 
 function interruptionText(names: readonly string[]): string {
-  return `no file was updated, because ${listed(names)} may be incomplete after an interrupted update. Move the node's copy away, then run "swarmd up --force-recreate"`;
+  return `no file was updated, because ${listed(names)} may be incomplete after an interrupted update. Move the node's copy away`;
 }
 
 const BUSY_TEXT =
@@ -105,6 +105,7 @@ export async function unpackBundle(
   volume: BundleVolume,
   entries: readonly BundleEntry[],
   mounted: readonly string[] = [],
+  service = 'SERVICE',
 ): Promise<string[]> {
   const stored = await volume.read(RECORD);
   const record = recordIn(stored);
@@ -131,7 +132,9 @@ export async function unpackBundle(
   };
   const refuse = (names: readonly string[]): string[] => {
     const cut = names.filter((name) => unfinished.has(name));
-    return giveUp(cut.length > 0 ? interruptionText(cut) : conflictText(names));
+    const text = cut.length > 0 ? interruptionText(cut) : conflictText(names);
+    // Not `up`, which would replace the commit of a followed stack with somebody's checkout.
+    return giveUp(`${text}, then run "swarmd service update --force ${service}"`);
   };
   const known = new Map([...seeds, ...record]);
   const next = new Map(record);

@@ -15,7 +15,14 @@ import { engineImage } from '../../../../model/images/reference.ts';
 import { STACK_LABEL, type Task } from '../../../../model/objects.ts';
 import { SUBPATH_MAJOR, unmetRequirement } from '../../../../model/placement/engine-requirements.ts';
 import type { Mount } from '../../../../model/spec.ts';
-import { BUNDLE_RECORDS, bundleOf, bundlePrefix, SENT_BYTES_MAX } from '../../../../model/stack/bundle.ts';
+import {
+  BUNDLE_RECORDS,
+  bundleOf,
+  bundlePrefix,
+  directoryEntry,
+  SENT_BYTES_MAX,
+} from '../../../../model/stack/bundle.ts';
+import { blankVolumes } from '../../../../model/stack/sent-files.ts';
 import { isBindName, stackOfBind } from '../../../../model/volumes/directories.ts';
 import { isTaskVolume } from '../../../../model/volumes/mounts.ts';
 import { setsOwner } from '../../../../model/workload/volumes.ts';
@@ -275,13 +282,16 @@ export class TaskStorage {
     this.#memory.getOrInsert(owner, new Set()).add(Mountpoint);
   }
 
+  #hasRecords(volume: string, signal: AbortSignal): Promise<boolean> {
+    return this.#inspect(volume, signal)
+      .then(async ({ Mountpoint }) => (await lstat(join(Mountpoint, BUNDLE_RECORDS))).isDirectory())
+      .catch(() => false);
+  }
+
   /** A volume keeps its records when a task has no bundle for it, as after a rollback. */
   async #recordsCovers({ spec: { container } }: Task, signal: AbortSignal): Promise<Mount[]> {
     const hasRecords = async (name: string): Promise<boolean> =>
-      container.secrets.some((one) => bundleOf(one) === name) ||
-      (await this.#inspect(name, signal)
-        .then(async ({ Mountpoint }) => (await lstat(join(Mountpoint, BUNDLE_RECORDS))).isDirectory())
-        .catch(() => false));
+      container.secrets.some((one) => bundleOf(one) === name) || (await this.#hasRecords(name, signal));
     const covers: Mount[] = [];
     for (const mount of container.mounts.filter(showsRecords))
       if (await hasRecords(mount.source ?? '')) covers.push(recordsCover(mount));
@@ -298,7 +308,13 @@ export class TaskStorage {
     const { container } = task.spec;
     const stack = task.serviceAnnotations.labels[STACK_LABEL] ?? '';
     const warnings: string[] = [];
-    for (const [source, parts] of Map.groupBy(container.secrets, bundleOf)) {
+    const bundles = Map.groupBy(container.secrets, bundleOf);
+    const blank = blankVolumes(task.serviceAnnotations).filter((name) => stackOfBind(name) === stack);
+    // A volume that never got a file is left alone: the engine and PostgreSQL fill only an empty one.
+    for (const { source = '' } of mounts)
+      if (blank.includes(source) && (await this.#hasRecords(source, job.signal)))
+        bundles.getOrInsert(source, []);
+    for (const [source, parts] of bundles) {
       const mount =
         mounts[container.mounts.findIndex((one) => one.type === 'volume' && one.source === source)];
       if (mount === undefined) continue;
@@ -309,21 +325,25 @@ export class TaskStorage {
       const request = { path: '/volumes/create', query: {}, body: { Name, Labels } };
       const found = await this.#engine.post<Volume>(`create volume ${Name}`, job.signal, request);
       if (!isPlain(found)) throw refusal;
-      const contents = parts.flatMap(({ id }) => setup.secrets.get(id) ?? []);
+      const contents = parts.length === 0 ? null : parts.flatMap(({ id }) => setup.secrets.get(id) ?? []);
       const mounted = mounts.flatMap((one) => (one.source === Name ? (one.volume?.subpath ?? []) : []));
-      const texts = await this.#unpacking.run(job.signal, () => this.#unpack(job, found, contents, mounted));
+      const texts = await this.#unpacking.run(job.signal, () =>
+        this.#unpack(job, found, contents, mounted, task.serviceAnnotations.name),
+      );
       warnings.push(...texts.map((text) => `volume ${Name}: ${text}`));
     }
     return warnings;
   }
 
+  /** Null `parts` stand for a bundle without files. */
   async #unpack(
     job: HelperJob,
     { Name, Mountpoint }: Volume,
-    parts: readonly Uint8Array[],
+    parts: readonly Uint8Array[] | null,
     mounted: readonly string[],
+    service: string,
   ): Promise<string[]> {
-    const entries = await readBundle(parts);
+    const entries = parts === null ? [{ ...directoryEntry(''), isSeed: true }] : await readBundle(parts);
     // Half of a file would look like a service's change, so only the reads before it can be cancelled.
     const lasting = { ...job, signal: new AbortController().signal };
     const isLocal = this.#engine.host.startsWith('unix:');
@@ -342,7 +362,7 @@ export class TaskStorage {
       };
       const volume = isFlat ? await flatVolume(stored) : stored;
       const unpack = (into: BundleVolume): Promise<string[]> =>
-        unpackBundle(into, entries, isFlat ? [] : mounted);
+        unpackBundle(into, entries, isFlat ? [] : mounted, service);
       return canKeep
         ? await keepingReplaced(volume, Mountpoint, writers, unpack, isFlat)
         : await this.#overwrite(Name, lasting.signal, (isBusy) => unpack({ ...volume, isBusy }));
