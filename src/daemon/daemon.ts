@@ -17,7 +17,7 @@ import { HttpServer, type HttpServerOptions } from '../http/server.ts';
 import { isDuplicate } from '../manager/cluster/membership/node-claims.ts';
 import type { Caller } from '../model/access/caller.ts';
 import type { ApiParams, InfoView } from '../model/api.ts';
-import { parseParams } from '../model/validation/api-schema.ts';
+import { parseParams } from '../model/validation/api-params.ts';
 import { countBuffersInHeapLimit, releaseRegularly } from '../system/trim-memory.ts';
 import { askHelper } from './credential-helpers.ts';
 import { abandonMembership } from './recovery/abandon.ts';

@@ -40,20 +40,17 @@ import { type ManagerFinder, memberFinder, OBSERVED_METHOD } from './manager-fin
 import { callManagers, NO_HANDLERS, notAManager } from './manager-client.ts';
 import type { ConsensusSettings } from './consensus/messages.ts';
 import { ConsensusThread } from './consensus/thread.ts';
-import { withInventoryCalls } from './inventory-calls.ts';
-import { withImageLookup } from './follow/engine-lookup.ts';
 import { GitRepositories } from './follow/repositories.ts';
 import { Autolock } from './identity/autolock.ts';
 import { ChangeQueue } from './identity/change-queue.ts';
 import { IdentityStore } from './identity/identity-store.ts';
 import { RootTrust } from './identity/root-trust.ts';
-import { withIdentityCalls } from './identity/duplicates.ts';
 import { toManager } from './identity/client-credentials.ts';
 import { type Credentials, type Identity, removeIdentity, removeManagerData } from './identity/identity.ts';
 import { logKeysOf, UNLOCKED } from './identity/key-file.ts';
-import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
+import { type DoctorParts, examineMember } from './member-doctor.ts';
 import { MemberHandlers } from './member-handlers.ts';
-import { buildStreams, memberImages, withImageCalls } from './member-images.ts';
+import { buildStreams, memberImages } from './member-images.ts';
 import { memberMetrics, memberInfo } from './member-view.ts';
 import { MemberVolumes } from './member-volumes.ts';
 import { leaveRaftCluster, type Membership, membershipAt } from './membership.ts';
@@ -66,6 +63,7 @@ import { memberSink } from './audit/sinks.ts';
 import type { AccessObserver } from '../http/access/gate.ts';
 import { clusterArchive } from './recovery/archive.ts';
 import { clockWarnings, keepSteadyTime, type SteadyClock } from './steady-clock.ts';
+import { withSessionCalls } from './member-calls.ts';
 import { resticOf } from './restic.ts';
 import { containersIn } from '../manager/state/project-containers.ts';
 import { type ProjectContainer, projectContainers } from '../model/stack/compose-names.ts';
@@ -273,6 +271,14 @@ export class Member {
     if (identity.hasMoved === true || isTold) this.#finder.start(isMoved);
     this.#keepingTime = keepSteadyTime(this.#options.dataDir, clock, this.#log, this.#stopped.signal);
     const environment = { path: process.env['PATH'] ?? '', hostname: hostname() };
+    const callParts = {
+      nodeId: this.nodeId,
+      options: this.#options,
+      images: this.images,
+      volumes: this.#volumes,
+      doctorParts: () => this.#parts(),
+      onFatal: this.#dependencies.onFatal,
+    };
     this.#worker = await WorkerAssembly.create(
       this.#options,
       this.#ownManagerFirst(),
@@ -281,24 +287,7 @@ export class Member {
         random,
         log: this.#log,
         connect: (address, extra, signal, queueing) =>
-          this.#connect(
-            address,
-            withIdentityCalls(
-              withDoctorCalls(
-                withInventoryCalls(
-                  withImageLookup(withImageCalls(extra, this.images), this.#options.engineHost),
-                  this.nodeId,
-                  this.#options,
-                  (name) => this.#volumes.directories.set(name),
-                ),
-                () => this.#parts(),
-              ),
-              this.nodeId,
-              this.#dependencies.onFatal,
-            ),
-            signal,
-            queueing,
-          ),
+          this.#connect(address, withSessionCalls(extra, callParts), signal, queueing),
         taskApi: this.#dependencies.taskApi,
         readSyncs: async (signal) => await this.#manager?.metrics.logWrites(signal),
         clusterImages: this.images,

@@ -1,6 +1,7 @@
 /** Generates the OpenAPI document of swarmd's own API from the schemas that validate its parameters. */
 import { errorCodes } from '../base/errors.ts';
-import { methodShapes, type MethodShape, paramsSchema, specSchemas } from '../model/validation/api-schema.ts';
+import { paramsSchema } from '../model/validation/api-params.ts';
+import { methodShapes, type MethodShape, specSchemas } from '../model/validation/api-schema.ts';
 import { type Operation, contracts } from '../model/access/permissions.ts';
 import type { ApiMethod } from '../model/api.ts';
 import { type JsonSchema, jsonSchemaOf } from '../model/validation/schema.ts';

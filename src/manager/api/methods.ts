@@ -2,7 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import { authorize, contracts } from '../../model/access/permissions.ts';
 import type { LeaderMethod } from '../../model/api.ts';
-import { parseParams } from '../../model/validation/api-schema.ts';
+import { parseParams } from '../../model/validation/api-params.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { requireLevel } from '../state/feature-levels.ts';
 import type { Handler, Handlers } from './handler.ts';

@@ -40,7 +40,10 @@ export async function watchAttempt(
   const { stack } = watched;
   try {
     const attempt = await showBuild(cli, api, watched, options);
-    if (attempt.state === 'superseded') return await watchNext(cli, api, watched, options);
+    if (attempt.state === 'superseded') {
+      const number = await findSuccessor(cli, api, watched, options.quiet);
+      return number === null ? 1 : await watchAttempt(cli, api, { ...watched, number }, options);
+    }
     const hasFailed = attempt.state === 'failed' || attempt.state === 'rolled-back';
     if (hasFailed) reportFailure(cli, stack, attempt);
     const exitCode = hasFailed ? 1 : await awaitRollout(cli, api, watched, attempt, options);
@@ -76,23 +79,23 @@ async function showBuild(
   }
 }
 
-async function watchNext(
+/** Says what replaced the attempt. Resolves to the number of the newer attempt, or null if there is none. */
+async function findSuccessor(
   cli: CliEnv,
   api: ApiConnection,
-  watched: Watched,
-  options: WatchOptions,
-): Promise<number> {
-  const { stack } = watched;
+  { stack, number: replaced }: Watched,
+  isQuiet: boolean,
+): Promise<number | null> {
   const { number = 0 } = (await api.call('source.attempts', { stack })).at(-1) ?? {};
-  if (number > watched.number) {
-    if (!options.quiet) printLine(cli, 'A newer commit or setting has replaced this deployment');
-    return await watchAttempt(cli, api, { ...watched, number }, options);
+  if (number > replaced) {
+    if (!isQuiet) printLine(cli, 'A newer commit or setting has replaced this deployment');
+    return number;
   }
   printError(
     cli,
     `Error: another deployment replaced this one before it was up; see swarmd stack commits ${stack}`,
   );
-  return 1;
+  return null;
 }
 
 function reportFailure(cli: CliEnv, stack: string, { problem, state }: Attempt): void {

@@ -1,6 +1,6 @@
 /** Why a call cannot be forwarded: there is no leader, or it runs an older version. */
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
-import { parseParams } from '../../../model/validation/api-schema.ts';
+import { parseParams } from '../../../model/validation/api-params.ts';
 import { parseServiceSpec } from '../../../model/validation/service.ts';
 import { unsupportedPart } from '../../../model/unsupported.ts';
 import type { RaftStatus } from '../../../raft/types.ts';

@@ -12,7 +12,7 @@ import {
 import type { Framework } from '../../../model/frameworks/objects.ts';
 import { newId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
-import { parseSubscribeParams } from '../../../model/validation/api-schema.ts';
+import { parseSubscribeParams } from '../../../model/validation/api-params.ts';
 import { withAdmission } from '../../admission/admission.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import { withAudit } from '../../records/audit/changes.ts';

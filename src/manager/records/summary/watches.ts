@@ -9,7 +9,7 @@ import { tally } from '../../../base/tally.ts';
 import type { Caller } from '../../../model/access/caller.ts';
 import { authorize } from '../../../model/access/permissions.ts';
 import { WATCHES_MAX, type WatchMessage } from '../../../model/summary/api.ts';
-import { parseWatchParams } from '../../../model/validation/api-schema.ts';
+import { parseWatchParams } from '../../../model/validation/api-params.ts';
 import type { RaftStatus } from '../../../raft/types.ts';
 import type { StoreStateMachine } from '../../state/state-machine.ts';
 import { Broadcast } from './broadcast.ts';
