@@ -7,7 +7,7 @@ import type { SwarmdError } from '../../base/errors.ts';
 import { type Caller, isInScope } from '../../model/access/caller.ts';
 import { stackOfIdentity } from '../../model/access/identity.ts';
 import { parseGitUrl } from '../../model/follow/git-names.ts';
-import { type FollowedSource, refollowCommand, type SourceSpec } from '../../model/follow/source.ts';
+import type { FollowedSource, SourceSpec } from '../../model/follow/source.ts';
 import { DEFAULT_ROLE } from '../../model/frameworks/api.ts';
 import { builtinNetwork } from '../../model/network/predefined-networks.ts';
 import { type Service, STACK_LABEL, type Task } from '../../model/objects.ts';
@@ -297,7 +297,7 @@ export function admitPlanning(view: StateView, caller: Caller, { stack, definiti
   requireNone(caller, findings);
 }
 
-function sourceRefusal(
+export function sourceRefusal(
   view: StateView,
   caller: Caller,
   stack: string,
@@ -333,13 +333,4 @@ export function admitSync(caller: Caller, { id, by }: FollowedSource, isForced: 
       caller,
       problem(`the source of stack ${id}`, 'was set by an admin, and only an admin can force it'),
     );
-}
-
-/** Why the non-admin who set the source could not do so now; null if it could, or an admin set it. */
-export function lapseOf(view: StateView, { id, spec, by }: FollowedSource, nowMs: number): string | null {
-  if (by === undefined) return null;
-  const identity = view.get('identity', by.identityId ?? '');
-  if (identity === undefined || (identity.expiresAt ?? Infinity) <= nowMs)
-    return `the identity of ${by.name}, who followed it, was revoked or has expired; follow it again: ${refollowCommand(id, spec)}`;
-  return sourceRefusal(view, by, id, spec)?.message ?? null;
 }

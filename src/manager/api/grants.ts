@@ -12,6 +12,7 @@ import {
 } from '../../model/access/grant.ts';
 import { patternsOverlap } from '../../model/access/quota.ts';
 import type { ApiParams } from '../../model/api.ts';
+import { parseGitUrl } from '../../model/follow/git-names.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { stackOf } from '../admission/patterns.ts';
@@ -36,6 +37,15 @@ function parseRequest({ stack, allows }: ApiParams<'grant.add'>): Grant[] {
   });
 }
 
+/** A URL may have a password, so the errors do not quote it. */
+function checkRepository({ kind, value = '' }: Grant): void {
+  if (kind !== 'follow' || value === '*') return;
+  const url = parseGitUrl(value);
+  if (!url.ok) throw invalidArgument(`the URL of the grant follow ${url.reason}`);
+  if (value.replace(/\/\*$/, '').includes('*'))
+    throw invalidArgument("the URL of the grant follow may have '*' only as its last part");
+}
+
 function linkWarnings(grants: readonly Grant[]): string[] {
   return grants
     .filter(({ kind, value = '', readOnly }) => kind === 'bind' && value.endsWith('/*') && readOnly !== true)
@@ -53,8 +63,9 @@ async function addGrants(
   const { view } = context;
   const grants = parseRequest(params);
   if (grants.length === 0) throw invalidArgument('give at least one grant');
+  for (const grant of grants) checkRepository(grant);
   for (const { kind } of grants)
-    if (kind === 'build' || kind === 'base-image') requireLevel(view, LEVEL_0_4, `the grant ${kind}`);
+    if (['build', 'base-image', 'follow'].includes(kind)) requireLevel(view, LEVEL_0_4, `the grant ${kind}`);
   const stored = (): readonly string[] => view.get('grant', params.stack)?.allows ?? [];
   const build = (): Action[] => {
     const allows = [...new Set([...stored(), ...grants.map(grantText)])].sort();

@@ -51,6 +51,7 @@ export const grantKinds = {
   process: null,
   build: null,
   'base-image': 'NAME',
+  follow: 'URL',
   runtime: 'NAME',
   sysctl: 'NAME',
   priority: null,
@@ -170,6 +171,8 @@ export function covers(grant: Grant, need: Grant): boolean {
     return outer !== null && inner !== null && inner.length >= outer.length && prefixContains(outer, inner);
   }
   if (grant.kind === 'service-priority' && given !== '*') return Number(needed) <= Number(given);
+  // `team/../ann/shop` is not below `team/*`, however its dots are encoded.
+  if (grant.kind === 'follow' && given !== '*' && /\.\.|%2[5e]/i.test(needed)) return given === needed;
   // A `*` of the need can be matched only by one of the grant.
   return matchesPattern(given, needed);
 }

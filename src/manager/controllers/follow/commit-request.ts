@@ -17,7 +17,6 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
 import { pinServices } from '../../../registry/pin-images.ts';
 import type { ResolvedImage } from '../../../registry/resolve-image.ts';
-import { lapseOf } from '../../admission/confinement.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import type { LoadedCommit, Remote, Repositories } from '../../calls/repositories.ts';
 import { required } from '../../calls/required.ts';
@@ -28,6 +27,7 @@ import type { StoredAttempt } from '../../../model/follow/attempt.ts';
 import { servicesOfCommit } from './commit-services.ts';
 import { filesDigest, revisionNote } from './core/source.ts';
 import { sourceLookup } from './image-lookup.ts';
+import { lapseOf } from './owner.ts';
 import { revisionDigest } from './source-view.ts';
 
 /** What a deployment needs of a source, which may not be stored yet. */

@@ -60,7 +60,7 @@ import {
 } from './commit-request.ts';
 import { failed, isPreparing, needsAttempt, preparationProblem } from './core/attempts.ts';
 import { counted, filesDigest, nextStep, revisionNote, type SyncMode } from './core/source.ts';
-import { expiryWarnings, lastingOwner } from './owner.ts';
+import { expiryWarnings, recordOwner } from './owner.ts';
 import { loadSource } from './project.ts';
 import { findSource } from './source-view.ts';
 import { isTakeover, takeoverWarnings } from './takeover.ts';
@@ -133,7 +133,7 @@ export async function followSource(
     );
     return result({
       ...changes,
-      warnings: [...changes.warnings, ...expiryWarnings(target.by, context.nowMs())],
+      warnings: [...changes.warnings, ...expiryWarnings(view, target, context.nowMs())],
     });
   });
 }
@@ -155,7 +155,7 @@ async function followProject(
       digests = { files: '', revision: '' },
       failure,
     } = view.get('source', stack) ?? {};
-    const { actions, ...owner } = lastingOwner(context, stack, by);
+    const { actions, ...owner } = recordOwner(context, stack, by);
     const stored = valueActions(context, target, nextValues(view, stack, by, change));
     const values = stored.find((one) => one.kind === 'create')?.object.id ?? valuesVersion(view, stack);
     return [
@@ -178,7 +178,7 @@ async function followProject(
     const revision = view.get('stack', stack)?.revision ?? 0;
     const warnings = [
       ...transportWarnings(spec),
-      ...expiryWarnings(findSource(view, stack).by, context.nowMs()),
+      ...expiryWarnings(view, findSource(view, stack), context.nowMs()),
     ];
     return {
       commit: latest,

@@ -190,7 +190,7 @@ test('the tables try every kind of grant', () => {
   // A subscription needs this one, and no spec: ../frameworks/access.test.ts tries it.
   // Nodes act on `reach`, which no spec needs: reach-grants.test.ts tries it.
   // builds.test.ts tries those of builds.
-  const others = ['framework-role', 'reach', 'build', 'base-image'];
+  const others = ['framework-role', 'reach', 'build', 'base-image', 'follow'];
   assert.deepEqual(new Set([...tried, ...others]), new Set(Object.keys(grantKinds)));
 });
 

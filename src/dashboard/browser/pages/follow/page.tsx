@@ -10,6 +10,7 @@ import { Check, Field } from '../../ui/form.tsx';
 import { Card, Page } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Failure, Notice } from '../../ui/states.tsx';
+import { toast } from '../../ui/toast.tsx';
 import { CreateDialog } from '../resources/create.tsx';
 import { showCommits } from './commits.tsx';
 import { EMPTY_FORM, followCommand, type FollowForm, NO_CHANGE, specOf } from './request.ts';
@@ -36,7 +37,8 @@ export function FollowPage(): JSX.Element {
       const stack = replaced || form.name.trim() || (await call('source.name', { spec, values }));
       if (replaced === '' && (await isInUse(stack))) setExisting(stack);
       else {
-        await call('source.follow', { stack, spec, values, dryRun: false });
+        const { changes } = await call('source.follow', { stack, spec, values, dryRun: false });
+        if (changes.warnings.length > 0) toast(`Stack ${stack} follows its repository`, changes.warnings);
         showCommits(stack);
       }
       setState(null);

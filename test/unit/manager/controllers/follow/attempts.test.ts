@@ -1,114 +1,14 @@
 /** The commits of a followed project, with the real planners and a scripted repository and builder. */
 import assert from 'node:assert/strict';
-import { test, type TestContext } from 'node:test';
-import { sleep } from '../../../../../src/base/clock.ts';
-import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
-import { ok, refuse } from '../../../../../src/base/result.ts';
+import { test } from 'node:test';
+import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
-import type { CallAs } from '../../../../../src/manager/calls/context.ts';
-import type { Repositories } from '../../../../../src/manager/calls/repositories.ts';
-import type { LoadOptions } from '../../../../../src/manager/controllers/follow/core/attempts.ts';
-import { Following } from '../../../../../src/manager/controllers/follow/following.ts';
-import { inspectStack } from '../../../../../src/manager/controllers/stacks/views.ts';
-import { mayReadStored } from '../../../../../src/manager/records/audit/list.ts';
-import { deriveEvents } from '../../../../../src/manager/records/events/core/derive.ts';
-import { attemptsOf } from '../../../../../src/manager/records/stacks/attempts.ts';
-import type { LeaderMethod } from '../../../../../src/model/api.ts';
 import { ATTEMPTS_MAX, STORED_LOG_LENGTH_MAX } from '../../../../../src/model/follow/attempt.ts';
-import type { SourceProblem, SourceSpec } from '../../../../../src/model/follow/source.ts';
 import { NEW_META } from '../../../../../src/model/meta.ts';
 import { withPins } from '../../../../../src/model/stack/project.ts';
 import { UNHEALTHY_ERROR } from '../../../../../src/model/status/texts.ts';
-import { createCertificateAuthority } from '../../../../../src/pki/certificate-authority.ts';
-import { aConnection, recordingLogger } from '../../../../support/fixtures/manager.ts';
-import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
-
-const stack = 'shop';
-const web = (image: string): string => `services: {web: {image: "${image}"}}`;
-
-interface Build {
-  readonly seconds?: number;
-  /** What it prints each second. */
-  readonly line?: string;
-  readonly fails?: SourceProblem['reason'];
-}
-
-async function aProject(t: TestContext, first = web('v1'), firstBuild: Build = {}, level = LEVEL_0_4) {
-  const cluster = new StackCluster(level);
-  const { clock, store, log } = cluster;
-  const git = {
-    isDown: false,
-    head: 1,
-    text: first,
-    build: firstBuild,
-    loads: 0,
-    running: 0,
-    values: {} as unknown,
-  };
-  const loads: LoadOptions[] = [];
-  const backups = { taken: 0, phase: 'done' };
-  const headId = (): string => String(git.head).padEnd(40, 'f');
-  const repositories: Repositories = {
-    head: async () =>
-      git.isDown ? refuse({ reason: 'FetchFailed', message: 'denied', commit: '' }) : ok(headId()),
-    async load({ spec, values }, name, ancestor, signal, planning) {
-      loads.push({ ...planning, ancestor });
-      const [commit, { text, build }] = [{ id: headId(), subject: 'Change' }, git];
-      Object.assign(git, { loads: git.loads + 1, running: git.running + 1, values: values?.variables });
-      using _running = { [Symbol.dispose]: () => git.running-- };
-      await planning?.onCommit?.(commit);
-      for (let second = 0; second < (build.seconds ?? 0); second++) {
-        planning?.onLog?.(build.line ?? `step ${second}\n`);
-        await sleep(clock, 1000, signal);
-      }
-      if (build.fails) return refuse({ reason: build.fails, message: 'PLANTED', commit: commit.id });
-      const definition = target(text, {}, name).definition ?? assert.fail();
-      return ok({ commit, definition, warnings: [], ...(spec.project?.backup && { backup: { stack } }) });
-    },
-  };
-  const callAs: CallAs = async (_caller, method) => {
-    if (method === 'stack.backup') backups.taken++;
-    return { id: `b${backups.taken}`, phase: backups.phase, error: 'full', notes: [], volumes: [] };
-  };
-  let following: Following | undefined;
-  const alerts: string[] = [];
-  const supervise = log.onApplied;
-  log.onApplied = (changes) => {
-    supervise?.(changes);
-    following?.changed(changes);
-    for (const { kind, action, alert } of deriveEvents(store, changes, { index: store.index, at: 0 }))
-      if (kind === 'stack' && (alert !== undefined || action === 'resolved')) alerts.push(action);
-  };
-  const elect = async (): Promise<void> => {
-    await Promise.all([following?.stop(), cluster.elect()]);
-    const context = { ...cluster.context, repositories, callAs, connectionOf: () => aConnection(null) };
-    following = new Following(context, { clock, log: recordingLogger([]) });
-    Object.assign(cluster.context, { repositories, following });
-  };
-  const follow = (project = {}, more = {}) => {
-    const spec = { url: '/shop', resolveImage: 'never', project } as SourceSpec;
-    return cluster.call('source.follow', { stack, spec, dryRun: false, ...more });
-  };
-  await elect();
-  t.after(() => following?.stop());
-  await follow({}, { values: { variables: { TOKEN: 'kept' } } });
-  await cluster.run(8);
-  return {
-    ...{ cluster, git, loads, backups, alerts, elect, follow },
-    async push(text: string, seconds: number, build: Build = {}): Promise<void> {
-      Object.assign(git, { head: git.head + 1, text, build });
-      following?.pollNow(stack);
-      await cluster.run(seconds);
-    },
-    states: () =>
-      attemptsOf(store, stack)
-        .map(({ state }) => state)
-        .join(' '),
-    image: (name = 'web') => cluster.service(`shop_${name}`).spec.task.container.image,
-    source: () => inspectStack(store, stack).source ?? assert.fail(),
-    read: (number: number, offset = 0) => cluster.call('source.attempt', { stack, number, offset }),
-  };
-}
+import { type StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
+import { aProject, stack, web } from '../../../../support/fixtures/followed-project.ts';
 
 test('older managers are given no project', async (t) => {
   await assert.rejects(aProject(t, web('v1'), {}, LEVEL_0_3), /following a project needs feature level 9/);
@@ -326,78 +226,6 @@ test('the third failed poll in a row raises one alert, also across leaders', asy
   assert.deepEqual([alerts, cluster.log.batches.length], [['poll-failed'], written]);
   await poll(false);
   assert.deepEqual(alerts, ['poll-failed', 'resolved']);
-});
-
-/** A project that the deployer ann has followed with a sign-in that lasts a minute. */
-async function ofSignIn(t: TestContext, origin = {}) {
-  const project = await aProject(t);
-  const { cluster } = project;
-  const terms = {
-    name: 'ann',
-    role: 'deployer',
-    stacks: [stack],
-    expiresAt: cluster.log.nowMs + 60_000,
-  } as const;
-  const object = {
-    ...terms,
-    id: 'a1',
-    meta: NEW_META,
-    kind: 'oidc',
-    hash: 'a1',
-    origin: { subject: 'ann', groups: [], ...origin },
-  } as const;
-  cluster.log.apply([{ kind: 'create', table: 'identity', object }]);
-  const caller = { ...terms, via: 'oidc', from: 'test', identityId: 'a1' } as const;
-  const asAnn = (method: LeaderMethod, params = {}) =>
-    runMethod({ ...cluster.context, caller }, method, params, t.signal);
-  const spec = {
-    url: 'https://git.invalid/shop',
-    resolveImage: 'never',
-    composeFiles: ['a b.yml'],
-    project: { traefikLabels: true },
-  };
-  const { changes } = await asAnn('source.follow', { stack, spec, values: { variables: { TOKEN: 'kept' } } });
-  await cluster.run(1);
-  return { ...project, caller, asAnn, warnings: changes.warnings };
-}
-
-test("a project keeps a person's rights after they sign out, until an admin revokes them", async (t) => {
-  const { cluster, asAnn, warnings, push, image, source, alerts } = await ofSignIn(t);
-  await asAnn('oidc.logout');
-  await cluster.skip(100);
-  await push(web('v2'), 1);
-  assert.deepEqual([image(), warnings], ['v2', []]);
-  await push('services: {web: {image: v3, privileged: true}}', 1);
-  assert.match(source().problem?.message ?? '', /grant add shop privileged/);
-  const { certificatePem } = await createCertificateAuthority({ clusterId: 'c', nowMs: Date.now() });
-  const object = { ...cluster.store.all('cluster')[0], rootCertificatePem: certificatePem };
-  cluster.log.apply([{ kind: 'update', table: 'cluster', object, expect: object.meta.version }]);
-  await cluster.call('identity.remove', { ref: 'ann' });
-  for (const version of ['v4', 'v5', 'v6']) await push(web(version), 0.25);
-  assert.deepEqual([image(), alerts.at(-1)], ['v2', 'poll-failed']);
-  assert.match(
-    source().problem?.message ?? '',
-    /swarmd up --follow \S+ -f 'a b.yml' --resolve-image never --traefik-labels -p shop$/,
-  );
-});
-
-test("the copy of a sign-in ends with the person's source", async (t) => {
-  for (const method of ['source.remove', 'stack.remove', null] as const) {
-    const { cluster, caller, asAnn, follow } = await ofSignIn(t);
-    assert.equal(cluster.store.count('identity'), 2);
-    await (method ? asAnn(method, { stack }) : follow({}, { values: { variables: { TOKEN: 'kept' } } }));
-    assert.equal(cluster.store.count('identity'), 1);
-    const readable = cluster.store.all('audit').map((record) => mayReadStored(caller, record));
-    assert.deepEqual(new Set(readable), new Set([true]));
-  }
-});
-
-test('a CI job is warned that its project stops with its token', async (t) => {
-  const { cluster, warnings, push, image } = await ofSignIn(t, { trust: 'github' });
-  assert.match(warnings.join(), /^following stops when your credentials expire/);
-  await cluster.skip(100);
-  await push(web('v2'), 1);
-  assert.equal(image(), 'v1');
 });
 
 test('a failed first deployment stays, and counts as failed until it is up', async (t) => {
