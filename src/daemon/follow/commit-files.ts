@@ -113,6 +113,10 @@ export class CommitFiles implements ProjectFiles {
     this.#objects.prefetch?.(
       children.flatMap(([, { type, id }]) => (type === 'submodule' ? [] : (id ?? []))),
     );
+    this.#objects.attributes?.lookUp(
+      names.map((name) => `${path}/${name}`.slice(ROOT.length + 1)),
+      this.#attributes.get(path) ?? [],
+    );
     return names;
   }
 

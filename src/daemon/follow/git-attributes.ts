@@ -62,13 +62,34 @@ export class GitAttributes {
 
   /** The file as a clone has it. Undefined if it needs no conversion, or is too large before it. */
   convert(file: StoredFile, bytesMax: number): Received | undefined {
-    if (!file.attributes.some(({ id }) => this.#converts(id))) return undefined;
-    const conversion = this.#conversionsByPath.getOrInsertComputed(file.path, () => this.#conversionOf(file));
+    this.lookUp([file.path], file.attributes);
+    const conversion = this.#conversionsByPath.get(file.path) ?? '';
+    if (conversion.split(' ').includes('working-tree-encoding'))
+      throw new SwarmdError(
+        'COMPOSE',
+        `${ATTRIBUTES_FILE} names no encoding for ${file.path}; example: working-tree-encoding=UTF-16`,
+      );
     if (!CONVERTS.test(conversion) || this.#git.size(file.id) > bytesMax) return undefined;
     const number = this.#numbersByConversion.getOrInsert(conversion, this.#numbersByConversion.size);
     this.#write(CONVERSIONS, String(number), () => Buffer.from(conversion));
     const request = `${file.id} ${number}/file`;
     return this.#cached.get(request) ?? this.#request(request, bytesMax);
+  }
+
+  /** Asks for the attributes of files of one directory together, which saves a round trip for each. */
+  lookUp(paths: readonly string[], attributes: readonly AttributesFile[]): void {
+    if (!attributes.some(({ id }) => this.#converts(id))) return;
+    for (const { directory, id } of attributes) this.#write(PATHS, directory, () => this.#read(id));
+    const git = (this.#checkAttr ??= this.#git.start(`check-attr --stdin ${NAMES.join(' ')}`, PATHS));
+    const unknown = paths.filter((path) => !this.#conversionsByPath.has(path));
+    const lineBytes = unknown.reduce((most, path) => Math.max(most, Buffer.byteLength(quoted(path)) + 1), 1);
+    // A batch fits into the smallest pipe, so sending it never waits for git, which may wait for its reader.
+    const count = Math.max(1, Math.floor(BLOCK_BYTES / lineBytes));
+    for (let start = 0; start < unknown.length; start += count) {
+      const batch = unknown.slice(start, start + count);
+      git.send(batch.map(quoted));
+      for (const path of batch) this.#conversionsByPath.set(path, receiveConversion(git));
+    }
   }
 
   #request(request: string, bytesMax: number): Received {
@@ -89,25 +110,6 @@ export class GitAttributes {
 
   #converts(id: string): boolean {
     return this.#convertsById.getOrInsertComputed(id, () => CONVERTS.test(this.#read(id).toString('latin1')));
-  }
-
-  /** A line that gives every file the attributes of this file, such as `* text=auto eol=crlf`. */
-  #conversionOf({ path, attributes }: StoredFile): string {
-    for (const { directory, id } of attributes) this.#write(PATHS, directory, () => this.#read(id));
-    const git = (this.#checkAttr ??= this.#git.start(`check-attr --stdin ${NAMES.join(' ')}`, PATHS));
-    git.send([`"${path.replace(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`]);
-    const words = NAMES.flatMap((name) => {
-      const value = git.line().split(' ').at(-1);
-      if (value === 'unspecified') return [];
-      if (value === 'unset') return `-${name}`;
-      return value === 'set' ? name : `${name}=${value}`;
-    });
-    if (words.includes('working-tree-encoding'))
-      throw new SwarmdError(
-        'COMPOSE',
-        `${ATTRIBUTES_FILE} names no encoding for ${path}; example: working-tree-encoding=UTF-16`,
-      );
-    return ['*', ...words].join(' ');
   }
 
   #read(id: string): Buffer {
@@ -139,4 +141,19 @@ function requireWithinLimit(bytes: number): void {
       'RESOURCE_EXHAUSTED',
       `the ${ATTRIBUTES_FILE} files take more than ${ATTRIBUTES_BYTES_MAX / 2 ** 20} MiB`,
     );
+}
+
+function quoted(path: string): string {
+  return `"${path.replace(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;
+}
+
+/** The next response of `check-attr`, as a line that applies to every file: `* text=auto eol=crlf`. */
+function receiveConversion(git: BlockingPipe): string {
+  const words = NAMES.flatMap((name) => {
+    const value = git.line().split(' ').at(-1);
+    if (value === 'unspecified') return [];
+    if (value === 'unset') return `-${name}`;
+    return value === 'set' ? name : `${name}=${value}`;
+  });
+  return ['*', ...words].join(' ');
 }

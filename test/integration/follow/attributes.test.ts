@@ -31,6 +31,7 @@ function committed(files: Record<string, string>, repository = newRepository()) 
 function assertLikeClone(given: Record<string, string>, processes: number): void {
   const { repository, directory, files } = committed(given);
   repository.git('clone', '.', join(directory, 'clone'));
+  for (const listed of [ROOT, `${ROOT}/off`]) files.list(listed);
   for (const name of Object.keys(given)) {
     const cloned = readFileSync(join('clone', name));
     assert.equal(files.stat(join(ROOT, name))?.size, cloned.length, name);
@@ -65,6 +66,7 @@ test('converted files equal those of a clone, with two more processes for all of
     'off/on/.gitattributes': '* windows',
     'lf/.gitattributes': '* eol=lf',
     'bom/.gitattributes': '\uFEFFa ident\nb ident',
+    [`${'x'.repeat(240)}.bat`]: TEXT,
     'empty.bat': '',
     'long.bat': TEXT.repeat(50_000),
     'mixed.bat': 'a\r\nb\n',
