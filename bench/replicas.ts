@@ -2,8 +2,9 @@
  * 60 replicas from the request to all running, and from the request to all removed, on one engine: direct engine calls,
  * swarmd, and Docker's Swarm mode.
  *
- * `node bench/replicas.ts [--runs 3] [--replicas 60] [--only raw,swarmd,swarm] [--at-once 1,2,4]`. Needs root and a
- * container engine (see test/support/needs.ts), which it starts on a private host. The image is already present.
+ * `node bench/replicas.ts [--runs 3] [--replicas 60] [--only raw,swarmd,swarm] [--no-overlay] [--at-once 1,2,4]`.
+ * Needs root and a container engine (see test/support/needs.ts), which it starts on a private host. The image is
+ * already present. swarmd and Swarm mode take turns to go first, each with a new cluster in every run.
  * Requests go to the APIs, so CLI startup is not counted; "all running" is the manager's count, polled every 50 ms.
  * Cleans up after itself.
  */
@@ -43,6 +44,7 @@ interface Options {
   readonly runs: number;
   readonly replicas: number;
   readonly atOnce: readonly number[];
+  readonly hasOverlay: boolean;
 }
 
 /** One run: times in milliseconds (`firstMs` until the first task ran), and CPU seconds by process. */
@@ -238,7 +240,7 @@ function printResults(results: readonly Result[], replicas: number): void {
   printTable(rows);
   print();
   const where: string[][] = [
-    ['where the time goes', 'first running', 'dockerd processor', 'swarmd processor'],
+    ['where the time goes', 'first running', 'dockerd CPU', 'swarmd CPU'],
   ];
   for (const { name, runs } of results) {
     const of = (key: 'firstMs' | 'engineSeconds' | 'daemonSeconds'): Spread | null => {
@@ -267,23 +269,27 @@ async function measureRound(
   const { engine } = bed;
   const { index, atOnce, results } = round;
   for (const network of only.includes('raw') ? (['none', 'bridge', 'user bridge'] as const) : []) {
+    if (network === 'user bridge' && !options.hasOverlay) continue;
     const run = await measureRaw(engine, options, network, atOnce);
     results.add(`engine alone, network ${network}, ${atOnce} at once`, run);
   }
-  if (only.includes('swarmd')) {
-    const daemon = bed.daemon(`replicas-${index}`);
-    await daemon.start('init', ...bed.initFlags);
-    results.add('swarmd, no network', await measureSwarmd(daemon, engine, options, false));
-    results.add('swarmd, overlay network', await measureSwarmd(daemon, engine, options, true));
-    // Its networks would collide with Swarm mode's, which come from the same address pool.
-    await daemon.run('leave', '--force');
-    await daemon.ended();
-  }
-  if (only.includes('swarm')) {
-    await initSwarm(engine);
-    results.add('Docker Swarm mode, no network', await measureSwarmMode(engine, options, false));
-    results.add('Docker Swarm mode, overlay network', await measureSwarmMode(engine, options, true));
-    await leaveSwarm(engine);
+  const measure = async (name: string, run: (overlay: boolean) => Promise<Run>): Promise<void> => {
+    results.add(`${name}, no network`, await run(false));
+    if (options.hasOverlay) results.add(`${name}, overlay network`, await run(true));
+  };
+  for (const side of index % 2 === 0 ? only : only.toReversed()) {
+    if (side === 'swarmd') {
+      const daemon = bed.daemon(`replicas-${index}`);
+      await daemon.start('init', ...bed.initFlags);
+      await measure('swarmd', (overlay) => measureSwarmd(daemon, engine, options, overlay));
+      // Its networks would collide with Swarm mode's, which come from the same address pool.
+      await daemon.run('leave', '--force');
+      await daemon.ended();
+    } else if (side === 'swarm') {
+      await initSwarm(engine);
+      await measure('Docker Swarm mode', (overlay) => measureSwarmMode(engine, options, overlay));
+      await leaveSwarm(engine);
+    }
   }
 }
 
@@ -311,6 +317,7 @@ const { values } = parseArgs({
     runs: { type: 'string', default: '3' },
     replicas: { type: 'string', default: '60' },
     'at-once': { type: 'string', default: '1,2,4' },
+    'no-overlay': { type: 'boolean', default: false },
     only: { type: 'string', default: 'raw,swarmd,swarm' },
   },
 });
@@ -319,6 +326,7 @@ await main(
     runs: Number(values.runs),
     replicas: Number(values.replicas),
     atOnce: values['at-once'].split(',').map(Number),
+    hasOverlay: !values['no-overlay'],
   },
   values.only.split(','),
 );
