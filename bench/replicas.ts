@@ -239,9 +239,7 @@ function printResults(results: readonly Result[], replicas: number): void {
   }
   printTable(rows);
   print();
-  const where: string[][] = [
-    ['where the time goes', 'first running', 'dockerd CPU', 'swarmd CPU'],
-  ];
+  const where: string[][] = [['where the time goes', 'first running', 'dockerd CPU', 'swarmd CPU']];
   for (const { name, runs } of results) {
     const of = (key: 'firstMs' | 'engineSeconds' | 'daemonSeconds'): Spread | null => {
       const samples = runs.flatMap((run) => run[key] ?? []);

@@ -25,6 +25,8 @@ interface World {
   readonly engine: FakeEngine;
   readonly manager: FakeManager;
   readonly records: () => readonly LocalTask[];
+  /** Lists the containers, as the worker does at its start. */
+  readonly list: () => Promise<unknown>;
   /** Restarts the worker on the same disk and engine. */
   restart(): Promise<void>;
 }
@@ -36,8 +38,9 @@ async function makeWorld(t: TestContext, tasks: readonly Task[]): Promise<World>
   assign(manager, tasks);
   const dataDir = await mkdtemp(join(tmpdir(), 'swarmd-faults-'));
   let agent: Agent;
+  let runtime: DockerRuntime;
   const open = async (): Promise<() => Promise<void>> => {
-    const runtime = new DockerRuntime(
+    runtime = new DockerRuntime(
       { engineHost: engine.host, nodeId, clusterId: 'c1' },
       { clock: systemClock(), log: silentLogger },
     );
@@ -72,6 +75,7 @@ async function makeWorld(t: TestContext, tasks: readonly Task[]): Promise<World>
     engine,
     manager,
     records: () => agent.tasks(),
+    list: () => runtime.list(t.signal),
     restart: async () => {
       await close();
       close = await open();
@@ -199,6 +203,42 @@ test('an engine error is reported verbatim on the task, and no container is left
     assert.ok(error.includes(message), error);
   }
   assert.equal(engine.containers.size, 0);
+});
+
+test('a task starts with four calls to the engine, and one container shows the log defaults to all', async (t) => {
+  const { engine, manager, list } = await makeWorld(t, []);
+  await list();
+  engine.requests.length = 0;
+  const tasks = Array.from({ length: 10 }, () => containerTask());
+  assign(manager, tasks);
+  await waitFor('running', () => tasks.every((task) => isRunning(manager, task)), patient);
+  const calls = engine.requests.filter((one) => one.includes('/containers/'));
+  const count = (call: string): number => calls.filter((one) => one === call).length;
+  assert.equal(count('GET /containers/json'), 0);
+  assert.equal(count('POST /containers/create'), tasks.length + 1);
+  // The extra container takes four calls, and the event of its removal causes an inspection.
+  assert.ok(calls.length <= 4 * tasks.length + 5, calls.join('\n'));
+});
+
+test('an incomplete container of an earlier daemon or attempt is replaced', async (t) => {
+  const { engine, manager, list } = await makeWorld(t, []);
+  const [retried, inherited] = [containerTask(), containerTask()];
+  engine.containers.set('left', {
+    id: 'left',
+    name: 'left.partial',
+    labels: { 'swarmd.task': inherited.id, 'com.docker.swarm.node.id': nodeId },
+    status: 'created',
+    exitCode: 0,
+    finishedAt: '',
+  });
+  await list();
+  // The container that shows the log defaults stays behind.
+  engine.faults.push({ on: /^DELETE /, status: 503, message: 'busy', times: 1 });
+  assign(manager, [retried]);
+  await waitFor('the retried task', () => isRunning(manager, retried), patient);
+  assign(manager, [retried, inherited]);
+  await waitFor('the inherited task', () => isRunning(manager, inherited), patient);
+  assert.equal(engine.containers.size, 2);
 });
 
 test('500 tasks on one node are started and removed with bounded concurrency', async (t) => {

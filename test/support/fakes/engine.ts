@@ -51,6 +51,8 @@ export class FakeEngine {
   /** Requests in flight now, and the maximum so far; event streams are not counted. */
   active = 0;
   activeMax = 0;
+  /** The requests so far, as `POST /containers/create`. */
+  readonly requests: string[] = [];
   pulls = 0;
   volumeLists = 0;
   #hanging: { promise: Promise<void>; resolve: () => void } | null = null;
@@ -129,6 +131,7 @@ export class FakeEngine {
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const url = new URL(request.url ?? '', 'http://engine');
     const what = `${request.method} ${url.pathname}`;
+    this.requests.push(what);
     const chunks: Buffer[] = [];
     for await (const chunk of request) chunks.push(chunk as Buffer);
     if (what === 'GET /events') {

@@ -88,7 +88,9 @@ export class ContainerCreation {
 
   async #create(task: TaskWithContainer, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     this.#requireVersion(task);
-    const last = await this.#parts.containers.find(task.id, signal);
+    // A pod's members are not assigned under their own ids, so the index would drop their claims.
+    const isFirst = setup.pod === undefined && this.#parts.index.claim(task.id);
+    const last = isFirst ? null : await this.#parts.containers.find(task.id, signal);
     const { history } = setup.pod ?? {};
     const isOutdated = last !== null && last.id === history?.replaces;
     const found = isOutdated ? null : last;

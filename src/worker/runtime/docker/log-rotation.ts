@@ -5,6 +5,7 @@
  * creates, so a container that is never started shows them. They change only when the engine restarts.
  */
 import type Dockerode from 'dockerode';
+import { Semaphore } from '../../../base/semaphore.ts';
 import type { ContainerPlan } from './container-options.ts';
 import { type DockerContainers, PARTIAL } from './containers.ts';
 
@@ -26,6 +27,8 @@ export class LogRotation {
   readonly #containers: Pick<DockerContainers, 'create' | 'inspect' | 'delete'>;
   /** Replaced as a whole, so that an answer of an engine that has since restarted is lost. */
   #engine: { defaults?: LogConfig | undefined } = {};
+  /** Tasks that are created together need only one container to read the defaults. */
+  readonly #reading = new Semaphore(1);
 
   constructor(containers: Pick<DockerContainers, 'create' | 'inspect' | 'delete'>) {
     this.#containers = containers;
@@ -41,8 +44,10 @@ export class LogRotation {
     const { HostConfig } = plan.body;
     const own = HostConfig?.LogConfig;
     if (own !== undefined && (own.Type !== '' || hasOptions(own))) return plan;
-    const engine = this.#engine;
-    const defaults = (engine.defaults ??= await this.#readDefaults(plan, signal));
+    const defaults = await this.#reading.run(signal, async () => {
+      const engine = this.#engine;
+      return (engine.defaults ??= await this.#readDefaults(plan, signal));
+    });
     if (defaults?.Type !== ROTATED.Type || hasOptions(defaults)) return plan;
     return { ...plan, body: { ...plan.body, HostConfig: { ...HostConfig, LogConfig: ROTATED } } };
   }

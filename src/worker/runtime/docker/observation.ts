@@ -72,6 +72,7 @@ export class ContainerObservation {
     if (this.#parts.engine.isDown) throw engineOutage(this.#parts.engine.host, 'it does not answer');
     const found = await this.#parts.containers.search([`${NODE_LABEL}=${this.#parts.nodeId}`], signal);
     const ids = found.flatMap((one) => parseId<TaskId>(taskOfListed(one) ?? '') ?? []);
+    this.#parts.index.listed(ids);
     const states: RuntimeTaskState[] = [];
     for (let i = 0; i < ids.length; i += INSPECT_CONCURRENCY) {
       const some = await Promise.all(
@@ -106,6 +107,7 @@ export class ContainerObservation {
     found: Dockerode.ContainerInspectInfo,
     signal: AbortSignal,
   ): Promise<RuntimeTaskState> {
+    this.#parts.index.observe(taskId, found);
     const info = this.#parts.revived.shown(taskId, found);
     this.#parts.fence.observe(taskId, info);
     this.#parts.terminationLogs.observe(taskId, info);

@@ -274,6 +274,7 @@ export class DockerRuntime implements Runtime {
       // A container that is being created is not listed yet, but its task is assigned.
       return [...found.map(({ Labels }) => Labels[TASK_LABEL] ?? ''), ...needs.tasks];
     };
+    this.#index.keepOnly((taskId) => needs.tasks.has(taskId));
     await this.#downloads.keepOnly((taskId) => needs.tasks.has(taskId));
     await this.#files.keepOnly(needed, signal);
     await this.#hosts.keepOnly(needed);
@@ -297,7 +298,7 @@ export class DockerRuntime implements Runtime {
       );
     }
     await this.#gates.pass(taskId, signal);
-    const info = await this.#index.required(taskId, signal);
+    const info = await this.#index.forStart(taskId, signal);
     await this.#files.require(creatorOf(info), found.id, signal);
     using _starting = await this.#storage.admit(found.id, signal);
     await this.#storage.beforeStart(creatorOf(info), found.id, signal);
@@ -408,7 +409,7 @@ export class DockerRuntime implements Runtime {
       await this.#storage.remove(creator, signal);
     }
     await this.#downloads.release(taskId);
-    this.#index.ids.delete(taskId);
+    this.#index.forget(taskId);
     this.#notes.forget(taskId);
     this.#exits.forget(taskId);
     this.#pauses.forget(taskId);
