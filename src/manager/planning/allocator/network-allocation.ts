@@ -3,6 +3,7 @@
  * Invariants: subnets never overlap, and an allocation never changes. A network that cannot be allocated is retried in
  * every plan, and the reason is passed on to the tasks that wait for it.
  */
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { defaultClusterSpec, isEncrypted } from '../../../model/defaults.ts';
 import type { Network } from '../../../model/objects.ts';
 import type { NetworkSpec } from '../../../model/spec.ts';
@@ -15,6 +16,7 @@ import {
   blocksOverlap,
   formatBlock,
   formatIpv4,
+  lastAddress,
   lowestFreeBlock,
   parseBlock,
   type Ipv4Block,
@@ -28,6 +30,14 @@ export const VNI_LAST = 2 ** 24 - 1;
 
 /** Longest prefix a network's subnet may have: 6 usable addresses. */
 export const SUBNET_PREFIX_MAX = 29;
+
+/** From this many nodes on, a new overlay network gets a subnet of {@link LARGE_SUBNET_SIZE}. */
+export const LARGE_SUBNET_NODES_MIN = 50;
+export const LARGE_SUBNET_SIZE = 20;
+/** The ingress network is created with the cluster, and needs an address for each node and each published task. */
+export const INGRESS_SUBNET_SIZE = 17;
+/** A smaller pool gives larger subnets only on request. */
+const LARGE_POOL_PREFIX_MAX = 12;
 
 /** All networks after this plan: each with its subnet, or with the reason why it has none. */
 export interface NetworkPlan {
@@ -162,11 +172,22 @@ function chooseBlock(view: StateView, network: Network, draft: Draft): Result<Ip
   if (network.spec.subnet !== undefined) return explicitBlock(network.spec.subnet, hosts, draft);
   const [cluster] = view.all('cluster');
   const { defaultAddressPool, subnetSize } = cluster?.spec ?? defaultClusterSpec;
-  const wanted = network.spec.subnetSize ?? subnetSize;
   const pools = defaultAddressPool.map(parseBlock).flatMap((pool) => (pool.ok ? pool.value : []));
+  const largePool = pools.find(({ prefixLength }) => prefixLength <= LARGE_POOL_PREFIX_MAX);
+  // An explicit IPv6 subnet may have room for a /24 only.
+  const isSizeFree =
+    (cluster?.featureLevel ?? 0) >= LEVEL_0_4 &&
+    largePool !== undefined &&
+    isOverlay(network) &&
+    subnetSize === defaultClusterSpec.subnetSize &&
+    (network.spec.subnetSize ?? network.spec.subnet6) === undefined;
+  const isLarge = isSizeFree && view.count('node') >= LARGE_SUBNET_NODES_MIN;
+  const wanted = network.spec.subnetSize ?? (isLarge ? LARGE_SUBNET_SIZE : subnetSize);
   // A node whose own network covers the pools must not keep all others from getting networks.
   for (const avoided of isOverlay(network) ? [hostBlocks(view.all('node')), hosts] : [hosts]) {
     const used = [...draft.used, ...avoided].map((entry) => entry.block);
+    const ingress = isSizeFree && network.spec.ingress ? ingressBlock(largePool, used) : null;
+    if (ingress !== null) return ok(ingress);
     for (let size = wanted; size <= Math.max(wanted, subnetSize); size++) {
       // Half of the pool is kept for subnets of the default size, or a few networks of one stack could take it all.
       if (size < subnetSize && 2 ** (32 - size) > spareAddresses(pools, draft)) continue;
@@ -178,6 +199,15 @@ function chooseBlock(view: StateView, network: Network, draft: Draft): Result<Ip
   }
   return refuse(
     `no free /${subnetSize} subnet in the address pool ${defaultAddressPool.join(', ')}; remove a network or give one its own subnet`,
+  );
+}
+
+/** A block in the pool's last /16, because machines and explicit subnets are mostly near the start of a range. */
+function ingressBlock(pool: Ipv4Block, used: readonly Ipv4Block[]): Ipv4Block | null {
+  return lowestFreeBlock(
+    { first: lastAddress(pool) + 1 - 2 ** 16, prefixLength: 16 },
+    INGRESS_SUBNET_SIZE,
+    used,
   );
 }
 

@@ -70,13 +70,13 @@ test('a new pool serves new networks; the others keep their subnets and are name
   const log = init();
   addNetwork(log, 'old');
   const ingress = [...log.store.all('network')].find(({ spec }) => spec.ingress);
-  const networks = [{ networkId: ingress?.id as NetworkId, address: '10.0.0.5/24', aliases: [] }];
+  const networks = [{ networkId: ingress?.id as NetworkId, address: '10.255.0.5/17', aliases: [] }];
   log.apply([{ kind: 'create', table: 'task', object: aTask('t', 'web', 'running', { networks }) }]);
   const warnings = await setPool(log, '172.28.0.0/16');
-  assert.match(warnings, /network old keeps its subnet 10\.0\.1\.0\/24, .*create it again/);
-  assert.match(warnings, /network ingress keeps its subnet 10\.0\.0\.0\/24, .*remove the published ports/);
+  assert.match(warnings, /network old keeps its subnet 10\.0\.0\.0\/24, .*create it again/);
+  assert.match(warnings, /network ingress keeps its subnet 10\.255\.0\.0\/17, .*remove the published ports/);
   addNetwork(log, 'new');
-  assert.deepEqual(subnets(log), { ingress: '10.0.0.0/24', old: '10.0.1.0/24', new: '172.28.0.0/24' });
+  assert.deepEqual(subnets(log), { ingress: '10.255.0.0/17', old: '10.0.0.0/24', new: '172.28.0.0/24' });
 
   log.apply([{ kind: 'delete', table: 'task', id: 't', expect: null }]);
   assert.doesNotMatch(await setPool(log, '172.28.0.0/16'), /ingress/);
@@ -104,17 +104,17 @@ test("networks avoid the part of a pool that is a machine's network", async () =
 
 test("a later node's network is avoided, and the networks that it overlaps are named", () => {
   const log = init();
-  subnets(log);
+  addNetwork(log, 'old');
   assert.match(
     joinAddressRefusal(log.store, '10.0.0.9') ?? '',
-    /subnet 10\.0\.0\.0\/24 of the cluster's network ingress/,
+    /subnet 10\.0\.0\.0\/24 of the cluster's network old/,
   );
   assert.equal(joinAddressRefusal(log.store, '10.0.5.9'), null);
   addNode(log, '10.0.5.9', '10.0.0.0/16');
   assert.equal(addNetwork(log, 'app'), '10.1.0.0/24');
   assert.deepEqual(
     networkOverlaps(log.store).map(({ message }) => message),
-    ['the subnet 10.0.0.0/24 of network ingress overlaps 10.0.0.0/16, a network of node w1'],
+    ['the subnet 10.0.0.0/24 of network old overlaps 10.0.0.0/16, a network of node w1'],
   );
 });
 
@@ -122,4 +122,21 @@ test('a node whose network covers the pool does not stop the allocation', () => 
   const log = init('10.8.0.0/16');
   addNode(log, '10.8.0.9', '10.8.0.0/14');
   assert.deepEqual(subnets(log), { ingress: '10.8.1.0/24' });
+});
+
+test('networks get larger subnets from 50 nodes on, unless the pool is small', async () => {
+  const log = init();
+  for (let index = 2; index < 50; index++)
+    log.apply([{ kind: 'create', table: 'node', object: aNode(`n${index}`) }]);
+  assert.match(addNetwork(log, 'early') ?? '', /\/24$/);
+  addNode(log, '192.168.1.6', '192.168.0.0/23');
+  assert.equal(addNetwork(log, 'late'), '10.0.16.0/20');
+  await setPool(log, '172.28.0.0/16');
+  assert.match(addNetwork(log, 'tight') ?? '', /^172\.28\..*\/24$/);
+});
+
+test('the ingress network avoids machines at the end of the pool', () => {
+  const log = init();
+  addNode(log, '10.255.0.9', '10.255.0.0/16');
+  assert.deepEqual(subnets(log), { ingress: '10.0.0.0/24' });
 });
