@@ -166,9 +166,13 @@ function memberFacts(
     Object.entries(networkInterfaces())
       .map(([name, entries]) => [name, entries?.find((entry) => entry.address === address)] as const)
       .find(([, entry]) => entry !== undefined) ?? [];
+  const store = manager?.stateMachine.store;
+  const nodes =
+    store?.count('node') ?? new Set(networks.flatMap(({ peers }) => peers.map((peer) => peer.address))).size;
   return {
     role: identity.role,
-    hasPeers: manager === null || [...manager.stateMachine.store.all('node')].length > 1,
+    hasPeers: manager === null || nodes > 1,
+    size: { nodes, tasks: store?.count('task') ?? 0 },
     networkMode: capabilities.mode,
     // Nodes on a loopback address do without these features on purpose.
     lackedAtStart: isLoopback(address)

@@ -9,7 +9,7 @@ import { X509Certificate } from 'node:crypto';
 import { constants, existsSync } from 'node:fs';
 import { access, readdir, readFile, statfs } from 'node:fs/promises';
 import { get } from 'node:http';
-import { hostname } from 'node:os';
+import { hostname, totalmem } from 'node:os';
 import { dirname, join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
@@ -21,6 +21,7 @@ import { record, text } from '../../network/plan/json.ts';
 import { signingRootOf } from '../../pki/node-certificate.ts';
 import { defaultPort } from '../../rpc/address.ts';
 import { loadLibc } from '../../system/libc.ts';
+import { openFilesMax } from '../../system/open-files.ts';
 import type { CertificateFacts, DiskFacts, EngineFacts, HostFacts } from './core/host-facts.ts';
 import { suspectFirewalls } from './core/check-firewall.ts';
 import { checkHost, TOOL_PACKAGES } from './core/check-host.ts';
@@ -88,6 +89,7 @@ async function observeHost(settings: HostSettings, signal: AbortSignal): Promise
     cgroups,
     firewall,
     disks,
+    limits: await observeLimits(member?.isIpv6 === true ? 'ipv6' : 'ipv4'),
     isClockSynchronized: observeClock(),
     certificates: certificates.ok
       ? certificates.value
@@ -158,6 +160,17 @@ async function observeCgroups(): Promise<HostFacts['cgroups']> {
   const mounts = await readdir(CGROUP_ROOT).catch(() => []);
   if (mounts.length === 0) return refuse(`no cgroups are mounted at ${CGROUP_ROOT}`);
   return ok({ version: 1, controllers: mounts.flatMap((name) => name.split(',')) });
+}
+
+async function observeLimits(family: string): Promise<HostFacts['limits']> {
+  const sysctl = (path: string): Promise<number> =>
+    readFile(`/proc/sys/net/${path}`, 'utf8').then(Number, () => Infinity);
+  return {
+    listenBacklog: await sysctl('core/somaxconn'),
+    neighbours: await sysctl(`${family}/neigh/default/gc_thresh3`),
+    openFiles: openFilesMax(),
+    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+  };
 }
 
 function observeClock(): Result<boolean> {

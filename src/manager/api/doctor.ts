@@ -129,9 +129,12 @@ async function examine(
     message,
     remedy: `The nodes on that network cannot reach machines in its subnet; ${moveAdvice(network)}.`,
   }));
+  // Loaded on demand: most clusters are never examined.
+  const { sizeChecks } = await import('./size-checks.ts');
   const checks = [
     ...dataChecks(context.view, context.nowMs()),
     ...overlaps,
+    ...sizeChecks(context.view),
     ...troubleChecks(nodes, context.nowMs()),
   ];
   return { nodes: nodes.map(resultOf), omitted, ...(checks.length > 0 && { checks }) };

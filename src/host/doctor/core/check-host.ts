@@ -5,6 +5,7 @@ import type { Check } from '../../../model/doctor.ts';
 import { check } from './checks.ts';
 import type { CertificateFacts, DiskFacts, HostFacts, KernelFeature } from './host-facts.ts';
 import { checkFirewall } from './check-firewall.ts';
+import { checkLimits } from './check-limits.ts';
 
 const MIB = 1024 * 1024;
 const DAY_MS = 86_400_000;
@@ -46,6 +47,7 @@ export function checkHost(facts: HostFacts): Check[] {
     checkCgroups(facts),
     ...checkFirewall(facts),
     ...checkDisks(facts),
+    ...checkLimits(facts.member, facts.limits),
     checkClock(facts),
     ...checkCertificates(facts),
   ];

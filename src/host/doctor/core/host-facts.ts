@@ -7,6 +7,8 @@ export interface MemberFacts {
   readonly role: 'manager' | 'worker';
   /** Whether other nodes need to reach it. */
   readonly hasPeers: boolean;
+  /** On a manager, the cluster's nodes and tasks. On a worker, the nodes with which it shares networks. */
+  readonly size?: { readonly nodes: number; readonly tasks: number };
   /** The mode chosen when the daemon started. */
   readonly networkMode: 'overlay' | 'host-ports';
   /** Description of the features that were missing when the daemon started; empty if none. */
@@ -58,6 +60,14 @@ export interface CertificateFacts {
   readonly notAfterMs: number;
 }
 
+/** What a large cluster may exhaust. Infinity where it cannot be read. */
+export interface LimitFacts {
+  readonly listenBacklog: number;
+  readonly neighbours: number;
+  readonly openFiles: number;
+  readonly memoryBytes: number;
+}
+
 export interface HostFacts {
   readonly nowMs: number;
   /** Null: no daemon runs, or it is in no cluster. */
@@ -72,6 +82,7 @@ export interface HostFacts {
   readonly cgroups: Result<{ readonly version: 1 | 2; readonly controllers: readonly string[] }>;
   readonly firewall: Result<readonly RuleSet[]>;
   readonly disks: Result<readonly DiskFacts[]>;
+  readonly limits: LimitFacts;
   readonly isClockSynchronized: Result<boolean>;
   /** A failure has status `fault` if a file is damaged, and `skipped` if reading it is not permitted. */
   readonly certificates: Result<
