@@ -1,5 +1,6 @@
 /** The `network` commands. */
-import { SwarmdError } from '../../base/errors.ts';
+import { hasCode, SwarmdError } from '../../base/errors.ts';
+import type { TaskView } from '../../model/api.ts';
 import { connectWithNames, networksChanged } from '../../http/client-attach.ts';
 import { containerNames, type InspectedContainer } from '../../model/attached-container.ts';
 import type { Network } from '../../model/objects.ts';
@@ -163,18 +164,24 @@ async function inspectNetwork(api: ApiConnection, ref: string): Promise<Network>
 
 /** The services attached to a network, each with its virtual IP and task addresses there. */
 async function usersOf(api: ApiConnection, network: Network): Promise<object> {
-  const [services, tasks] = await Promise.all([
-    api.call('service.list', { stack: null }),
-    api.call('task.list', { service: null, node: null, stack: null }),
-  ]);
+  const services = await api.call('service.list', { stack: null });
   const users = services.filter(({ spec }) => spec.task.networks.some(({ target }) => target === network.id));
+  // The tasks of a large cluster do not fit into one response.
+  const tasks = new Map<string, readonly TaskView[]>();
+  for (const { id } of users) {
+    try {
+      tasks.set(id, await api.call('task.list', { service: id, node: null, stack: null }));
+    } catch (error) {
+      if (!hasCode(error, 'NOT_FOUND')) throw error;
+    }
+  }
   return Object.fromEntries(
     users.map(({ id, spec, endpoint }) => [
       spec.name,
       {
         virtualIp: endpoint.virtualIps.find((ip) => ip.networkId === network.id)?.address ?? '',
-        tasks: tasks
-          .filter((task) => task.serviceId === id && !hasEnded(task))
+        tasks: (tasks.get(id) ?? [])
+          .filter((task) => !hasEnded(task))
           .map((task) => ({
             id: task.id,
             name: taskName(task),
