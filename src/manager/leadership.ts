@@ -31,14 +31,14 @@ import { planners } from './planning/forecast/planner-chain.ts';
 import { FrameworkLeader } from './controllers/frameworks/leader.ts';
 import { ImageKeeper } from './controllers/images/keeper.ts';
 import { finishRotation } from './api/root-rotation.ts';
-import { LevelRaiser } from './cluster/membership/feature-level-raiser.ts';
+import { ClusterAdjuster, type ClusterAdjusterDependencies } from './cluster/membership/cluster-adjuster.ts';
 import type { Change } from './state/actions.ts';
 import { clusterLevel } from './state/feature-levels.ts';
 import type { RpcConnection } from '../rpc/types.ts';
 import { KubernetesKeeper } from './controllers/kubernetes/keeper.ts';
 import { StackSupervisor } from './controllers/stacks/supervisor.ts';
 import { StateChecks } from './cluster/state-checks.ts';
-import { type StoreStateMachine, takeCheckpoint } from './state/state-machine.ts';
+import { takeCheckpoint } from './state/state-machine.ts';
 import { type SenderDependencies, WebhookSender } from './controllers/webhooks/sender.ts';
 import { VolumeAlerter } from './controllers/volumes/alerter.ts';
 import { CanaryAnalyzer } from './controllers/canary/analyzer.ts';
@@ -60,8 +60,9 @@ export interface RaftCluster {
   transferLeadership(to: number | null, signal: AbortSignal): Promise<void>;
 }
 
-export interface LeadershipDependencies extends Omit<DispatcherDependencies, 'store'> {
-  readonly stateMachine: StoreStateMachine;
+export interface LeadershipDependencies
+  extends Omit<DispatcherDependencies, 'store'>,
+    ClusterAdjusterDependencies {
   readonly raft: RaftCluster;
   readonly withLocks: StackContext['withLocks'];
   readonly alerts: SenderDependencies['alerts'];
@@ -161,7 +162,7 @@ export class Leadership {
       connectionOf,
       planTime,
     });
-    const raiser = new LevelRaiser(dependencies);
+    const adjuster = new ClusterAdjuster(dependencies);
     this.following = new Following({ ...this.stacks, connectionOf, repositories, callAs }, dependencies);
     this.#controllers = [
       this.following,
@@ -181,7 +182,7 @@ export class Leadership {
       new CanaryAnalyzer({ ...dependencies, view: store, sampler }),
       this.volumes,
       this.autoscaler,
-      raiser,
+      adjuster,
       ...(this.saver ? [this.saver] : []),
       new StateChecks({ ...dependencies, store }),
       this.frameworks,
@@ -197,13 +198,13 @@ export class Leadership {
       if (changes?.some((change) => change.table === 'node') === true) {
         this.#addManagers();
         this.#finishRotation();
-        raiser.wake();
+        adjuster.wake();
       }
     });
     if (isReady()) this.#loop.start();
     this.#addManagers();
     this.#finishRotation();
-    raiser.wake();
+    adjuster.wake();
     dependencies.log.info('leading', { term });
   }
 

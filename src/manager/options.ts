@@ -5,6 +5,7 @@ import type { Random } from '../base/random.ts';
 import type { RaftNode } from '../raft/node.ts';
 import type { RaftMember, RaftNodeDependencies, RaftNodeOptions } from '../raft/types.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
+import type { HeartbeatSteps } from './cluster/dispatcher/core/cluster-size.ts';
 import type { ListenProbe } from './cluster/dispatcher/manager-probes.ts';
 import type { Repositories } from './calls/repositories.ts';
 import type { SamplesAssembly } from './records/samples/samples.ts';
@@ -42,6 +43,8 @@ export interface ManagerDependencies extends Pick<SamplesAssembly, 'historyCiphe
   readonly onBlocked?: (nodeIds: readonly string[]) => void;
   /** Overrides the leader's default heartbeat budget. */
   readonly heartbeatsPerSecond?: number;
+  /** Overrides the sizes at which the heartbeat period changes. */
+  readonly heartbeatSteps?: HeartbeatSteps | undefined;
   /** Overrides how many tasks an iteration of the control loop examines. */
   readonly tasksPerIteration?: number | undefined;
   /** Default: a TCP probe. The simulator supplies its own. */

@@ -3,6 +3,7 @@
  *
  * Invariant: a run is a function of its seed, its number of events and its broken variant.
  */
+import type { HeartbeatSteps } from '../../src/manager/cluster/dispatcher/core/cluster-size.ts';
 import { type Random, randomBelow } from '../../src/base/random.ts';
 import { seededRandom } from '../support/fakes/seeded-random.ts';
 import type { Feature } from './mix/features.ts';
@@ -98,6 +99,8 @@ export interface Draws {
   readonly heartbeatMs: number;
   /** The leader's heartbeat budget. A low one spaces heartbeats as in a cluster of a thousand nodes. */
   readonly heartbeatsPerSecond: number;
+  /** The default period changes with each node that joins or is removed, as in a large cluster. */
+  readonly sizesHeartbeat?: boolean;
   /** A low value makes the leader plan in turns, as in a large cluster. */
   readonly tasksPerIteration?: number;
   readonly network: NetworkFaults;
@@ -324,6 +327,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     losesOverlay: seed % 16 === 12,
     ...(seed % 40 === 35 && { theme: placementTheme }),
     ...(seed % 80 === 31 && { theme: graceTheme }),
+    ...(seed % 13 === 8 && { sizesHeartbeat: true, heartbeatMs: 1_000 }),
     ...(seed % 27 === 6 && { tasksPerIteration: 2 }),
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     ...(seed % 40 === 18 && { theme: keptTheme }),
@@ -421,4 +425,12 @@ function draw(seed: number): Draws {
     faultEveryMs: dice.oneOf(200, 800, 3_000),
     faults: new Set(calm ? [] : someFaults(dice)),
   };
+}
+
+export function heartbeatStepsOf({ sizesHeartbeat, managers, workers }: Draws): HeartbeatSteps | undefined {
+  if (sizesHeartbeat !== true) return undefined;
+  return [
+    { nodes: managers + workers - 1, heartbeatMs: 1_500 },
+    { nodes: managers + workers, heartbeatMs: 3_000 },
+  ];
 }

@@ -96,7 +96,10 @@ const HARMLESS = ['0', '10000'];
 export function withSettingsFlags(command: SwarmdCommand): SwarmdCommand {
   return command
     .value('--task-history-limit <count>', 'terminated tasks to keep per slot (default: 5)')
-    .value('--dispatcher-heartbeat <duration>', 'interval between node heartbeats (default: 1s)')
+    .value(
+      '--dispatcher-heartbeat <duration>',
+      'interval between node heartbeats (default: 1s, which grows from 512 nodes on)',
+    )
     .value('--cert-expiry <duration>', 'lifetime of node certificates (default: 2160h, 90 days)')
     .value(
       '--placement-strategy <name>',

@@ -39,7 +39,7 @@ import {
   poolRefusal,
 } from '../planning/allocator/pool-checks.ts';
 import type { ClusterSpec, NodeSpec } from '../../model/spec.ts';
-import { afterHeartbeatChange } from '../../model/session/lease.ts';
+import { afterHeartbeatChange, heartbeatMsOf } from '../../model/session/lease.ts';
 import { removalWarnings } from '../planning/replacement/claims.ts';
 import { required } from '../calls/required.ts';
 import type { Handlers } from './handler.ts';
@@ -202,6 +202,7 @@ export function inspectCluster(view: StateView): ClusterView {
     spec,
     nodes: view.count('node'),
     managers,
+    ...(heartbeatMsOf(cluster) !== spec.heartbeatMs && { sizedHeartbeatMs: heartbeatMsOf(cluster) }),
     featureLevel: levelOf(cluster),
     ...(cluster.firstLevel !== undefined && { firstLevel: cluster.firstLevel }),
     rootCertificatePem,
@@ -232,7 +233,7 @@ async function updateCluster(
     ...rest,
     ...required(withAcmeSecrets(cluster, spec, required(parseAcmeSecrets(params.acmeSecrets ?? {})))),
     ...lock,
-    ...afterHeartbeatChange(cluster, spec.heartbeatMs, context.nowMs()),
+    ...afterHeartbeatChange(cluster, heartbeatMsOf({ ...cluster, spec }), context.nowMs()),
   };
   const update: Action = { kind: 'update', table: 'cluster', object, expect: params.version };
   await commit(context, [update, ...renewIngress(context, spec)], signal);

@@ -69,6 +69,8 @@ export interface ClusterView {
   readonly spec: Cluster['spec'];
   readonly nodes: number;
   readonly managers: number;
+  /** The heartbeat period in force, while the cluster's size makes it longer than the spec's default. */
+  readonly sizedHeartbeatMs?: number;
   /** The cluster's feature level. Absent in responses of 0.1.0, where it is 1. */
   readonly featureLevel?: number;
   /** The feature level at which it was created. Absent below 9. */

@@ -41,18 +41,34 @@ export function leaseEndMs(liveness: Liveness, heartbeatMs: number, { sentMs, fl
   return Math.max(aliveUntil(liveness) + PARTITIONED_HEARTBEATS * heartbeatMs, sentMs + floorMs);
 }
 
-/** The longest heartbeat period on which a lease that is valid at wall time `atMs` may be based. */
-export function leasePeriodMs({ spec, formerHeartbeat: former }: Cluster, atMs: number): number {
-  return Math.max(spec.heartbeatMs, former !== undefined && atMs < former.until ? former.heartbeatMs : 0);
+/** The heartbeat period in force: the spec's, or in place of the default the one for the cluster's size (ADR 165). */
+export function heartbeatMsOf(cluster: Cluster | undefined): number {
+  const { heartbeatMs } = cluster?.spec ?? defaultClusterSpec;
+  return heartbeatMs === defaultClusterSpec.heartbeatMs
+    ? (cluster?.sizedHeartbeatMs ?? heartbeatMs)
+    : heartbeatMs;
 }
 
-/** What the cluster must record when its period becomes `nextMs`: a partitioned node does not learn of a shorter one. */
+/** The longest heartbeat period on which a lease that is valid at wall time `atMs` may be based. */
+export function leasePeriodMs(cluster: Cluster, atMs: number): number {
+  const former = cluster.formerHeartbeat;
+  return Math.max(
+    heartbeatMsOf(cluster),
+    former !== undefined && atMs < former.until ? former.heartbeatMs : 0,
+  );
+}
+
+/**
+ * What the cluster must record when its period becomes `nextMs`: a partitioned node does not learn of a shorter one.
+ * A connected node learns of it only with its next full heartbeat. Until then it may still announce a restart, and take
+ * a restart's lease in the former period, so the record lasts for two such leases.
+ */
 export function afterHeartbeatChange(
   cluster: Cluster,
   nextMs: number,
   nowMs: number,
 ): Pick<Cluster, 'formerHeartbeat'> {
-  if (nextMs >= cluster.spec.heartbeatMs) return {};
+  if (nextMs >= heartbeatMsOf(cluster)) return {};
   const heartbeatMs = leasePeriodMs(cluster, nowMs);
-  return { formerHeartbeat: { heartbeatMs, until: nowMs + RESTART_PERIODS_MAX * heartbeatMs } };
+  return { formerHeartbeat: { heartbeatMs, until: nowMs + 2 * RESTART_PERIODS_MAX * heartbeatMs } };
 }

@@ -1,4 +1,5 @@
 /** No running container is stopped without need (docs/guides/workloads/disruptions.md#waiting-for-a-node). */
+import { heartbeatMsOf } from '../../../src/model/session/lease.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import {
   hasEnded,
@@ -48,7 +49,7 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
     (one) => !isEarlier(one) && one.desiredState !== 'ready' && (isPlaced(one) || hasEnded(one)),
   );
   const isFenced = task.spec.whenCutOff === 'stop';
-  const heartbeatMs = before.cluster?.spec.heartbeatMs ?? Infinity;
+  const heartbeatMs = before.cluster === undefined ? Infinity : heartbeatMsOf(before.cluster);
   const isGone = (id: string): boolean => !after.tasks.some((one) => one.id === id && isKept(one));
   return {
     ...graceCuts(before, after, task),

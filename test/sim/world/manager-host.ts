@@ -20,7 +20,7 @@ import type { PeerIdentity } from '../../../src/rpc/types.ts';
 import type { ManagerLink } from '../../../src/worker/connection/manager-link.ts';
 import { SimDisk } from './disk.ts';
 import type { BrokenVariant } from '../broken.ts';
-import type { Dice, Draws } from '../draws.ts';
+import { type Dice, type Draws, heartbeatStepsOf } from '../draws.ts';
 import type { Network } from './network.ts';
 import { connect, dropConnections, isListening, type Served } from './rpc.ts';
 import type { Engine, EngineObserver } from './runtime.ts';
@@ -180,6 +180,7 @@ export class ManagerHost {
         log: world.logger(this.name),
         openRaft: this.#openRaft(process),
         heartbeatsPerSecond: world.draws.heartbeatsPerSecond,
+        heartbeatSteps: heartbeatStepsOf(world.draws),
         tasksPerIteration: world.draws.tasksPerIteration,
         isListening: (address) =>
           world.skipsProbes === true

@@ -13,9 +13,8 @@ import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_3, reportedLevel } from '../../../base/feature-level.ts';
 import type { Logger } from '../../../base/log.ts';
 import { randomBase36, type Random } from '../../../base/random.ts';
-import { leaseFloorMs } from '../../../model/session/lease.ts';
+import { heartbeatMsOf, leaseFloorMs } from '../../../model/session/lease.ts';
 import { idleTimeoutMs } from '../../../model/session/liveness.ts';
-import { defaultClusterSpec } from '../../../model/defaults.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { Cluster, ClusterNode, NodeState } from '../../../model/objects.ts';
 import { type DownReason } from '../../../model/status/node-status.ts';
@@ -111,7 +110,7 @@ export class DispatcherServer {
     this.#dependencies = dependencies;
     const { store, clock, heartbeatsPerSecond, ownNode } = dependencies;
     const [cluster] = store.all('cluster');
-    const { heartbeatMs } = cluster?.spec ?? defaultClusterSpec;
+    const heartbeatMs = heartbeatMsOf(cluster);
     this.#reports = new StatusBatcher(dependencies.proposer, this.#abort.signal);
     this.#outputs = new KeptOutputs(store, clock);
     this.#nodes = new NodeWrites(store, dependencies.proposer);
@@ -176,7 +175,7 @@ export class DispatcherServer {
     this.#core.changed(store, changes);
     for (const change of changes) {
       if (change.table === 'cluster' && change.after !== null) {
-        this.#core.setHeartbeat(change.after.spec.heartbeatMs);
+        this.#core.setHeartbeat(heartbeatMsOf(change.after));
         // Nodes learn the new period from their next full heartbeat.
         this.#keepalives.clear();
       }

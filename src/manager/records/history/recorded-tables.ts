@@ -23,6 +23,7 @@ function publicCluster(cluster: Cluster): Cluster {
     joinSecrets: { manager: '', worker: '' },
     blockedNodes: [],
     ...(featureLevel === undefined ? {} : { featureLevel }),
+    ...(cluster.sizedHeartbeatMs === undefined ? {} : { sizedHeartbeatMs: cluster.sizedHeartbeatMs }),
     ...(firstLevel === undefined ? {} : { firstLevel }),
     ...(rootRotation === undefined ? {} : { rootRotation: { ...rootRotation, keyPem: '' } }),
   };

@@ -29,6 +29,7 @@ export function calm(theme: readonly Feature[], more: Partial<Draws> = {}): Part
     heartbeatMs: 2_000,
     workloadEveryMs: 2_500,
     movesData: false,
+    sizesHeartbeat: false,
     hasPressure: false,
     hasControllers: false,
     hasObjects: false,

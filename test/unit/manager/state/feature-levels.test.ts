@@ -6,7 +6,7 @@ import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { LEVEL_0_4, reportedLevel } from '../../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { isNewerDataError } from '../../../../src/base/stored-format.ts';
-import { LevelRaiser } from '../../../../src/manager/cluster/membership/feature-level-raiser.ts';
+import { ClusterAdjuster } from '../../../../src/manager/cluster/membership/cluster-adjuster.ts';
 import { levelChecked } from '../../../../src/manager/state/proposer.ts';
 import type { Action, ApplyResult, Proposer } from '../../../../src/manager/state/actions.ts';
 import { decodeCheckpoint, encodeBatch, encodeCheckpoint } from '../../../../src/manager/state/codec.ts';
@@ -263,13 +263,13 @@ test('the leader retries a raise that the log did not take', async () => {
     propose: async (...args) =>
       ++attempts === 1 ? { kind: 'unavailable', reason: 'busy' } : await replica.proposer.propose(...args),
   };
-  const raiser = new LevelRaiser({ stateMachine: replica, proposer, clock, log: silentLogger });
-  raiser.wake();
-  raiser.wake();
+  const adjuster = new ClusterAdjuster({ stateMachine: replica, proposer, clock, log: silentLogger });
+  adjuster.wake();
+  adjuster.wake();
   await waitFor('the raise', () => {
     clock.advance(1_000);
     return replica.level === 2;
   });
-  await raiser.stop();
+  await adjuster.stop();
   assert.equal(attempts, 2);
 });

@@ -162,5 +162,10 @@ test('the leader waits for leases that are based on a former heartbeat period', 
   const slow = { ...cluster, spec: { ...cluster.spec, heartbeatMs: 10_000 } };
   const changed = { ...cluster, ...afterHeartbeatChange(slow, 1_000, 0) };
   assert.equal(leaseEnd(makeNode('n'), 3_000, changed), 133_000);
-  assert.equal(leaseEnd(makeNode('n'), 300_000, changed), 313_000);
+  assert.equal(leaseEnd(makeNode('n'), 600_000, changed), 613_000);
+  const unaware = entered(makeNode('n'), 'disconnected', 80_000);
+  assert.ok(
+    Number(leaseEnd(unaware, 300_000, changed)) >= 380_000,
+    'it restarted before it knew of the change',
+  );
 });

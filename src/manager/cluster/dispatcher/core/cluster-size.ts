@@ -1,6 +1,11 @@
 /** What the dispatcher derives from the number of nodes (ADR 83). */
+import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { defaultClusterSpec } from '../../../../model/defaults.ts';
+import { afterHeartbeatChange, heartbeatMsOf } from '../../../../model/session/lease.ts';
 import type { SessionMessage } from '../../../../model/session/messages.ts';
-import { backlogMsOf } from '../../../../model/session/reconnect.ts';
+import { BACKLOG_NODES_MIN, backlogMsOf } from '../../../../model/session/reconnect.ts';
+import type { Action } from '../../../state/actions.ts';
+import { levelOf } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import { managerPeers } from './assignments.ts';
 
@@ -25,4 +30,35 @@ export function hasRoomForKeepalive(view: StateView, keepalives: number, sockets
 /** The least time between two searches for the next deadline, since each visits every session. 0 in a small cluster. */
 export function scanIntervalMs(view: StateView): number {
   return Math.floor(view.count('node') * SCAN_INTERVAL_MS_PER_NODE);
+}
+
+/** From how many nodes on each heartbeat period applies, in rising order. */
+export type HeartbeatSteps = readonly { readonly nodes: number; readonly heartbeatMs: number }[];
+
+export const HEARTBEAT_STEPS: HeartbeatSteps = [
+  { nodes: BACKLOG_NODES_MIN, heartbeatMs: 2_000 },
+  { nodes: 1_000, heartbeatMs: 5_000 },
+  { nodes: 3_000, heartbeatMs: 10_000 },
+  { nodes: 6_000, heartbeatMs: 20_000 },
+];
+/** A cluster stays on a step down to this share of the step's nodes, so that a node that comes and goes changes nothing. */
+const STEP_KEPT_SHARE = 0.9;
+
+/**
+ * The write that gives the cluster the heartbeat period for its size (ADR 165); none if it has that period. Nodes that
+ * are down count, since they may all return at once. An older leader would wait for leases of the spec's period only.
+ */
+export function planHeartbeat(view: StateView, nowMs: number, steps = HEARTBEAT_STEPS): Action[] {
+  const [cluster] = view.all('cluster');
+  if (cluster === undefined || levelOf(cluster) < LEVEL_0_4) return [];
+  const currentMs = cluster.sizedHeartbeatMs ?? defaultClusterSpec.heartbeatMs;
+  const step = steps.findLast(
+    ({ nodes, heartbeatMs }) =>
+      view.count('node') >= nodes * (heartbeatMs <= currentMs ? STEP_KEPT_SHARE : 1),
+  );
+  const sizedHeartbeatMs = (step ?? defaultClusterSpec).heartbeatMs;
+  if (sizedHeartbeatMs === currentMs) return [];
+  const sized = { ...cluster, sizedHeartbeatMs };
+  const object = { ...sized, ...afterHeartbeatChange(cluster, heartbeatMsOf(sized), nowMs) };
+  return [{ kind: 'update', table: 'cluster', object, expect: cluster.meta.version }];
 }

@@ -26,12 +26,12 @@ const description = { ...aNode('n').description, dialsConcurrently: true } as co
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** A new leader of `nodes` nodes, n0 and up. */
-function aLeader(t: TestContext, nodes: number, sockets = Infinity) {
+function aLeader(t: TestContext, nodes: number, sockets = Infinity, sizedHeartbeatMs = 1_000) {
   const log = new MemoryLog();
   const clock = new ManualClock();
   const add = (index: number): void =>
     void log.apply([{ kind: 'create', table: 'node', object: aNode(`n${index}`, { description }) }]);
-  log.apply([{ kind: 'create', table: 'cluster', object: aCluster({ heartbeatMs: 1_000 }) }]);
+  log.apply([{ kind: 'create', table: 'cluster', object: { ...aCluster(), sizedHeartbeatMs } }]);
   for (let index = 0; index < nodes; index++) add(index);
   const server = new DispatcherServer({
     store: log.store,
@@ -64,7 +64,7 @@ function aLeader(t: TestContext, nodes: number, sockets = Infinity) {
     }
   };
   const stateOf = (index: number): string | undefined => log.store.get('node', `n${index}`)?.status.state;
-  return { server, add, open, pass, stateOf };
+  return { log, server, add, open, pass, stateOf };
 }
 
 it('tells all nodes once when the cluster has grown so that they must expect a queue', async (t) => {
@@ -131,4 +131,14 @@ it('waits 25 ms longer for each node that is overdue, and spares those that retu
   assert.equal(stateOf(999), 'ready');
   await beatFor(2);
   assert.deepEqual([stateOf(299), stateOf(300), stateOf(999)], ['ready', 'down', 'down']);
+});
+
+it("gives nodes the period for the cluster's size, from its start and after a change", async (t) => {
+  const { log, open } = aLeader(t, 1, Infinity, 5_000);
+  const { beat } = await open(0);
+  assert.equal(beat().heartbeatMs, 5_000);
+  const [cluster] = log.store.all('cluster');
+  const object = { ...cluster, sizedHeartbeatMs: 2_000 };
+  log.apply([{ kind: 'update', table: 'cluster', object, expect: cluster.meta.version }]);
+  assert.equal(beat().heartbeatMs, 2_000);
 });

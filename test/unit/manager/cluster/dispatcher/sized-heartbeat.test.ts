@@ -1,0 +1,58 @@
+/** The heartbeat period follows the number of nodes, and fences wait for every lease that it gave. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { runMethod } from '../../../../../src/manager/api/methods.ts';
+import { planHeartbeat } from '../../../../../src/manager/cluster/dispatcher/core/cluster-size.ts';
+import { fenceMs } from '../../../../../src/manager/planning/orchestrator/fencing.ts';
+import { heartbeatMsOf } from '../../../../../src/model/session/lease.ts';
+import { aCluster, aNode, aTaskSpec } from '../../../../support/fixtures/builders.ts';
+import { apiContext, MemoryLog } from '../../../../support/fixtures/manager.ts';
+
+function start(heartbeatMs = 1_000, featureLevel: number = LEVEL_0_4) {
+  const log = new MemoryLog();
+  const { store } = log;
+  log.apply([{ kind: 'create', table: 'cluster', object: { ...aCluster({ heartbeatMs }), featureLevel } }]);
+  const cluster = () => [...store.all('cluster')][0];
+  const periodAt = (nodes: number): number => {
+    while (store.count('node') < nodes)
+      log.apply([{ kind: 'create', table: 'node', object: aNode(`n${store.count('node') + 1}`) }]);
+    while (store.count('node') > nodes)
+      log.apply([{ kind: 'delete', table: 'node', id: `n${store.count('node')}`, expect: null }]);
+    log.apply(planHeartbeat(store, 0));
+    assert.deepEqual(planHeartbeat(store, 0), []);
+    return heartbeatMsOf(cluster());
+  };
+  const set = (ms: number) => {
+    const params = { version: cluster().meta.version, spec: { ...cluster().spec, heartbeatMs: ms } };
+    return runMethod(apiContext(log), 'cluster.update', params, new AbortController().signal);
+  };
+  const waitMs = (sinceMs: number): number => fenceMs(store, { spec: aTaskSpec() }, sinceMs, aNode('lost'));
+  return { periodAt, set, waitMs };
+}
+
+test('the period rises at each step, and falls a tenth below it', () => {
+  assert.deepEqual(
+    [511, 512, 1_000, 900, 899, 999, 461, 460].map(start().periodAt),
+    [1_000, 2_000, 5_000, 5_000, 2_000, 2_000, 2_000, 1_000],
+  );
+});
+
+test('the period stays while an older manager could lead', () => {
+  assert.equal(start(1_000, LEVEL_0_3).periodAt(512), 1_000);
+});
+
+test('a set period applies at every size, until the default is set again', async () => {
+  const { periodAt, set } = start(1_500);
+  assert.equal(periodAt(512), 1_500);
+  assert.partialDeepStrictEqual(await set(1_000), { spec: { heartbeatMs: 1_000 }, sizedHeartbeatMs: 2_000 });
+});
+
+test('a fence waits for the longer period after the cluster shrinks or a shorter period is set', async () => {
+  const [shrunk, changed] = [start(), start()];
+  for (const { periodAt } of [shrunk, changed]) periodAt(1_000);
+  assert.equal(shrunk.waitMs(0), 79_000);
+  shrunk.periodAt(899);
+  await changed.set(2_000);
+  assert.deepEqual([shrunk.waitMs(0), changed.waitMs(0), shrunk.waitMs(300_000)], [79_000, 79_000, 44_000]);
+});
