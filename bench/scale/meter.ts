@@ -35,6 +35,7 @@ export interface Cost {
 }
 
 const POLL_MS = 100;
+const REPORT_MS = 30_000;
 const QUIET_MS = 3_000;
 /** A phase is given up when it makes no progress for this long, or when its effects do not end within it. */
 const STUCK_MS = 120_000;
@@ -65,7 +66,7 @@ function peakBytesOf(pid: number): number {
 /** Returns the last counts, when the last record arrived, and why the phase did not finish, if it did not. */
 async function follow(
   bed: Bed,
-  { until: [key, goal], quietMs = QUIET_MS, start }: Phase,
+  { name, until: [key, goal], quietMs = QUIET_MS, start }: Phase,
 ): Promise<{ counts: Counts; endMs: number; problem: string | null }> {
   let counts = await ask(bed, 'reset');
   let problem: string | null = null;
@@ -76,6 +77,7 @@ async function follow(
   );
   let endMs = performance.now();
   let progressMs = endMs;
+  let reportedMs = endMs;
   while (problem === null) {
     await sleep(POLL_MS);
     const before = counts;
@@ -85,8 +87,12 @@ async function follow(
     if (counts.records !== before.records) endMs = nowMs;
     // A new leader opens sessions before it sends much else. Sessions that are opened over and over are no progress.
     if (counts.sessions !== before.sessions && counts.sessions <= goal) progressMs = nowMs;
+    if (nowMs - reportedMs >= REPORT_MS) {
+      reportedMs = nowMs;
+      print(`  ${name}: ${counts[key]} of ${goal} (${key})`);
+    }
     if (isStarted && counts[key] >= goal && nowMs - endMs >= quietMs) break;
-    if (nowMs - progressMs > STUCK_MS) problem = `no progress for ${STUCK_MS / 1_000} s`;
+    if (nowMs - progressMs > STUCK_MS + quietMs) problem = `no progress for ${STUCK_MS / 1_000} s`;
     const ended = bed.managers.find(({ running }) => !running);
     if (ended !== undefined) problem = `manager ${ended.name} ended:\n${ended.log().slice(-2_000)}`;
   }

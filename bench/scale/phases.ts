@@ -1,6 +1,5 @@
 /** The phases of one cluster size: join, deploy, a rolling update, lost nodes and a failover. */
 import { SwarmdError } from '../../src/base/errors.ts';
-import { defaultClusterSpec } from '../../src/model/defaults.ts';
 import { defaultServiceSpec, defaultTaskSpec } from '../../src/model/defaults.ts';
 import type { NetworkId } from '../../src/model/ids.ts';
 import type { Daemon } from '../../test/e2e/lib/daemon.ts';
@@ -10,6 +9,7 @@ import { startManagersIn } from '../lib/fleet.ts';
 import { ProcessFleet } from '../lib/process-fleet.ts';
 import { print } from '../lib/results.ts';
 import { type Bed, type Cost, type Fleet, leaderOf, measure, type Phase } from './meter.ts';
+import { printReads } from './reads.ts';
 
 export interface Settings {
   readonly nodes: number;
@@ -53,11 +53,18 @@ class PatientCluster extends LocalCluster {
 
 const times = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
+/** A small cluster and an older release give a /24. The networks then ask for the size that `doctor` advises. */
+async function subnetSettings(leader: Daemon): Promise<{ subnetSize?: number }> {
+  const { id: ref } = await leader.call('network.create', { spec: aNetwork('trial').spec }, CALL_TIMEOUT_MS);
+  let subnet = '';
+  while (subnet === '') ({ subnet } = await leader.call('network.inspect', { ref }, CALL_TIMEOUT_MS));
+  return subnet.endsWith('/24') ? { subnetSize: 20 } : {};
+}
+
 async function deploy(leader: Daemon, networks: number, pools: number): Promise<void> {
+  const size = await subnetSettings(leader);
   for (const index of times(networks)) {
-    // A /20 has room for a network's tasks and for a gateway on the node of each.
-    const subnet = `10.${64 + (index >> 4)}.${(index % 16) * 16}.0/20`;
-    const spec = { ...aNetwork(`n${index}`).spec, subnet };
+    const spec = { ...aNetwork(`n${index}`).spec, ...size };
     const { id } = await leader.call('network.create', { spec }, CALL_TIMEOUT_MS);
     const constraints = pools > 1 ? [`engine.labels.pool==${index % pools}`] : [];
     const names = times(SERVICES_PER_NETWORK).map((at) => `s${index * SERVICES_PER_NETWORK + at}`);
@@ -104,13 +111,8 @@ async function setPeriod(leader: Daemon, heartbeatMs: number): Promise<void> {
 }
 
 export async function runSize(settings: Settings): Promise<Outcome> {
-  const {
-    nodes,
-    poolNodes,
-    heartbeatMs = defaultClusterSpec.heartbeatMs,
-    command,
-    isShort = false,
-  } = settings;
+  const { nodes, poolNodes, command, isShort = false } = settings;
+  let heartbeatMs = 0;
   const networks = Math.max(1, Math.round(nodes * NETWORKS_PER_NODE));
   const services = networks * SERVICES_PER_NETWORK;
   const tasks = services * REPLICAS;
@@ -120,13 +122,12 @@ export async function runSize(settings: Settings): Promise<Outcome> {
 
   const cluster = Object.assign(new PatientCluster(), command && { command });
   const { leader, followers } = await startManagersIn(cluster);
-  if (settings.heartbeatMs !== undefined) await setPeriod(leader, heartbeatMs);
+  if (settings.heartbeatMs !== undefined) await setPeriod(leader, settings.heartbeatMs);
   const kept: Fleet = new ProcessFleet(observer, Math.max(2, Math.ceil(nodes / WORKERS_PER_PROCESS)));
   const doomed: Fleet = new ProcessFleet(observer, 1);
   const bed: Bed = { managers: [leader, ...followers], fleets: [kept, doomed] };
   for (const fleet of bed.fleets) await fleet.ask({ kind: 'pools', pools });
   print(`-- ${nodes} nodes in ${pools} pools, ${tasks} tasks, ${services} services, ${networks} networks`);
-  print(`heartbeat period: ${heartbeatMs / 1_000} s`);
 
   const phases: Record<PhaseName, Phase> = {
     join: {
@@ -151,8 +152,6 @@ export async function runSize(settings: Settings): Promise<Outcome> {
     failover: {
       name: 'leader killed',
       until: ['synced', nodes - lost],
-      // Long enough for a node that lost its new session to be marked down.
-      ...(!isShort && { quietMs: 4 * heartbeatMs }),
       start() {
         const old = leaderOf(bed);
         bed.managers = bed.managers.filter((one) => one !== old);
@@ -164,12 +163,19 @@ export async function runSize(settings: Settings): Promise<Outcome> {
   try {
     for (const [name, phase] of Object.entries(phases)) {
       if (isShort && (name === 'update' || name === 'loss')) continue;
-      const cost = await measure(bed, phase);
+      // Long enough for a node that lost its new session to be marked down.
+      const quiet = name === 'failover' && !isShort && { quietMs: 4 * heartbeatMs };
+      const cost = await measure(bed, { ...phase, ...quiet });
       costs[name as PhaseName] = cost;
       if (!cost.isFinished) break;
+      if (name !== 'join') continue;
+      const { spec, sizedHeartbeatMs } = await leader.call('cluster.inspect', {}, CALL_TIMEOUT_MS);
+      heartbeatMs = sizedHeartbeatMs ?? spec.heartbeatMs;
+      print(`heartbeat period: ${heartbeatMs / 1_000} s`);
     }
     const down = [leader, ...followers].map((one) => one.log().match(/node is down/g)?.length ?? 0);
     print(`nodes marked down by m1, m2, m3: ${down.join(', ')}; ${lost} workers and one manager were killed`);
+    if (!isShort) await printReads(leaderOf(bed));
   } finally {
     kept.kill();
     doomed.kill();

@@ -3,11 +3,12 @@
  * services of 100 with ten services on each network, 1% of the services are updated, 5% of the nodes are lost at once,
  * and the leader is killed.
  *
- * `node bench/scale/run.ts [--nodes 1000,3000,10000] [--pool 100] [--heartbeat MS] [--chart FILE.svg]`. Needs root, for
+ * `node bench/scale/run.ts [--nodes 1000,3000,5000] [--pool 100] [--heartbeat MS] [--chart FILE.svg]`. Needs root, for
  * a network namespace. `SWARMD_TEST_BINARY` names the managers' executable.
  * A constraint confines the services of each network to a pool of `--pool` nodes. With 0 they spread over the
  * cluster, so that each task is sent to up to 1,000 nodes, and all of those decode it on this one machine.
- * Without `--heartbeat`, the period is set only at the sizes for which docs/operating/scale.md advises one.
+ * Only what `swarmd doctor` names at 5,000 nodes is set: these pools, drained managers and `net.core.somaxconn`.
+ * `--heartbeat` is for releases whose period does not follow the size.
  */
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
@@ -18,17 +19,12 @@ import { type Outcome, runSize } from './phases.ts';
 
 const { values } = parseArgs({
   options: {
-    nodes: { type: 'string', default: '1000,3000,10000' },
+    nodes: { type: 'string', default: '1000,3000,5000' },
     pool: { type: 'string', default: '100' },
     heartbeat: { type: 'string' },
     chart: { type: 'string' },
   },
 });
-
-function advisedHeartbeatMs(nodes: number): number | undefined {
-  if (nodes <= 500) return undefined;
-  return nodes < 1_000 ? 2 * nodes : Math.max(5_000, 2 * nodes);
-}
 
 function wholeNumber(flag: string, text: string, min: number): number {
   if (/^\d+$/.test(text) && Number(text) >= min) return Number(text);
@@ -82,13 +78,11 @@ function printGrowth(outcomes: readonly Outcome[]): void {
 async function main(): Promise<void> {
   const sizes = values.nodes.split(',').map((text) => wholeNumber('nodes', text, 20));
   const poolNodes = wholeNumber('pool', values.pool, 0);
-  const givenMs = values.heartbeat === undefined ? null : wholeNumber('heartbeat', values.heartbeat, 100);
+  const heartbeatMs =
+    values.heartbeat === undefined ? undefined : wholeNumber('heartbeat', values.heartbeat, 100);
   printHeading('scale: 3 managers');
   const outcomes: Outcome[] = [];
-  for (const nodes of sizes) {
-    const heartbeatMs = givenMs ?? advisedHeartbeatMs(nodes);
-    outcomes.push(await runSize({ nodes, poolNodes, heartbeatMs }));
-  }
+  for (const nodes of sizes) outcomes.push(await runSize({ nodes, poolNodes, heartbeatMs }));
   printGrowth(outcomes);
   if (values.chart !== undefined) writeFileSync(values.chart, chartOf(outcomes));
   print();
@@ -97,7 +91,7 @@ async function main(): Promise<void> {
 
 if (process.env['SWARMD_BENCH_NAMESPACE'] === '1') await main();
 else {
-  // All workers share one address, so they need more ports than the default range has, and all connect at once.
+  // All workers share one address, so they need more ports than the default range has.
   const setup = [
     'ip link set lo up',
     'echo 2000 65000 > /proc/sys/net/ipv4/ip_local_port_range',
