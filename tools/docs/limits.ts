@@ -291,11 +291,15 @@ const blocks: readonly string[] = [
         count(defaultClusterSpec.taskHistoryLimit),
         '`swarm update --task-history-limit`',
       ],
-      ['heartbeat period', time(heartbeatMs), '`swarm update --dispatcher-heartbeat`'],
+      [
+        'heartbeat period',
+        `${time(heartbeatMs)}, and [longer in a large cluster](../operating/scale.md#the-heartbeat-follows-the-size)`,
+        '`swarm update --dispatcher-heartbeat`',
+      ],
       ['node certificate lifetime', time(nodeCertificateLifetimeMs), '`swarm update --cert-expiry`'],
       [
         'address pool',
-        `${defaultClusterSpec.defaultAddressPool.join(', ')}, in /${defaultClusterSpec.subnetSize} subnets`,
+        `${defaultClusterSpec.defaultAddressPool.join(', ')}, in /${defaultClusterSpec.subnetSize} subnets, or [larger ones](../operating/scale.md#subnets)`,
         '`--default-addr-pool` of `init` and `swarm update`; see [address pools](../concepts/networking.md#address-pools)',
       ],
     ],
@@ -648,7 +652,7 @@ const blocks: readonly string[] = [
   ]),
 
   '## Timeouts',
-  '[ADR 34](../internals/adr/0034-reconnect-and-grace.md) explains when nodes are marked down. Those times are for the default heartbeat.',
+  '[ADR 34](../internals/adr/0034-reconnect-and-grace.md) explains when nodes are marked down. Those times are for a heartbeat period of 1 s.',
   table(
     ['wait', 'time', 'then'],
     [
