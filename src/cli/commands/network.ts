@@ -1,9 +1,8 @@
 /** The `network` commands. */
 import { hasCode, SwarmdError } from '../../base/errors.ts';
-import type { TaskView } from '../../model/api.ts';
 import { connectWithNames, networksChanged } from '../../http/client-attach.ts';
 import { containerNames, type InspectedContainer } from '../../model/attached-container.ts';
-import type { Network } from '../../model/objects.ts';
+import type { Network, Task } from '../../model/objects.ts';
 import type { NetworkSpec } from '../../model/spec.ts';
 import { FlagReader, keyValues, unwrap } from '../flags/values.ts';
 import { hasEnded } from '../../model/task-state.ts';
@@ -167,7 +166,7 @@ async function usersOf(api: ApiConnection, network: Network): Promise<object> {
   const services = await api.call('service.list', { stack: null });
   const users = services.filter(({ spec }) => spec.task.networks.some(({ target }) => target === network.id));
   // The tasks of a large cluster do not fit into one response.
-  const tasks = new Map<string, readonly TaskView[]>();
+  const tasks = new Map<string, readonly Task[]>();
   for (const { id } of users) {
     try {
       tasks.set(id, await api.call('task.list', { service: id, node: null, stack: null }));
