@@ -249,9 +249,12 @@ export class Reader {
           throw new CallerScope(caller, replica.stateMachine.store).denial('namespace', namespace);
       });
       const index = replica.stateMachine.store.derived(kubernetesIndex);
-      const objects = query.namespace
-        ? index.ofNamespace(query.namespace)
-        : [...replica.stateMachine.store.all('kubernetesObject')];
+      const objects =
+        query.name !== undefined && (query.namespace || query.kind === 'Namespace')
+          ? index.namesakes({ kind: query.kind, namespace: query.namespace ?? '', name: query.name })
+          : query.namespace
+            ? index.ofNamespace(query.namespace)
+            : [...replica.stateMachine.store.all('kubernetesObject')];
       const read = objects.filter(
         ({ kind, name, stack }) =>
           kind === query.kind && name === (query.name ?? name) && isInScope(caller, stack),

@@ -2,7 +2,8 @@
 import { SwarmdError } from '../../base/errors.ts';
 import { PAYLOADS_BYTES_MAX } from '../../model/defaults.ts';
 import { noRoomText } from '../../model/status/texts.ts';
-import type { StateView } from './view.ts';
+import type { Follower, StateView } from './view.ts';
+import type { TableName } from '../../model/objects.ts';
 
 /** The payload length of a secret or config, which is nearly its whole size, or the size of a chunk; 0 for other objects. */
 export function payloadLength(object: object): number {
@@ -19,12 +20,23 @@ export function payloadLength(object: object): number {
   return typeof text === 'string' ? text.length : bytes;
 }
 
+const COUNTED: readonly TableName[] = ['secret', 'config', 'part', 'kubernetesObject'];
+
+function payloadTotal(view: StateView): Follower & { characters: number } {
+  let characters = 0;
+  for (const table of COUNTED) for (const object of view.all(table)) characters += payloadLength(object);
+  return {
+    characters,
+    changed({ table, before, after }) {
+      if (COUNTED.includes(table))
+        this.characters += payloadLength(after ?? {}) - payloadLength(before ?? {});
+    },
+  };
+}
+
 /** The total payload length of all secrets and configs, including removed ones that a revision keeps. */
 export function payloadsLength(view: StateView): number {
-  let characters = 0;
-  for (const table of ['secret', 'config', 'part', 'kubernetesObject'] as const)
-    for (const object of view.all(table)) characters += payloadLength(object);
-  return characters;
+  return view.derived(payloadTotal).characters;
 }
 
 /** Throws RESOURCE_EXHAUSTED if this much more base64 would exceed the cluster's total limit. */

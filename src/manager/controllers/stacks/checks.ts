@@ -55,6 +55,7 @@ function portConflicts(view: StateView, { definition, services, removed }: Deplo
     if (owners.get(keyOf(port))?.port.publishMode !== 'ingress') owners.set(keyOf(port), { port, name, id });
   };
   const changed = services.filter(({ kind }) => kind !== 'unchanged');
+  if (changed.every(({ spec }) => spec.endpoint.ports.length === 0)) return [];
   const next = new Map(
     changed.flatMap((one) => (one.kind === 'update' ? [[one.existing, one.spec] as const] : [])),
   );

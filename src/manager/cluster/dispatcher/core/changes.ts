@@ -30,6 +30,7 @@ import { mountKeys } from '../../../state/volume-holds.ts';
 import { absentSiblings } from '../../../state/last-endpoints.ts';
 import { anonymousPrefix } from '../../../../model/stack/project.ts';
 import { keepsTargets, servedEntrances } from '../../../state/task-entrances.ts';
+import { lookup } from '../../../state/reverse-index.ts';
 
 /** Receives the effects of changes. A null item is a removal. */
 export interface ChangeSink {
@@ -41,6 +42,9 @@ export interface ChangeSink {
   /** A task whose routes may have to be withdrawn. */
   withdraw(view: StateView, task: Task): void;
 }
+
+/** A service that is being removed has a record too, but `byName` does not find it. */
+const servicesNamed = lookup('service', ({ spec }) => [spec.name]);
 
 /** Passes one applied batch to `sink`; `view` is the state after it. Returns the networks whose peers changed. */
 export function routeChanges(view: StateView, changes: readonly Change[], sink: ChangeSink): Set<NetworkId> {
@@ -120,10 +124,9 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
           id: task.id,
           value: assignedTask(view, task),
         });
-  owned.delete(undefined);
-  // A service that is being removed has a record too, but its name does not find it.
-  for (const { id, spec } of owned.size === 0 ? [] : view.all('service'))
-    if (owned.has(spec.name)) sink.records.refreshService(view, id);
+  for (const name of owned)
+    for (const { id } of name === undefined ? [] : servicesNamed(view, name))
+      sink.records.refreshService(view, id);
   for (const [nodeId, names] of volumes) volumesChanged(sink, view, nodeId, names);
   for (const task of selections) selectionChanged(sink, view, task);
   for (const { id } of changedMembers(view, changes)) sink.records.refreshTask(view, id);
