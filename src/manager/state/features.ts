@@ -152,6 +152,11 @@ export const features: readonly Feature[] = [
       'object' in action && action.table === 'kubernetesObject' && 'baseline' in action.object,
   },
   {
+    name: 'a revision with pages',
+    level: LEVEL_0_4,
+    isUsedBy: (action) => 'object' in action && action.table === 'revision' && 'pages' in action.object,
+  },
+  {
     name: 'a claim that belongs to its namespace',
     level: LEVEL_0_4,
     isUsedBy: (action) =>

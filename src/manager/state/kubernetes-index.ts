@@ -13,6 +13,8 @@ const nameKey = ({ namespace, kind, name }: ObjectName): string => `${namespace}
 export class KubernetesIndex implements Follower {
   readonly #byStack: Groups = new Map();
   readonly #byNamespace: Groups = new Map();
+  /** By namespace, and then by stack. */
+  readonly #byPlace = new Map<string, Groups>();
   readonly #byName: Groups = new Map();
   readonly #byService: Groups = new Map();
 
@@ -45,6 +47,16 @@ export class KubernetesIndex implements Follower {
     return [...(this.#byNamespace.get(namespace)?.values() ?? [])];
   }
 
+  sizeOf(stack: string): number {
+    return this.#byStack.get(stack)?.size ?? 0;
+  }
+
+  /** The objects that other stacks than `stack` have in the namespace. */
+  ofOtherStacks(namespace: string, stack: string): KubernetesObject[] {
+    const stacks = [...(this.#byPlace.get(namespace) ?? [])];
+    return stacks.flatMap(([name, objects]) => (name === stack ? [] : [...objects.values()]));
+  }
+
   /** The object from which the service with this full name is derived. */
   ownerOf(service: string): KubernetesObject | undefined {
     return this.#byService.get(service)?.values().next().value;
@@ -69,6 +81,9 @@ export class KubernetesIndex implements Follower {
     };
     note(this.#byStack, object.stack);
     note(this.#byNamespace, object.namespace);
+    const stacks = this.#byPlace.getOrInsertComputed(object.namespace, () => new Map());
+    note(stacks, object.stack);
+    if (stacks.size === 0) this.#byPlace.delete(object.namespace);
     note(this.#byName, nameKey(object));
     if (object.service !== undefined) note(this.#byService, object.service);
   }

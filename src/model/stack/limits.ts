@@ -8,3 +8,5 @@ export const STACK_REQUEST_BYTES_MAX = 64 * 1024 * 1024;
 export const REVISIONS_MAX = 10;
 /** The length at which a revision's note is cut. */
 export const NOTE_LENGTH_MAX = 1_000;
+/** The pages of a revision that has pages. Stored revisions depend on this number. */
+export const REVISION_PAGES = 256;

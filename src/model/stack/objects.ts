@@ -69,6 +69,13 @@ export interface StoredRevision
   readonly configs: readonly string[];
   readonly package?: string;
   readonly kubernetesObjects?: readonly string[];
+  /**
+   * Set by a write through the Kubernetes API, from feature level 9: the ids of its pages, with '' for an
+   * empty page. Only they list its services, secrets, configs and objects, so read those with `listIn`.
+   */
+  readonly pages?: readonly string[];
+  /** Set with `pages`. The revision lacks what others changed after this log index, even before its commit. */
+  readonly plannedAtIndex?: number;
   /** Set on the revision of a backup. It is in no history, and has the credentials of all its services. */
   readonly backup?: SavedStack;
   /** The registry credentials of the services that this deployment removed, by service name and registry. */
@@ -79,7 +86,15 @@ export interface StoredRevision
 export interface RevisionPart {
   readonly id: string;
   readonly meta: Meta;
-  readonly spec: ServiceSpec | NetworkSpec | ConfigSpec | StackPackage | ObjectPart;
+  readonly spec: ServiceSpec | NetworkSpec | ConfigSpec | StackPackage | ObjectPart | RevisionPage;
+}
+
+export type RevisionList = 'services' | 'networks' | 'secrets' | 'configs' | 'kubernetesObjects';
+
+/** Some services and objects of a revision, with what those services use (ADR 167). */
+export interface RevisionPage extends Pick<StoredRevision, RevisionList | 'external'> {
+  /** Its number. */
+  readonly name: string;
 }
 
 /** An object of Kubernetes in a revision. */

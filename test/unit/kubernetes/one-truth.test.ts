@@ -582,7 +582,7 @@ test('many changed workloads follow in several commits', async () => {
   );
   for (const one of Array.from(shop.store.all('service')))
     shop.replace(withValue(one, ['spec', 'task', 'container', 'image'], 'app:2'));
-  assert.equal(reflectionActions(shop.context, 'shop').length, 5);
+  assert.equal(reflectionActions(shop.context, 'shop').length, 10);
   await shop.keep();
   for (const one of await shop.list('Deployment')) assert.equal(at(one, `${MAIN}.image`), 'app:2');
 });

@@ -14,7 +14,7 @@ import { automaticRefusal } from '../../admission/spec-checks.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { stackAction } from '../stacks/deployment.ts';
 import { commitPrepared } from '../stacks/staging.ts';
-import { addRevisions, definitionOf, revisionOf } from '../../records/stacks/revisions.ts';
+import { addRevisions, definitionOf, listIn, revisionOf } from '../../records/stacks/revisions.ts';
 import type { Action, Change } from '../../state/actions.ts';
 import { startUpdate } from '../../planning/update/start.ts';
 import { decideAutoUpdate, storedAuth, waitingDependants } from './core/auto-update.ts';
@@ -114,8 +114,8 @@ function revisionActions(
   const snapshot = {
     ...definition,
     services,
-    secrets: current.secrets,
-    configs: current.configs,
+    secrets: listIn(view, [current], 'secrets'),
+    configs: listIn(view, [current], 'configs'),
     origins: current.origins,
   };
   const { name: _name, ...content } = snapshot;

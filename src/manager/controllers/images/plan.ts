@@ -45,12 +45,13 @@ export function imageUsers(view: StateView): Map<string, Set<string>> {
     for (const task of view.tasksOfService(id))
       if (task.specVersion !== specVersion && !hasEnded(task)) add(task.spec, spec.name);
   }
-  for (const { id, services } of view.all('revision')) {
-    for (const part of services) {
-      const spec = view.get('part', part)?.spec;
-      if (spec !== undefined && 'task' in spec) add(spec.task, id);
-    }
-  }
+  const addPart = (id: string, user: string): void => {
+    const spec = view.get('part', id)?.spec;
+    if (spec !== undefined && 'task' in spec) add(spec.task, user);
+    if (spec !== undefined && 'services' in spec) for (const part of spec.services) addPart(part, user);
+  };
+  for (const { id, services, pages = services } of view.all('revision'))
+    for (const part of pages) addPart(part, id);
   return users;
 }
 

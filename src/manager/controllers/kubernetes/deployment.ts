@@ -17,6 +17,7 @@ import {
   isDerivedFrom,
   type KubernetesObject,
   objectId,
+  type ObjectName,
 } from '../../../model/kubernetes/objects.ts';
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import type { ConfigSpec, ServiceSpec } from '../../../model/spec.ts';
@@ -38,26 +39,29 @@ import { namedSpec, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
-import type { StateView } from '../../state/view.ts';
+import type { Follower, StateView } from '../../state/view.ts';
 import {
   type Deployment,
   type DeploymentContext,
   type DeploymentRequest,
   prepareDeployment,
 } from '../stacks/deployment.ts';
-import { formerKeysAfter, type ObjectChanges, objectsAfter } from './drafts.ts';
+import { formerKeysAfter, type ObjectChanges, objectsAfter, writtenObjects } from './drafts.ts';
 import { isOfTask, keepOverrides, type Kept, withUpdaterRights } from './overrides/keep.ts';
 import { networkWarnings } from './network-warnings.ts';
 import { hasRun, withFormerTasks, withHookOrder, withPins } from './files/specs.ts';
 import { checkPodSecurity, checkRemoval } from './pod-security.ts';
 import { pullCredentials, pullSecretsOf } from './pull-secrets.ts';
-import { podSpecOf, sharedObjects, surroundingsOf, templateOf } from './surroundings.ts';
+import { existingFor, podSpecOf, sharedObjects, surroundingsOf, templateOf } from './surroundings.ts';
 import { ClaimBinder } from './claims/binding.ts';
 import { requireTargets, withPolicy } from './claims/policies.ts';
 import { dependentClaims, objectRelease, remainderOf, withDeletions } from './claims/removal.ts';
 import { storesClaims } from '../../state/volume-claims.ts';
 import { withRollbackMark } from './claims/rollback.ts';
 import { changedPolicies, protectionWarnings } from './claims/warnings.ts';
+import { scopeOf } from './scope.ts';
+import { pageSnapshots } from '../../records/stacks/pages.ts';
+import { SetMap } from '../../../base/set-map.ts';
 
 export interface ObjectDeployment extends Deployment {
   /** Of the written objects, with their images as they name them. */
@@ -68,7 +72,7 @@ export interface ObjectDeployment extends Deployment {
   };
 }
 
-/** One change, with the stack's objects after it. */
+/** One change, with the objects of its stack or its scope after it. */
 interface Change extends ObjectChanges {
   readonly view: StateView;
   readonly stack: string;
@@ -77,33 +81,60 @@ interface Change extends ObjectChanges {
   readonly written: ReadonlySet<string>;
   /** Why an object may not take effect, by its id. */
   readonly held: Map<string, string>;
+  readonly isScoped?: boolean;
   readonly binder?: ClaimBinder | undefined;
 }
 
-/** Throws if the objects cannot be deployed. With `request.prune`, services that no object derives are removed too. */
+/**
+ * Throws if the objects cannot be deployed. With `request.prune`, services that no object derives are removed too.
+ * @param isScoped whether to derive, plan and record only what the change affects (ADR 167).
+ */
 export function prepareObjects(
   context: DeploymentContext,
   request: DeploymentRequest,
   changes: ObjectChanges,
+  isScoped = false,
 ): ObjectDeployment {
   const { view } = context;
   const { stack } = request;
   const written = new Set(changes.writes.map((one) => objectId(stack, one)));
   const orphans = orphansOf(view, stack).filter(({ id }) => !written.has(id));
   const removals = [...new Set([...changes.removals, ...orphans])];
-  const drafted = objectsAfter(context, stack, { ...changes, removals }, request.by).map((one) =>
-    written.has(one.id) ? withRollbackMark(view, withPolicy(one), Boolean(request.manifests)) : one,
+  const own = writtenObjects(context, stack, { ...changes, removals }, request.by).map((one) =>
+    withRollbackMark(view, withPolicy(one), Boolean(request.manifests)),
   );
   const remainders = removals.flatMap((one) => remainderOf(view, one) ?? []);
-  const binder = storesClaims(view) ? new ClaimBinder(view, stack, [...drafted, ...remainders]) : undefined;
-  const objects = drafted.map((one) => withUpdaterRights(view, binder?.placed(one) ?? one));
-  const change: Change = { ...changes, removals, view, stack, objects, written, held: new Map(), binder };
+  const held = new Map<string, string>();
+  const rivals: KubernetesObject[] = [];
   for (;;) {
-    const { deployment, next } = prepareChange(context, request, change);
+    const stored = isScoped
+      ? scopeOf(view, stack, [...own, ...rivals], removals)
+      : view.derived(kubernetesIndex).ofStack(stack);
+    const drafted = objectsAfter(stored, own, removals);
+    const binder = storesClaims(view) ? new ClaimBinder(view, stack, [...drafted, ...remainders]) : undefined;
+    const objects = drafted.map((one) => withUpdaterRights(view, binder?.placed(one) ?? one));
+    const change: Change = { ...changes, removals, view, stack, objects, written, held, binder, isScoped };
+    const derived = deriveServices(change);
+    const missed = ownersOutside(view, stored, derived);
+    rivals.push(...missed);
+    if (missed.length > 0) continue;
+    const { deployment, next } = prepareChange(context, request, change, derived);
     const refused = refusedObjects(change, next, deployment.objectActions());
     if (refused.length === 0) return deployment;
-    for (const [id, reason] of refused) change.held.set(id, reason);
+    for (const [id, reason] of refused) held.set(id, reason);
   }
+}
+
+/** The objects whose services' names the translator has given away, because they were not in its scope. */
+function ownersOutside(
+  view: StateView,
+  scope: readonly KubernetesObject[],
+  { whole }: Derived,
+): KubernetesObject[] {
+  const ids = new Set(scope.map(({ id }) => id));
+  return whole.services
+    .flatMap(({ name }) => view.derived(kubernetesIndex).ownerOf(name) ?? [])
+    .filter(({ id, stack }) => stack === whole.name && !ids.has(id));
 }
 
 /** Derives the stack again after a change outside it. */
@@ -112,12 +143,29 @@ export function upkeepActions(context: DeploymentContext, stack: string): readon
   return prepareObjects(context, request, { writes: [], removals: [] }).unrecordedActions();
 }
 
+/** By stack, the objects that have changed, or whose services have, since they were last seen with them. */
+function possibleOrphans(view: StateView): Follower & { readonly ids: SetMap<string> } {
+  const [ids, index] = [new SetMap<string>(), view.derived(kubernetesIndex)];
+  for (const { stack, id } of view.all('kubernetesObject')) ids.set(stack, id, true);
+  return {
+    ids,
+    changed({ table, id, before, after }) {
+      if (table === 'kubernetesObject') ids.set((after ?? before)?.stack ?? '', id, after !== null);
+      const owner = table === 'service' && before && index.ownerOf(before.spec.name);
+      if (owner) ids.set(owner.stack, owner.id, true);
+    },
+  };
+}
+
 /** The objects whose services were removed by other commands. They go too. */
 export function orphansOf(view: StateView, stack: string): KubernetesObject[] {
-  return view
-    .derived(kubernetesIndex)
-    .ofStack(stack)
-    .filter(({ service }) => service !== undefined && view.byName('service', service) === undefined);
+  const { ids } = view.derived(possibleOrphans);
+  return [...ids.get(stack)].sort().flatMap((id) => {
+    const object = view.get('kubernetesObject', id);
+    if (object?.service !== undefined && view.byName('service', object.service) === undefined) return object;
+    ids.set(stack, id, false);
+    return [];
+  });
 }
 
 /** Throws COMPOSE for errors in the objects. */
@@ -190,9 +238,9 @@ function prepareChange(
   context: DeploymentContext,
   request: DeploymentRequest,
   change: Change,
+  { whole, contents, outcomes, impliedClaims, serviceOf }: Derived,
 ): { readonly deployment: ObjectDeployment; readonly next: readonly KubernetesObject[] } {
   const { view, stack, objects, written, held, removals } = change;
-  const { whole, contents, outcomes, impliedClaims, serviceOf } = deriveServices(change);
   const specs = new Map(whole.services.map((spec) => [spec.name, spec]));
   const overridden = new Map<string, Kept>();
   const amend = (spec: ServiceSpec): ServiceSpec => overridden.get(spec.name)?.amend(spec) ?? spec;
@@ -250,7 +298,12 @@ function prepareChange(
   });
   const writer = request.by ?? OWN_CALLER;
   for (const one of removals) checkRemoval(writer, one, next);
-  const warningsOf = networkWarnings({ view, stack, objects: next, writer });
+  const leaving = new Set(removals.map(({ id }) => id));
+  const has = (name: ObjectName): boolean => {
+    const id = objectId(stack, name);
+    return written.has(id) || (!leaving.has(id) && view.get('kubernetesObject', id) !== undefined);
+  };
+  const warningsOf = networkWarnings({ view, stack, has, writer });
   const marks = new Map(change.writes.map((one) => [objectId(stack, one), one.node?.mark]));
   for (const one of next.filter(({ id }) => written.has(id))) {
     requireTargets(view, one);
@@ -266,8 +319,12 @@ function prepareChange(
   }
   const index = view.derived(kubernetesIndex);
   const owned = new Set(next.map(({ service }) => service));
-  const staying = objectsOf(view, stack)
-    .services.map(({ spec }) => spec.name)
+  const names = new Set([...removals, ...objects, ...next].flatMap(({ service }) => service ?? []));
+  const deployed = change.isScoped
+    ? [...names].flatMap((name) => view.byName('service', name) ?? [])
+    : objectsOf(view, stack).services;
+  const staying = deployed
+    .map(({ spec }) => spec.name)
     .filter((name) => owned.has(name) || (!request.prune && index.ownerOf(name) === undefined));
   const hasServices = next.some(({ service }) => service !== undefined);
   const objectActions = (planned: ReadonlyMap<string, Service>): Action[] =>
@@ -292,6 +349,12 @@ function prepareChange(
       objectActions,
       rescaled: rescaledServices(change),
       amend,
+      ...(change.isScoped && {
+        part: {
+          existing: existingFor(view, definition, deployed),
+          snapshots: (current, actions) => pageSnapshots(view, stack, current, actions),
+        },
+      }),
       stack: {
         ...formerKeysAfter(view.get('stack', stack), [...removals, ...impliedClaims]),
         ...(hasServices && { isReachGiven: true }),

@@ -38,6 +38,7 @@ import { isAmbiguous } from '../../../model/network/reach.ts';
 import type { StateView } from '../../state/view.ts';
 import { CLAIM, replicaPlace } from '../../../model/kubernetes/claims.ts';
 import { storesClaims } from '../../state/volume-claims.ts';
+import { lookup } from '../../state/reverse-index.ts';
 
 /** A document to store. Without `fromFiles` and `images`, an existing object keeps its own. */
 export interface ObjectDraft
@@ -58,29 +59,42 @@ export interface ObjectChanges {
 const WITH_VOLUMES = new Set(['StatefulSet', 'PersistentVolumeClaim']);
 const FORMER_KEYS_MAX = 1_000;
 
-/** The objects of the stack after the change, oldest first. Those that it does not write are the stored values. */
+/** The `stored` objects after a change, oldest first. */
 export function objectsAfter(
+  stored: readonly KubernetesObject[],
+  written: readonly KubernetesObject[],
+  removals: readonly KubernetesObject[],
+): KubernetesObject[] {
+  const leaving = new Set(removals.map(({ id }) => id));
+  const staying = stored
+    .filter(({ id }) => !leaving.has(id))
+    .sort(
+      (a, b) =>
+        a.meta.createdAt - b.meta.createdAt || (a.rank ?? 0) - (b.rank ?? 0) || (a.id < b.id ? -1 : 1),
+    );
+  return [...new Map([...staying, ...written].map((one) => [one.id, one])).values()];
+}
+
+const inAnyNamespace = lookup('kubernetesObject', ({ stack, kind, name }) => [`${stack}/${kind}/${name}`]);
+
+/** The objects that the change writes. */
+export function writtenObjects(
   { view, random }: { readonly view: StateView; readonly random: Random },
   stack: string,
   { writes, removals }: ObjectChanges,
   by: Caller | undefined,
 ): KubernetesObject[] {
   const leaving = new Set(removals.map(({ id }) => id));
-  const stored = view.derived(kubernetesIndex).ofStack(stack);
-  const objects = new Map(
-    stored
-      .filter(({ id }) => !leaving.has(id))
-      .sort(
-        (a, b) =>
-          a.meta.createdAt - b.meta.createdAt || (a.rank ?? 0) - (b.rank ?? 0) || (a.id < b.id ? -1 : 1),
-      )
-      .map((one) => [one.id, one]),
-  );
-  const chooseKey = keyChooser(view.get('stack', stack), [...stored, ...writes]);
+  const storedAs = (id: string): KubernetesObject | undefined =>
+    leaving.has(id) ? undefined : view.get('kubernetesObject', id);
+  const objects = new Map<string, KubernetesObject>();
+  const names = new Set(writes.map(({ kind, name }) => `${stack}/${kind}/${name}`));
+  const namesakes = [...names].flatMap((name) => inAnyNamespace(view, name));
+  const chooseKey = keyChooser(view.get('stack', stack), [...namesakes, ...writes]);
   let growth = 0;
   for (const [rank, draft] of writes.entries()) {
     const id = objectId(stack, draft);
-    const before = objects.get(id);
+    const before = objects.get(id) ?? storedAs(id);
     const { kind, namespace, name, fromFiles, images, platforms } = draft;
     const next = succession(before, jsonOf(draft), () => newUid(random));
     // An object that is only scaled or labelled stays within the rights of whoever wrote what it does.
@@ -116,8 +130,10 @@ export function objectsAfter(
       }) as KubernetesObject,
     );
   }
-  const undeclared = stored.filter(({ isUndeclared }) => isUndeclared).length;
-  if (objects.size > Math.max(STACK_OBJECTS_MAX + undeclared, stored.length))
+  const index = view.derived(kubernetesIndex);
+  const added = [...objects.keys()].filter((id) => storedAs(id) === undefined).length - leaving.size;
+  const excess = added > 0 ? index.sizeOf(stack) + added - STACK_OBJECTS_MAX : 0;
+  if (excess > 0 && excess > index.ofStack(stack).filter(({ isUndeclared }) => isUndeclared).length)
     throw new SwarmdError('RESOURCE_EXHAUSTED', `a stack has at most ${STACK_OBJECTS_MAX} objects`);
   const bytes = growth <= 0 ? 0 : ((payloadsLength(view) + growth) / 4) * 3;
   if (bytes > PAYLOADS_BYTES_MAX)

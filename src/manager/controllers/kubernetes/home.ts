@@ -32,8 +32,10 @@ const SELECTORS = new Map([
 export function stackFor(view: StateView, caller: Caller, write: ObjectWrite): string {
   const { kind, namespace, name, document } = write;
   if (namespace === '') return kind === 'Namespace' ? name : '';
-  const visible = view
-    .derived(kubernetesIndex)
+  const index = view.derived(kubernetesIndex);
+  // Workloads look for claims in other stacks too.
+  if (kind !== CLAIM && index.ofOtherStacks(namespace, namespace).length === 0) return namespace;
+  const visible = index
     .ofNamespace(namespace)
     .filter((one) => isInScope(caller, one.stack) && (one.isPrivate !== true || caller.stacks !== null));
   if (document !== null && storesClaims(view)) {

@@ -32,11 +32,14 @@ import { loadDerivation } from './load.ts';
 import { peerTraits } from './surroundings.ts';
 import { CLAIM, usesClaim } from '../../../model/kubernetes/claims.ts';
 import { dependentClaims, withDeletions } from './claims/removal.ts';
+import { lookup } from '../../state/reverse-index.ts';
 
 /** Changes within this time are examined together. */
 const DEBOUNCE_MS = 100;
 /** A pod's successor may get the same node, so a toleration of 0 seconds would otherwise be a busy loop. */
 const TOLERATIONS_MS = 1_000;
+/** The objects of a stack that one round compares with their services. */
+const COMPARED_MAX = 200;
 const RETRY_MS = 5_000;
 /** Long enough for `docker stack rm`, which removes the same secrets and configs itself. */
 const COLLECT_AFTER_MS = 30_000;
@@ -51,11 +54,17 @@ const PERMANENT = new Set([
 
 type Dependence = (object: KubernetesObject) => boolean;
 
+/** For each key, the stack that has already derived all its changes; '' if there is none. */
+type Sources = Map<string, string>;
+
 const hasPolicy: Dependence = ({ kind }) => kind === 'NetworkPolicy';
 const isPending: Dependence = ({ pending }) => pending !== undefined;
 const usesOthers: Dependence = ({ uses }) => uses !== undefined;
 const isAhead: Dependence = (one) => one.isAhead === true;
 const looksOutside: Dependence = (one) => isAhead(one) || hasPolicy(one) || isPending(one) || usesOthers(one);
+const watchersOf = lookup('kubernetesObject', (one) =>
+  hasPolicy(one) || usesOthers(one) ? [one.stack] : [],
+);
 
 export class KubernetesKeeper {
   readonly #context: StackContext;
@@ -66,16 +75,16 @@ export class KubernetesKeeper {
   readonly #claimRounds: Rounds;
   readonly #tolerations: Rounds;
   readonly #reflections: Rounds;
-  /** The stacks whose objects may lag behind their services. */
-  readonly #lagging = new Set<string>();
+  /** The ids of the objects that may lag behind their services, by stack. */
+  readonly #lagging = new Map<string, Set<string>>();
   /** @see ClaimPlan.isWaiting */
   #isClaimWaiting = false;
   /** A stack is derived again if one of these holds for one of its objects. */
   #dependences = new Set([looksOutside]);
   /** The same for these values of `uses`. */
-  #changed = new Set<string>();
+  #changed: Sources = new Map();
   /** The same for the policies that can select the pods of these namespaces; '' if a Namespace has changed. */
-  #namespaces = new Set<string>();
+  #namespaces: Sources = new Map();
 
   constructor(context: StackContext, { clock, log }: { readonly clock: Clock; readonly log: Logger }) {
     this.#context = withAdmission(withOwnAudit(context, 'swarmd', 'kubernetes.write'));
@@ -87,7 +96,7 @@ export class KubernetesKeeper {
     this.#reflections = new Rounds(clock, () => this.#reflect());
     if (mayHaveClaims(context.view)) this.#claimRounds.runWithin(0);
     if (context.view.count('kubernetesObject') === 0) return;
-    this.#compare(context.view.derived(kubernetesIndex).stacks());
+    this.#compare([...context.view.all('kubernetesObject')]);
     this.#rounds.runWithin(0);
     this.#tolerations.runWithin(0);
     this.#collections.runWithin(COLLECT_AFTER_MS);
@@ -98,16 +107,17 @@ export class KubernetesKeeper {
     const hasObjects = view.count('kubernetesObject') > 0;
     if (changes.some((one) => this.#concernsClaims(one)) && mayHaveClaims(view))
       this.#claimRounds.runWithin(DEBOUNCE_MS);
+    const isWrite = changes.some((one) => one.table === 'revision' && one.after?.pages !== undefined);
     for (const change of changes) {
       const { table, before, after } = change;
-      if (table === 'kubernetesObject') this.#objectChanged(before, after);
+      if (table === 'kubernetesObject') this.#objectChanged(before, after, isWrite);
       else if (table === 'service' && (after === null || after.updateStatus !== before?.updateStatus)) {
         if (view.count('stack') > 0) this.#collections.runWithin(COLLECT_AFTER_MS);
       }
       if (!hasObjects) continue;
       const node = table === 'task' ? view.get('node', after?.nodeId ?? '') : table === 'node' ? after : null;
       if (node?.taintedAt !== undefined) this.#tolerations.runWithin(TOLERATIONS_MS);
-      this.#compare(stacksToCompare(view, change));
+      this.#compare(objectsToCompare(view, change));
       // Files that change in place begin no update.
       if (table === 'service' && after?.specVersion !== before?.specVersion)
         this.#collections.runWithin(COLLECT_AFTER_MS);
@@ -128,21 +138,27 @@ export class KubernetesKeeper {
     await Promise.all(all.map((rounds) => rounds.stop()));
   }
 
-  #compare(stacks: readonly string[], withinMs = 0): void {
-    if (stacks.length === 0 || clusterLevel(this.#context.view) < LEVEL_0_4) return;
-    for (const stack of stacks) this.#lagging.add(stack);
+  #compare(objects: readonly KubernetesObject[], withinMs = 0): void {
+    if (objects.length === 0 || clusterLevel(this.#context.view) < LEVEL_0_4) return;
+    for (const { id, stack } of objects) this.#lagging.getOrInsertComputed(stack, () => new Set()).add(id);
     this.#reflections.runWithin(withinMs);
   }
 
   async #reflect(): Promise<void> {
-    const stacks = [...this.#lagging];
-    this.#lagging.clear();
-    for (const stack of stacks)
+    const { view } = this.#context;
+    for (const [stack, waiting] of Array.from(this.#lagging)) {
+      const ids = [...waiting.values().take(COMPARED_MAX)];
+      for (const id of ids) waiting.delete(id);
+      if (waiting.size === 0) this.#lagging.delete(stack);
+      else this.#reflections.runWithin(0);
       await this.#attempt(stack, async () => {
         const { laggingObjects, reflectionActions } = await loadDerivation();
-        if (laggingObjects(this.#context.view, stack).length > 0)
-          await this.#commit(() => reflectionActions(this.#context, stack));
+        const lagging = laggingObjects(view, stack, ids);
+        if (lagging.length > 0) await this.#commit(() => reflectionActions(this.#context, stack, ids));
+        // One commit may not have room for all.
+        if (lagging.some((one) => view.get('kubernetesObject', one.id) !== one)) this.#compare(lagging);
       });
+    }
   }
 
   #examine(dependence: Dependence): void {
@@ -150,7 +166,7 @@ export class KubernetesKeeper {
     this.#rounds.runWithin(DEBOUNCE_MS);
   }
 
-  #objectChanged(before: KubernetesObject | null, after: KubernetesObject | null): void {
+  #objectChanged(before: KubernetesObject | null, after: KubernetesObject | null, isWrite: boolean): void {
     const object = (after ?? before) as KubernetesObject;
     if (after?.service !== undefined && after.json.includes('"tolerationSeconds"'))
       this.#tolerations.runWithin(TOLERATIONS_MS);
@@ -168,10 +184,12 @@ export class KubernetesKeeper {
     if (stack === '') this.#examine(isPending);
     if (kind === 'ServiceAccount' && [before, after].some((one) => one?.json.includes('"imagePullSecrets"')))
       this.#examine((one) => one.namespace === namespace && one.stack !== stack);
+    const note = (sources: Sources, key: string): unknown =>
+      sources.set(key, isWrite && (sources.get(key) ?? stack) === stack ? stack : '');
     const isPeer = kind === 'Namespace' || (service !== undefined && kind !== 'Service');
-    if (kind === 'Secret' || kind === 'ConfigMap') this.#changed.add(`${kind}/${namespace}/${name}`);
+    if (kind === 'Secret' || kind === 'ConfigMap') note(this.#changed, `${kind}/${namespace}/${name}`);
     else if (isPeer && !deepEqual(before && peerTraits(before), after && peerTraits(after)))
-      this.#namespaces.add(namespace);
+      note(this.#namespaces, namespace);
     else return;
     this.#rounds.runWithin(DEBOUNCE_MS);
   }
@@ -180,12 +198,13 @@ export class KubernetesKeeper {
   async #round(): Promise<void> {
     const { view } = this.#context;
     const [dependences, changed, namespaces] = [[...this.#dependences], this.#changed, this.#namespaces];
-    [this.#dependences, this.#changed, this.#namespaces] = [new Set(), new Set(), new Set()];
-    const canSelect: Dependence = ({ namespace, json }) =>
-      namespaces.has(namespace) || (namespaces.size > 0 && json.includes('"namespaceSelector"'));
+    [this.#dependences, this.#changed, this.#namespaces] = [new Set(), new Map(), new Map()];
+    const canSelect: Dependence = ({ stack, namespace, json }) =>
+      (namespaces.get(namespace) ?? stack) !== stack ||
+      (namespaces.values().some((source) => source !== stack) && json.includes('"namespaceSelector"'));
     const isAffected: Dependence = (one) =>
       dependences.some((holds) => holds(one)) ||
-      one.uses?.some((name) => changed.has(name)) === true ||
+      one.uses?.some((name) => (changed.get(name) ?? one.stack) !== one.stack) === true ||
       (hasPolicy(one) && canSelect(one));
     const index = view.derived(kubernetesIndex);
     for (const stack of index.stacks()) {
@@ -195,7 +214,8 @@ export class KubernetesKeeper {
         // This makes no revision, so that a stack that `docker stack rm` empties counts as abandoned.
         if (orphansOf(view, stack).length > 0)
           await this.#commit(() => removalOf(view, stack, orphansOf(view, stack), this.#context.nowMs()));
-        if (!index.ofStack(stack).some(isAffected)) return;
+        const candidates = dependences.length === 0 ? watchersOf(view, stack) : index.ofStack(stack);
+        if (!candidates.some(isAffected)) return;
         await this.#commit(() => (index.has(stack) ? upkeepActions(this.#context, stack) : []));
         // A derivation that changes nothing awaits no I/O, and many in a row would stall the leader.
         await setImmediate();
@@ -206,7 +226,9 @@ export class KubernetesKeeper {
   #concernsClaims({ table, before, after }: Change): boolean {
     if (table === 'service') return after?.spec.identity !== undefined && after.spec !== before?.spec;
     if (table === 'node' && !deepEqual(before?.description.volumes, after?.description.volumes)) return true;
-    return this.#isClaimWaiting || table === 'kubernetesObject' || table === 'volume' || table === 'cluster';
+    if (table === 'kubernetesObject' && [before, after].some((one) => one && mayConcernClaims(one)))
+      return true;
+    return this.#isClaimWaiting || table === 'volume' || table === 'cluster';
   }
 
   async #keepClaims(): Promise<void> {
@@ -283,19 +305,24 @@ export class KubernetesKeeper {
       this.#dependences.add(looksOutside);
       this.#rounds.runWithin(RETRY_MS);
       this.#claimRounds.runWithin(RETRY_MS);
-      this.#compare([stack], RETRY_MS);
+      this.#compare(this.#context.view.derived(kubernetesIndex).ofStack(stack), RETRY_MS);
     }
   }
 }
 
-/** The stacks in which this change may have left an object behind its service. */
-function stacksToCompare(view: StateView, { table, before, after }: Change): string[] {
+/** The objects that this change may have left behind their services. */
+function objectsToCompare(view: StateView, { table, before, after }: Change): KubernetesObject[] {
   const index = view.derived(kubernetesIndex);
-  if (table === 'cluster') return before?.featureLevel === after?.featureLevel ? [] : index.stacks();
-  if (table === 'kubernetesObject') return after?.service === undefined ? [] : [after.stack];
+  if (table === 'cluster')
+    return before?.featureLevel === after?.featureLevel ? [] : [...view.all('kubernetesObject')];
+  if (table === 'kubernetesObject') return after?.service === undefined ? [] : [after];
   if (table !== 'service' || after === null) return [];
   const owner = index.ownerOf(after.spec.name);
-  return owner === undefined || deepEqual(before?.spec, after.spec) ? [] : [owner.stack];
+  return owner === undefined || deepEqual(before?.spec, after.spec) ? [] : [owner];
+}
+
+function mayConcernClaims({ kind, json }: KubernetesObject): boolean {
+  return kind === 'Namespace' || /persistentVolume|volumeClaimTemplates/i.test(json);
 }
 
 /** An earlier release may have deleted a StatefulSet, and with it the last object. */

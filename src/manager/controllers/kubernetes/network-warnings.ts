@@ -7,7 +7,13 @@ import { isObject } from '../../../base/is-object.ts';
 import { type Authority, isInScope } from '../../../model/access/caller.ts';
 import type { StackGrant } from '../../../model/access/grant.ts';
 import { listAt, valueAt } from '../../../model/kubernetes/document.ts';
-import { documentOf, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import {
+  documentOf,
+  isDerivedFrom,
+  type KubernetesObject,
+  objectId,
+  type ObjectName,
+} from '../../../model/kubernetes/objects.ts';
 import { isOfferedTo, type PodNetwork, reaches } from '../../../model/network/reach.ts';
 import type { Labels } from '../../../model/spec.ts';
 import { withoutStringData } from '../../../stacks/formats/kubernetes/apply/merge.ts';
@@ -18,11 +24,12 @@ import { offerOf, reachIndex, reachOf } from '../../state/reach-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { podSpecOf, templateOf } from './surroundings.ts';
 
-/** One stack with all its objects after a change, and who makes it. */
+/** One stack after a change, and who makes it. */
 export interface Viewpoint {
   readonly view: StateView;
   readonly stack: string;
-  readonly objects: readonly KubernetesObject[];
+  /** Whether it then has an object of this name. */
+  readonly has: (name: ObjectName) => boolean;
   readonly writer: Authority;
 }
 
@@ -116,7 +123,7 @@ function namedServices(object: KubernetesObject): NamedService[] {
 }
 
 function unreached(
-  { view, stack, objects, writer }: Viewpoint,
+  { view, stack, has, writer }: Viewpoint,
   own: PodNetwork,
   { namespace, name, isCertain }: NamedService,
 ): string | undefined {
@@ -129,8 +136,7 @@ function unreached(
   const seen = others.find((one) => isInScope(writer, one.stack));
   const mayBeHidden = isCertain && !isInScope(writer, namespace) && name !== 'kubernetes';
   if (seen === undefined && !mayBeHidden) return undefined;
-  if (objects.some((one) => one.kind === 'Service' && one.name === name && one.namespace === namespace))
-    return undefined;
+  if (has(service)) return undefined;
   if (others.some((one) => isOffered(one) && reaches(own, networkOf(view, one.stack)))) return undefined;
   const start = `${name}.${namespace} does not resolve in stack ${stack}`;
   if (seen === undefined)
@@ -150,27 +156,23 @@ function selects(policy: KubernetesObject, workload: KubernetesObject): boolean 
 }
 
 /** A policy applies to the pods of its own stack, so a namespace that several stacks share needs it in each. */
-function uncovered({ view, stack, objects, writer }: Viewpoint, object: KubernetesObject): string[] {
+function uncovered({ view, stack, has, writer }: Viewpoint, object: KubernetesObject): string[] {
   const isPolicy = POLICY_SELECTORS.has(object.kind);
   if (!isPolicy && !runsPods(object)) return [];
   const index = view.derived(kubernetesIndex);
-  const others = index
-    .ofNamespace(object.namespace)
-    .filter((one) => one.stack !== stack && isInScope(writer, one.stack));
-  const lacks = (held: readonly KubernetesObject[], policy: KubernetesObject): boolean =>
-    !held.some(
-      ({ kind, namespace, name }) =>
-        kind === policy.kind && namespace === policy.namespace && name === policy.name,
-    );
+  const others = index.ofOtherStacks(object.namespace, stack).filter((one) => isInScope(writer, one.stack));
   if (isPolicy)
     return others
-      .filter((one) => runsPods(one) && selects(object, one) && lacks(index.ofStack(one.stack), object))
+      .filter(
+        (one) =>
+          runsPods(one) && selects(object, one) && !view.get('kubernetesObject', objectId(one.stack, object)),
+      )
       .map(
         (one) =>
           `it does not apply to the pods that stack ${one.stack} has in namespace ${one.namespace}; deploy it with that stack too`,
       );
   return others
-    .filter((one) => POLICY_SELECTORS.has(one.kind) && selects(one, object) && lacks(objects, one))
+    .filter((one) => POLICY_SELECTORS.has(one.kind) && selects(one, object) && !has(one))
     .map(
       (one) =>
         `${one.kind} ${one.name} of stack ${one.stack} does not apply to its pods; deploy that with stack ${stack} too`,

@@ -16,6 +16,54 @@ import { lazy } from '../../admission/proposed-state.ts';
 import { deployersOf } from '../../admission/reach-grants.ts';
 import { kubernetesIndex, precedence } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
+import { lookup, reverseIndex } from '../../state/reverse-index.ts';
+import { type Service, STACK_LABEL } from '../../../model/objects.ts';
+import {
+  type FileKind,
+  fileKinds,
+  type FileObject,
+  splitVersion,
+} from '../../../stacks/plan/file-versions.ts';
+import { mapServiceFiles } from '../../../stacks/plan/resolve.ts';
+import type { ExistingObjects } from '../../../stacks/plan/diff.ts';
+import type { StackDefinition } from '../../../model/stack/definition.ts';
+
+const OPEN = '/open';
+/** By stack, and under {@link OPEN} those that have a port or a route. */
+const serviceIndex = reverseIndex('service', ({ spec, endpoint, pendingDelete }) => {
+  const isOpen = spec.endpoint.ports.length + endpoint.ports.length > 0 || spec.routes !== undefined;
+  return pendingDelete ? [] : [spec.labels[STACK_LABEL] ?? [], isOpen ? OPEN : []].flat();
+});
+
+/** By their name without its version, and under '' those of no stack. */
+const fileKeys = ({ spec }: FileObject): string[] => [
+  splitVersion(spec.name).stem,
+  ...(STACK_LABEL in spec.labels ? [] : ['']),
+];
+const findFiles = { secret: lookup('secret', fileKeys), config: lookup('config', fileKeys) };
+
+/** All that the plan of a definition can meet, if it changes no services but these. */
+export function existingFor(
+  view: StateView,
+  definition: StackDefinition,
+  services: readonly Service[],
+): ExistingObjects {
+  const stems = { secret: new Set<string>(), config: new Set<string>() };
+  // The key `v2` looks like a version, and has versions itself.
+  const add = (kind: FileKind, name: string): unknown => stems[kind].add(name).add(splitVersion(name).stem);
+  for (const kind of fileKinds) for (const name of definition.external[`${kind}s`]) add(kind, name);
+  for (const spec of definition.services)
+    mapServiceFiles(spec, (kind, reference) => {
+      add(kind, reference.name);
+      return reference;
+    });
+  return {
+    services,
+    networks: [...view.all('network')],
+    secrets: [...stems.secret].flatMap((stem) => findFiles.secret(view, stem)),
+    configs: [...stems.config].flatMap((stem) => findFiles.config(view, stem)),
+  };
+}
 
 export function surroundingsOf(
   view: StateView,
@@ -27,13 +75,16 @@ export function surroundingsOf(
     other !== stack && isInScope({ stacks: privateTo }, stack);
   const deployers = lazy(() => deployersOf(view, stack));
   const [cluster] = view.all('cluster');
+  const { ids } = view.derived(serviceIndex);
+  // One service of the stack shows that it is deployed.
+  const telling = [...ids.get(OPEN), ...ids.get(stack).values().take(1)];
   return {
     facts: clusterFacts(stack, {
-      all: [...view.all('service')],
+      all: telling.flatMap((id) => view.get('service', id) ?? []),
       nodes: view.all('node'),
       cluster,
-      configs: [...view.all('config')],
-      secrets: [...view.all('secret')],
+      configs: findFiles.config(view, ''),
+      secrets: findFiles.secret(view, ''),
     }),
     neighbours: {
       workloads: lazy(() =>

@@ -27,7 +27,7 @@ import type { StateView } from '../../state/view.ts';
 import { commitPrepared } from '../stacks/staging.ts';
 import { planRemoval } from '../stacks/removal.ts';
 import { derive, prepareObjects } from './deployment.ts';
-import { checkObjectName, type ObjectChanges, objectsAfter } from './drafts.ts';
+import { checkObjectName, type ObjectChanges, writtenObjects } from './drafts.ts';
 import { requireNoFormer } from './files/checks.ts';
 import { stackFor } from './home.ts';
 import { runRemoval } from './run-removal.ts';
@@ -223,15 +223,13 @@ function planChanges(context: StackContext, stack: string, changes: ObjectChange
   const { view, caller } = context;
   const { writes, removals } = changes;
   const { by } = delegationOf(caller);
-  const objects = objectsAfter(context, stack, changes, by);
-  const ids = new Set(writes.map((one) => objectId(stack, one)));
-  const written = objects.filter(({ id }) => ids.has(id));
-  const former = [...ids].flatMap((id) => view.get('kubernetesObject', id) ?? []);
+  const written = writtenObjects(context, stack, changes, by);
+  const former = written.flatMap(({ id }) => view.get('kubernetesObject', id) ?? []);
   const derives = [...written, ...former, ...removals].some(isDerivedFrom);
   if (derives && stack !== '') {
     const note = [...writes, ...removals].map(({ kind, name }) => `${kind} ${name}`).join(', ');
     const request = { stack, definition: null, revision: null, prune: false, note, ...delegationOf(caller) };
-    const deployment = prepareObjects(context, request, changes);
+    const deployment = prepareObjects(context, request, changes, clusterLevel(view) >= LEVEL_0_4);
     const actions = deployment.actions();
     const endsWatch = actions.length > 0 && view.get('stack', stack)?.atomic?.state === 'watching';
     return {

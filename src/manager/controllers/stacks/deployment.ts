@@ -20,7 +20,7 @@ import type { Stack, StoredRevision } from '../../../model/stack/objects.ts';
 import { withOwnGeneration } from '../../../stacks/plan/project/volume-generations.ts';
 import { keepInProject, PIN } from '../../../model/stack/project.ts';
 import { keepRetention } from '../../../model/volumes/retention.ts';
-import { undeployable } from '../../../stacks/plan/diff.ts';
+import { type ExistingObjects, undeployable } from '../../../stacks/plan/diff.ts';
 import { type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
 import { type DeploymentPlan, planDeployment } from '../../../stacks/plan/plan.ts';
 import { rejectionError } from '../../calls/commit.ts';
@@ -45,6 +45,7 @@ import { conflictsOf } from './checks.ts';
 import {
   addRevisions,
   definitionOf,
+  hasServices,
   type NewRevision,
   objectPartsOf,
   packageOf,
@@ -52,6 +53,7 @@ import {
   revisionOf,
   revisionsOf,
   servicesOf,
+  versionedOf,
 } from '../../records/stacks/revisions.ts';
 import {
   differingServices,
@@ -59,6 +61,7 @@ import {
   packageIn,
   packageRevisionNumber,
   type StackSnapshot,
+  type TakeSnapshot,
   takeSnapshot,
 } from '../../records/stacks/snapshot.ts';
 import { removal, serviceOf } from '../../calls/service-specs.ts';
@@ -109,6 +112,11 @@ export interface DeploymentRequest extends StackTarget {
     readonly stack: Pick<Stack, 'formerKeys' | 'isReachGiven'>;
     readonly rescaled: ReadonlySet<string>;
     readonly amend?: (spec: ServiceSpec) => ServiceSpec;
+    /** Set if the definition is about a part of the stack: all that it can meet, and how to record it. */
+    readonly part?: {
+      readonly existing: ExistingObjects;
+      snapshots(current: StoredRevision | undefined, actions: readonly Action[]): TakeSnapshot;
+    };
     objectActions(written: ReadonlyMap<string, Service>): Action[];
   };
 }
@@ -132,7 +140,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   if (request.restored === undefined) requireNoRestore(view, stack);
   const target = (): StoredRevision => request.restored ?? findRevision(view, stack, request.revision);
   const isOfBackup = request.restored?.backup !== undefined;
-  const existing = {
+  const existing = request.with?.part?.existing ?? {
     services: [...view.all('service')],
     networks: [...view.all('network')],
     secrets: [...view.all('secret')],
@@ -173,7 +181,10 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     written.has(name) ? [] : [{ kind: 'update', table: 'service', object, expect: object.meta.version }],
   );
   if (request.retry === true) retries.push(...retriedSlots(view, plan));
-  const pruned = plan.superseded.length === 0 ? [] : unusedFiles(plan.superseded, [], [...view.all('task')]);
+  const pruned =
+    plan.superseded.length === 0
+      ? []
+      : unusedFiles(plan.superseded, [...view.all('service')], [...view.all('task')]);
   const stated = request.definition === null ? servicesOf(view, target()) : [];
   const left = [...written.values()].flatMap((one) => leftAnonymousWarnings(view, one));
   const parts = request.definition === null ? objectPartsOf(view, target()) : null;
@@ -442,13 +453,15 @@ function withRevisions(
   const { stack: name } = request;
   const stack = view.get('stack', name);
   const current = revisionOf(view, name, stack?.revision ?? 0);
-  const { before, adoptedAs } = stateBefore(view, name, current);
-  const after =
-    actions.length === 0 ? takeSnapshot(view, plan.definition) : snapshotAfter(context, plan, actions);
-  const recorded = servicesOf(view, current);
+  const takePart = request.with?.part?.snapshots(current, actions);
+  const { before, adoptedAs } = stateBefore(view, name, current, takePart);
+  const take = (): StackSnapshot => (takePart ?? takeSnapshot)(view, plan.definition);
+  const after = actions.length === 0 ? take() : snapshotAfter(context, take, actions);
+  const recorded = servicesOf(view, current, before);
+  const hasRun = hasServices(view, current, before);
   // What a failed deployment left behind is not worth returning to.
   const adopts =
-    before.services.length > 0 &&
+    hasRun &&
     request.failure === undefined &&
     (current === undefined ||
       (actions.length > 0 && differingServices(recorded, before.services).length > 0));
@@ -473,7 +486,7 @@ function withRevisions(
   const revision = added.at(-1)?.number;
   if (revision === undefined) return [];
   const { atomic: earlier, ...rest } = stack ?? { id: name, meta: NEW_META, revision };
-  const previous = before.services.length > 0 ? last : 0;
+  const previous = hasRun ? last : 0;
   const atomic =
     actions.length === 0 && request.failure === undefined
       ? earlier
@@ -506,6 +519,7 @@ export function stateBefore(
   view: StateView,
   name: string,
   current: StoredRevision | undefined,
+  takePart?: TakeSnapshot,
 ): { readonly before: StackSnapshot; readonly adoptedAs: number } {
   // The last revision that 0.1.0 recorded of a package is what runs, so adoption keeps its number.
   const [legacy] = (current === undefined ? objectsOf(view, name).configs : [])
@@ -513,11 +527,11 @@ export function stateBefore(
     .sort((a, b) => packageRevisionNumber(b) - packageRevisionNumber(a));
   const from = legacy === undefined ? packageOf(view, current) : packageIn(legacy);
   const none = { networks: [], secrets: [], configs: [] };
-  const before = takeSnapshot(view, {
+  const before = (takePart ?? takeSnapshot)(view, {
     name,
     ...none,
     external: none,
-    versioned: current?.versioned ?? { secrets: [], configs: [] },
+    versioned: current && !takePart ? versionedOf(view, current) : { secrets: [], configs: [] },
     origins: current?.origins ?? {},
     ...(from === undefined ? {} : { package: from }),
   });
@@ -529,14 +543,14 @@ export function stateBefore(
 
 function snapshotAfter(
   context: DeploymentContext,
-  plan: DeploymentPlan,
+  take: () => StackSnapshot,
   actions: readonly Action[],
 ): StackSnapshot {
   const snapshots: StackSnapshot[] = [];
   context.view.tentatively(context.nowMs(), (apply) => {
     const refusal = apply(actions);
     if (refusal !== null) throw rejectionError(refusal);
-    snapshots.push(takeSnapshot(context.view, plan.definition));
+    snapshots.push(take());
   });
   return snapshots[0] as StackSnapshot;
 }

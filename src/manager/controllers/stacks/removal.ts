@@ -10,7 +10,7 @@ import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { serviceRemoval } from './changes.ts';
 import { lostSecretNotes } from './volume-secrets.ts';
-import { deleteRevisions, retainPayload, revisionsOf } from '../../records/stacks/revisions.ts';
+import { deleteRevisions, filesIn, retainPayload, revisionsOf } from '../../records/stacks/revisions.ts';
 import { forgetSource } from '../../records/stacks/attempts.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
@@ -49,10 +49,9 @@ export function planRemoval(
   const changes: ObjectChange[] = objects.services.map((service) => serviceRemoval(view, service));
   const warnings: string[] = [];
   const stillNeeded = networksOfDependants(objects.services);
-  const ofOthers = new Set(
-    [...view.all('revision')].flatMap((one) =>
-      one.stack === stack && !one.backup ? [] : [...one.secrets, ...one.configs],
-    ),
+  const ofOthers = filesIn(
+    view,
+    [...view.all('revision')].filter((one) => one.stack !== stack || one.backup),
   );
   for (const kind of ['secret', 'config', 'network'] as const) {
     for (const object of objects[`${kind}s`]) {

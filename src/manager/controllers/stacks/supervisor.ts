@@ -54,12 +54,15 @@ export class StackSupervisor {
 
   changed(changes: readonly Change[]): void {
     let isRelevant = this.#isWatching;
-    for (const { table, after } of changes) {
+    // A revision with pages has just the services that exist, so its write abandons no stack.
+    const isRecorded = changes.some((one) => one.table === 'revision' && one.after?.pages !== undefined);
+    for (const { table, before, after } of changes) {
       if (table === 'stack' || table === 'chunk') isRelevant = true;
       else if (
+        !isRecorded &&
         table !== 'task' &&
         table !== 'audit' &&
-        (after === null || (table === 'service' && after.pendingDelete))
+        (table === 'service' ? !before?.pendingDelete && after?.pendingDelete !== false : after === null)
       )
         isRelevant = this.#mayBeAbandoned = true;
     }

@@ -19,6 +19,7 @@ import { rederivedServices } from '../../records/stacks/kubernetes-objects.ts';
 import { findRevision } from './deployment.ts';
 import {
   definitionOf,
+  listIn,
   objectPartsOf,
   packageOf,
   revisionOf,
@@ -45,7 +46,7 @@ export function isAbandoned(
   existing: ReadonlyMap<string, StackObjects>,
 ): boolean {
   const current = revisionOf(view, stack, view.get('stack', stack)?.revision ?? 0);
-  if (existing.has(stack) || (current?.services.length ?? 0) === 0) return false;
+  if (existing.has(stack) || servicesOf(view, current).length === 0) return false;
   // No file could bring back what came through Kubernetes' API.
   return view
     .derived(kubernetesIndex)
@@ -144,13 +145,13 @@ function packageSummary(
 export function stackHistory(view: StateView, stack: string): RevisionSummary[] {
   findStack(view, stack);
   return revisionsOf(view, stack).map((revision) => {
-    const { number, meta, cause, note, services } = revision;
+    const { number, meta, cause, note } = revision;
     return {
       number,
       at: meta.createdAt,
       cause,
       note,
-      services: services.length,
+      services: listIn(view, [revision], 'services').length,
       ...packageSummary(view, revision),
     };
   });

@@ -39,25 +39,24 @@ export function objectParts(view: StateView, stack: string, isTaken = isDerivedF
     .derived(kubernetesIndex)
     .ofStack(stack)
     .filter(isTaken)
-    .map(
-      ({
-        id,
-        meta: _m,
-        uid: _u,
-        generation: _g,
-        documentVersion: _d,
-        templates: _t,
-        deletedAt: _x,
-        isRolledBack: _r,
-        counters: _c,
-        dependents: _p,
-        ...object
-      }) => ({
-        name: id,
-        object,
-      }),
-    )
+    .map(objectPart)
     .sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+export function objectPart({
+  id,
+  meta: _m,
+  uid: _u,
+  generation: _g,
+  documentVersion: _d,
+  templates: _t,
+  deletedAt: _x,
+  isRolledBack: _r,
+  counters: _c,
+  dependents: _p,
+  ...object
+}: KubernetesObject): ObjectPart {
+  return { name: id, object };
 }
 
 /** A backup has Helm's current records too, so that Helm agrees with a restored stack. */

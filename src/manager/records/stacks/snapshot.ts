@@ -85,18 +85,27 @@ export interface StackSnapshot
   readonly networks: readonly NetworkSpec[];
   readonly package?: StackPackage;
   readonly kubernetesObjects?: readonly ObjectPart[];
+  /** If set, it has only these pages and their `services`. Other pages are as in the current revision. */
+  readonly pages?: ReadonlyMap<number, StackSnapshot | undefined>;
 }
 
 /** What the state cannot tell about a stack: unused objects that it declares, and where it came from. */
 export type Declarations = Omit<StackDefinition, 'services'>;
 
+export type TakeSnapshot = (view: StateView, declared: Declarations) => StackSnapshot;
+
 /** The stack's services, with the objects that they use or that are declared. */
-export function takeSnapshot(view: StateView, declared: Declarations): StackSnapshot {
+export function takeSnapshot(
+  view: StateView,
+  declared: Declarations,
+  deployed: readonly Service[] = deployedServices(objectsOf(view, declared.name)),
+  kubernetesObjects: readonly ObjectPart[] = objectParts(view, declared.name),
+): StackSnapshot {
   const { name: stack, package: from } = declared;
   const namesOf = (kinds: 'networks' | 'secrets' | 'configs'): Set<string> =>
     new Set(declared[kinds].map(({ name }) => name));
   const used = { network: namesOf('networks'), secret: namesOf('secrets'), config: namesOf('configs') };
-  const services = deployedServices(objectsOf(view, stack)).map(({ spec }) =>
+  const services = deployed.map(({ spec }) =>
     unresolveSpec(spec, (kind, id) => {
       const name = view.get(kind, id)?.spec.name;
       if (name !== undefined) used[kind].add(name);
@@ -122,7 +131,6 @@ export function takeSnapshot(view: StateView, declared: Declarations): StackSnap
     return { own, external: [...external] };
   };
   const [networks, secrets, configs] = [split('network'), split('secret'), split('config')];
-  const kubernetesObjects = objectParts(view, stack);
   return {
     ...(kubernetesObjects.length > 0 && { kubernetesObjects }),
     services: services.sort((a, b) => (a.name < b.name ? -1 : 1)),

@@ -37,11 +37,9 @@ import { type Trial, Trials } from './trials.ts';
 
 const TEMPLATE = ['spec', 'template'];
 const RESTARTED_AT = [...TEMPLATE, 'metadata', 'annotations', 'kubectl.kubernetes.io/restartedAt'];
-/** Each trial derives the whole stack. */
+/** Each trial derives the workload's scope. */
 const TEMPLATE_TRIALS_MAX = 3;
 const EDIT_TRIALS_MAX = 12;
-/** After so many, other workloads wait for the next commit, so that the leader does not stall. */
-const COMMIT_TRIALS_MAX = 6;
 
 const isOfContainers = (path: string): boolean => isOfTask(path) && !path.startsWith('task.placement.');
 
@@ -54,19 +52,21 @@ interface Subject {
   readonly attempt: (document: Members) => Trial | undefined;
 }
 
-/** The workloads of the stack whose services have changes that they do not show. */
-export function laggingObjects(view: StateView, stack: string): KubernetesObject[] {
-  return view
-    .derived(kubernetesIndex)
-    .ofStack(stack)
-    .filter((one) => isLagging(view, one));
+/** The workloads whose services have changes that they do not show: of the stack, or among `ids`. */
+export function laggingObjects(view: StateView, stack: string, ids?: readonly string[]): KubernetesObject[] {
+  const objects = ids?.flatMap((id) => view.get('kubernetesObject', id) ?? []);
+  return (objects ?? view.derived(kubernetesIndex).ofStack(stack)).filter((one) => isLagging(view, one));
 }
 
-export function reflectionActions(context: DeploymentContext, stack: string): Action[] {
+export function reflectionActions(
+  context: DeploymentContext,
+  stack: string,
+  ids?: readonly string[],
+): Action[] {
   const { view } = context;
   const [trials, nowMs] = [new Trials(context, stack), context.nowMs()];
-  return laggingObjects(view, stack).flatMap((object) => {
-    if (trials.count >= COMMIT_TRIALS_MAX) return [];
+  return laggingObjects(view, stack, ids).flatMap((object) => {
+    if (trials.isSpent) return [];
     const service = view.byName('service', object.service ?? '') as Service;
     const attempt = (document: Members): Trial | undefined => trials.of(object, service, document);
     const changes = reflection({

@@ -1,4 +1,4 @@
-/** Derives a stack with another document for one of its workloads, and changes nothing. */
+/** Derives the scope of a workload with another document for it, and changes nothing. */
 import { hasCode } from '../../../../base/errors.ts';
 import { withExactImages } from '../../../../model/images/resolve.ts';
 import type { Members } from '../../../../model/kubernetes/document.ts';
@@ -11,6 +11,11 @@ import { ClaimBinder } from '../claims/binding.ts';
 import { type Derived, deriveServices } from '../deployment.ts';
 import { objectsAfter } from '../drafts.ts';
 import { specFields } from './keep.ts';
+import { scopeOf } from '../scope.ts';
+import { kubernetesIndex } from '../../../state/kubernetes-index.ts';
+
+const COMMIT_TRIALS_MIN = 6;
+const COMMIT_TRANSLATIONS_MAX = 20;
 
 export interface Trial {
   readonly document: Members;
@@ -18,34 +23,37 @@ export interface Trial {
   readonly fields: FieldDigests;
   readonly derivation: string | undefined;
   readonly auth: string | undefined;
-  /** The stack's other services. */
+  /** The other services of its scope. */
   readonly others: readonly ServiceSpec[];
 }
 
 export class Trials {
   readonly #view: StateView;
   readonly #stack: string;
-  readonly #objects: readonly KubernetesObject[];
-  /** By the object and its other document; '' for the stack as it is stored. */
+  /** By the object and its other document. */
   readonly #derived = new Map<string, Derived | undefined>();
+  /** Set once a scope was most of the stack. All objects then share one derivation of what is stored. */
+  #isWhole = false;
+  #translated = 0;
 
   constructor(context: DeploymentContext, stack: string) {
     this.#view = context.view;
     this.#stack = stack;
-    this.#objects = objectsAfter(context, stack, { writes: [], removals: [] }, undefined);
   }
 
-  /** How often the stack has been derived. */
-  get count(): number {
-    return this.#derived.size;
+  /** Whether other workloads should wait for the next commit, so that the leader does not stall. */
+  get isSpent(): boolean {
+    return this.#derived.size >= COMMIT_TRIALS_MIN && this.#translated >= COMMIT_TRANSLATIONS_MAX;
   }
 
   /** Undefined if the translator refuses the document. */
   of(object: KubernetesObject, service: Service, document: Members): Trial | undefined {
     const view = this.#view;
     const json = JSON.stringify(document);
-    const key = json === object.json ? '' : object.id + json;
-    const derived = this.#derived.getOrInsertComputed(key, () => this.#derive({ ...object, json }));
+    const changed = { ...object, json };
+    const scope = this.#scopeOf(changed);
+    const key = this.#isWhole && json === object.json ? '' : object.id + json;
+    const derived = this.#derived.getOrInsertComputed(key, () => this.#derive(scope, changed));
     const own = derived?.serviceOf(object, false);
     if (derived === undefined || own?.spec === undefined) return undefined;
     const spec = withExactImages(own.spec, [...view.all('image')], { spec: service.spec, keepsBuilds: true });
@@ -60,9 +68,17 @@ export class Trials {
     };
   }
 
-  #derive(changed: KubernetesObject): Derived | undefined {
+  #scopeOf(changed: KubernetesObject): KubernetesObject[] {
+    const index = this.#view.derived(kubernetesIndex);
+    const scope = this.#isWhole ? [] : scopeOf(this.#view, this.#stack, [changed], []);
+    this.#isWhole ||= 2 * scope.length > index.sizeOf(this.#stack);
+    return this.#isWhole ? index.ofStack(this.#stack) : scope;
+  }
+
+  #derive(scope: readonly KubernetesObject[], changed: KubernetesObject): Derived | undefined {
     const [view, stack] = [this.#view, this.#stack];
-    const all = this.#objects.map((one) => (one.id === changed.id ? changed : one));
+    const all = objectsAfter(scope, [changed], []);
+    this.#translated += all.length;
     const binder = new ClaimBinder(view, stack, all);
     try {
       const objects = all.map((one) => binder.placed(one));

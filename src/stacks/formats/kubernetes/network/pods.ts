@@ -14,8 +14,8 @@ import {
 import { awaits, type Manifest, NAMESPACE_LABEL, type NeighbourWorkload, type Workload } from '../objects.ts';
 
 /** Labels that differ among the pods of a StatefulSet. */
-const POD_NAME = 'statefulset.kubernetes.io/pod-name';
-const POD_INDEX = 'apps.kubernetes.io/pod-index';
+export const POD_NAME = 'statefulset.kubernetes.io/pod-name';
+export const POD_INDEX = 'apps.kubernetes.io/pod-index';
 const NAME_LABEL = 'kubernetes.io/metadata.name';
 /** Each search for the nearest labels reads all workloads, and only the first errors are shown. */
 const HINTS_MAX = 20;

@@ -1,0 +1,195 @@
+/** A write derives and records only what it affects, with the result of deriving and recording everything. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { SwarmdError } from '../../../../../src/base/errors.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { randomBelow } from '../../../../../src/base/random.ts';
+import { withValue } from '../../../../../src/kubernetes/schema/json.ts';
+import { prepareObjects } from '../../../../../src/manager/controllers/kubernetes/deployment.ts';
+import type { ObjectChanges } from '../../../../../src/manager/controllers/kubernetes/drafts.ts';
+import { scopeOf } from '../../../../../src/manager/controllers/kubernetes/scope.ts';
+import { stateBefore } from '../../../../../src/manager/controllers/stacks/deployment.ts';
+import { pageSnapshots } from '../../../../../src/manager/records/stacks/pages.ts';
+import {
+  definitionOf,
+  filesIn,
+  listIn,
+  objectPartsOf,
+  revisionsOf,
+} from '../../../../../src/manager/records/stacks/revisions.ts';
+import { differingServices } from '../../../../../src/manager/records/stacks/snapshot.ts';
+import { type Caller, LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
+import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
+import { object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
+import { deployerOf, KubernetesCluster } from '../../../../support/fixtures/kubernetes-cluster.ts';
+import { drawObject, THEMES } from '../../../../support/fixtures/related-objects.ts';
+
+const TARGET = { stack: 'shop', definition: null, revision: null, prune: false };
+/** `SCOPE_RUNS=100` searches for a missing link. */
+const RUNS = Number(process.env['SCOPE_RUNS'] ?? 1);
+
+function refusalOf(error: unknown): string {
+  if (!(error instanceof SwarmdError) || error.code === 'INTERNAL') throw error;
+  return `${error.code} ${error.message}`;
+}
+
+function outcomeOf(
+  { store }: KubernetesCluster,
+  changes: ObjectChanges,
+  by: Caller,
+  isScoped: boolean,
+): unknown {
+  const context = { view: store, random: seededRandom(987_654), nowMs: () => 1 };
+  try {
+    const made = prepareObjects(context, { ...TARGET, ...(by.stacks && { by }) }, changes, isScoped);
+    return [made.objectActions(), made.derived, made.plan.warnings];
+  } catch (error) {
+    return refusalOf(error);
+  }
+}
+
+const currentOf = ({ store }: KubernetesCluster) => revisionsOf(store, 'shop').at(-1) ?? assert.fail();
+
+/** The current revision has the whole stack, and the revisions have exactly the parts that exist. */
+function assertRecorded(cluster: KubernetesCluster): void {
+  const { store } = cluster;
+  const [all, current] = [revisionsOf(store, 'shop'), currentOf(cluster)];
+  const [whole, recorded] = [stateBefore(store, 'shop', current).before, definitionOf(store, current)];
+  assert.deepEqual(differingServices(recorded.services, whole.services), []);
+  assert.deepEqual(recorded.networks, whole.networks);
+  assert.deepEqual(objectPartsOf(store, current), whole.kubernetesObjects ?? []);
+  assert.deepEqual(filesIn(store, [current]), new Set([...whole.secrets, ...whole.configs]));
+  const needed = [
+    ...all.flatMap(({ pages = [] }) => pages.filter(Boolean)),
+    ...(['services', 'networks', 'kubernetesObjects'] as const).flatMap((list) => listIn(store, all, list)),
+    ...[...filesIn(store, all)].filter((id) => !store.get('secret', id) && !store.get('config', id)),
+  ];
+  assert.deepEqual(new Set(store.all('part').map(({ id }) => id)), new Set(needed));
+}
+
+for (const theme of THEMES)
+  test(`writes of ${[...new Set(theme)].join(', ')} have the effects and refusals of a whole derivation`, async () => {
+    const property = fc.asyncProperty(fc.noShrink(fc.noBias(fc.nat())), async (seed) => {
+      const [cluster, random] = [new KubernetesCluster(LEVEL_0_4), seededRandom(seed)];
+      await cluster
+        .call('network.create', { spec: { name: 'ingress', ingress: true } } as never)
+        .catch(refusalOf);
+      await cluster.put(workload('Deployment', 'a'));
+      for (let step = 0; step < 30; step++) {
+        const document = drawObject(random, theme);
+        const by = randomBelow(random, 5) === 0 ? deployerOf('shop') : LOCAL_ADMIN;
+        const removed = randomBelow(random, 3) === 0 ? cluster.stored(document) : undefined;
+        const draft = { kind: document.kind, namespace: 'shop', name: document.metadata.name, document };
+        const changes = removed ? { writes: [], removals: [removed] } : { writes: [draft], removals: [] };
+        assert.deepEqual(outcomeOf(cluster, changes, by, true), outcomeOf(cluster, changes, by, false));
+        const before = currentOf(cluster);
+        await (removed ? cluster.delete(document, by) : cluster.put(document, by)).catch(refusalOf);
+        if (currentOf(cluster) !== before) assertRecorded(cluster);
+      }
+    });
+    await fc.assert(property, { numRuns: RUNS, ...(RUNS === 1 && { seed: 1 }) });
+  });
+
+const inShop = { namespace: 'shop' };
+const settings = (name: string, text: string) => object('ConfigMap', name, { data: { text } }, inShop);
+const app = (name: string) =>
+  workload(
+    'Deployment',
+    name,
+    {},
+    podSpec(
+      { volumeMounts: [{ name: 'v', mountPath: '/v' }] },
+      {
+        volumes: ['common', name].map((one) => ({
+          name: one === name ? 'v' : one,
+          configMap: { name: one },
+        })),
+      },
+    ),
+    inShop,
+  );
+
+async function withApps(count: number, level: number = LEVEL_0_4): Promise<KubernetesCluster> {
+  const cluster = new KubernetesCluster(level);
+  await cluster.deployFiles('shop', [
+    object(
+      'NetworkPolicy',
+      'closed',
+      { apiVersion: 'networking.k8s.io/v1', spec: { podSelector: {} } },
+      inShop,
+    ),
+    ...Array.from({ length: count }, (_, n) => `w${n}`).flatMap((name) => [
+      app(name),
+      settings(name, 'first'),
+      object(
+        'Service',
+        name,
+        { spec: { selector: { tier: 'all', app: name }, ports: [{ port: 80 }] } },
+        inShop,
+      ),
+    ]),
+  ]);
+  await cluster.put(settings('common', 'first'));
+  return cluster;
+}
+
+test('a shared label, ConfigMap and policy do not make a write translate or record all workloads', async () => {
+  const cluster = await withApps(12);
+  const { store } = cluster;
+  for (const document of [app('w7'), settings('w7', '')]) {
+    const stored = cluster.stored(document) ?? assert.fail();
+    // Its own three objects, the two shared objects, and one other application for the policy.
+    assert.ok(scopeOf(store, 'shop', [stored], []).length <= 8);
+    assert.ok(scopeOf(store, 'shop', [], [stored]).length <= 8);
+  }
+  const parts = store.count('part');
+  await cluster.put(workload('Deployment', 'new'));
+  assert.equal(store.count('part'), parts + 3);
+  const take = pageSnapshots(store, 'shop', currentOf(cluster), []);
+  assert.equal(stateBefore(store, 'shop', currentOf(cluster), take).before.pages?.size, 1);
+});
+
+test("a write adopts another service's change, and a rollback finds the files that were pruned", async () => {
+  const cluster = await withApps(2);
+  const { store } = cluster;
+  const read = (): unknown =>
+    store.get('config', cluster.service('shop_w0').spec.task.container.configs[0]?.id ?? '')?.spec.data;
+  const [first, { number }] = [read(), currentOf(cluster)];
+  const scaled = withValue(cluster.service('shop_w1'), ['spec', 'mode', 'replicas'], 5);
+  cluster.log.apply([{ kind: 'update', table: 'service', object: scaled, expect: scaled.meta.version }]);
+  for (const text of 'abcd') await cluster.put(settings('w0', text));
+  assert.deepEqual(
+    revisionsOf(store, 'shop')
+      .filter(({ cause }) => cause === 'adopted')
+      .map((one) => one.number),
+    [number + 1],
+  );
+  assert.ok(first !== undefined && read() !== first);
+  await cluster.as(LOCAL_ADMIN, 'stack.apply', { ...TARGET, revision: number, digest: null });
+  assert.deepEqual(
+    [read(), cluster.service('shop_w1').spec.mode],
+    [first, { kind: 'replicated', replicas: 1 }],
+  );
+  for (const text of 'efghijklmnopq') {
+    await cluster.put(settings('w0', text));
+    assertRecorded(cluster);
+  }
+  await cluster.as(LOCAL_ADMIN, 'stack.remove', { stack: 'shop' });
+  assert.equal(store.count('part'), 0);
+});
+
+test('a change between the plan of a write and its commit is in the next revision', async () => {
+  const cluster = await withApps(2);
+  const removals = [cluster.stored(app('w0')) ?? assert.fail()];
+  const actions = prepareObjects(cluster.context, TARGET, { writes: [], removals }, true).actions();
+  const scaled = withValue(cluster.service('shop_w1'), ['spec', 'mode', 'replicas'], 5);
+  cluster.log.apply([{ kind: 'update', table: 'service', object: scaled, expect: scaled.meta.version }]);
+  cluster.log.apply(actions);
+  await cluster.put(settings('other', ''));
+  assertRecorded(cluster);
+});
+
+test('a revision has no pages while a manager runs 0.3.0', async () => {
+  assert.equal(currentOf(await withApps(1, LEVEL_0_3)).pages, undefined);
+});
