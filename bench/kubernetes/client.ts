@@ -6,6 +6,8 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
+import type { Daemon } from '../../test/e2e/lib/daemon.ts';
+import { freePort } from '../../test/support/free-port.ts';
 import { waitFor } from '../../test/support/wait.ts';
 
 export class ApiClient {
@@ -62,4 +64,18 @@ export class ApiClient {
       child.kill();
     }
   }
+}
+
+export async function clientOf(daemon: Daemon, port: number): Promise<ApiClient> {
+  const { token } = await daemon.call('identity.create', { name: `bench-${daemon.pid}`, role: 'admin' });
+  return new ApiClient(`${daemon.socketPath}.kubeconfig`, port, token);
+}
+
+export async function serveApi(daemon: Daemon): Promise<ApiClient> {
+  const port = await freePort();
+  const client = await clientOf(daemon, port);
+  await daemon.stop();
+  await daemon.start('daemon', '--engine-host', 'none', '--kube-api-addr', `127.0.0.1:${port}`);
+  await client.untilServed();
+  return client;
 }

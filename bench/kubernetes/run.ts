@@ -1,25 +1,31 @@
 /**
  * Kubernetes' API: `kubectl get pods`, how soon a watch sees a change, and what the API costs a daemon.
  *
- * `node bench/kubernetes/run.ts [--pods 5000] [--nodes 50] [--workloads 300] [--runs 5]`. Needs kubectl. Three managers run one Deployment on
+ * `node bench/kubernetes/run.ts [--pods 5000] [--nodes 50] [--workloads 3000] [--runs 5]`. Needs kubectl. Three managers run one Deployment on
  * the simulated workers of lib/fleet.ts, and a follower serves the API. If kube-apiserver and etcd are in PATH, they get
  * the same pods afterwards.
+ *
+ * `--only-writes` measures only the writes beside many workloads, and needs no kubectl. With `--apps`, each of
+ * those has a Service and a ConfigMap.
  */
 import { parseArgs } from 'node:util';
 import type { KubernetesDocument } from '../../src/model/kubernetes/document.ts';
-import type { Daemon } from '../../test/e2e/lib/daemon.ts';
 import { LocalCluster, NODE_FLAGS } from '../../test/integration/lib/cluster.ts';
 import { freePort } from '../../test/support/free-port.ts';
+import { swarmdCommand } from '../../test/support/swarmd-command.ts';
 import { startManagers, startWorkers } from '../lib/fleet.ts';
 import { mebibytes, memoryOf, msText, print, printHeading, printTable, spreadOf } from '../lib/results.ts';
-import { ApiClient } from './client.ts';
+import { type ApiClient, clientOf, serveApi } from './client.ts';
 import { isInstalled, startPeer } from './peer.ts';
+import { deployment, measureWrites, podSpec } from './writes.ts';
 
 const { values } = parseArgs({
   options: {
     pods: { type: 'string', default: '5000' },
     nodes: { type: 'string', default: '50' },
-    workloads: { type: 'string', default: '300' },
+    workloads: { type: 'string', default: '3000' },
+    'only-writes': { type: 'boolean', default: false },
+    apps: { type: 'boolean', default: false },
     runs: { type: 'string', default: '5' },
   },
 });
@@ -27,26 +33,6 @@ const [pods, nodes, runs] = [Number(values.pods), Number(values.nodes), Number(v
 const workloads = Number(values.workloads);
 const PODS = '/api/v1/namespaces/default/pods';
 const DEPLOYMENTS = '/apis/apps/v1/namespaces/default/deployments';
-const podSpec = {
-  containers: [
-    {
-      name: 'web',
-      image: 'nginx:1.27',
-      ports: [{ containerPort: 80 }],
-      env: [{ name: 'MODE', value: 'bench' }],
-    },
-  ],
-};
-
-function deployment(name: string, replicas: number): object {
-  const labels = { app: name };
-  const spec = {
-    replicas,
-    selector: { matchLabels: labels },
-    template: { metadata: { labels }, spec: podSpec },
-  };
-  return { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name }, spec };
-}
 
 async function timed(times: number, run: (round: number) => Promise<unknown>): Promise<string> {
   const samples: number[] = [];
@@ -89,33 +75,19 @@ async function measure(client: ApiClient): Promise<string[]> {
   ];
 }
 
-/** Creates Deployments one by one, as `kubectl apply` does. Returns the times of the first and the last twenty. */
-async function writeTimes(client: ApiClient): Promise<string[]> {
-  await client.send('POST', '/api/v1/namespaces', {
-    apiVersion: 'v1',
-    kind: 'Namespace',
-    metadata: { name: 'many' },
-  });
-  let count = 0;
-  const create = (): Promise<unknown> =>
-    client.send('POST', DEPLOYMENTS.replace('default', 'many'), deployment(`w${count++}`, 0));
-  const first = await timed(20, create);
-  while (count < workloads - 20) await create();
-  return [first, await timed(20, create)];
+async function printWrites(): Promise<void> {
+  printHeading(
+    `Writes beside ${workloads} Deployments; targets: as beside none, and a creation within 25 ms`,
+  );
+  const rows = await measureWrites(swarmdCommand, workloads, values.apps);
+  printTable([
+    ['', 'time', "the leader's CPU time"],
+    ...rows.map(({ name, times, cpuMs }) => [name, msText(times), `${cpuMs.toFixed(1)} ms`]),
+  ]);
 }
 
-async function clientOf(daemon: Daemon, port: number): Promise<ApiClient> {
-  const { token } = await daemon.call('identity.create', { name: `bench-${daemon.pid}`, role: 'admin' });
-  return new ApiClient(`${daemon.socketPath}.kubeconfig`, port, token);
-}
-
-async function serveApi(daemon: Daemon): Promise<ApiClient> {
-  const port = await freePort();
-  const client = await clientOf(daemon, port);
-  await daemon.stop();
-  await daemon.start('daemon', '--engine-host', 'none', '--kube-api-addr', `127.0.0.1:${port}`);
-  await client.untilServed();
-  return client;
+async function creationTime(client: ApiClient): Promise<string> {
+  return await timed(20, (round) => client.send('POST', DEPLOYMENTS, deployment(`w${round}`, 0)));
 }
 
 async function costOfApi(): Promise<void> {
@@ -157,7 +129,7 @@ async function ofPeer(items: readonly KubernetesDocument[]): Promise<string[]> {
   await Promise.all(Array.from({ length: 16 }, copy));
   const times = await measure(client);
   const memory = mebibytes(peer.pids.reduce((sum, pid) => sum + memoryOf(pid).rss, 0));
-  return [...times, '', memory, ...(await writeTimes(client))];
+  return [...times, '', memory, await creationTime(client)];
 }
 
 async function ofSwarmd(): Promise<{ readonly cells: string[]; readonly items: KubernetesDocument[] }> {
@@ -175,12 +147,14 @@ async function ofSwarmd(): Promise<{ readonly cells: string[]; readonly items: K
     client.send('PATCH', `${DEPLOYMENTS}/web/scale`, { spec: { replicas: pods + round + 1 } });
   const memory = followers.map(({ pid }) => mebibytes(memoryOf(pid).rss));
   const cells = [...times, await watchDelay(client, scale), `${memory[0]} (API off: ${memory[1]})`];
-  cells.push(...(await writeTimes(client)));
+  cells.push(await creationTime(client));
   await Promise.all(links.map((link) => link.stop()));
   cluster.remove();
   return { cells, items };
 }
 
+await printWrites();
+if (values['only-writes']) process.exit(0);
 if (isInstalled('kubectl')) {
   printHeading(`Kubernetes' API with ${pods} pods; targets: a list within 1 s, a change within 200 ms`);
   await costOfApi();
@@ -192,8 +166,7 @@ if (isInstalled('kubectl')) {
     'create a Pod, until a watch prints it',
     'scale by one, until a watch prints it',
     'memory',
-    'create a Deployment in an empty namespace',
-    `create a Deployment beside ${workloads} others`,
+    'create a Deployment',
   ];
   printTable([
     ['', 'swarmd', 'kube-apiserver and etcd'],

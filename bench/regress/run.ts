@@ -18,7 +18,15 @@ import { numberText, print, printHeading, printTable } from '../lib/results.ts';
 import { type Comparison, compare, RATIO_MAX } from './compare.ts';
 import type { Figure, Subject, Suite } from './suite.ts';
 
-const SUITES: readonly string[] = ['executable', 'requests', 'scale', 'first-answer', 'images', 'raft'];
+const SUITES: readonly string[] = [
+  'executable',
+  'requests',
+  'scale',
+  'first-answer',
+  'images',
+  'kubernetes',
+  'raft',
+];
 
 /** Each measurement has a process of its own, so that none inherits the heap or the timers of another. */
 async function measure(name: string, subject: Subject): Promise<readonly Figure[]> {
