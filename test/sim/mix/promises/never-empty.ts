@@ -207,9 +207,11 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     const writtenAt = isPlacedAgain ? 0 : (placements.get(last.container.taskId)?.index ?? 0);
     const { index } = placements.get(next.container.taskId) ?? {};
     const { engineId } = next.machine;
+    // A partitioned node does not know that its volume was abandoned, and may restart a pod on it in place.
+    const sinceIndex = isOvertaken(next, last) ? (index ?? writtenAt) : writtenAt;
     return {
       ...(earlier !== undefined && { [earlier]: true }),
-      volumeAbandoned: (abandonedAt.get(parseAnonymous(source)?.prefix ?? source) ?? -1) >= writtenAt,
+      volumeAbandoned: (abandonedAt.get(parseAnonymous(source)?.prefix ?? source) ?? -1) >= sinceIndex,
       volumeForgotten: ledger.hasLostTrackOf(source),
       // Only its node tells of an anonymous volume, and a constraint or an abandoned volume overrides it.
       ...(isAnonymous && {
