@@ -1,56 +1,89 @@
 /**
  * The assignments of a simulated worker, which it claims in its next session. The workers of a process share equal
- * items, and so the work of hashing them, which each real node does on its own machine.
+ * items and lists, and so the work of storing and hashing them, which each real node does on its own machine.
+ * A worker only notes the lists that it gets, and works out its items when it needs them.
  */
 import { deepEqual } from '../../src/base/deep-equal.ts';
 import type { TaskStatus } from '../../src/model/objects.ts';
 import { Inventory } from '../../src/model/session/inventory.ts';
 import type { AssignmentItem, AssignmentKind, AssignmentMessage } from '../../src/model/session/messages.ts';
 
-type Items = Map<AssignmentKind, Map<string, AssignmentItem>>;
+/** One for each kind and id. */
+interface Key {
+  latest: Write | null;
+  /** The last pass of `#current` that met it. */
+  seenIn: number;
+}
 
-const latest: Items = new Map();
-const newTable = (): Map<string, AssignmentItem> => new Map();
+/** A null item is a removal. */
+interface Write {
+  readonly key: Key;
+  readonly item: AssignmentItem | null;
+}
 
-function shared(item: AssignmentItem): AssignmentItem {
-  if (item.kind === 'task') return item;
-  const table = latest.getOrInsertComputed(item.kind, newTable);
-  const known = table.get(item.id);
-  if (known !== undefined && deepEqual(known.value, item.value)) return known;
-  table.set(item.id, item);
-  return item;
+const keys = new Map<AssignmentKind, Map<string, Key>>();
+const lists = new WeakMap<readonly AssignmentItem[], readonly Write[]>();
+let passes = 0;
+
+function writeOf(kind: AssignmentKind, id: string, item: AssignmentItem | null): Write {
+  const table = keys.getOrInsertComputed(kind, () => new Map<string, Key>());
+  const key = table.getOrInsertComputed(id, () => ({ latest: null, seenIn: 0 }));
+  if (key.latest === null || !deepEqual(key.latest.item, item)) key.latest = { key, item };
+  return key.latest;
 }
 
 export class HeldItems {
-  readonly #items: Items = new Map();
+  readonly #tasks = new Map<string, AssignmentItem>();
+  /** Everything but tasks, oldest first. */
+  #log: (readonly Write[])[] = [];
   /** The messages so far of a set. */
   #partial: AssignmentMessage[] = [];
 
   inventory(): Inventory | null {
     this.#partial = [];
-    const items = Array<AssignmentItem>().concat(...this.#items.values().map((one) => [...one.values()]));
-    return this.#items.size === 0 ? null : new Inventory(items);
+    const items = this.#current();
+    return items.length === 0 ? null : new Inventory(items);
+  }
+
+  #current(): AssignmentItem[] {
+    const items = [...this.#tasks.values()];
+    const pass = ++passes;
+    for (const writes of this.#log.toReversed())
+      for (const { key, item } of writes) {
+        if (key.seenIn !== pass && item !== null) items.push(item);
+        key.seenIn = pass;
+      }
+    return items;
   }
 
   take(message: AssignmentMessage, claimed: Inventory | null): void {
     this.#partial.push(message);
     if (message.more) return;
-    const set = this.#partial.splice(0);
     const isReplaced = message.type === 'complete' && message.keepsAllBut?.length !== 0;
-    if (isReplaced) this.#items.clear();
-    for (const one of set) {
+    if (isReplaced) {
+      this.#tasks.clear();
+      this.#log = [];
+    }
+    for (const one of this.#partial.splice(0)) {
       const { put, remove } = (isReplaced && claimed?.completed(one)) || one;
-      for (const { kind, id } of remove) this.#items.get(kind)?.delete(id);
-      for (const item of put) this.#put(shared(item));
+      for (const { kind, id } of remove) if (kind === 'task') this.#tasks.delete(id);
+      if (remove.length > 0) this.#log.push(remove.map(({ kind, id }) => writeOf(kind, id, null)));
+      if (put.length > 0) this.#log.push(lists.get(put) ?? this.#read(put));
     }
   }
 
-  reported(taskId: string, status: TaskStatus): void {
-    const item = this.#items.get('task')?.get(taskId);
-    if (item?.kind === 'task') this.#put({ ...item, value: { ...item.value, status } });
+  #read(put: readonly AssignmentItem[]): readonly Write[] {
+    const writes: Write[] = [];
+    for (const item of put) {
+      if (item.kind === 'task') this.#tasks.set(item.id, item);
+      else writes.push(writeOf(item.kind, item.id, item));
+    }
+    if (writes.length === put.length) lists.set(put, writes);
+    return writes;
   }
 
-  #put(item: AssignmentItem): void {
-    this.#items.getOrInsertComputed(item.kind, newTable).set(item.id, item);
+  reported(taskId: string, status: TaskStatus): void {
+    const item = this.#tasks.get(taskId);
+    if (item?.kind === 'task') this.#tasks.set(taskId, { ...item, value: { ...item.value, status } });
   }
 }

@@ -20,6 +20,7 @@ import type { ClientCredentials, Queueing, RpcConnection, RpcHandlers } from '..
 import { openKeepalive } from '../../src/rpc/keepalive-connection.ts';
 import { ManagerLink } from '../../src/worker/connection/manager-link.ts';
 import { HeldItems } from './held-items.ts';
+import { parseSharingLists } from './shared-lists.ts';
 
 /** A session message with assignments. */
 export type Assignments = Extract<SessionMessage, { kind: 'assignments' }>;
@@ -33,7 +34,7 @@ export interface WorkerOptions {
   readonly onAssignments?: (message: Assignments, nodeId: string) => void;
   /** The workers report a new task as running at once. */
   readonly pretends?: boolean;
-  /** The workers keep their assignments, so that a new leader need not send them again. */
+  /** The workers keep their assignments, so that a new leader need not send them again, and share equal lists. */
   readonly resumes?: boolean;
   /** Such workers wait for this before they report. */
   readonly starts?: () => Promise<void>;
@@ -152,6 +153,7 @@ export async function startWorker(
         rpcAddress: '',
         description: () => description,
         inventory: () => held?.inventory() ?? null,
+        ...(held && { parseMessage: parseSharingLists }),
         onMessage: (message, claimed) => {
           if (message.kind === 'welcome') {
             resolve(link);

@@ -36,6 +36,8 @@ import { SessionKeepalive } from './session-keepalive.ts';
 export interface SessionDependencies {
   /** Opens a keepalive connection to the manager at `address`. If omitted, only RPC heartbeats are used. */
   openKeepalive?(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
+  /** Lets the simulated workers of a benchmark share their decoding. */
+  readonly parseMessage?: typeof parseSessionMessage;
   readonly clock: Clock;
   readonly log: Logger;
   /** The next batch of statuses to report; may be empty. */
@@ -151,7 +153,7 @@ export class Session {
     });
     if (this.#failure !== null) throw this.#failure;
     if (next.done === true) return null;
-    const message = parseSessionMessage(next.value);
+    const message = (this.#dependencies.parseMessage ?? parseSessionMessage)(next.value);
     if (message.ok) return message.value;
     const { remoteAddress } = this.#connection;
     throw new SwarmdError('CORRUPT', `manager ${remoteAddress} sent an invalid message: ${message.reason}`);
