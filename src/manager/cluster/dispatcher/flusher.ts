@@ -68,7 +68,8 @@ export class Flusher {
       for (const message of messages) writer.sendSet(session, message);
     }
     if (broadcast) this.#pace.recordBroadcast(nowMs, sets.length, isUrgent);
-    this.#pace.recordTasks(nowMs, sets.filter(({ hasTasks }) => hasTasks).length, sessions.size);
+    const tasks = sets.reduce((sum, set) => sum + set.tasks, 0);
+    this.#pace.recordTasks(nowMs, tasks, sessions.size);
     return core.isBehind ? this.#pace.nextMs(core.isUrgent) : null;
   }
 }

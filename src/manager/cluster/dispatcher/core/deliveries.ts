@@ -33,8 +33,8 @@ export interface Delivery {
   readonly nodeId: NodeId;
   readonly sessionId: string;
   readonly messages: AssignmentMessage[];
-  /** Whether it changes the node's tasks. */
-  readonly hasTasks: boolean;
+  /** How many of the node's tasks it changes. */
+  readonly tasks: number;
 }
 
 /** Objects of the state that one call of `prepare` deals with: about 20 ms of work. */
@@ -199,9 +199,9 @@ export class Deliveries {
       const session = this.#sessions.get(nodeId);
       if (session === undefined || !(behind.has(nodeId) || hasOwnUpdates(session))) continue;
       if (accepts(nodeId)) {
-        const hasTasks = session.pending.task.size > 0;
+        const tasks = session.pending.task.size;
         const list = convertedFor(view, session, this.#difference(view, session));
-        if (list.length > 0) out.push({ nodeId, sessionId: session.id, messages: list, hasTasks });
+        if (list.length > 0) out.push({ nodeId, sessionId: session.id, messages: list, tasks });
       } else if (behind.has(nodeId)) this.#busy.set(nodeId, this.isUrgent || this.#busy.get(nodeId) === true);
     }
     this.#due.clear();

@@ -4,7 +4,11 @@ import { describe, it, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { zstdCompressSync } from 'node:zlib';
 import { silentLogger } from '../../../../../src/base/log.ts';
-import { BroadcastPace, HOLD_MAX_MS } from '../../../../../src/manager/cluster/dispatcher/core/pace.ts';
+import {
+  BroadcastPace,
+  HOLD_MAX_MS,
+  SUSTAINED_HOLD_MAX_MS,
+} from '../../../../../src/manager/cluster/dispatcher/core/pace.ts';
 import { DispatcherServer } from '../../../../../src/manager/cluster/dispatcher/server.ts';
 import type { NodeId } from '../../../../../src/model/ids.ts';
 import type { AssignmentMessage, SessionMessage } from '../../../../../src/model/session/messages.ts';
@@ -68,6 +72,18 @@ describe('tasks for many nodes at once', () => {
     }
     pace.recordTasks(1_000, 1_000, 1_000);
     assert.equal(pace.heldUntilMs, 1_000 + HOLD_MAX_MS);
+  });
+
+  it('go out in fewer sets the longer they keep coming, and as at first after a pause', () => {
+    const pace = new BroadcastPace();
+    const holds: number[] = [];
+    for (let nowMs = 0; nowMs < 30_000; nowMs = pace.heldUntilMs) {
+      pace.recordTasks(nowMs, 1_000, 1_000);
+      holds.push(pace.heldUntilMs - nowMs);
+    }
+    assert.deepEqual([holds[4], Math.max(...holds), holds.length], [HOLD_MAX_MS, SUSTAINED_HOLD_MAX_MS, 37]);
+    pace.recordTasks(33_000, 1_000, 1_000);
+    assert.equal(pace.heldUntilMs, 33_000 + HOLD_MAX_MS);
   });
 
   for (const [count, expected] of [
