@@ -202,7 +202,7 @@ export class PeerStream implements RpcStream {
     }
     this.#unreturnedBytes += costOf(value.byteLength);
     // Copy a small message, so that it does not retain its whole frame while it waits to be read.
-    this.#unread.push(value.byteLength * 2 < value.buffer.byteLength ? Uint8Array.from(value) : value);
+    this.#unread.push(value.byteLength * 2 < value.buffer.byteLength ? new Uint8Array(value) : value);
     this.#wakeReader();
   }
 

@@ -5,6 +5,7 @@ import { guardsOtherRoutes, hasNewerMatching, hasNewerOptions } from '../../mode
 import type { AssignmentItem, AssignmentMessage } from '../../model/session/messages.ts';
 
 export function withOlderRoutes(message: AssignmentMessage, level: number): AssignmentMessage {
+  if (!message.put.some(({ kind }) => kind === 'routedService')) return message;
   const put = message.put.map((item): AssignmentItem => {
     if (item.kind !== 'routedService') return item;
     if (item.value.managers !== undefined) {

@@ -29,7 +29,7 @@ export interface OpenSession {
 const SESSION_QUEUE_MAX = 10_000;
 /** A worker that reads no message for this long loses its session. */
 const SESSION_STALL_MS = 30_000;
-/** Large messages written per event loop iteration: about 20 ms of work, where writing to all nodes takes seconds. */
+/** Large messages or incremental sets per event loop iteration: about 20 ms, where all nodes take seconds. */
 const LARGE_MESSAGES_PER_ITERATION = 64;
 
 /** Complete sets of several messages that are written at a time. It bounds the data in flight after a failover. */
@@ -87,18 +87,23 @@ export class SessionWriter {
     if (signal.reason instanceof SwarmdError) throw signal.reason;
   }
 
-  /** Writes the message and, if it begins a complete set, the rest of that. */
+  /**
+   * Writes the message and the rest of its set. An incremental set waits for the throttle only once, before its first
+   * message, so that its messages share a frame and a system call.
+   */
   async #write(session: OpenSession, stream: RpcStream, first: SessionMessage): Promise<void> {
+    const isIncremental = first.kind === 'assignments' && first.type === 'incremental';
+    if (isIncremental && (isLarge(first) || session.queue.some(isLarge))) await this.#largeMessages.pass();
     let message: SessionMessage | undefined = first;
     while (message !== undefined) {
-      if (isLarge(message)) await this.#largeMessages.pass();
+      if (!isIncremental && isLarge(message)) await this.#largeMessages.pass();
       const stall = this.#dependencies.clock.setTimer(SESSION_STALL_MS, () => this.#endSlow(session));
       try {
         await stream.write(message, session.over.signal);
       } finally {
         stall.cancel();
       }
-      message = continuesCompleteSet(message) ? session.queue.shift() : undefined;
+      message = message.kind === 'assignments' && message.more ? session.queue.shift() : undefined;
     }
   }
 

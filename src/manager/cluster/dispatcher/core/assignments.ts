@@ -79,7 +79,7 @@ export function isDispatchable(view: StateView, task: Task): boolean {
   return hasEnded(task) || isAttachedFor(view.get('node', task.nodeId) ?? null, task);
 }
 
-export function isAttachedFor(node: ClusterNode | null, task: Task): boolean {
+function isAttachedFor(node: ClusterNode | null, task: Task): boolean {
   if (node === null) return false;
   return task.networks.every((network) =>
     node.attachments.some((own) => own.networkId === network.networkId),

@@ -1,21 +1,14 @@
 /** Maps state changes to the nodes that they affect and the items that those nodes are sent. */
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../../model/ids.ts';
-import type { ClusterNode, Service, Task } from '../../../../model/objects.ts';
+import type { ClusterNode, NetworkAttachment, Service, Task } from '../../../../model/objects.ts';
 import { compareTaskStates, hasEnded, holdsPlace, isRecallable } from '../../../../model/task-state.ts';
 import { type AssignmentItem, awaitsUnrouting } from '../../../../model/session/messages.ts';
 import type { Change } from '../../../state/actions.ts';
 import type { StateView } from '../../../state/view.ts';
 import { attachedNodes } from './attached-nodes.ts';
 import type { OwnKind } from './session.ts';
-import {
-  assignedNetworkOf,
-  isAttachedFor,
-  isDispatchable,
-  peerOf,
-  sameAssignment,
-  assignedTask,
-} from './assignments.ts';
+import { assignedNetworkOf, isDispatchable, peerOf, sameAssignment, assignedTask } from './assignments.ts';
 import { frontScopes } from './scopes.ts';
 import type { SharedRecords } from './shared-records.ts';
 import { changedInPlace } from '../../../state/in-place.ts';
@@ -228,6 +221,10 @@ function taskChanged(sink: ChangeSink, view: StateView, before: Task | null, aft
   if (oldNode !== '' || newNode !== '') sink.records.refreshTask(view, id);
 }
 
+function attachmentsOf(node: ClusterNode | null): Map<NetworkId, NetworkAttachment> {
+  return new Map(node?.attachments.map((one) => [one.networkId, one]));
+}
+
 function nodeChanged(
   sink: ChangeSink,
   view: StateView,
@@ -240,15 +237,13 @@ function nodeChanged(
   sink.rescope(id);
   sink.records.refreshNode(view, id);
   const attachmentsChanged = !deepEqual(before?.attachments, after?.attachments);
-  const own = [...(before?.attachments ?? []), ...(after?.attachments ?? [])];
+  const [was, is] = [attachmentsOf(before), attachmentsOf(after)];
+  const own = new Set(was.keys()).union(is);
   const hasNewContainers = !deepEqual(before?.containers, after?.containers);
-  for (const { networkId } of attachmentsChanged || hasNewContainers ? own : []) {
-    const [was, is] = [before, after].map((node) =>
-      node?.attachments.find((one) => one.networkId === networkId),
-    );
-    if (hasNewContainers || !deepEqual(was, is)) markNetwork(sink, view, id, networkId);
-  }
-  if (!deepEqual(peerOf(before), peerOf(after))) for (const { networkId } of own) networks.add(networkId);
+  for (const networkId of attachmentsChanged || hasNewContainers ? own : [])
+    if (hasNewContainers || !deepEqual(was.get(networkId), is.get(networkId)))
+      markNetwork(sink, view, id, networkId);
+  if (!deepEqual(peerOf(before), peerOf(after))) for (const networkId of own) networks.add(networkId);
   const endpointsChanged =
     before?.status.address !== after?.status.address ||
     before?.description.networkRung !== after?.description.networkRung ||
@@ -257,7 +252,9 @@ function nodeChanged(
   for (const task of view.tasksOfNode(id)) {
     if (endpointsChanged) sink.records.refreshTask(view, task.id);
     // A task is held back until its node is attached to its networks, which may be the case now.
-    const hasJoined = attachmentsChanged && !isAttachedFor(before, task) && isAttachedFor(after, task);
+    const ids = task.networks.map(({ networkId }) => networkId);
+    const wasAttached = before !== null && ids.every((one) => was.has(one));
+    const hasJoined = !wasAttached && after !== null && ids.every((one) => is.has(one));
     if (hasJoined && isDispatchable(view, task)) {
       sink.mark(id, 'task', task.id, { kind: 'task', id: task.id, value: assignedTask(view, task) });
     }

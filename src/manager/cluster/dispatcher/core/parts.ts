@@ -8,10 +8,18 @@ export type Part = Pick<AssignmentMessage, 'put' | 'remove'>;
 const MESSAGE_BYTES_TARGET = 256 * 1024;
 /** Assumed size of an item without a payload. */
 const ITEM_BYTES_ESTIMATE = 2_048;
-/** Removals per message, which makes about as many bytes as a full message of endpoints. */
+/** Removals per message. */
 const REMOVALS_MAX = 512;
+/** The least that an endpoint, member or peer counts for, so that a message has at most 512 of them. */
+const RECORD_BYTES_MIN = 512;
+
+/** These records are in the lists of many nodes, and are measured once. */
+const recordBytes = new WeakMap<AssignmentItem, number>();
+const measure = (item: AssignmentItem): number => Math.max(RECORD_BYTES_MIN, JSON.stringify(item).length);
 
 function weightOf(item: AssignmentItem): number {
+  if (item.kind === 'endpoint' || item.kind === 'member' || item.kind === 'peer')
+    return recordBytes.getOrInsertComputed(item, measure);
   if (item.kind === 'routedService' || item.kind === 'certificate') return JSON.stringify(item.value).length;
   return item.kind === 'secret' || item.kind === 'config' ? item.value.data.length : ITEM_BYTES_ESTIMATE;
 }

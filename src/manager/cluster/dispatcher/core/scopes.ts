@@ -48,7 +48,7 @@ export interface Publication {
 }
 
 /** The engine's own drivers have no names and no forwarding between nodes. */
-function kindOf(view: StateView, id: string): 'shared' | 'ingress' | 'local' {
+export function kindOf(view: StateView, id: string): 'shared' | 'ingress' | 'local' {
   const spec = view.get('network', id)?.spec;
   if (spec?.ingress === true) return 'ingress';
   return spec === undefined || spec.driver === 'overlay' ? 'shared' : 'local';

@@ -2,14 +2,17 @@
  * Keeps the services, endpoints, members and peers in their topics as the state has them.
  * Invariant: a service is published on every network on which it has an endpoint.
  */
+import { deepEqual } from '../../../../base/deep-equal.ts';
 import { tally } from '../../../../base/tally.ts';
 import type { NodeId, ServiceId } from '../../../../model/ids.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
-import type { AssignmentItem, AssignmentKind } from '../../../../model/session/messages.ts';
+import type { AssignmentItem, AssignmentKind, PeerRecord } from '../../../../model/session/messages.ts';
 import type { StateView } from '../../../state/view.ts';
 import { endpointOf, peerOf, serviceItem } from './assignments.ts';
 import { memberOf } from './members.ts';
 import {
+  kindOf,
+  peerId,
   peerPublications,
   type Publication,
   type Scope,
@@ -25,8 +28,8 @@ export class SharedRecords {
   readonly #onChange: (isUrgent: boolean) => void;
   /** How many endpoints each service has in each network's scope. */
   readonly #inUse = new Map<string, Map<Scope, number>>();
-  /** The ids of each node's peer items. */
-  readonly #peers = new Map<NodeId, readonly string[]>();
+  /** What each node's peer items were made from. */
+  readonly #peers = new Map<NodeId, PeerRecord>();
 
   /** `onChange` is called for each change that concerns a node. Only a new service, which has no endpoint yet, is not urgent. */
   constructor(topics: Topics, onChange: (isUrgent: boolean) => void) {
@@ -59,12 +62,22 @@ export class SharedRecords {
   refreshNode(view: StateView, id: NodeId): void {
     const node: ClusterNode | null = view.get('node', id) ?? null;
     const peer = peerOf(node);
-    const publications = node === null || peer === null ? [] : peerPublications(view, node, peer);
-    const ids: string[] = publications.map(({ item }) => item.id);
-    for (const old of this.#peers.get(id) ?? []) if (!ids.includes(old)) this.#publish('peer', old, null);
-    for (const publication of publications) this.#publish('peer', publication.item.id, publication);
-    if (ids.length === 0) this.#peers.delete(id);
-    else this.#peers.set(id, ids);
+    const before = this.#peers.get(id);
+    const left = new Map(before?.attachments.map((one) => [one.networkId, one]));
+    if (node === null || peer === null) this.#peers.delete(id);
+    else {
+      this.#peers.set(id, peer);
+      const isSame = deepEqual({ ...before, attachments: null }, { ...peer, attachments: null });
+      // On the ingress network, the scopes also depend on whether the node is an entry node.
+      const attachments = peer.attachments.filter(
+        (one) =>
+          !isSame || !deepEqual(left.get(one.networkId), one) || kindOf(view, one.networkId) === 'ingress',
+      );
+      for (const publication of peerPublications(view, node, { ...peer, attachments }))
+        this.#publish('peer', publication.item.id, publication);
+      for (const { networkId } of peer.attachments) left.delete(networkId);
+    }
+    for (const networkId of left.keys()) this.#publish('peer', peerId(id, networkId), null);
   }
 
   #count(view: StateView, endpoint: Publication | null, step: 1 | -1): void {

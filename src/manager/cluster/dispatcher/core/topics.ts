@@ -6,6 +6,7 @@
  * - Publishing costs as much as the record has scopes. Only `release` visits subscribers, and only of changed topics.
  * - `setOf` costs as much as the node's narrow scopes have records, once the wide ones have been summed.
  * - Subscribers that see a record alike get the identical item, which can be encoded once.
+ * - Subscribers that see many records alike get identical lists, so `take` costs as much as there are lists.
  */
 import { binarySearch } from '../../../../base/order.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
@@ -26,6 +27,8 @@ interface Entry {
   variants: Map<number, AssignmentItem> | null;
   /** The last call of `take` that dealt with it. */
   takenIn: number;
+  /** Whether its last change concerned all of its topics. */
+  isNewInAll: boolean;
 }
 
 interface Topic {
@@ -49,11 +52,15 @@ interface Group {
   readonly entries: readonly Entry[];
   /** By the scopes of the common topics. */
   readonly inventories: Map<string, Inventory>;
+  readonly pages: Map<string, readonly Part[]>;
+  /** Its records in each narrow topic; null until they are needed. */
+  narrow: Map<Topic, Entry[]> | null;
 }
 
 /** A topic's changes since some version: the lists that its subscribers share, and the records that each resolves itself. */
 interface Difference {
   readonly parts: readonly Part[];
+  readonly groups: readonly Group[];
   readonly others: readonly Entry[];
 }
 
@@ -68,6 +75,8 @@ interface Subscriber {
 const CACHED_SCOPES_MAX = 52;
 /** Fewer records than this are not worth a message of their own. */
 const SHARED_RECORDS_MIN = 16;
+/** The same for a group. A topic can have thousands of groups, and a session's queue is limited. */
+export const GROUPED_RECORDS_MIN = 64;
 
 /** The topics of one term of leadership. */
 export class Topics {
@@ -91,7 +100,14 @@ export class Topics {
     const known = entries.get(id);
     const before = known?.publication ?? null;
     if (deepEqual(before, publication)) return false;
-    const entry = known ?? { name: { kind, id }, publication, topics: [], variants: null, takenIn: 0 };
+    const entry = known ?? {
+      name: { kind, id },
+      publication,
+      topics: [],
+      variants: null,
+      takenIn: 0,
+      isNewInAll: true,
+    };
     const [left, topics] = [entry.topics, publication?.scopes.map((scope) => this.#topic(scope)) ?? []];
     if (publication === null) entries.delete(id);
     else entries.set(id, entry);
@@ -108,13 +124,18 @@ export class Topics {
     entry.publication = publication;
     entry.topics = topics;
     entry.variants = null;
+    entry.isNewInAll = true;
     this.#version += 1;
     if (this.#differences.size > 0) this.#differences.clear();
     let isAwaited = false;
     for (const topic of left.length === 0 ? topics : new Set([...left, ...topics])) {
       topic.groups = null;
       this.#dropIfUnused(topic);
-      if (topic.subscribers.size === 0 || looksAlike(before, publication, topic.scope)) continue;
+      if (topic.subscribers.size === 0) continue;
+      if (looksAlike(before, publication, topic.scope)) {
+        entry.isNewInAll = false;
+        continue;
+      }
       topic.log.push({ version: this.#version, entry });
       this.#changed.add(topic);
       isAwaited = true;
@@ -192,29 +213,39 @@ export class Topics {
     const [put, remove]: [AssignmentItem[], Entry['name'][]] = [[], []];
     const take = ++this.#takes;
     const parts = paged.flatMap(pagesOf);
-    const visit = (entry: Entry): void => {
-      if (entry.takenIn === take) return;
-      entry.takenIn = take;
-      const item = variantOf(entry, topics);
-      if (item === null) remove.push(entry.name);
-      else put.push(item);
+    const singles: Iterable<Entry>[] = [];
+    const share = (topic: Topic, group: Group): void => {
+      const common = group.topics.filter((one) => topics.has(one));
+      // Each common topic has these records, and one delivers them. A joined topic delivers all of its records.
+      if ((common.find((one) => !before.has(one)) ?? common[0]) !== topic) return;
+      const pages = sharedPages(group, common, topics, take);
+      if (pages === null) singles.push(group.entries);
+      else parts.push(...pages);
     };
     for (const topic of joined) {
-      topic.varying.forEach(visit);
-      if (!paged.includes(topic)) topic.uniform.forEach(visit);
+      if (topic.isNarrow || topic.varying.size < GROUPED_RECORDS_MIN) singles.push(topic.varying);
+      else for (const group of groupsOf(topic).slice(1)) share(topic, group);
+      if (!paged.includes(topic)) singles.push(topic.uniform);
     }
     for (const topic of before) {
       const { log } = topic;
       const first = firstAfter(log, since ?? 0);
-      if (!topics.has(topic)) {
-        for (const entries of [this.#logged(topic, first), topic.uniform, topic.varying])
-          entries.forEach(visit);
-      } else if (first < log.length) {
+      if (!topics.has(topic)) singles.push(this.#logged(topic, first), topic.uniform, topic.varying);
+      else if (first < log.length) {
         const difference = this.#difference(topic, first);
         parts.push(...difference.parts);
-        difference.others.forEach(visit);
+        for (const group of difference.groups) share(topic, group);
+        singles.push(difference.others);
       }
     }
+    for (const entries of singles)
+      for (const entry of entries) {
+        if (entry.takenIn === take) continue;
+        entry.takenIn = take;
+        const item = variantOf(entry, topics);
+        if (item === null) remove.push(entry.name);
+        else put.push(item);
+      }
     return [...parts, ...partsOf(put, remove)];
   }
 
@@ -229,20 +260,26 @@ export class Topics {
     const known = this.#differences.getOrInsertComputed(topic, () => new Map());
     return known.getOrInsertComputed(topic.log[first]?.version ?? 0, () => {
       const all = [...this.#logged(topic, first)];
+      const mayGroup = !topic.isNarrow && all.length >= GROUPED_RECORDS_MIN;
       const {
         put = [],
         gone = [],
+        grouped = [],
         others = [],
       } = Object.groupBy(all, (entry) => {
         if (entry.publication === null) return 'gone';
-        return topic.uniform.has(entry) ? 'put' : 'others';
+        if (topic.uniform.has(entry)) return 'put';
+        return mayGroup && entry.isNewInAll && topic.varying.has(entry) ? 'grouped' : 'others';
       });
-      if (put.length + gone.length < SHARED_RECORDS_MIN) return { parts: [], others: all };
+      const groups = byWideTopics(grouped);
+      if (put.length + gone.length < SHARED_RECORDS_MIN)
+        return { parts: [], groups, others: [...others, ...put, ...gone] };
       return {
         parts: partsOf(
-          itemsIn(topic, put),
+          itemsIn([topic], put),
           gone.map(({ name }) => name),
         ),
+        groups,
         others,
       };
     });
@@ -313,14 +350,13 @@ function variantOf(entry: Entry, topics: ReadonlySet<Topic>): AssignmentItem | n
 
 /** The uniform records of a topic, as lists that its new subscribers share. */
 function pagesOf(topic: Topic): readonly Part[] {
-  topic.pages ??= partsOf(itemsIn(topic, [...topic.uniform]), []);
+  topic.pages ??= partsOf(itemsIn([topic], [...topic.uniform]), []);
   return topic.pages;
 }
 
 /** The topic's records as a subscriber of `wide` sees them, without those that an earlier one of their topics gives it. */
 function inventoriesOf(topic: Topic, wide: ReadonlySet<Topic>): Inventory[] {
-  topic.groups ??= groupsOf(topic);
-  return topic.groups.flatMap(({ topics, entries, inventories }) => {
+  return groupsOf(topic).flatMap(({ topics, entries, inventories }) => {
     const common = topics.filter((one) => wide.has(one));
     if (common[0] !== topic) return [];
     return inventories.getOrInsertComputed(
@@ -330,20 +366,54 @@ function inventoriesOf(topic: Topic, wide: ReadonlySet<Topic>): Inventory[] {
   });
 }
 
-function groupsOf(topic: Topic): Group[] {
+/** The first group has the uniform records. */
+function groupsOf(topic: Topic): readonly Group[] {
+  topic.groups ??= [newGroup([topic], [...topic.uniform]), ...byWideTopics(topic.varying)];
+  return topic.groups;
+}
+
+function byWideTopics(entries: Iterable<Entry>): Group[] {
   const wideOf = (entry?: Entry): Topic[] => entry?.topics.filter((one) => !one.isNarrow) ?? [];
-  const varying = [...Map.groupBy(topic.varying, (entry) => keyOf(wideOf(entry))).values()];
-  return [
-    { topics: [topic], entries: [...topic.uniform], inventories: new Map() },
-    ...varying.map((entries) => ({ topics: wideOf(entries[0]), entries, inventories: new Map() })),
-  ];
+  const lists = Map.groupBy(entries, (entry) => keyOf(wideOf(entry))).values();
+  return Array.from(lists, (list) => newGroup(wideOf(list[0]), list));
+}
+
+function newGroup(topics: readonly Topic[], entries: readonly Entry[]): Group {
+  return { topics, entries, inventories: new Map(), pages: new Map(), narrow: null };
+}
+
+/**
+ * The group as lists that all subscribers with its topics `common` share. Null if the group is small, or if a narrow
+ * topic shows this subscriber more of a record: a node sees a bridge network only in the endpoints of its own tasks.
+ * Marks the records of the subscriber's narrow topics as taken, so that these topics do not repeat them.
+ */
+function sharedPages(
+  group: Group,
+  common: readonly Topic[],
+  topics: ReadonlySet<Topic>,
+  take: number,
+): readonly Part[] | null {
+  if (group.entries.length < GROUPED_RECORDS_MIN) return null;
+  const narrow = (group.narrow ??= byNarrowTopic(group.entries));
+  const own = [...topics.intersection(narrow)].flatMap((topic) => narrow.get(topic) ?? []);
+  const wide = new Set(common);
+  if (own.some((entry) => !deepEqual(variantOf(entry, topics), variantOf(entry, wide)))) return null;
+  for (const entry of own) entry.takenIn = take;
+  return group.pages.getOrInsertComputed(keyOf(common), () => partsOf(itemsIn(common, group.entries), []));
+}
+
+function byNarrowTopic(entries: readonly Entry[]): Map<Topic, Entry[]> {
+  const lists = new Map<Topic, Entry[]>();
+  for (const entry of entries)
+    for (const topic of entry.topics) if (topic.isNarrow) lists.getOrInsert(topic, []).push(entry);
+  return lists;
 }
 
 function keyOf(topics: readonly Topic[]): string {
   return topics.map(({ scope }) => scope).join();
 }
 
-function itemsIn(topic: Topic, uniform: readonly Entry[]): AssignmentItem[] {
-  const only = new Set([topic]);
-  return uniform.flatMap((entry) => variantOf(entry, only) ?? []);
+function itemsIn(topics: readonly Topic[], entries: readonly Entry[]): AssignmentItem[] {
+  const only = new Set(topics);
+  return entries.flatMap((entry) => variantOf(entry, only) ?? []);
 }
