@@ -205,6 +205,30 @@ test("a project's starting task is an endpoint only while its service has no rea
   );
 });
 
+test('replicas that become ready one by one cost one look at each sibling in all', (t) => {
+  const common = { service: 'web', node: 'n', serviceAnnotations: { name: 'web', labels } };
+  const tasks = Array.from({ length: 50 }, (_, slot) =>
+    makeTask(`t${slot}`, { ...common, slot, status: { state: 'starting' } }),
+  );
+  const store = makeStore({ services: [makeService('web', { spec: { labels } })], tasks });
+  const scans = t.mock.method(store, 'tasksOfService');
+  const report = (from: number, to: number, state: 'running' | 'failed'): boolean[] => {
+    const actions = tasks
+      .slice(from, to)
+      .map(
+        ({ id, status }) =>
+          ({ kind: 'patch-task', id, expect: null, patch: { status: { ...status, state } } }) as const,
+      );
+    const { changes } = store.apply(store.index + 1, { at: 0, actions });
+    return startingSiblings(store, changes).map((task) => servesWhileStarting(store, task));
+  };
+  assert.deepEqual(report(0, 2, 'running'), Array(48).fill(false));
+  for (let at = 2; at < 49; at++) assert.deepEqual(report(at, at + 1, 'running'), []);
+  assert.deepEqual(report(0, 47, 'failed'), []);
+  assert.deepEqual(report(47, 49, 'failed'), [true]);
+  assert.equal(scans.mock.callCount(), 0);
+});
+
 test('expose, tmpfs options and SELinux labels reach the engine, and outlast an update through its API', async () => {
   const text = `services: {a: {image: a, expose: [80, 53-54/udp], tmpfs: "/t:exec,size=1k,uid=7", volumes: ["/aa:/a:ro,z", {source: /b, target: /b, bind: {selinux: Z}}]}}`;
   assert.deepEqual(load(text).warnings, []);

@@ -2,6 +2,7 @@
  * Under Compose a health check holds back no traffic, and servers may need each other to become healthy. So the starting
  * tasks of a project's service are its endpoints while it has no ready task (ADR 96).
  */
+import { tally } from '../../../../base/tally.ts';
 import type { Task } from '../../../../model/objects.ts';
 import type { Change } from '../../../state/actions.ts';
 import type { Follower, StateView } from '../../../state/view.ts';
@@ -31,25 +32,22 @@ class ReadyTasks implements Follower {
   readonly #counts = new Map<Task['serviceId'], number>();
 
   constructor(view: StateView) {
-    for (const task of view.all('task')) this.#count(task, 1);
+    for (const task of view.all('task')) countReady(this.#counts, task, 1);
   }
 
   changed({ table, before, after }: Change): void {
     if (table !== 'task') return;
-    this.#count(before, -1);
-    this.#count(after, 1);
+    countReady(this.#counts, before, -1);
+    countReady(this.#counts, after, 1);
   }
 
-  has(serviceId: Task['serviceId']): boolean {
-    return this.#counts.has(serviceId);
+  of(serviceId: Task['serviceId']): number {
+    return this.#counts.get(serviceId) ?? 0;
   }
+}
 
-  #count(task: Task | null, step: number): void {
-    if (task === null || !isServing(task)) return;
-    const count = (this.#counts.get(task.serviceId) ?? 0) + step;
-    if (count === 0) this.#counts.delete(task.serviceId);
-    else this.#counts.set(task.serviceId, count);
-  }
+function countReady(counts: Map<Task['serviceId'], number>, task: Task | null, step: 1 | -1): void {
+  if (task !== null && isServing(task)) tally(counts, task.serviceId, step);
 }
 
 const readyTasks = (view: StateView): ReadyTasks => new ReadyTasks(view);
@@ -59,20 +57,28 @@ export function servesWhileStarting(view: StateView, task: Task): boolean {
   return (
     isCandidate(task) &&
     selectorsOfTask(view, task).length === 0 &&
-    !view.derived(readyTasks).has(task.serviceId)
+    view.derived(readyTasks).of(task.serviceId) === 0
   );
 }
 
-/** The tasks for which {@link servesWhileStarting} may have changed because another task did. */
+/**
+ * The tasks for which {@link servesWhileStarting} may have changed, because their service got its first ready
+ * task or lost its last. `view` is the state after the changes.
+ */
 export function startingSiblings(view: StateView, changes: readonly Change[]): Task[] {
-  const services = new Set<Task['serviceId']>();
+  const gains = new Map<Task['serviceId'], number>();
   for (const { table, before, after } of changes) {
     if (table !== 'task') continue;
-    const [task, both] = [before, after].filter((one) => one !== null && isServing(one));
-    if (task && both === undefined) services.add(task.serviceId);
+    countReady(gains, before, -1);
+    countReady(gains, after, 1);
   }
-  // The service may have left the project that these tasks still belong to.
-  return [...services]
-    .flatMap((id) => [...view.derived(candidates).ids.get(id)])
+  return [...gains]
+    .flatMap(([id, gain]) => {
+      // The service may have left the project that these tasks still belong to.
+      const starting = view.derived(candidates).ids.get(id);
+      if (starting.size === 0) return [];
+      const ready = view.derived(readyTasks).of(id);
+      return ready === 0 || ready === gain ? [...starting] : [];
+    })
     .flatMap((id) => view.get('task', id) ?? []);
 }
