@@ -27,10 +27,7 @@ function countBy<T>(
   keyOf: (item: T) => string,
 ): Map<string, number> {
   const counts = new Map(keys.map((key) => [key, 0]));
-  for (const item of items) {
-    const key = keyOf(item);
-    counts.set(key, (counts.get(key) ?? 0) + 1);
-  }
+  for (const [key, group] of Map.groupBy(items, keyOf)) counts.set(key, group.length);
   return counts;
 }
 
@@ -60,18 +57,16 @@ export function clusterMetrics(
   failures: ReadonlyMap<string, number>,
   autoscaling: Autoscaling = new Map(),
 ): MetricValues {
-  const kinds = availabilities.flatMap((availability) =>
-    nodeStates.map((state) => `${availability} ${state}`),
-  );
-  const nodes = countBy(
-    view.all('node'),
-    kinds,
-    ({ spec, status }) => `${spec.availability} ${status.state}`,
-  );
+  const nodes = Map.groupBy(view.all('node'), ({ spec }) => spec.availability);
   const conditions = [...view.all('node')].flatMap(currentConditions);
   return {
     swarmd_nodes_with_condition: samplesOf(countBy(conditions, NODE_CONDITIONS, (type) => type)),
-    swarmd_nodes: Array.from(nodes, ([kind, count]) => [count, ...kind.split(' ')]),
+    swarmd_nodes: availabilities.flatMap((availability) =>
+      Array.from(
+        countBy(nodes.get(availability) ?? [], nodeStates, ({ status }) => status.state),
+        ([state, count]): Sample => [count, availability, state],
+      ),
+    ),
     swarmd_pending_tasks: samplesOf(pendingTasks(view)),
     ...serviceMetrics(view, failures),
     ...certificateMetrics(view),
@@ -111,8 +106,9 @@ function serviceMetrics(view: StateView, failures: ReadonlyMap<string, number>):
       continue;
     }
     const { name } = service.spec;
-    const { waiting, starting, done } = progressOf(service, view.tasksOfService(service.id));
-    const counts = taskCountsOf(view, service);
+    const own = [...view.tasksOfService(service.id)];
+    const { waiting, starting, done } = progressOf(service, own);
+    const counts = taskCountsOf(view, service, own);
     desired.push([desiredNow(service, counts, done), name]);
     tasks.push([waiting, name, 'waiting'], [starting, name, 'starting'], [counts.running, name, 'running']);
     failed.push([failures.get(service.id) ?? 0, name]);

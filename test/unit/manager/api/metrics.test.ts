@@ -286,3 +286,10 @@ describe('what a manager counts', () => {
     assert.equal(figures.swarmd_raft_term, 4);
   });
 });
+
+it("a scrape lists a service's tasks once", (t) => {
+  const store = makeStore({ services: [makeService('svc')], tasks: [makeTask('t')] });
+  const { mock } = t.mock.method(store, 'tasksOfService');
+  clusterMetrics(store, new Map());
+  assert.equal(mock.callCount(), 1);
+});
