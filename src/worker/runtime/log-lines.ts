@@ -7,14 +7,9 @@ export const LOG_LINE_BYTES_MAX = 16 * 1024;
 /** A batch is flushed when its lines reach this size. */
 export const LOG_BATCH_BYTES = 64 * 1024;
 
-/** The record of a line or part of one, without its newline. Pass `isText` if the bytes are known to be UTF-8. */
-export function logRecord(
-  stream: LogStream,
-  atMs: number,
-  bytes: Buffer,
-  partial: boolean,
-  isText = isUtf8(bytes),
-): LogRecord {
+/** The record of a line or part of one, without its newline. */
+export function logRecord(stream: LogStream, atMs: number, bytes: Buffer, partial: boolean): LogRecord {
+  const isText = isUtf8(bytes);
   const line = bytes.toString('utf8');
   if (isText && !partial) return { stream, atMs, line };
   return {

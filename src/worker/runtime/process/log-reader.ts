@@ -31,6 +31,8 @@ class Cursor {
   position: number;
   /** The last read found no new line. */
   isDrained = false;
+  /** The time of the next line; null if none is buffered. */
+  atMs: number | null = null;
   readonly #directory: string;
   readonly #metadata: LogMetadata;
   #chunk: Buffer = Buffer.alloc(0);
@@ -49,22 +51,24 @@ class Cursor {
     this.position = position;
   }
 
-  /** The time of the next line; null if none is buffered. */
-  get atMs(): number | null {
-    const line = this.#lines[this.#next];
-    return line === undefined ? null : timeAt(this.#checkpoints, this.#chunkStart + line.start, this.#nowMs);
+  #moveTo(index: number): void {
+    this.#next = index;
+    const line = this.#lines[index];
+    this.atMs =
+      line === undefined ? null : timeAt(this.#checkpoints, this.#chunkStart + line.start, this.#nowMs);
   }
 
   take(): LogRecord {
     const line = this.#lines[this.#next] as LineSpan;
     const atMs = this.atMs as number;
-    this.#next += 1;
+    this.#moveTo(this.#next + 1);
     const following = this.#lines[this.#next];
     this.position = this.#chunkStart + (following === undefined ? this.#used : following.start);
-    const bytes = this.#chunk.subarray(line.start, line.end);
     // Splitting a long line may split a UTF-8 sequence.
     const isWhole = !line.partial && (line.start === 0 || this.#chunk[line.start - 1] === 10);
-    return logRecord(this.stream, atMs, bytes, line.partial, (isWhole && this.#isText) || undefined);
+    if (isWhole && this.#isText)
+      return { stream: this.stream, atMs, line: this.#chunk.toString('utf8', line.start, line.end) };
+    return logRecord(this.stream, atMs, this.#chunk.subarray(line.start, line.end), line.partial);
   }
 
   /** Reads more lines. With `atEnd`, an unterminated last line counts too. */
@@ -86,12 +90,12 @@ class Cursor {
       this.#chunkStart = this.position;
       this.#isText = isUtf8(chunk);
       this.#lines = lines;
-      this.#next = 0;
       this.#used = used;
       this.isDrained = lines.length === 0;
       this.#nowMs = nowMs;
       if (!this.isDrained && (this.#checkpoints.at(-1)?.offset ?? 0) < this.position + used)
         this.#checkpoints = await this.#metadata.checkpointsFrom(this.stream, this.position);
+      this.#moveTo(0);
       return;
     }
   }
