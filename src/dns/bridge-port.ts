@@ -5,30 +5,17 @@
  * that the node's rules redirect to its MAC address (`network/plan/dns.ts`). Its sockets are isolated from the host's
  * INPUT chain, from other machines and from the host's own port 53.
  */
-import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
-import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { SwarmdError } from '../base/errors.ts';
 import type { Random } from '../base/random.ts';
+import { runBatch } from '../system/ip-batch.ts';
 import { deviceIndex, NetworkNamespace } from '../system/network-namespace.ts';
 import type { BridgePortSpec, DnsGateway } from './settings.ts';
 
-const PATH = '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin';
-const COMMAND_TIMEOUT_MS = 60_000;
 /** For the bridge's end of the veth pair: a bridge takes the smallest MTU of its ports. */
 const MTU_MAX = 65_535;
 /** Never reply to ARP, and send requests from 0.0.0.0: tasks must keep the bridge's MAC address for the gateway. */
 const ARP_SETTINGS = { arp_ignore: '8', arp_announce: '2' };
-
-function runBatch(tool: 'ip' | 'bridge', lines: readonly string[]): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const options = { env: { PATH, LC_ALL: 'C' }, timeout: COMMAND_TIMEOUT_MS };
-    const child = execFile(tool, ['-batch', '-'], options, (error, _, stderr) => {
-      if (error === null) resolve();
-      else reject(new Error(stderr.trim().split('\n', 1)[0] || errorMessage(error)));
-    });
-    child.stdin?.on('error', () => {}).end(`${lines.join('\n')}\n`);
-  });
-}
 
 /** Create it, open sockets in `namespace`, then `attach` it. */
 export class BridgePort {

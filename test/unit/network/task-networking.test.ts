@@ -27,12 +27,12 @@ test('a process gets a device per network, its default route on the ingress netw
     ],
   );
   assert.deepEqual(namespace.dnsServers, ['10.16.1.2']);
-  const commands = namespaceCommands(task.id, namespace);
-  const devices = commands.flatMap((command) => /^link add (\S+) /.exec(command)?.[1] ?? []);
+  const { onNode, inside } = namespaceCommands(task.id, namespace);
+  const devices = onNode.flatMap((command) => /^link add (\S+) /.exec(command)?.[1] ?? []);
   assert.equal(new Set(devices).size, 2);
   assert.ok(devices.every((device) => device.length <= 15));
-  assert.ok(commands.includes(`-n swt-${task.id} route replace default via 10.16.0.2 dev eth0`));
-  assert.ok(commands.includes(`-n swt-${task.id} addr add fd00::5/64 dev eth1 nodad`));
+  assert.ok(inside.includes('route replace default via 10.16.0.2 dev eth0'));
+  assert.ok(inside.includes('addr add fd00::5/64 dev eth1 nodad'));
 });
 
 test('a process uses the network of its node where it names none, or the node has no overlay', () => {

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { errorMessage, SwarmdError } from '../../../../base/errors.ts';
 import { formatResolvConf } from '../../../../model/network/resolv-conf.ts';
+import { runBatch } from '../../../../system/ip-batch.ts';
 import { createTaskEtc, removeTaskEtc, withTaskEtc } from './etc.ts';
 import type { TaskNamespace } from '../../../types.ts';
 
@@ -35,32 +36,33 @@ function deviceOf(taskId: string, index: number): string {
   return `swt${taskId.slice(-10)}${index}`;
 }
 
-/** The `ip` commands that put the task's devices into its namespace and on their bridges. */
-export function namespaceCommands(taskId: string, { links }: TaskNamespace): string[] {
-  const name = nameOf(taskId);
-  const inside = `-n ${name}`;
-  const devices = links.flatMap(({ bridge, address, address6, mac, gateway, mtu }, index) => {
-    const device = `eth${index}`;
-    return [
-      `link add ${deviceOf(taskId, index)} mtu ${mtu} type veth peer name ${device} netns ${name} address ${mac} mtu ${mtu}`,
-      `link set ${deviceOf(taskId, index)} master ${bridge} up`,
-      `${inside} addr add ${address} dev ${device}`,
-      ...(address6 === undefined ? [] : [`${inside} addr add ${address6} dev ${device} nodad`]),
-      `${inside} link set ${device} up`,
-      ...(gateway === undefined ? [] : [`${inside} route replace default via ${gateway} dev ${device}`]),
-    ];
-  });
-  return [`${inside} link set lo up`, ...devices];
+/** The `ip` commands that put the task's devices on their bridges, and then configure them in its namespace. */
+export function namespaceCommands(
+  taskId: string,
+  { links }: TaskNamespace,
+): { readonly onNode: string[]; readonly inside: string[] } {
+  const onNode = links.flatMap(({ bridge, mac, mtu }, index) => [
+    `link add ${deviceOf(taskId, index)} mtu ${mtu} type veth peer name eth${index} netns ${nameOf(taskId)} address ${mac} mtu ${mtu}`,
+    `link set ${deviceOf(taskId, index)} master ${bridge} up`,
+  ]);
+  const inside = links.flatMap(({ address, address6, gateway }, index) => [
+    `addr add ${address} dev eth${index}`,
+    ...(address6 === undefined ? [] : [`addr add ${address6} dev eth${index} nodad`]),
+    `link set eth${index} up`,
+    ...(gateway === undefined ? [] : [`route replace default via ${gateway} dev eth${index}`]),
+  ]);
+  return { onNode, inside: ['link set lo up', ...inside] };
 }
 
 /** Creates the task's namespace, replacing a leftover one. */
 export async function createNamespace(taskId: string, namespace: TaskNamespace): Promise<void> {
-  const ip = tool('ip');
+  const { onNode, inside } = namespaceCommands(taskId, namespace);
   const name = nameOf(taskId);
   await removeNamespace(taskId);
   try {
-    await run(ip, ['netns', 'add', name]);
-    for (const command of namespaceCommands(taskId, namespace)) await run(ip, command.split(' '));
+    await run(tool('ip'), ['netns', 'add', name]);
+    await runBatch('ip', onNode);
+    await runBatch('ip', inside, ['-n', name]);
     const plain = { nameservers: namespace.dnsServers, search: [], options: ['ndots:0'] };
     await createTaskEtc(taskId, namespace.resolvConf ?? formatResolvConf(plain));
   } catch (cause) {
