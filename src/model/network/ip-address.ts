@@ -21,14 +21,34 @@ export interface IpPrefix {
 const OCTET = '(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])';
 const DOTTED_DECIMAL = new RegExp(`^${OCTET}\\.${OCTET}\\.${OCTET}\\.${OCTET}$`);
 
+const [DOT, ZERO] = [46, 48];
+
 /** The four octets of an address in dotted decimal; none if it is malformed. */
 export function ipv4Octets(text: string): number[] {
   return DOTTED_DECIMAL.exec(text)?.slice(1).map(Number) ?? [];
 }
 
+/** The value of an address in dotted decimal; null if it is malformed. A leader asks at every change of a task. */
+export function ipv4Value(text: string): number | null {
+  if (!DOTTED_DECIMAL.test(text)) return null;
+  let value = 0;
+  let octet = 0;
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code === DOT) value = (value + octet) * 256;
+    octet = code === DOT ? 0 : octet * 10 + code - ZERO;
+  }
+  return value + octet;
+}
+
+/** Formats an address in dotted decimal. */
+export function formatIpv4(value: number): string {
+  return `${value >>> 24}.${(value >>> 16) & 255}.${(value >>> 8) & 255}.${value & 255}`;
+}
+
 function parseIpv4(text: string): bigint | null {
-  const octets = ipv4Octets(text);
-  return octets.length === 0 ? null : BigInt(octets.reduce((value, octet) => value * 256 + octet));
+  const value = ipv4Value(text);
+  return value === null ? null : BigInt(value);
 }
 
 /** The 16-bit groups of one side of `::`; the last may be dotted IPv4. */
@@ -94,7 +114,7 @@ export function prefixContains(prefix: IpPrefix, address: IpAddress): boolean {
 
 /** Formats an address: dotted decimal, or IPv6 as in RFC 5952. */
 export function formatIpAddress({ version, value }: IpAddress): string {
-  if (version === 4) return [24n, 16n, 8n, 0n].map((shift) => String((value >> shift) & 255n)).join('.');
+  if (version === 4) return formatIpv4(Number(value));
   const groups = Array.from({ length: 8 }, (_, index) =>
     ((value >> BigInt(16 * (7 - index))) & 0xffffn).toString(16),
   );

@@ -2,7 +2,7 @@
  * IPv4 arithmetic on plain numbers: CIDR blocks, overlap, and finding a free block in a pool.
  * Invariants: an address is in 0 .. 2^32-1; a block's `first` has no host bits set.
  */
-import { formatIpAddress, parseIpAddress, parseIpPrefix } from '../../../model/network/ip-address.ts';
+import { formatIpv4, ipv4Value, parseIpAddress, parseIpPrefix } from '../../../model/network/ip-address.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 
 /** A CIDR block. */
@@ -20,11 +20,6 @@ export function lastAddress(block: Ipv4Block): number {
   return block.first + blockSize(block) - 1;
 }
 
-/** Formats an address in dotted decimal. */
-export function formatIpv4(address: number): string {
-  return formatIpAddress({ version: 4, value: BigInt(address) });
-}
-
 /** Formats a block in CIDR notation. */
 export function formatBlock(block: Ipv4Block): string {
   return `${formatIpv4(block.first)}/${block.prefixLength}`;
@@ -39,7 +34,7 @@ export function parseIpv4(text: string): number | null {
 /** The address part of `10.0.1.5/24`; null when malformed. */
 export function parseAttachmentAddress(text: string): number | null {
   const slash = text.indexOf('/');
-  return parseIpv4(slash < 0 ? text : text.slice(0, slash));
+  return ipv4Value(slash < 0 ? text : text.slice(0, slash));
 }
 
 /** Parses an IPv4 CIDR block, and rejects one with host bits set. */

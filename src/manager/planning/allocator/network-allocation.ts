@@ -9,13 +9,12 @@ import type { Network } from '../../../model/objects.ts';
 import type { NetworkSpec } from '../../../model/spec.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
-import { type IpPrefix, parseIpPrefix } from '../../../model/network/ip-address.ts';
+import { formatIpv4, type IpPrefix, parseIpPrefix } from '../../../model/network/ip-address.ts';
 import { isSubnetOverlap, subnetOverlapText } from '../../../model/status/texts.ts';
 import { chooseSubnet6 } from './ipv6.ts';
 import {
   blocksOverlap,
   formatBlock,
-  formatIpv4,
   lastAddress,
   lowestFreeBlock,
   parseBlock,

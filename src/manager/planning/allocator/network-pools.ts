@@ -4,14 +4,14 @@
  * task whose node gets no gateway would hold its address forever and never start.
  */
 import { ok, refuse, type Result } from '../../../base/result.ts';
-import { type IpPrefix, parseIpPrefix } from '../../../model/network/ip-address.ts';
+import { formatIpv4, type IpPrefix, parseIpPrefix } from '../../../model/network/ip-address.ts';
 import type { Network, NetworkAttachment } from '../../../model/objects.ts';
 import type { NetworkAttachmentConfig } from '../../../model/spec.ts';
 import type { StateView } from '../../state/view.ts';
 import { AddressPool } from './address-pool.ts';
 import { leasesOf, type NetworkLeases } from './leases.ts';
 import { isOverlay } from './network-allocation.ts';
-import { formatIpv4, type Ipv4Block, parseAttachmentAddress, parseBlock, parseIpv4 } from './ipv4.ts';
+import { type Ipv4Block, parseAttachmentAddress, parseBlock, parseIpv4 } from './ipv4.ts';
 import { pairedAddress, pairedIpv4 } from './ipv6.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 

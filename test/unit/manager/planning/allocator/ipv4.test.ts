@@ -4,13 +4,13 @@ import fc from 'fast-check';
 import {
   blocksOverlap,
   formatBlock,
-  formatIpv4,
   lastAddress,
   lowestFreeBlock,
   parseBlock,
   parseIpv4,
   type Ipv4Block,
 } from '../../../../../src/manager/planning/allocator/ipv4.ts';
+import { formatIpv4 } from '../../../../../src/model/network/ip-address.ts';
 
 function block(text: string): Ipv4Block {
   const parsed = parseBlock(text);
