@@ -7,6 +7,7 @@
  */
 import { parseArgs } from 'node:util';
 import { seededRandom } from '../test/support/fakes/seeded-random.ts';
+import { SUPPORTED_FEATURE_LEVEL } from '../src/base/feature-level.ts';
 import { planners } from '../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../src/manager/state/actions.ts';
 import { dirtySetOf } from '../src/manager/state/dirty-set.ts';
@@ -122,7 +123,10 @@ function live(options: Options, overlay: boolean): Map<string, Settling> {
   const task = makeTaskSpec({ networks });
   const store = makeStore({
     nodes: Array.from({ length: nodes }, (_, i) =>
-      makeNode(`n${i}`, { address: `10.9.${i >> 8}.${i & 255}` }),
+      makeNode(`n${i}`, {
+        address: `10.9.${i >> 8}.${i & 255}`,
+        description: { featureLevel: SUPPORTED_FEATURE_LEVEL },
+      }),
     ),
     networks: overlay ? [makeNetwork('app', { subnet: '10.64.0.0/14' })] : [],
   });

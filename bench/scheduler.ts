@@ -9,6 +9,7 @@
 import { parseArgs } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { SUPPORTED_FEATURE_LEVEL } from '../src/base/feature-level.ts';
 import { planScheduling } from '../src/manager/planning/scheduler/scheduler.ts';
 import type { Action } from '../src/manager/state/actions.ts';
 import { decodeBatch, encodeBatch } from '../src/manager/state/codec.ts';
@@ -71,7 +72,10 @@ function clusterOf({ services, nodes, kind }: Shape): Store {
     nodes: Array.from({ length: nodes }, (_, index) =>
       makeNode(`n${index}`, {
         spec: { labels: { zone: `z${index % 10}` } },
-        description: { resources: { nanoCpus: 64e9, memoryBytes: 256 * 1024 ** 3, generic: {} } },
+        description: {
+          featureLevel: SUPPORTED_FEATURE_LEVEL,
+          resources: { nanoCpus: 64e9, memoryBytes: 256 * 1024 ** 3, generic: {} },
+        },
       }),
     ),
     services: Array.from({ length: services }, (_, index) =>

@@ -25,6 +25,7 @@ export function earlySidecars({ initContainers = [] }: TaskSpec): readonly PodCo
 
 /** Every container of the task, the main one first. */
 export function containersOf(spec: TaskSpec): readonly ContainerSpec[] {
+  if (!isPod(spec)) return [spec.container];
   return [spec.container, ...podContainers(spec).map(({ container }) => container)];
 }
 

@@ -44,8 +44,8 @@ export function restoredAhead(view: StateView, task: Task, from: NodeId): Manage
 
 /** What the task waits for, rather than start on an empty volume of the node; null if nothing. */
 export function nodeNamedHold(view: StateView, task: Task, nodeId: NodeId): string | null {
-  const node = view.get('node', nodeId);
-  if (node === undefined || view.count('managedVolume') === 0) return null;
+  const node = view.count('managedVolume') === 0 ? undefined : view.get('node', nodeId);
+  if (node === undefined) return null;
   for (const [name, pattern] of patternsOn(task, node)) {
     const all = volumesOfPattern(view, pattern);
     const awaited = all.filter(({ awaitsRecovery }) => awaitsRecovery).sort(byName);

@@ -52,7 +52,8 @@ export function recallableTasks(view: StateView, serviceId: ServiceId): Task[] {
 
 /** A task that replaced one on a lost node has not waited for it. It must, if both meet on that node. */
 export function meetsLostTask(view: StateView, task: Task, nodeId: string): boolean {
-  return view.derived(taskIndex).ids.has(lostKey(task, nodeId));
+  const { ids } = view.derived(taskIndex);
+  return !ids.isEmpty && ids.has(lostKey(task, nodeId));
 }
 
 /** Nodes that were cut off together reconnect within this time of each other. */

@@ -91,9 +91,10 @@ function placementOrder(view: StateView, service: Service, slots: readonly Slot[
     return isPacked ? fullestFirst(view, groups) : roundRobin([...groups.values()]);
   };
   const placed = entries.filter((entry): entry is Placed => entry.node !== undefined);
+  const { awaitsAvailability } = updatePolicy(service);
   // Under a rollout, tasks may stay unready for good. They go first, as in Kubernetes.
   const { ready = [], unready = [] } = Object.groupBy(placed, ({ slot }) =>
-    !updatePolicy(service).awaitsAvailability || slot.active.some(isUp) ? 'ready' : 'unready',
+    !awaitsAvailability || slot.active.some(isUp) ? 'ready' : 'unready',
   );
   const keys = spreadKeysOf(placement);
   return [
@@ -105,10 +106,10 @@ function placementOrder(view: StateView, service: Service, slots: readonly Slot[
 
 /** Round-robin over the groups, so that the largest groups lose slots first. */
 function roundRobin(groups: readonly (readonly Placed[])[]): Placed[] {
-  const rounds = groups.flatMap((group) => group.map((entry, round) => ({ entry, round })));
-  return rounds
-    .sort((a, b) => a.round - b.round || byKeepPriority(a.entry, b.entry))
-    .map(({ entry }) => entry);
+  const rounds: Placed[][] = [];
+  for (const group of groups)
+    for (const [round, entry] of group.entries()) (rounds[round] ??= []).push(entry);
+  return rounds.flatMap((entries) => entries.sort(byKeepPriority));
 }
 
 /** Orders by the node's task count over all services, with slots that are not running last. */

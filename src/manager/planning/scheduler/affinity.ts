@@ -26,6 +26,8 @@ export interface SchedulingContext {
   /** Must be iterable more than once. */
   readonly services: Iterable<Service>;
   service(id: ServiceId): Service | undefined;
+  /** Whether any node has a lower feature level than this manager. */
+  readonly hasOlderNodes: boolean;
   /** Of the objects that the task depends on, the one that needs the newest worker. */
   newerObjectOf(task: Task): NewerObject | undefined;
   overlayNeedsOf(task: Task): OverlayNeeds | undefined;

@@ -378,6 +378,19 @@ export const filters: readonly Filter[] = [
   volumeFilter,
 ];
 
+/** Filters that reject only nodes of an older version. They read the whole spec, which is most of their cost. */
+const levelFilters = [
+  hostIpFilter,
+  clusterImageFilter,
+  settingsFilter,
+  routesFilter,
+  newerObjectFilter,
+  sharingFilter,
+];
+
+/** The filters of a cluster without older nodes. */
+export const currentFilters: readonly Filter[] = filters.filter((one) => !levelFilters.includes(one));
+
 /** Filters whose result is the same for all nodes of a class, except those that an affinity term singles out. */
 export const classFilters: ReadonlySet<Filter> = new Set([
   taintFilter,

@@ -56,6 +56,9 @@ function blockOf(entries: Entry[]): Block {
 
 function mayFit(block: Block, { nanoCpus, memoryBytes }: Room): boolean {
   if (nanoCpus === 0 && memoryBytes === 0) return true;
+  // Each placement makes `room` stale, and the first node usually has enough.
+  const { available } = (block.entries[0] as Entry).info;
+  if (nanoCpus <= available.nanoCpus && memoryBytes <= available.memoryBytes) return true;
   block.room ??= {
     nanoCpus: block.entries.reduce((most, { info }) => Math.max(most, info.available.nanoCpus), 0),
     memoryBytes: block.entries.reduce((most, { info }) => Math.max(most, info.available.memoryBytes), 0),

@@ -7,6 +7,7 @@ import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affin
 import {
   classFilters,
   constraintsOf,
+  currentFilters,
   eligibilityFilters,
   type Filter,
   type FilterInputs,
@@ -52,7 +53,7 @@ export function preparePipeline(
 ): Pipeline {
   const terms = prepareTerms(task, context, replaced);
   const own = terms.filter((term) => term.isOwn);
-  const { taints } = context;
+  const { taints, hasOlderNodes } = context;
   const replicaLimits = (task.spec.placement.replicaLimits ?? []).map((one) =>
     prepareReplicaLimit(one, task, context),
   );
@@ -60,7 +61,7 @@ export function preparePipeline(
   const spreadLimits = holders === undefined ? prepareSpread(task, context, replaced) : [];
   const limits = [...replicaLimits, ...spreadLimits];
   const policy = context.service(task.serviceId)?.spec.networkPolicy;
-  const newerObject = context.newerObjectOf(task);
+  const newerObject = hasOlderNodes ? context.newerObjectOf(task) : undefined;
   const mayReturn: NodeCheck = (info) => context.mayReturn(task, info);
   const inputs: FilterInputs = {
     mayReturn,
@@ -74,7 +75,7 @@ export function preparePipeline(
     spreadLimits,
   };
   const active: ActiveFilter[] = [];
-  for (const filter of filters) {
+  for (const filter of hasOlderNodes ? filters : currentFilters) {
     const check = filter.prepare(task, inputs);
     if (check !== null) active.push({ filter, check });
   }

@@ -25,8 +25,9 @@ export function replacedTasks(
   const service = view.get('service', serviceId);
   if (service?.spec.mode.kind !== 'replicated') return counts;
   const isUpdating = service.updateStatus !== undefined && service.updateStatus.completedAt === undefined;
-  if (!isUpdating && !startsFirst(service.spec)) return counts;
-  const active = [...view.tasksOfService(serviceId)].filter(isDesired);
+  const tasks = [...view.tasksOfService(serviceId)];
+  if (!tasks.some(holdsPlace) || !(isUpdating || startsFirst(service.spec))) return counts;
+  const active = tasks.filter(isDesired);
   const renewed = new Set(
     active.filter(({ specVersion }) => specVersion === service.specVersion).map(({ slot }) => slot),
   );

@@ -57,7 +57,7 @@ import {
   withoutNomination,
 } from './nominations.ts';
 import { byPriority, groupTasks, withoutHeld } from './queue.ts';
-import { volumeHold } from '../../state/volume-holds.ts';
+import { mayHaveVolumes, volumeHold } from '../../state/volume-holds.ts';
 import { JOINT_RETURN_MS, jointReturnAt, meetsLostTask } from '../../state/outage-index.ts';
 import { isDue } from '../../state/deadline.ts';
 import { homeOfFiles } from '../../../model/stack/file-copies.ts';
@@ -203,9 +203,9 @@ function planTier(draft: Draft, pending: Iterable<Task>, placeSharing?: SharingP
     gangKey(view, task) === null &&
     // No service shares with a canary before it is promoted.
     !isCanary(view.get('service', task.serviceId) ?? {}, task);
-  const { shared = [], alone = [] } = Object.groupBy(pending, (task) =>
-    isShared(task) ? 'shared' : 'alone',
-  );
+  const shared: Task[] = [];
+  const alone: Task[] = [];
+  for (const task of pending) (isShared(task) ? shared : alone).push(task);
   const { preassigned, free } = groupTasks(view, alone);
   for (const groups of [preassigned, free])
     for (const tasks of groups.values()) draft.held += holdRoom(usage, tasks, 'keepRoom');
@@ -352,6 +352,7 @@ function isRecordPending({ volumes, records }: Draft, task: Task): boolean {
 }
 
 function recordVolumes(draft: Draft, task: Task, info: NodeInfo): void {
+  if (!mayHaveVolumes(task)) return;
   const actions = recordPlacement(draft.view, task, info.node, draft.nowMs);
   if (actions.length === 0) return;
   draft.actions.push(...actions);

@@ -26,12 +26,22 @@ import {
 } from './node-info.ts';
 import { NodeOrder, type OrderedNodes } from './node-order.ts';
 import { mayCallSelector } from '../../state/selector-index.ts';
+import { reverseIndex } from '../../state/reverse-index.ts';
 import { taintIndex } from '../../state/taint-index.ts';
 import { mayReturnTo } from '../../state/volume-holds.ts';
 import { type OverlayNeeds, overlayNeeds } from './overlay.ts';
-import { LEVEL_0_4, WORKLOADS_LEVEL } from '../../../base/feature-level.ts';
+import {
+  LEVEL_0_4,
+  reportedLevel,
+  SUPPORTED_FEATURE_LEVEL,
+  WORKLOADS_LEVEL,
+} from '../../../base/feature-level.ts';
 import { isConfiguredByEngine } from '../../../model/network/predefined-networks.ts';
 import type { NewerObject } from './affinity.ts';
+
+const olderNodes = reverseIndex('node', (node) =>
+  reportedLevel(node) < SUPPORTED_FEATURE_LEVEL ? [''] : [],
+);
 
 /** Whether a change leaves the task's usage the same, as a status report does. */
 function hasSameUsage(before: Task, after: Task): boolean {
@@ -145,6 +155,10 @@ export class ClusterUsage implements Follower {
 
   get taints(): readonly Taint[] {
     return this.#view.derived(taintIndex).taints;
+  }
+
+  get hasOlderNodes(): boolean {
+    return !this.#view.derived(olderNodes).ids.isEmpty;
   }
 
   newerObjectOf(task: Task): NewerObject | undefined {
