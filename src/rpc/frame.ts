@@ -124,11 +124,11 @@ export function isMethodName(method: unknown): method is string {
   return Buffer.byteLength(method, 'utf8') <= methodBytesMax;
 }
 
-/** Joins encoded records into one frame. */
-export function joinRecords(records: readonly EncodedRecord[]): Buffer {
+/** Joins encoded records into one frame, at the start of `target` if that is given. */
+export function joinRecords(records: readonly EncodedRecord[], target?: Buffer): Buffer {
   let total = 0;
   for (const record of records) total += recordHeadBytes + record.bytes;
-  const frame = Buffer.allocUnsafe(total);
+  const frame = target?.subarray(0, total) ?? Buffer.allocUnsafe(total);
   let at = 0;
   for (const record of records) {
     frame.writeUInt32BE(record.bytes, at);

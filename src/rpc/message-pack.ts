@@ -8,7 +8,7 @@
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { Packr } from 'msgpackr';
 import { ok, type Result, refuse } from '../base/result.ts';
-import { defaultLimits, messageDepthMax } from './limits.ts';
+import { batchBytes, defaultLimits, messageDepthMax } from './limits.ts';
 
 const packr = new Packr({ useRecords: false, variableMapSize: true, useToJSON: false });
 
@@ -32,12 +32,20 @@ export function encodeValue(value: unknown): Uint8Array {
 
 /** Like {@link encodeValue}, but in pieces, among which are the cached encodings of the message's lists. */
 export function encodeMessage(value: unknown): Uint8Array[] {
+  // The send queue copies a message of this size into its frame before the write resolves.
+  if (value instanceof Uint8Array && value.length >= batchBytes) return [bin32Head(value.length), value];
   // The entries of a byte array would be one pair for each byte.
   if (typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value)) {
     const members = Object.entries(value);
     if (members.length < 16 && members.some(([, member]) => isShared(member))) return encodeMembers(members);
   }
   return [packr.pack(value)];
+}
+
+function bin32Head(length: number): Uint8Array {
+  const head = Buffer.alloc(5, 0xc6);
+  head.writeUInt32BE(length, 1);
+  return head;
 }
 
 function isShared(value: unknown): value is readonly object[] {

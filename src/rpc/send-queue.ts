@@ -4,11 +4,15 @@
  * Records are sent in order. Those queued in one event-loop iteration are flushed at its end, or earlier when a batch
  * is full. Only a frame with a single record can exceed the batch size.
  */
+import { BufferPool } from '../base/buffer-pool.ts';
 import { type EncodedRecord, joinRecords, recordHeadBytes } from './frame.ts';
-import { batchBytes } from './limits.ts';
+import { batchBytes, defaultLimits } from './limits.ts';
 
 /** Writes a frame to the socket; `done` is called once it has left the socket's buffer. */
 export type SendFrame = (frame: Buffer, done: () => void) => void;
+
+/** For the messages of file transfers, which nearly fill a stream's window. */
+const largeFrames = new BufferPool(defaultLimits.streamWindowBytes);
 
 export class SendQueue {
   readonly #sendFrame: SendFrame;
@@ -46,11 +50,14 @@ export class SendQueue {
     if (this.#immediate !== null) clearImmediate(this.#immediate);
     this.#immediate = null;
     if (this.#records.length === 0) return;
-    const frame = joinRecords(this.#records);
+    const share = this.#queuedBytes / largeFrames.bufferBytes;
+    const loan = share > 0.5 && share <= 1 ? largeFrames.borrow() : null;
+    const frame = joinRecords(this.#records, loan?.bytes);
     this.#records = [];
     this.#queuedBytes = 0;
     this.#heldBytes += frame.byteLength;
     this.#sendFrame(frame, () => {
+      loan?.[Symbol.dispose]();
       this.#heldBytes -= frame.byteLength;
       this.#onProgress();
     });

@@ -77,8 +77,8 @@ export interface KeepaliveConnection {
  */
 export interface RpcStream extends Channel<unknown, unknown> {
   /**
-   * Sends one message, waiting for credit; rejects with the stream's error, or CANCELLED by `signal`. The message is
-   * copied at once, so the caller may reuse its memory.
+   * Sends one message, waiting for credit; rejects with the stream's error, or CANCELLED by `signal`. The caller may
+   * reuse the message's memory once the write has settled.
    */
   write(message: unknown, signal?: AbortSignal): Promise<void>;
 }

@@ -1,9 +1,10 @@
 /** Reads, stores and transfers files that are known by their digests: those of images, and of volumes' repositories. */
 import { createHash, randomUUID } from 'node:crypto';
-import { createWriteStream } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
+import type { Writable } from 'node:stream';
+import { crc32 } from 'node:zlib';
+import { BufferPool, type Loan } from '../base/buffer-pool.ts';
 import type { Clock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { RpcConnection, RpcStream } from '../rpc/types.ts';
@@ -11,89 +12,129 @@ import { countTransferred } from '../system/trim-memory.ts';
 
 /** Free space that is left alone: a manager that cannot write its log exits. */
 export const RESERVED_BYTES = 512 * 1024 * 1024;
-const IO_BYTES = 1024 * 1024;
 /** A holder that sends nothing for this long is given up. */
 export const FETCH_SILENCE_MS = 60_000;
 /** Files that are received at once. Each stream has its own window. */
 const STREAMS = 3;
 /** Just under a stream's window, so that the next message is sent while one is being stored. */
 const MESSAGE_BYTES = 252 * 1024;
+/** Files are read and written in large chunks, because each call wakes two threads. */
+const largeChunks = new BufferPool(4 * MESSAGE_BYTES);
+/** Further transfers get small chunks, so that a holder with many readers needs little memory for each. */
+const LARGE_CHUNKS_MAX = 12;
+const smallChunks = new BufferPool(MESSAGE_BYTES);
+
+const borrowChunk = (): Loan => (largeChunks.lent < LARGE_CHUNKS_MAX ? largeChunks : smallChunks).borrow();
+
+/** Chunks that share their memory: each is valid only until the next is requested. */
+export type BorrowedChunks = AsyncIterable<Uint8Array>;
 
 /** A file that was received, and does not have its name yet. */
 export interface Incoming {
   readonly path: string;
   readonly digest: string;
+  /** The CRC-32 of the same bytes. */
+  readonly checksum: number;
   readonly bytes: number;
 }
 
-/** Small, so that it is used up before the young generation is collected twice. */
-function newBuffer(): Buffer {
-  countTransferred(MESSAGE_BYTES);
-  return Buffer.allocUnsafe(MESSAGE_BYTES);
-}
-
 /**
- * Yields a file. If it is damaged, CORRUPT is thrown in place of its last chunk.
- * @param buffer gives the memory for each chunk. A reader that is done with a chunk when it asks for the next may
- *   give the same every time.
+ * Yields a file as {@link BorrowedChunks}, and returns its CRC-32. If it is damaged, CORRUPT is thrown in place of its
+ * last chunk.
+ * @param known the CRC-32 that the file had when its digest was checked. It finds later damage at a fraction of the cost.
  */
 export async function* readVerified(
   path: string,
   digest: string,
-  buffer = newBuffer,
-): AsyncGenerator<Buffer> {
-  const sum = createHash('sha256');
+  known?: number,
+): AsyncGenerator<Buffer, number> {
+  const sum = known === undefined ? createHash('sha256') : null;
+  let checksum = 0;
+  using buffer = borrowChunk();
   await using file = await open(path);
   let { size: left } = await file.stat();
   let chunk: Buffer;
   for (;;) {
-    const read = await file.read(buffer());
-    chunk = read.buffer.subarray(0, read.bytesRead);
-    sum.update(chunk);
+    chunk = buffer.bytes.subarray(0, (await file.read(buffer.bytes)).bytesRead);
+    sum?.update(chunk);
+    checksum = crc32(chunk, checksum);
     left -= chunk.length;
     if (left <= 0 || chunk.length === 0) break;
     yield chunk;
   }
-  if (`sha256:${sum.digest('hex')}` !== digest) throw new SwarmdError('CORRUPT', `${path} is damaged`);
+  const isIntact = sum === null ? checksum === known : `sha256:${sum.digest('hex')}` === digest;
+  if (!isIntact) throw new SwarmdError('CORRUPT', `${path} is damaged`);
   if (chunk.length > 0) yield chunk;
+  return checksum;
+}
+
+/** Joins the small pieces that sockets deliver. Each piece is garbage at once, and so is cheap to collect. */
+async function* gathered(pieces: AsyncIterable<Uint8Array>): BorrowedChunks {
+  using buffer = borrowChunk();
+  let filled = 0;
+  for await (const piece of pieces) {
+    for (let at = 0; at < piece.length; ) {
+      const part = piece.subarray(at, at + buffer.bytes.length - filled);
+      buffer.bytes.set(part, filled);
+      at += part.length;
+      filled = (filled + part.length) % buffer.bytes.length;
+      if (filled === 0) yield buffer.bytes;
+    }
+    countTransferred(piece.length);
+  }
+  if (filled > 0) yield buffer.bytes.subarray(0, filled);
+}
+
+/**
+ * Writes one chunk at a time, and ends the target. Stops early if the target closes. If `chunks` fails, the caller must
+ * destroy the target.
+ */
+export async function writeChunks(
+  chunks: BorrowedChunks | Iterable<Uint8Array>,
+  target: Writable,
+): Promise<void> {
+  let resume = (): void => {};
+  // An HTTP message that has lost its socket may never call back.
+  target.once('close', () => resume());
+  for await (const chunk of chunks) {
+    if (target.destroyed) return;
+    await new Promise<void>((resolve) => {
+      resume = resolve;
+      target.write(chunk, () => resolve());
+    });
+  }
+  target.end();
 }
 
 /** Writes bytes to a temporary file in `directory`, and syncs it. */
 export async function receiveFile(directory: string, source: AsyncIterable<Uint8Array>): Promise<Incoming> {
   const path = join(directory, randomUUID());
   const sum = createHash('sha256');
-  let bytes = 0;
-  async function* counted(): AsyncGenerator<Uint8Array> {
-    for await (const chunk of source) {
-      sum.update(chunk);
-      bytes += chunk.length;
-      countTransferred(chunk.length);
-      yield chunk;
-    }
-  }
+  let [bytes, checksum] = [0, 0];
   try {
-    await pipeline(counted, createWriteStream(path, { mode: 0o600, flush: true, highWaterMark: IO_BYTES }));
+    await using file = await open(path, 'w', 0o600);
+    for await (const chunk of gathered(source)) {
+      const written = file.writeFile(chunk);
+      sum.update(chunk);
+      checksum = crc32(chunk, checksum);
+      bytes += chunk.length;
+      await written;
+    }
+    await file.sync();
   } catch (error) {
     await rm(path, { force: true });
     throw error;
   }
-  return { path, digest: `sha256:${sum.digest('hex')}`, bytes };
+  return { path, digest: `sha256:${sum.digest('hex')}`, checksum, bytes };
 }
 
-/** A buffer that has served a whole file is in the old generation, where one for each file would pile up. */
-const spareBuffers: Buffer[] = [];
-
-export async function sendChunks(
-  stream: RpcStream,
-  read: (buffer: () => Buffer) => AsyncIterable<Buffer>,
-): Promise<void> {
-  // A write encodes its message at once. New buffers would cost a full garbage collection every few dozen megabytes.
-  const buffer = spareBuffers.pop() ?? Buffer.allocUnsafe(MESSAGE_BYTES);
-  for await (const chunk of read(() => buffer)) {
-    await stream.write(chunk);
-    countTransferred(chunk.length);
+export async function sendChunks(stream: RpcStream, chunks: BorrowedChunks): Promise<void> {
+  for await (const chunk of chunks) {
+    for (let at = 0; at < chunk.length; at += MESSAGE_BYTES)
+      await stream.write(chunk.subarray(at, at + MESSAGE_BYTES));
+    // Only a short message leaves garbage: full ones share their frames.
+    countTransferred(chunk.length % MESSAGE_BYTES);
   }
-  if (spareBuffers.length < STREAMS) spareBuffers.push(buffer);
 }
 
 /** What a holder answers on a new stream. Throws TIMEOUT if it falls silent. */

@@ -1,11 +1,10 @@
 /** Converts between the store and the archives of `docker save` and `docker load`. */
 import { readFile, rm } from 'node:fs/promises';
-import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { SwarmdError } from '../../base/errors.ts';
 import { canonicalReference } from '../../model/image-reference.ts';
 import { hexOf } from '../../model/images/reference.ts';
-import type { Incoming } from '../verified-files.ts';
+import type { BorrowedChunks, Incoming } from '../verified-files.ts';
 import { manifestOf } from './manifest.ts';
 import type { ImageStore } from './store.ts';
 
@@ -90,6 +89,17 @@ async function ociLayout(store: ImageStore, digest: string, tag: string): Promis
   ];
 }
 
+const TAR_BLOCK_BYTES = 512;
+
+/** A file of an archive. The library writes only the header, because it would queue the borrowed chunks. */
+async function* tarFile(name: string, size: number, content: BorrowedChunks | Buffer[]): BorrowedChunks {
+  const archive = (await import('tar-stream')).pack();
+  archive.entry({ name, size });
+  yield await new Promise<Buffer>((resolve) => archive.once('data', (header) => resolve(header as Buffer)));
+  yield* content;
+  if (size % TAR_BLOCK_BYTES > 0) yield Buffer.alloc(TAR_BLOCK_BYTES - (size % TAR_BLOCK_BYTES));
+}
+
 /**
  * An archive that loads a stored image as `tag`.
  * @param omitted how many of the lowest layers to leave out; the classic store does not read those that it has.
@@ -99,24 +109,14 @@ export async function* exportArchive(
   digest: string,
   tag: string,
   omitted: number,
-): AsyncGenerator<Buffer> {
+): BorrowedChunks {
   const layers = store.config(digest)?.layers ?? [];
-  const archive = (await import('tar-stream')).pack();
-  const fill = async (): Promise<void> => {
-    for (const blob of new Set([digest, ...layers.slice(omitted)])) {
-      const entry = archive.entry({ name: pathOf(blob), size: await store.sizeOf(blob) });
-      const source = Readable.from(store.read(blob), { objectMode: false });
-      // The pack would report only that its entry was destroyed.
-      source.once('error', (error) => archive.destroy(error));
-      await pipeline(source, entry);
-    }
-    const manifest = [{ Config: pathOf(digest), RepoTags: [tag], Layers: layers.map(pathOf) }];
-    archive.entry({ name: 'manifest.json' }, JSON.stringify(manifest));
-    // The containerd store must reject a partial archive, and would accept it as an OCI layout.
-    if (omitted === 0)
-      for (const [name, content] of await ociLayout(store, digest, tag)) archive.entry({ name }, content);
-    archive.finalize();
-  };
-  fill().catch((error: unknown) => archive.destroy(error as Error));
-  yield* archive as AsyncIterable<Buffer>;
+  for (const blob of new Set([digest, ...layers.slice(omitted)]))
+    yield* tarFile(pathOf(blob), await store.sizeOf(blob), store.read(blob));
+  const manifest = [{ Config: pathOf(digest), RepoTags: [tag], Layers: layers.map(pathOf) }];
+  const files: [string, string][] = [['manifest.json', JSON.stringify(manifest)]];
+  // The containerd store must reject a partial archive, and would accept it as an OCI layout.
+  if (omitted === 0) files.push(...(await ociLayout(store, digest, tag)));
+  for (const [name, text] of files) yield* tarFile(name, Buffer.byteLength(text), [Buffer.from(text)]);
+  yield Buffer.alloc(2 * TAR_BLOCK_BYTES);
 }

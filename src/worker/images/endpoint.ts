@@ -8,8 +8,7 @@ import { hash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { pipeline } from 'node:stream/promises';
-import { systemErrorCode } from '../../base/errors.ts';
+import { type BorrowedChunks, writeChunks } from '../verified-files.ts';
 import type { RegistryLogin } from './engine.ts';
 
 const CONNECTIONS_MAX = 512;
@@ -27,7 +26,7 @@ export interface RegistryRequest {
 export interface RegistryReply {
   readonly status: number;
   readonly headers?: OutgoingHttpHeaders;
-  readonly body?: AsyncIterable<Buffer> | Iterable<Buffer>;
+  readonly body?: BorrowedChunks | Iterable<Buffer>;
 }
 
 export type RegistryHandler = (request: RegistryRequest) => Promise<RegistryReply>;
@@ -66,10 +65,7 @@ export async function openEndpoint(handle: RegistryHandler): Promise<Endpoint> {
   const serve = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const { status, headers, body = [] } = await replyTo(request);
     response.writeHead(status, { 'content-length': 0, ...headers });
-    await pipeline(request.method === 'HEAD' ? [] : body, response).catch((error: unknown) => {
-      // A client may hang up as soon as it has the last byte, and knows best whether it has.
-      if (systemErrorCode(error) !== 'ERR_STREAM_PREMATURE_CLOSE') throw error;
-    });
+    await writeChunks(request.method === 'HEAD' ? [] : body, response);
   };
   // A layer's upload takes as long as the engine needs to compress it.
   const server = createServer({ requestTimeout: 0, headersTimeout: 60_000 }, (request, response) => {

@@ -2,13 +2,13 @@
 import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { pipeline } from 'node:stream/promises';
 import { errorMessage, hasCode, SwarmdError } from '../../base/errors.ts';
 import { tarEntries } from '../runtime/artifacts/entries.ts';
 import { ENGINE_SLOW_CALL_MS, engineAddress } from '../runtime/docker/engine.ts';
 import { engineOutage } from '../runtime/docker/errors.ts';
 import { type HeldImage, referencesOf } from '../runtime/docker/held-images.ts';
 import { pullFailure, withTag } from '../runtime/docker/image.ts';
+import { type BorrowedChunks, writeChunks } from '../verified-files.ts';
 
 /** An engine says nothing while it prepares an export or unpacks layers. */
 const ARCHIVE_SILENCE_MS = 30 * 60_000;
@@ -34,7 +34,7 @@ export interface ImageEngine {
   /** Null if the engine has no such image. */
   inspect(image: string, signal: AbortSignal): Promise<EngineImage | null>;
   save(id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
-  load(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
+  load(archive: BorrowedChunks, signal: AbortSignal): Promise<void>;
   /** Has the engine try the credentials at their registry. It does not keep them. */
   login(login: RegistryLogin, signal: AbortSignal): Promise<void>;
   push(tag: string, login: RegistryLogin, signal: AbortSignal): Promise<void>;
@@ -64,7 +64,7 @@ async function sendTo(
   path: string,
   signal: AbortSignal,
   moreHeaders: OutgoingHttpHeaders = {},
-  body?: AsyncIterable<Uint8Array>,
+  body?: BorrowedChunks,
 ): Promise<IncomingMessage> {
   const { socketPath, host: hostname, port } = engineAddress(host);
   const timeout = /^\/images\/(get|load)\?/.test(path) ? ARCHIVE_SILENCE_MS : ENGINE_SLOW_CALL_MS;
@@ -79,7 +79,12 @@ async function sendTo(
     call.on('error', fail);
     call.on('timeout', () => call.destroy(new Error(`no answer in ${timeout} ms`)));
     if (body === undefined) call.end();
-    else pipeline(reporting(body, fail), call).catch(fail);
+    else
+      writeChunks(body, call).catch((error: unknown) => {
+        // The body's own failure comes first; the aborted request would look like an outage of the engine.
+        fail(error);
+        call.destroy();
+      });
   });
   const status = response.statusCode ?? 500;
   if (status < 300) return response;
@@ -178,17 +183,4 @@ export function imageEngine(host: string): ImageEngine {
       await ask('DELETE', `/images/${tag}`, signal);
     },
   };
-}
-
-/** Reports the body's own failure first; the aborted request would look like an outage of the engine. */
-async function* reporting(
-  body: AsyncIterable<Uint8Array>,
-  fail: (error: unknown) => void,
-): AsyncGenerator<Uint8Array> {
-  try {
-    yield* body;
-  } catch (error) {
-    fail(error);
-    throw error;
-  }
 }

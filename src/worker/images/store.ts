@@ -2,7 +2,8 @@
  * A node's copies of cluster images, outside its engine: `configs/HEX` and `layers/HEX` (uncompressed tar files), each
  * named by its digest. Images share their layers.
  * Invariants:
- * - A file gets its name only after its digest was checked, and is checked again whenever it is read.
+ * - A file gets its name only after its digest was checked. Every read checks it again: by its checksum if this
+ *   process has checked the digest, and otherwise by the digest.
  * - An image's config is stored before its layers, so that the layers of an interrupted fetch are kept.
  * - No layer is deleted while an image is being written.
  */
@@ -42,6 +43,8 @@ export class ImageStore {
   /** Null for a config that is damaged. */
   readonly #configs = new Map<string, ImageConfig | null>();
   #layers = new Set<string>();
+  /** The CRC-32 of each layer whose digest this process has checked. */
+  readonly #checksums = new Map<string, number>();
   #writers = 0;
   /** A scan or a sweep; writers wait for it. */
   #maintenance: Promise<void> = Promise.resolve();
@@ -67,6 +70,7 @@ export class ImageStore {
     const needed = new Set([...this.#configs.values()].flatMap((config) => config?.layers ?? []));
     const present = new Set(await this.#list('layers'));
     this.#layers = present.intersection(needed);
+    for (const layer of this.#checksums.keys()) if (!this.#layers.has(layer)) this.#checksums.delete(layer);
     for (const layer of present.difference(needed)) await rm(this.#path('layers', layer), { force: true });
     await rm(this.incoming, { recursive: true, force: true });
   }
@@ -123,9 +127,10 @@ export class ImageStore {
   }
 
   /** Yields a config or a layer, as {@link readVerified} does. A damaged one is deleted. */
-  async *read(blob: string, buffer?: () => Buffer): AsyncGenerator<Buffer> {
+  async *read(blob: string): AsyncGenerator<Buffer> {
     try {
-      yield* readVerified(this.#pathOf(blob), blob, buffer);
+      const checksum = yield* readVerified(this.#pathOf(blob), blob, this.#checksums.get(blob));
+      if (this.#layers.has(blob)) this.#checksums.set(blob, checksum);
     } catch (error) {
       throw await (hasCode(error, 'CORRUPT') ? this.#discard(blob, 'damaged') : this.#lost(blob, error));
     }
@@ -165,9 +170,10 @@ export class ImageStore {
     return config;
   }
 
-  async addLayer({ path, digest }: Incoming): Promise<void> {
+  async addLayer({ path, digest, checksum }: Incoming): Promise<void> {
     await rename(path, this.#path('layers', digest));
     this.#layers.add(digest);
+    this.#checksums.set(digest, checksum);
   }
 
   /** Adds the first of the files that is a config with these layers, and returns its digest. */

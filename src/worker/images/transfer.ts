@@ -23,7 +23,7 @@ export async function sendBlob(
 ): Promise<void> {
   if (!store.isWhole(image) || (blob !== image && store.config(image)?.layers.includes(blob) !== true))
     throw new SwarmdError('NOT_FOUND', 'it has no copy');
-  await sendChunks(stream, (buffer) => store.read(blob, buffer));
+  await sendChunks(stream, store.read(blob));
 }
 
 export interface FetcherDependencies {

@@ -111,7 +111,7 @@ export class Mirror {
       throw invalidArgument('invalid path in a repository');
     const { digest } = await describeFile(own, path);
     try {
-      await sendChunks(stream, (buffer) => readVerified(join(own, path), digest, buffer));
+      await sendChunks(stream, readVerified(join(own, path), digest));
     } catch (error) {
       // Later snapshots would build on the damaged file. Without a config, the next capture starts a new repository.
       if (hasCode(error, 'CORRUPT')) await rm(join(own, 'config'), { force: true });
@@ -274,8 +274,7 @@ async function reuse(
 }
 
 function isIntact(path: string, digest: string): Promise<boolean> {
-  const buffer = Buffer.allocUnsafe(256 * 1024);
-  return finished(Readable.from(readVerified(path, digest, () => buffer)).resume()).then(
+  return finished(Readable.from(readVerified(path, digest)).resume()).then(
     () => true,
     () => false,
   );

@@ -5,13 +5,17 @@
 import assert from 'node:assert/strict';
 import { hash, randomBytes } from 'node:crypto';
 import { basename } from 'node:path';
-import { buffer } from 'node:stream/consumers';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { pack } from 'tar-stream';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { EngineImage, ImageEngine, RegistryLogin } from '../../../src/worker/images/engine.ts';
 
 export const digestOf = (bytes: Buffer): string => `sha256:${hash('sha256', bytes)}`;
+
+/** Copies each chunk before it requests the next, which may overwrite it. */
+export async function bytesOf(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
+  return Buffer.concat(await Array.fromAsync(chunks, (chunk) => Buffer.from(chunk)));
+}
 
 export function callRegistry(login: RegistryLogin, path: string, init: RequestInit = {}): Promise<Response> {
   const headers = { authorization: `Basic ${btoa(`${login.username}:${login.password}`)}` };
@@ -72,7 +76,7 @@ export class FakeImageEngine implements ImageEngine {
   }
 
   async load(archive: AsyncIterable<Uint8Array>): Promise<void> {
-    const bytes = await buffer(archive);
+    const bytes = await bytesOf(archive);
     const text = bytes.toString('latin1');
     const [manifest] = JSON.parse(/\[\{"Config".*?\}\]/.exec(text)?.[0] ?? '');
     if (this.kind === 'containerd' && manifest.Layers.some((path: string) => !text.includes(`${path}\0`)))

@@ -12,7 +12,7 @@ import { hexOf } from '../../../src/model/images/reference.ts';
 import type { RegistryLogin } from '../../../src/worker/images/engine.ts';
 import { EngineCopier } from '../../../src/worker/images/engine-copier.ts';
 import { ImageStore } from '../../../src/worker/images/store.ts';
-import { callRegistry, digestOf, FakeImageEngine } from '../../support/fakes/image-engine.ts';
+import { bytesOf, callRegistry, digestOf, FakeImageEngine } from '../../support/fakes/image-engine.ts';
 import { soon } from '../rpc/cluster.ts';
 
 const [BASE, ONE, TWO] = [randomBytes(300_000), Buffer.from('one'), Buffer.from('two')];
@@ -29,8 +29,7 @@ function setUp(t: TestContext, kind: FakeImageEngine['kind']) {
   /** Stores an image, and returns its digest and what the engine sent for it. */
   const copyIn = async (name: string, layers: readonly Buffer[], through = copier) => {
     const digest = await through.copyIn(engine.add(name, layers), () => `kept/${name}`, soon());
-    for (const layer of layers)
-      assert.deepEqual(Buffer.concat(await Array.fromAsync(store.read(digestOf(layer)))), layer);
+    for (const layer of layers) assert.deepEqual(await bytesOf(store.read(digestOf(layer))), layer);
     assert.deepEqual([store.isWhole(digest), readdirSync(store.incoming)], [true, []]);
     assert.deepEqual(temporaryNames(engine), []);
     return { digest, moved: engine.moved.splice(0) };

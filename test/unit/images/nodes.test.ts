@@ -1,6 +1,6 @@
 /** Nodes with real stores and real TLS on loopback, a leader in memory, and engines that keep archives. */
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
+import { Hash, randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { engineImage, hexOf } from '../../../src/model/images/reference.ts';
 import type { RpcStreamHandler } from '../../../src/rpc/types.ts';
 import { NodeImages } from '../../../src/worker/images/node-images.ts';
 import { ImageStore } from '../../../src/worker/images/store.ts';
-import { digestOf, FakeImageEngine } from '../../support/fakes/image-engine.ts';
+import { bytesOf, digestOf, FakeImageEngine } from '../../support/fakes/image-engine.ts';
 import { apiContext, MemoryLog } from '../../support/fixtures/manager.ts';
 import { makeCluster, makeNode } from '../../support/fixtures/planner.ts';
 import { asNode, createCluster, noHandlers, soon, TestNet } from '../rpc/cluster.ts';
@@ -89,6 +89,27 @@ it('concurrent tasks share one fetch, and a second image sends and loads only it
     b.engine.loads.map((archive) => archive.includes(BASE)),
     [true, false],
   );
+});
+
+it('each node hashes a layer once, and once more after a restart', async (t) => {
+  const { a, b, c, ensure } = await startNodes(t);
+  const layer = randomBytes(2_500_000);
+  const digest = digestOf(layer);
+  a.engine.add('app:2', [layer]);
+  const { mock } = t.mock.method(Hash.prototype, 'update');
+  const passes = (): number =>
+    Math.round(
+      mock.calls.reduce((sum, call) => sum + Buffer.byteLength(call.arguments[0]), 0) / layer.length,
+    );
+  const image = await a.images.push('app:2', soon());
+  await Promise.all([ensure(b, image), ensure(c, image)]);
+  assert.deepEqual([passes(), c.engine.loads[0]?.includes(layer)], [3, true]);
+  const [restarted, damaged] = [new ImageStore(b.directory), new ImageStore(c.directory)];
+  await restarted.tidy();
+  for (let n = 0; n < 3; n++) assert.ok(layer.equals(await bytesOf(restarted.read(digest))));
+  assert.equal(passes(), 4);
+  writeFileSync(join(c.directory, 'layers', hexOf(digest)), layer.toReversed());
+  await assert.rejects(bytesOf(damaged.read(digest)), { code: 'CORRUPT' });
 });
 
 const faults: Record<string, readonly [RpcStreamHandler, RegExp]> = {

@@ -205,6 +205,27 @@ describe('addresses', () => {
 
 const sent = (message: unknown) => decodeValue(Buffer.concat(encodeMessage(message)));
 
+it('a large byte array is copied only into its frame, which is reused once it is sent', () => {
+  const frames: { frame: Buffer; done: () => void }[] = [];
+  const queue = new SendQueue(
+    (frame, done) => void frames.push({ frame, done }),
+    () => {},
+  );
+  const bytes = Buffer.alloc(200_000);
+  assert.equal(encodeMessage(bytes).at(-1), bytes);
+  assert.ok(Buffer.concat(encodeMessage(bytes)).equals(encodeValue(bytes)));
+  const post = (fill: number): void =>
+    queue.post(encodeRecord({ kind: 'message', id: 1, value: encodeMessage(bytes.fill(fill)) }));
+  post(1);
+  post(2);
+  frames[0]?.done();
+  post(3);
+  assert.deepEqual(
+    frames.map(({ frame }) => frame.at(-1)),
+    [3, 2, 3],
+  );
+});
+
 it('a list that many messages carry is encoded once, and reads the same', () => {
   const list = [{ a: 1 }, ['twö €'], Uint8Array.of(0, 128, 255)];
   encodeOnce(list);
