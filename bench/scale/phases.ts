@@ -53,7 +53,9 @@ class PatientCluster extends LocalCluster {
 
 const times = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
-/** A small cluster and an older release give a /24. The networks then ask for the size that `doctor` advises. */
+/**
+ * A small cluster and an older release give a /24. The networks then ask for the size that `doctor` advises.
+ */
 async function subnetSettings(leader: Daemon): Promise<{ subnetSize?: number }> {
   const { id: ref } = await leader.call('network.create', { spec: aNetwork('trial').spec }, CALL_TIMEOUT_MS);
   let subnet = '';

@@ -1,4 +1,6 @@
-/** What an operator reads from the full cluster: the advice of `doctor` on its size, the lists and a snapshot. */
+/**
+ * What an operator reads from the full cluster: the advice of `doctor` on its size, the lists and a snapshot.
+ */
 import { errorMessage } from '../../src/base/errors.ts';
 import type { ApiMethod, ApiParams } from '../../src/model/api.ts';
 import type { Daemon } from '../../test/e2e/lib/daemon.ts';

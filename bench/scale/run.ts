@@ -7,7 +7,7 @@
  * a network namespace. `SWARMD_TEST_BINARY` names the managers' executable.
  * A constraint confines the services of each network to a pool of `--pool` nodes. With 0 they spread over the
  * cluster, so that each task is sent to up to 1,000 nodes, and all of those decode it on this one machine.
- * Only what `swarmd doctor` names at 5,000 nodes is set: these pools, drained managers and `net.core.somaxconn`.
+ * Only what `swarmd doctor` names at 5,000 nodes is set: these pools, drained managers and `somaxconn`.
  * `--heartbeat` is for releases whose period does not follow the size.
  */
 import { writeFileSync } from 'node:fs';

@@ -85,7 +85,10 @@ export interface Cluster {
   /** The key with which managers encrypt their own keys. Absent if `autolock` is off. */
   readonly unlockKey?: string;
   readonly acmeSecrets?: AcmeSecrets;
-  /** The heartbeat period for its number of nodes, which replaces the spec's default. Absent below feature level 9. */
+  /**
+   * The heartbeat period for its number of nodes, which replaces the spec's default. Absent below feature
+   * level 9.
+   */
   readonly sizedHeartbeatMs?: number;
   /** A longer heartbeat period that applied before, and the wall time until which leases may be based on it. */
   readonly formerHeartbeat?: { readonly heartbeatMs: number; readonly until: number };

@@ -41,7 +41,10 @@ export function leaseEndMs(liveness: Liveness, heartbeatMs: number, { sentMs, fl
   return Math.max(aliveUntil(liveness) + PARTITIONED_HEARTBEATS * heartbeatMs, sentMs + floorMs);
 }
 
-/** The heartbeat period in force: the spec's, or in place of the default the one for the cluster's size (ADR 165). */
+/**
+ * The heartbeat period in force: the spec's, or in place of the default the one for the cluster's size (ADR
+ * 165).
+ */
 export function heartbeatMsOf(cluster: Cluster | undefined): number {
   const { heartbeatMs } = cluster?.spec ?? defaultClusterSpec;
   return heartbeatMs === defaultClusterSpec.heartbeatMs
@@ -59,9 +62,10 @@ export function leasePeriodMs(cluster: Cluster, atMs: number): number {
 }
 
 /**
- * What the cluster must record when its period becomes `nextMs`: a partitioned node does not learn of a shorter one.
- * A connected node learns of it only with its next full heartbeat. Until then it may still announce a restart, and take
- * a restart's lease in the former period, so the record lasts for two such leases.
+ * What the cluster must record when its period becomes `nextMs`: a partitioned node does not learn of a
+ * shorter one. A connected node learns of it only with its next full heartbeat. Until then it may still
+ * announce a restart, and take a restart's lease in the former period, so the record lasts for two such
+ * leases.
  */
 export function afterHeartbeatChange(
   cluster: Cluster,

@@ -1,4 +1,7 @@
-/** Adjusts the cluster to its nodes: the feature level to the managers' versions, and the heartbeat period to the size. */
+/**
+ * Adjusts the cluster to its nodes: the feature level to the managers' versions, and the heartbeat period to
+ * the size.
+ */
 import { type Clock, sleep } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/log.ts';
 import { heartbeatMsOf } from '../../../model/session/lease.ts';

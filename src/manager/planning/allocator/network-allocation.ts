@@ -5,7 +5,7 @@
  */
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { defaultClusterSpec, isEncrypted } from '../../../model/defaults.ts';
-import type { Network } from '../../../model/objects.ts';
+import type { Cluster, Network } from '../../../model/objects.ts';
 import type { NetworkSpec } from '../../../model/spec.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -33,7 +33,10 @@ export const SUBNET_PREFIX_MAX = 29;
 /** From this many nodes on, a new overlay network gets a subnet of {@link LARGE_SUBNET_SIZE}. */
 export const LARGE_SUBNET_NODES_MIN = 50;
 export const LARGE_SUBNET_SIZE = 20;
-/** The ingress network is created with the cluster, and needs an address for each node and each published task. */
+/**
+ * The ingress network is created with the cluster, and needs an address for each node and each published
+ * task.
+ */
 export const INGRESS_SUBNET_SIZE = 17;
 /** A smaller pool gives larger subnets only on request. */
 const LARGE_POOL_PREFIX_MAX = 12;
@@ -172,20 +175,15 @@ function chooseBlock(view: StateView, network: Network, draft: Draft): Result<Ip
   const [cluster] = view.all('cluster');
   const { defaultAddressPool, subnetSize } = cluster?.spec ?? defaultClusterSpec;
   const pools = defaultAddressPool.map(parseBlock).flatMap((pool) => (pool.ok ? pool.value : []));
-  const largePool = pools.find(({ prefixLength }) => prefixLength <= LARGE_POOL_PREFIX_MAX);
-  // An explicit IPv6 subnet may have room for a /24 only.
-  const isSizeFree =
-    (cluster?.featureLevel ?? 0) >= LEVEL_0_4 &&
-    largePool !== undefined &&
-    isOverlay(network) &&
-    subnetSize === defaultClusterSpec.subnetSize &&
-    (network.spec.subnetSize ?? network.spec.subnet6) === undefined;
-  const isLarge = isSizeFree && view.count('node') >= LARGE_SUBNET_NODES_MIN;
+  const largePool = isSizeFree(cluster, network)
+    ? pools.find(({ prefixLength }) => prefixLength <= LARGE_POOL_PREFIX_MAX)
+    : undefined;
+  const isLarge = largePool !== undefined && view.count('node') >= LARGE_SUBNET_NODES_MIN;
   const wanted = network.spec.subnetSize ?? (isLarge ? LARGE_SUBNET_SIZE : subnetSize);
   // A node whose own network covers the pools must not keep all others from getting networks.
   for (const avoided of isOverlay(network) ? [hostBlocks(view.all('node')), hosts] : [hosts]) {
     const used = [...draft.used, ...avoided].map((entry) => entry.block);
-    const ingress = isSizeFree && network.spec.ingress ? ingressBlock(largePool, used) : null;
+    const ingress = largePool !== undefined && network.spec.ingress ? ingressBlock(largePool, used) : null;
     if (ingress !== null) return ok(ingress);
     for (let size = wanted; size <= Math.max(wanted, subnetSize); size++) {
       // Half of the pool is kept for subnets of the default size, or a few networks of one stack could take it all.
@@ -201,7 +199,17 @@ function chooseBlock(view: StateView, network: Network, draft: Draft): Result<Ip
   );
 }
 
-/** A block in the pool's last /16, because machines and explicit subnets are mostly near the start of a range. */
+/** Whether nobody has chosen the subnet's size. An explicit IPv6 subnet may have room for a /24 only. */
+function isSizeFree(cluster: Cluster | undefined, network: Network): boolean {
+  return (
+    (cluster?.featureLevel ?? 0) >= LEVEL_0_4 &&
+    cluster?.spec.subnetSize === defaultClusterSpec.subnetSize &&
+    isOverlay(network) &&
+    (network.spec.subnetSize ?? network.spec.subnet6) === undefined
+  );
+}
+
+/** A block in the pool's last /16: machines and explicit subnets are mostly near the start of a range. */
 function ingressBlock(pool: Ipv4Block, used: readonly Ipv4Block[]): Ipv4Block | null {
   return lowestFreeBlock(
     { first: lastAddress(pool) + 1 - 2 ** 16, prefixLength: 16 },

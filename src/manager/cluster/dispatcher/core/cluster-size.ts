@@ -41,12 +41,16 @@ export const HEARTBEAT_STEPS: HeartbeatSteps = [
   { nodes: 3_000, heartbeatMs: 10_000 },
   { nodes: 6_000, heartbeatMs: 20_000 },
 ];
-/** A cluster stays on a step down to this share of the step's nodes, so that a node that comes and goes changes nothing. */
+/**
+ * A cluster stays on a step down to this share of the step's nodes, so that a node that comes and goes
+ * changes nothing.
+ */
 const STEP_KEPT_SHARE = 0.9;
 
 /**
- * The write that gives the cluster the heartbeat period for its size (ADR 165); none if it has that period. Nodes that
- * are down count, since they may all return at once. An older leader would wait for leases of the spec's period only.
+ * The write that gives the cluster the heartbeat period for its size (ADR 165); none if it has that period.
+ * Nodes that are down count, since they may all return at once. An older leader would wait for leases of the
+ * spec's period only.
  */
 export function planHeartbeat(view: StateView, nowMs: number, steps = HEARTBEAT_STEPS): Action[] {
   const [cluster] = view.all('cluster');
