@@ -6,17 +6,12 @@
  */
 import { executionAsyncResource } from 'node:async_hooks';
 import { readFileSync } from 'node:fs';
-import { PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, getHeapStatistics, type HeapSpaceInfo, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { ResourceLimits, Worker } from 'node:worker_threads';
 import { foreignFunctions, loadLibc } from './libc.ts';
 import { executable } from './program.ts';
-
-/** Interval between checks for memory to release, milliseconds. */
-export const RELEASE_INTERVAL_MS = 300_000;
-/** Resident size from which releasing free memory is worth its pause of about 100 ms, bytes. */
-export const RELEASE_FROM_BYTES = 512 * 1024 * 1024;
 
 /** Time after the daemon's start at which the garbage of that start is collected, milliseconds. */
 export const STARTUP_COLLECTION_MS = 10_000;
@@ -27,30 +22,100 @@ export const STARTUP_COLLECTION_BYTES_MAX = 48 * 1024 * 1024;
 export const THREAD_COLLECTION_MS = 8_000;
 
 /** Collects the garbage of this thread's start after `delayMs`, unless its heap is large. */
-export function shrinkAfter(delayMs: number, onShrunk?: () => void): NodeJS.Timeout {
+export function shrinkAfter(delayMs: number, next?: () => void): NodeJS.Timeout {
   return setTimeout(() => {
-    if (getHeapStatistics().used_heap_size > STARTUP_COLLECTION_BYTES_MAX) return;
-    shrinkHeap();
-    onShrunk?.();
+    if (getHeapStatistics().used_heap_size <= STARTUP_COLLECTION_BYTES_MAX) shrinkHeap();
+    next?.();
   }, delayMs).unref();
 }
 
+/** A larger heap is a large cluster's, for which speed counts more. */
+const TIGHT_HEAP_BYTES_MAX = 128 * 1024 * 1024;
+/** Half of the young generation. */
+const TIGHT_SEMI_SPACE_BYTES = 4 * 1024 * 1024;
+/** Growth of the old generation from one full collection to the next. V8 allows up to 300. */
+const TIGHT_GROWTH_PERCENT = 25;
 /**
- * Releases free memory once after startup, then periodically while the process is large. Returns a function that stops
- * this.
+ * The time between two collections at which they take about 5 % of a CPU, by kind. Their measured pauses would
+ * mislead: they omit concurrent marking, and grow when other programs keep the host busy.
  */
+const SPACING_MS: Readonly<Record<number, number>> = {
+  [constants.NODE_PERFORMANCE_GC_MINOR]: 60,
+  [constants.NODE_PERFORMANCE_GC_MAJOR]: 1_500,
+};
+/** How far collections may run ahead of that pace. */
+const BURST_MS = 3_000;
+
+/** Decides whether the daemon's heap is kept tight: while it is small, and seldom collected (ADR 164). */
+export class HeapBudget {
+  #nextDueMs = 0;
+
+  addCollection(atMs: number, kind: number): void {
+    const dueMs = Math.max(this.#nextDueMs, atMs) + (SPACING_MS[kind] ?? 0);
+    // A long load must not count long after its end.
+    this.#nextDueMs = Math.min(dueMs, atMs + 4 * BURST_MS);
+  }
+
+  isTight(nowMs: number, heapBytes: number): boolean {
+    return heapBytes <= TIGHT_HEAP_BYTES_MAX && this.#nextDueMs - nowMs <= BURST_MS;
+  }
+}
+
+/** V8's defaults. These flags set when it collects, and are no limits: a heap that needs more still gets it. */
+const growthFlags = { 'semi-space-growth-factor': 2, 'heap-growing-percent': 0 };
+
+function setGrowth(flag: keyof typeof growthFlags, value: number): void {
+  if (growthFlags[flag] !== value) setFlagsFromString(`--${flag}=${value}`);
+  growthFlags[flag] = value;
+}
+
+function youngSpace(): HeapSpaceInfo {
+  return getHeapSpaceStatistics().find((space) => space.space_name === 'new_space') as HeapSpaceInfo;
+}
+
+/** Applies to all threads. V8's limit for the young generation is fixed at the start, so call this after each collection. */
+export function setHeapTight(isTight: boolean): void {
+  const { space_used_size: used, space_available_size: available } = youngSpace();
+  const mayDouble = !isTight || 2 * (used + available) <= TIGHT_SEMI_SPACE_BYTES;
+  setGrowth('semi-space-growth-factor', mayDouble ? 2 : 1);
+  setGrowth('heap-growing-percent', isTight ? TIGHT_GROWTH_PERCENT : 0);
+}
+
+type Collection = PerformanceEntry & { readonly detail: { readonly kind: number } };
+
+const RELEASE_CHECK_MS = 10_000;
+/** A large or busy daemon releases at every 30th check only, because that pauses it for about 100 ms. */
+const LARGE_RELEASE_CHECKS = 30;
+
+/** Keeps the daemon's memory near what it uses, from the end of its start. Returns a function that stops this. */
 export function releaseRegularly(): () => void {
-  const afterStart = shrinkAfter(STARTUP_COLLECTION_MS, () => {
-    releaseFreeMemory();
-    unmapProgramPages();
+  const budget = new HeapBudget();
+  const isTight = (): boolean => budget.isTight(performance.now(), getHeapStatistics().used_heap_size);
+  const observer = new PerformanceObserver((collections) => {
+    for (const { startTime, detail } of collections.getEntries() as Collection[])
+      budget.addCollection(startTime, detail.kind);
+    setHeapTight(isTight());
   });
-  const timer = setInterval(() => {
-    if (process.memoryUsage.rss() >= RELEASE_FROM_BYTES) releaseFreeMemory();
-  }, RELEASE_INTERVAL_MS);
-  timer.unref();
+  let [checks, lastBytes] = [0, 0];
+  const check = (): void => {
+    const bytes = process.memoryUsage.rss();
+    // A fall counts too: when V8 shrinks its heap after a burst, it frees buffers that the C library keeps.
+    if (isTight() && Math.abs(bytes - lastBytes) >= GROWTH_BYTES) {
+      lastBytes = bytes;
+      releaseFreeMemory();
+      unmapProgramPages();
+    } else if (++checks % LARGE_RELEASE_CHECKS === 0) releaseFreeMemory();
+  };
+  let timer = shrinkAfter(STARTUP_COLLECTION_MS, () => {
+    // Not earlier: with changed flags, V8 rejects the code caches.
+    observer.observe({ type: 'gc' });
+    check();
+    timer = setInterval(check, RELEASE_CHECK_MS).unref();
+  });
   return () => {
-    clearTimeout(afterStart);
-    clearInterval(timer);
+    clearTimeout(timer);
+    observer.disconnect();
+    setHeapTight(false);
   };
 }
 
@@ -65,7 +130,7 @@ const GROWTH_CHECK_MS = 1_000;
  * of the optimising compiler, which are needed only until the hot code is compiled.
  */
 export function keepMemoryLow(): void {
-  setFlagsFromString('--semi-space-growth-factor=1');
+  setGrowth('semi-space-growth-factor', 1);
   setTimeout(shrinkHeap, GROWTH_CHECK_MS).unref();
   // Null right after an attempt, until the pages that are in use have returned.
   let settledBytes: number | null = 0;
@@ -79,18 +144,13 @@ export function keepMemoryLow(): void {
   }, GROWTH_CHECK_MS).unref();
 }
 
-/** Both halves of the young generation. V8's own limit is several times higher, and cannot be set after the start. */
+/** Both halves of a router's young generation. */
 const YOUNG_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Lets the young generation grow with the load, up to a limit. A small one is collected so often that requests outlive it. */
 export function allowHeapGrowth(): void {
-  let factor = 1;
-  const adjust = (): void => {
-    const young = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space');
-    const wanted = (young?.space_size ?? 0) < YOUNG_BYTES_MAX ? 2 : 1;
-    if (wanted !== factor) setFlagsFromString(`--semi-space-growth-factor=${wanted}`);
-    factor = wanted;
-  };
+  const adjust = (): void =>
+    setGrowth('semi-space-growth-factor', youngSpace().space_size < YOUNG_BYTES_MAX ? 2 : 1);
   adjust();
   new PerformanceObserver(adjust).observe({ type: 'gc' });
 }

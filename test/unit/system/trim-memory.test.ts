@@ -1,10 +1,13 @@
 /** Free memory goes back to the system. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { constants } from 'node:perf_hooks';
 import { test } from 'node:test';
 import { getHeapStatistics } from 'node:v8';
 import {
   countTransferred,
+  HeapBudget,
   releaseFreeMemory,
   shrinkHeap,
   unmapProgramPages,
@@ -60,4 +63,35 @@ test('the buffers of a transfer do not pile up', () => {
     grownBytes = Math.max(grownBytes, process.memoryUsage().arrayBuffers - before);
   }
   assert.ok(grownBytes < 16_000_000, `${grownBytes} bytes piled up`);
+});
+
+test('a tight heap keeps its young generation small, and still takes all that is needed', () => {
+  // The test runner's own young generation has a fixed size.
+  const script = `
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { setHeapTight, shrinkHeap } from '${import.meta.resolve('../../../src/system/trim-memory.ts')}';
+    shrinkHeap();
+    for (const isTight of [true, false]) {
+      for (const kept = []; kept.length < 800; kept.push(new Array(5000).fill(0))) setHeapTight(isTight);
+      console.log(String(getHeapSpaceStatistics().find((one) => one.space_name === 'new_space').space_size));
+    }`;
+  const output = execFileSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
+  const [tight = 0, loose = 0] = output.split('\n').map((bytes) => Number(bytes) / 2 ** 20);
+  assert.ok(tight < 14 && loose > 14, `${tight} and ${loose} MiB`);
+});
+
+test('a heap is tight only while it is small and seldom collected', () => {
+  const { NODE_PERFORMANCE_GC_MINOR: minor, NODE_PERFORMANCE_GC_MAJOR: major } = constants;
+  const budget = new HeapBudget();
+  let nowMs = 0;
+  const isTightAfter = (count: number, kind: number, everyMs: number): boolean => {
+    for (let n = 0; n < count; n++) budget.addCollection((nowMs += everyMs), kind);
+    return budget.isTight(nowMs, 50e6);
+  };
+  assert.equal(budget.isTight(0, 200e6), false);
+  assert.equal(isTightAfter(1_000, minor, 100), true);
+  assert.equal(isTightAfter(1, major, 0), true);
+  assert.equal(isTightAfter(10_000, minor, 20), false);
+  assert.equal(isTightAfter(10, minor, 1_000), true);
+  assert.equal(isTightAfter(3, major, 500), false);
 });
