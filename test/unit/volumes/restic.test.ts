@@ -8,6 +8,12 @@ import { systemClock } from '../../../src/base/clock.ts';
 import { CACHE_BYTES_MAX, Caches } from '../../../src/worker/volumes/restic/cache.ts';
 import { Failures, RETRY_MS_MAX, wordsOf } from '../../../src/worker/volumes/restic/failures.ts';
 import { areRaces } from '../../../src/worker/volumes/restic/races.ts';
+import { memoryNeeds } from '../../../src/worker/volumes/restic/run.ts';
+
+it('slows restic down to save memory only on a small host', () => {
+  assert.equal(memoryNeeds(2 ** 30).env?.['GOMAXPROCS'], '1');
+  assert.deepEqual(memoryNeeds(4 * 2 ** 30), {});
+});
 
 it('gives up only on complaints without progress, whatever they say, and masks secrets', () => {
   const failures = new Failures(['hidden'], 'once-working', 0);

@@ -1,6 +1,7 @@
 /** One run of restic. Its output is handled line by line, and it has ended when the promise settles. */
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { totalmem } from 'node:os';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { onAbort } from '../../../base/abort.ts';
@@ -12,6 +13,7 @@ import { EXIT_INCOMPLETE, Failures, type RetryPolicy } from './failures.ts';
 /** For an interrupted restic to remove its lock. */
 const STOP_GRACE_MS = 2_000;
 const SETUP_MS_MAX = 60_000;
+const SMALL_HOST_BYTES = 2 * 1024 ** 3;
 
 export interface Run {
   readonly program: string | null;
@@ -32,6 +34,15 @@ export interface Run {
   readonly onLine?: ((line: string) => void) | undefined;
 }
 
+/**
+ * On a small host, restic trades speed for memory. It has buffers and a compressor for each CPU, and the packs that
+ * it uploads wait in its /tmp, which is in memory.
+ */
+export function memoryNeeds(hostBytes: number): Needs {
+  if (hostBytes > SMALL_HOST_BYTES) return {};
+  return { env: { GOGC: '20', GOMAXPROCS: '1', RESTIC_PACK_SIZE: '4' } };
+}
+
 /** Rejects unless the program runs under a root of its own. */
 export function requireConfinement(
   program: string | null,
@@ -49,6 +60,7 @@ export function requireConfinement(
 export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Promise<void> {
   signal.throwIfAborted();
   const { argv, env } = confinedCommand(run.program, run.root, [
+    memoryNeeds(Math.min(totalmem(), process.constrainedMemory() || Infinity)),
     ...run.needs,
     { hasRawOutput: run.output !== undefined },
   ]);
