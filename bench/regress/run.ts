@@ -20,6 +20,7 @@ import type { Figure, Subject, Suite } from './suite.ts';
 
 const SUITES: readonly string[] = [
   'executable',
+  'in-use',
   'requests',
   'scale',
   'first-answer',

@@ -24,7 +24,8 @@ const RETRIED: readonly ErrorCode[] = [
   'DEADLINE_EXCEEDED',
   'CONFLICT',
 ];
-const CLUSTER_FLAGS = ['--cert-expiry', '5m', '--task-history-limit', '2'];
+const EXECUTABLE = process.env['SWARMD_TEST_BINARY'];
+const CLUSTER_FLAGS = [...(EXECUTABLE ? [] : ['--cert-expiry', '5m']), '--task-history-limit', '2'];
 
 export class SoakCluster {
   readonly bed: TestBed;
@@ -49,7 +50,7 @@ export class SoakCluster {
     await bed.router.run(['ip', 'link', 'set', 'br0', 'address', '02:00:00:00:00:fe']);
     const preload = ['--import', join(import.meta.dirname, 'preload.ts')];
     // Each daemon has its own session, as under a service manager.
-    const command = ['setsid', ...checkoutCommand.toSpliced(1, 0, ...preload)];
+    const command = ['setsid', ...(EXECUTABLE ? [EXECUTABLE] : checkoutCommand.toSpliced(1, 0, ...preload))];
     const flags = ['--keep-images', '1m', '--keep-volumes', '1m'];
     const nodes = await startEngineCluster(
       bed.hosts,

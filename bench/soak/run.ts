@@ -7,6 +7,9 @@
  * `--minutes` ends the run early, and judges what was done. Samples are appended to the file as lines of JSON, and
  * `--judge FILE` prints the result of such a file. Needs root. Exits with 1 if a figure grows, a process ends or the
  * counts are not reached. Cleans up after itself, also on a signal.
+ *
+ * With SWARMD_TEST_BINARY the nodes run that executable, which shows their real memory. Its limits cannot be
+ * shortened, so its stores grow throughout the run.
  */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
