@@ -115,8 +115,8 @@ class LabelIndex implements Follower {
   /** The services that have the selector's rarest label. */
   candidates(spec: ServiceSpec): ServiceId[] {
     const [rarest] = labelKeys(stackOf(spec), spec.selector?.labels ?? {})
-      .map((key) => this.#counts.get(key))
-      .sort((a, b) => (a?.size ?? 0) - (b?.size ?? 0));
+      .map((key) => this.#counts.get(key) ?? new Map<ServiceId, number>())
+      .sort((a, b) => a.size - b.size);
     return [...(rarest?.keys() ?? [])].sort();
   }
 

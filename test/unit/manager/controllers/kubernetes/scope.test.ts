@@ -24,6 +24,7 @@ import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
 import { object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
 import { deployerOf, KubernetesCluster } from '../../../../support/fixtures/kubernetes-cluster.ts';
 import { drawObject, THEMES } from '../../../../support/fixtures/related-objects.ts';
+import { selectedTasks } from '../../../../../src/manager/state/selector-index.ts';
 
 const TARGET = { stack: 'shop', definition: null, revision: null, prune: false };
 /** `SCOPE_RUNS=100` searches for a missing link. */
@@ -188,6 +189,16 @@ test('a change between the plan of a write and its commit is in the next revisio
   cluster.log.apply(actions);
   await cluster.put(settings('other', ''));
   assertRecorded(cluster);
+});
+
+test('a Service that comes before its workload examines the pods of no other', async (t) => {
+  const cluster = await withApps(2);
+  await cluster.put(
+    object('Service', 'early', { spec: { selector: { app: 'late' }, ports: [{ port: 80 }] } }),
+  );
+  const reads = t.mock.method(cluster.store, 'tasksOfService');
+  assert.deepEqual(selectedTasks(cluster.store, cluster.service('shop_early-svc').spec), []);
+  assert.equal(reads.mock.callCount(), 0);
 });
 
 test('a revision has no pages while a manager runs 0.3.0', async () => {
