@@ -40,8 +40,8 @@ const TIGHT_GROWTH_PERCENT = 25;
  * mislead: they omit concurrent marking, and grow when other programs keep the host busy.
  */
 const SPACING_MS: Readonly<Record<number, number>> = {
-  [constants.NODE_PERFORMANCE_GC_MINOR]: 60,
-  [constants.NODE_PERFORMANCE_GC_MAJOR]: 1_500,
+  [constants.NODE_PERFORMANCE_GC_MINOR]: 200,
+  [constants.NODE_PERFORMANCE_GC_MAJOR]: 2_000,
 };
 /** How far collections may run ahead of that pace. */
 const BURST_MS = 3_000;

@@ -89,9 +89,9 @@ test('a heap is tight only while it is small and seldom collected', () => {
     return budget.isTight(nowMs, 50e6);
   };
   assert.equal(budget.isTight(0, 200e6), false);
-  assert.equal(isTightAfter(1_000, minor, 100), true);
+  assert.equal(isTightAfter(1_000, minor, 250), true);
   assert.equal(isTightAfter(1, major, 0), true);
   assert.equal(isTightAfter(10_000, minor, 20), false);
-  assert.equal(isTightAfter(10, minor, 1_000), true);
+  assert.equal(isTightAfter(12, minor, 1_000), true);
   assert.equal(isTightAfter(3, major, 500), false);
 });
