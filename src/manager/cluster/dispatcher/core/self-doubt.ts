@@ -13,10 +13,12 @@ import {
 
 /** The leader's stalls count half after this time. */
 const HALF_LIFE_MS = 15_000;
-/** The most that one stall counts. A single long one is a freeze, for which `afterPause` makes up. */
-const STALL_MS_MAX = 2_000;
-/** Stalls up to this sum are ordinary. */
-const HEALTHY_MS = 2_000;
+/**
+ * Stalls up to this many heartbeat periods in all are ordinary: a large cluster's leader pauses for seconds.
+ * One stall counts for no more, because a single long one is a freeze, for which `afterPause` makes up.
+ */
+const HEALTHY_PERIODS = 2;
+const HEALTHY_MS_MIN = 2_000;
 /** A loss is suspicious from this many nodes on, if they are also more than half of all. */
 const MANY_NODES = 3;
 
@@ -27,6 +29,8 @@ export interface Census {
   readonly heartbeatMs: number;
 }
 
+const healthyMs = (heartbeatMs: number): number => Math.max(HEALTHY_MS_MIN, HEALTHY_PERIODS * heartbeatMs);
+
 export class SelfDoubt {
   #stalls = { sumMs: 0, atMs: 0 };
   /** Since when nodes are overdue. The wait does not shrink as some return: the others are next in line. */
@@ -34,8 +38,11 @@ export class SelfDoubt {
   /** When the first node that is held expires; 0 if none is held. */
   untilMs = 0;
 
-  stalled(pausedMs: number, nowMs: number): void {
-    this.#stalls = { sumMs: this.#stalledMs(nowMs) + Math.min(pausedMs, STALL_MS_MAX), atMs: nowMs };
+  stalled(pausedMs: number, nowMs: number, heartbeatMs: number): void {
+    this.#stalls = {
+      sumMs: this.#stalledMs(nowMs) + Math.min(pausedMs, healthyMs(heartbeatMs)),
+      atMs: nowMs,
+    };
   }
 
   #stalledMs(nowMs: number): number {
@@ -43,7 +50,7 @@ export class SelfDoubt {
   }
 
   #waitMs({ nodes, late, heartbeatMs }: Census, nowMs: number): number {
-    const slowness = Math.min(1, this.#stalledMs(nowMs) / HEALTHY_MS - 1);
+    const slowness = Math.min(1, this.#stalledMs(nowMs) / healthyMs(heartbeatMs) - 1);
     return Math.max(
       slowness * stallAllowanceMs(heartbeatMs, backlogMsOf(nodes)),
       late >= MANY_NODES && late > nodes / 2 ? stallAllowanceMs(heartbeatMs, 0) : 0,

@@ -389,7 +389,7 @@ export class DispatcherCore {
 
   /** Extends heartbeat deadlines after this process stalled for `pausedMs`. */
   compensateForPause(pausedMs: number, nowMs: number): void {
-    this.#doubt.stalled(pausedMs, nowMs);
+    this.#doubt.stalled(pausedMs, nowMs, this.#heartbeatMs);
     for (const session of this.#sessions.values()) {
       const reconnectMs = this.#reconnectMs(session.dialsConcurrently, 1);
       Object.assign(session, afterPause(session, { pausedMs, nowMs }, reconnectMs));
