@@ -28,10 +28,8 @@ import { findNode, theCluster } from '../calls/lookup.ts';
 import { nodeView } from '../calls/views/nodes.ts';
 import { demoteNode, promoteNode, requireQuorumWithout } from '../cluster/membership/roles.ts';
 import { dataLeftOn } from '../calls/views/volumes.ts';
-import { type NetworkId, newId } from '../../model/ids.ts';
-import { NEW_META } from '../../model/meta.ts';
+import { renewIngress } from '../planning/allocator/ingress-renewal.ts';
 import {
-  movableIngress,
   moveAdvice,
   networkOverlaps,
   outsidePools,
@@ -236,20 +234,9 @@ async function updateCluster(
     ...afterHeartbeatChange(cluster, heartbeatMsOf({ ...cluster, spec }), context.nowMs()),
   };
   const update: Action = { kind: 'update', table: 'cluster', object, expect: params.version };
-  await commit(context, [update, ...renewIngress(context, spec)], signal);
+  await commit(context, [update, ...renewIngress(context.view, spec, context.random)], signal);
   const warnings = addressWarnings(context.view, spec);
   return { ...inspectCluster(context.view), ...(warnings.length > 0 && { addressWarnings: warnings }) };
-}
-
-/** Replaces an unused ingress network in one step. The allocator gives the new one its subnet. */
-function renewIngress({ view, random }: ApiContext, spec: ClusterSpec): Action[] {
-  const old = movableIngress(view, spec);
-  if (old === undefined) return [];
-  const object = { id: newId<NetworkId>(random), meta: NEW_META, spec: old.spec, subnet: '', vni: 0 };
-  return [
-    { kind: 'delete', table: 'network', id: old.id, expect: old.meta.version },
-    { kind: 'create', table: 'network', object },
-  ];
 }
 
 function addressWarnings(view: StateView, spec: ClusterSpec): string[] {

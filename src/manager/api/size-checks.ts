@@ -7,7 +7,7 @@ import { BACKLOG_NODES_MIN } from '../../model/session/reconnect.ts';
 import { connectedServices } from '../planning/allocator/connected-services.ts';
 import { blockSize, type Ipv4Block, lastAddress, parseBlock } from '../planning/allocator/ipv4.ts';
 import { leasesOf } from '../planning/allocator/leases.ts';
-import { INGRESS_SUBNET_SIZE, isOverlay } from '../planning/allocator/network-allocation.ts';
+import { grownSize, INGRESS_SUBNET_SIZE, isOverlay } from '../planning/allocator/network-allocation.ts';
 import { isEntryNode } from '../state/ingress-nodes.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -35,7 +35,7 @@ export function sizeChecks(view: StateView): Check[] {
     .filter(isOverlay)
     .flatMap((network) => usageOf(view, network) ?? []);
   return [
-    ...usages.flatMap((usage) => checkAddresses(usage, entryNodes) ?? []),
+    ...usages.flatMap((usage) => checkAddresses(view, usage, entryNodes) ?? []),
     ...checkFanOut(usages),
     ...(view.count('node') < BACKLOG_NODES_MIN ? [] : checkSettings(view, entryNodes)),
   ];
@@ -50,9 +50,11 @@ function usageOf(view: StateView, network: Network): Usage | null {
 }
 
 function checkAddresses(
-  { network: { spec, subnet }, block, nodes, endpoints }: Usage,
+  view: StateView,
+  { network, block, nodes, endpoints }: Usage,
   entryNodes: number,
 ): Check | null {
+  const { spec, subnet } = network;
   // The first published port brings every entry node onto the ingress network.
   const needed = endpoints + Math.max(nodes, spec.ingress ? entryNodes : 0);
   const room = blockSize(block) - 2;
@@ -60,7 +62,8 @@ function checkAddresses(
   if (needed < room * FULL_SHARE || block.prefixLength > defaultClusterSpec.subnetSize) return null;
   const size = Math.max(16, Math.min(block.prefixLength - 4, spec.ingress ? INGRESS_SUBNET_SIZE : 32));
   const flag = size < block.prefixLength ? `--subnet-size ${size}` : '--subnet LARGER_SUBNET';
-  const replace = `swarmd network rm ${spec.name} && swarmd network create ${spec.ingress ? '--ingress ' : ''}${flag} ${spec.name}`;
+  const sizing = size < block.prefixLength && grownSize(view, network) === size ? '' : `${flag} `;
+  const replace = `swarmd network rm ${spec.name} && swarmd network create ${spec.ingress ? '--ingress ' : ''}${sizing}${spec.name}`;
   return warning(
     `network ${spec.name} (${subnet}) has ${room} addresses, and its tasks, services and nodes need ${needed}`,
     spec.ingress
@@ -99,7 +102,10 @@ function* checkSettings(view: StateView, entryNodes: number): Generator<Check> {
   if (working.length > 0) {
     yield warning(
       `managers take tasks, and the leader of ${nodes} nodes needs a core to itself`,
-      working.map(({ id }) => `swarmd node update --availability drain ${id}`).join('\n'),
+      [
+        'This restarts their tasks on other nodes, with their local volumes:',
+        ...working.map(({ id }) => `swarmd node update --availability drain --move-volumes ${id}`),
+      ].join('\n'),
     );
   }
   if (entryNodes >= BACKLOG_NODES_MIN && view.derived(connectedServices).usesIngress) {

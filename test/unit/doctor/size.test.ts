@@ -83,7 +83,7 @@ test('a large cluster is told of a short period, of working managers and of port
   assert.equal(adviceFor(510, {}, 'active'), '');
   assert.match(
     adviceFor(511, { heartbeatMs: 500 }, 'active'),
-    /heartbeat 1s\n.*drain m\n.*--ingress-constraint-add/s,
+    /heartbeat 1s\n.*drain --move-volumes m\n.*--ingress-constraint-add/s,
   );
   assert.equal(adviceFor(511, { ingressConstraints: ['node.labels.edge==true'] }, 'drain'), '');
 });

@@ -77,3 +77,14 @@ export function lowestFreeBlock(
   }
   return first + size - 1 > lastAddress(pool) ? null : { first, prefixLength };
 }
+
+/** Like {@link lowestFreeBlock}, from the pool's end. */
+export function highestFreeBlock(
+  pool: Ipv4Block,
+  prefixLength: number,
+  used: readonly Ipv4Block[],
+): Ipv4Block | null {
+  const mirrored = (block: Ipv4Block): Ipv4Block => ({ ...block, first: 2 ** 32 - 1 - lastAddress(block) });
+  const free = lowestFreeBlock(mirrored(pool), prefixLength, used.map(mirrored));
+  return free && mirrored(free);
+}

@@ -5,7 +5,7 @@
  */
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { defaultClusterSpec, isEncrypted } from '../../../model/defaults.ts';
-import type { Cluster, Network } from '../../../model/objects.ts';
+import type { Network } from '../../../model/objects.ts';
 import type { NetworkSpec } from '../../../model/spec.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -15,7 +15,7 @@ import { chooseSubnet6 } from './ipv6.ts';
 import {
   blocksOverlap,
   formatBlock,
-  lastAddress,
+  highestFreeBlock,
   lowestFreeBlock,
   parseBlock,
   type Ipv4Block,
@@ -33,10 +33,7 @@ export const SUBNET_PREFIX_MAX = 29;
 /** From this many nodes on, a new overlay network gets a subnet of {@link LARGE_SUBNET_SIZE}. */
 export const LARGE_SUBNET_NODES_MIN = 50;
 export const LARGE_SUBNET_SIZE = 20;
-/**
- * The ingress network is created with the cluster, and needs an address for each node and each published
- * task.
- */
+/** The same for an ingress network, which needs an address for each node and each published task. */
 export const INGRESS_SUBNET_SIZE = 17;
 /** A smaller pool gives larger subnets only on request. */
 const LARGE_POOL_PREFIX_MAX = 12;
@@ -175,21 +172,20 @@ function chooseBlock(view: StateView, network: Network, draft: Draft): Result<Ip
   const [cluster] = view.all('cluster');
   const { defaultAddressPool, subnetSize } = cluster?.spec ?? defaultClusterSpec;
   const pools = defaultAddressPool.map(parseBlock).flatMap((pool) => (pool.ok ? pool.value : []));
-  const largePool = isSizeFree(cluster, network)
-    ? pools.find(({ prefixLength }) => prefixLength <= LARGE_POOL_PREFIX_MAX)
-    : undefined;
-  const isLarge = largePool !== undefined && view.count('node') >= LARGE_SUBNET_NODES_MIN;
-  const wanted = network.spec.subnetSize ?? (isLarge ? LARGE_SUBNET_SIZE : subnetSize);
+  const grown = grownSize(view, network);
+  const wanted = network.spec.subnetSize ?? grown ?? subnetSize;
+  // Machines and explicit subnets are mostly near the start of a range.
+  const freeBlock = grown === null ? lowestFreeBlock : highestFreeBlock;
   // A node whose own network covers the pools must not keep all others from getting networks.
   for (const avoided of isOverlay(network) ? [hostBlocks(view.all('node')), hosts] : [hosts]) {
-    const used = [...draft.used, ...avoided].map((entry) => entry.block);
-    const ingress = largePool !== undefined && network.spec.ingress ? ingressBlock(largePool, used) : null;
-    if (ingress !== null) return ok(ingress);
+    const used = [...draft.used, ...avoided]
+      .map((entry) => entry.block)
+      .concat(formerIngress(pools, subnetSize, draft));
     for (let size = wanted; size <= Math.max(wanted, subnetSize); size++) {
       // Half of the pool is kept for subnets of the default size, or a few networks of one stack could take it all.
       if (size < subnetSize && 2 ** (32 - size) > spareAddresses(pools, draft)) continue;
       for (const pool of pools) {
-        const free = lowestFreeBlock(pool, size, used);
+        const free = freeBlock(pool, size, used);
         if (free !== null) return ok(free);
       }
     }
@@ -199,23 +195,39 @@ function chooseBlock(view: StateView, network: Network, draft: Draft): Result<Ip
   );
 }
 
-/** Whether nobody has chosen the subnet's size. An explicit IPv6 subnet may have room for a /24 only. */
-function isSizeFree(cluster: Cluster | undefined, network: Network): boolean {
-  return (
+/**
+ * The prefix length that the cluster's size gives the network; null in a small cluster or pool, or if someone
+ * has chosen. An explicit IPv6 subnet may have room for a /24 only.
+ */
+export function grownSize(view: StateView, network: Network): number | null {
+  const [cluster] = view.all('cluster');
+  const { subnet, subnetSize, subnet6, ingress } = network.spec;
+  const isGrown =
+    view.count('node') >= LARGE_SUBNET_NODES_MIN &&
     (cluster?.featureLevel ?? 0) >= LEVEL_0_4 &&
     cluster?.spec.subnetSize === defaultClusterSpec.subnetSize &&
+    cluster.spec.defaultAddressPool
+      .map(parseBlock)
+      .some((pool) => pool.ok && pool.value.prefixLength <= LARGE_POOL_PREFIX_MAX) &&
     isOverlay(network) &&
-    (network.spec.subnetSize ?? network.spec.subnet6) === undefined
-  );
+    (subnet ?? subnetSize ?? subnet6) === undefined;
+  if (!isGrown) return null;
+  return ingress ? INGRESS_SUBNET_SIZE : LARGE_SUBNET_SIZE;
 }
 
-/** A block in the pool's last /16: machines and explicit subnets are mostly near the start of a range. */
-function ingressBlock(pool: Ipv4Block, used: readonly Ipv4Block[]): Ipv4Block | null {
-  return lowestFreeBlock(
-    { first: lastAddress(pool) + 1 - 2 ** 16, prefixLength: 16 },
-    INGRESS_SUBNET_SIZE,
-    used,
-  );
+/** The pool's first subnet, if the ingress network has outgrown it: applications may still trust it. */
+function formerIngress([pool]: readonly Ipv4Block[], prefixLength: number, { networks }: Draft): Ipv4Block[] {
+  const hasGrown = networks
+    .values()
+    .some(
+      ({ spec, subnet }) =>
+        spec.ingress &&
+        (spec.subnet ?? spec.subnetSize) === undefined &&
+        subnet.endsWith(`/${INGRESS_SUBNET_SIZE}`),
+    );
+  return pool !== undefined && hasGrown && prefixLength > INGRESS_SUBNET_SIZE
+    ? [{ first: pool.first, prefixLength }]
+    : [];
 }
 
 /** How many more addresses networks can take before half of the pools is in use. */

@@ -2,8 +2,6 @@
 import type { ClusterNode, Network } from '../../../model/objects.ts';
 import type { ClusterSpec } from '../../../model/spec.ts';
 import type { StateView } from '../../state/view.ts';
-import { connectedServices } from './connected-services.ts';
-import { isTerminalState } from '../../../model/task-state.ts';
 import {
   blocksOverlap,
   formatBlock,
@@ -89,20 +87,6 @@ export function outsidePools(view: StateView, { defaultAddressPool }: Pools): Ne
   return overlays(view).flatMap(({ network, block }) =>
     network.spec.subnet === undefined && !isInside(block) ? network : [],
   );
-}
-
-/** The ingress network, if it needs another subnet and nothing has an address on it. */
-export function movableIngress(view: StateView, pools: Pools): Network | undefined {
-  const misplaced = [...outsidePools(view, pools), ...networkOverlaps(view).map(({ network }) => network)];
-  const ingress = misplaced.find(({ spec }) => spec.ingress && spec.subnet === undefined);
-  if (ingress === undefined || view.derived(connectedServices).usesIngress) return undefined;
-  const isOn = ({ networkId }: { readonly networkId: string }): boolean => networkId === ingress.id;
-  const isUsed =
-    [...view.all('service')].some(({ endpoint }) => endpoint.virtualIps.some(isOn)) ||
-    [...view.all('task')].some(
-      ({ status, networks }) => !isTerminalState(status.state) && networks.some(isOn),
-    );
-  return isUsed ? undefined : ingress;
 }
 
 /** Why a machine cannot join with this address: the nodes on a network with that subnet could not reach it. */

@@ -1,6 +1,7 @@
 /** The ordered list of planners, shared by the control loop and forecasts. */
 import { planVolumeOrigins } from '../../admission/volume-origins.ts';
 import { planAllocation, planAttachments } from '../allocator/allocator.ts';
+import { planIngressGrowth } from '../allocator/ingress-renewal.ts';
 import { planNetworkRemoval } from '../dependencies/networks.ts';
 import { planDependencies } from '../dependencies/planner.ts';
 import { planLaunches } from '../orchestrator/launches.ts';
@@ -63,6 +64,8 @@ const place: Planner = (view, context) => {
 
 /** The planners in the order of one iteration: clean up, orchestrate, allocate, schedule. */
 export const planners: readonly NamedPlanner[] = [
+  // First, so that its deletion and its creation are in one batch.
+  { name: 'ingress', plan: planIngressGrowth },
   // Before all that ask whether a task is up to date.
   { name: 'adopted-keys', plan: planAdoptedKeys },
   { name: 'pod-updates', plan: planPodUpdates },

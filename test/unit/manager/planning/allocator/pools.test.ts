@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import { initialActions } from '../../../../../src/manager/cluster/initial-state.ts';
+import { sizeChecks } from '../../../../../src/manager/api/size-checks.ts';
+import { planners } from '../../../../../src/manager/planning/forecast/planner-chain.ts';
 import { planNetworks } from '../../../../../src/manager/planning/allocator/network-allocation.ts';
 import {
   joinAddressRefusal,
@@ -12,7 +14,7 @@ import type { ApiResult } from '../../../../../src/model/api.ts';
 import type { ClusterId, NetworkId, NodeId } from '../../../../../src/model/ids.ts';
 import type { ClusterNode } from '../../../../../src/model/objects.ts';
 import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
-import { aNetwork, aNode, aTask } from '../../../../support/fixtures/builders.ts';
+import { aNetwork, aNode, aService, aTask } from '../../../../support/fixtures/builders.ts';
 import { apiContext, MemoryLog } from '../../../../support/fixtures/manager.ts';
 
 const { signal } = new AbortController();
@@ -70,13 +72,13 @@ test('a new pool serves new networks; the others keep their subnets and are name
   const log = init();
   addNetwork(log, 'old');
   const ingress = [...log.store.all('network')].find(({ spec }) => spec.ingress);
-  const networks = [{ networkId: ingress?.id as NetworkId, address: '10.255.0.5/17', aliases: [] }];
+  const networks = [{ networkId: ingress?.id as NetworkId, address: '10.0.0.5/24', aliases: [] }];
   log.apply([{ kind: 'create', table: 'task', object: aTask('t', 'web', 'running', { networks }) }]);
   const warnings = await setPool(log, '172.28.0.0/16');
-  assert.match(warnings, /network old keeps its subnet 10\.0\.0\.0\/24, .*create it again/);
-  assert.match(warnings, /network ingress keeps its subnet 10\.255\.0\.0\/17, .*remove the published ports/);
+  assert.match(warnings, /network old keeps its subnet 10\.0\.1\.0\/24, .*create it again/);
+  assert.match(warnings, /network ingress keeps its subnet 10\.0\.0\.0\/24, .*remove the published ports/);
   addNetwork(log, 'new');
-  assert.deepEqual(subnets(log), { ingress: '10.255.0.0/17', old: '10.0.0.0/24', new: '172.28.0.0/24' });
+  assert.deepEqual(subnets(log), { ingress: '10.0.0.0/24', old: '10.0.1.0/24', new: '172.28.0.0/24' });
 
   log.apply([{ kind: 'delete', table: 'task', id: 't', expect: null }]);
   assert.doesNotMatch(await setPool(log, '172.28.0.0/16'), /ingress/);
@@ -104,17 +106,17 @@ test("networks avoid the part of a pool that is a machine's network", async () =
 
 test("a later node's network is avoided, and the networks that it overlaps are named", () => {
   const log = init();
-  addNetwork(log, 'old');
+  subnets(log);
   assert.match(
     joinAddressRefusal(log.store, '10.0.0.9') ?? '',
-    /subnet 10\.0\.0\.0\/24 of the cluster's network old/,
+    /subnet 10\.0\.0\.0\/24 of the cluster's network ingress/,
   );
   assert.equal(joinAddressRefusal(log.store, '10.0.5.9'), null);
   addNode(log, '10.0.5.9', '10.0.0.0/16');
   assert.equal(addNetwork(log, 'app'), '10.1.0.0/24');
   assert.deepEqual(
     networkOverlaps(log.store).map(({ message }) => message),
-    ['the subnet 10.0.0.0/24 of network old overlaps 10.0.0.0/16, a network of node w1'],
+    ['the subnet 10.0.0.0/24 of network ingress overlaps 10.0.0.0/16, a network of node w1'],
   );
 });
 
@@ -124,19 +126,65 @@ test('a node whose network covers the pool does not stop the allocation', () => 
   assert.deepEqual(subnets(log), { ingress: '10.8.1.0/24' });
 });
 
-test('networks get larger subnets from 50 nodes on, unless the pool is small', async () => {
+/** Adds nodes up to this number, and runs one iteration of the planners. */
+function growTo(log: MemoryLog, nodes: number): string | undefined {
+  const { store } = log;
+  while (store.count('node') < nodes)
+    log.apply([{ kind: 'create', table: 'node', object: aNode(`n${store.count('node')}`) }]);
+  const context = { nowMs: 0, random: seededRandom(store.index + 100) };
+  log.apply(
+    store.tentatively(0, (apply) => {
+      for (const { plan } of planners) assert.equal(apply(plan(store, context).actions), null);
+    }),
+  );
+  return store.byName('network', 'ingress')?.subnet;
+}
+
+function publish(log: MemoryLog): void {
+  const web = aService('web');
+  const ports = [
+    { name: '', protocol: 'tcp', targetPort: 80, publishedPort: 80, publishMode: 'ingress' },
+  ] as const;
+  const spec = { ...web.spec, endpoint: { ...web.spec.endpoint, ports } };
+  log.apply([{ kind: 'create', table: 'service', object: { ...web, spec } }]);
+}
+
+test("networks get larger subnets at the pool's end from 50 nodes on, unless the pool is small", async () => {
   const log = init();
-  for (let index = 2; index < 50; index++)
-    log.apply([{ kind: 'create', table: 'node', object: aNode(`n${index}`) }]);
-  assert.match(addNetwork(log, 'early') ?? '', /\/24$/);
-  addNode(log, '192.168.1.6', '192.168.0.0/23');
-  assert.equal(addNetwork(log, 'late'), '10.0.16.0/20');
+  subnets(log);
+  growTo(log, 49);
+  assert.equal(addNetwork(log, 'early'), '10.0.1.0/24');
+  growTo(log, 50);
+  assert.deepEqual([addNetwork(log, 'a'), addNetwork(log, 'b')], ['10.255.240.0/20', '10.255.224.0/20']);
   await setPool(log, '172.28.0.0/16');
-  assert.match(addNetwork(log, 'tight') ?? '', /^172\.28\..*\/24$/);
+  assert.equal(addNetwork(log, 'tight'), '172.28.1.0/24');
+  assert.equal(growTo(log, 191), '172.28.0.0/24');
 });
 
-test('the ingress network avoids machines at the end of the pool', () => {
+test('a cluster that grows and then publishes a port has an ingress address for every node', () => {
   const log = init();
+  subnets(log);
+  assert.deepEqual([growTo(log, 190), growTo(log, 191)], ['10.0.0.0/24', '10.255.128.0/17']);
+  growTo(log, 300);
+  publish(log);
+  assert.equal(growTo(log, 300), '10.255.128.0/17');
+  assert.equal(log.store.all('node').filter(({ attachments }) => attachments.length === 1).length, 299);
+  const object = aNetwork('app', { subnet: '', vni: 0, spec: { ...aNetwork('app').spec, subnetSize: 24 } });
+  log.apply([{ kind: 'create', table: 'network', object }]);
+  assert.equal(subnets(log)['app'], '10.0.1.0/24', 'the former ingress subnet stays free');
+});
+
+test('an ingress network in use stays, and doctor names it', () => {
+  const log = init();
+  subnets(log);
+  publish(log);
+  assert.deepEqual([growTo(log, 2), growTo(log, 191)], ['10.0.0.0/24', '10.0.0.0/24']);
+  assert.match(sizeChecks(log.store)[0]?.remedy ?? '', /network create --ingress ingress$/);
+});
+
+test('a large ingress network avoids machines at the end of the pool', () => {
+  const log = init();
+  subnets(log);
   addNode(log, '10.255.0.9', '10.255.0.0/16');
-  assert.deepEqual(subnets(log), { ingress: '10.0.0.0/24' });
+  assert.equal(growTo(log, 191), '10.254.128.0/17');
 });
