@@ -5,7 +5,7 @@ import type { Random } from '../base/random.ts';
 import type { RaftNode } from '../raft/node.ts';
 import type { RaftMember, RaftNodeDependencies, RaftNodeOptions } from '../raft/types.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
-import type { HeartbeatSteps } from './cluster/dispatcher/core/cluster-size.ts';
+import type { HeartbeatSteps } from '../model/session/lease.ts';
 import type { ListenProbe } from './cluster/dispatcher/manager-probes.ts';
 import type { Repositories } from './calls/repositories.ts';
 import type { SamplesAssembly } from './records/samples/samples.ts';

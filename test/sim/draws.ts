@@ -3,7 +3,7 @@
  *
  * Invariant: a run is a function of its seed, its number of events and its broken variant.
  */
-import type { HeartbeatSteps } from '../../src/manager/cluster/dispatcher/core/cluster-size.ts';
+import type { HeartbeatSteps } from '../../src/model/session/lease.ts';
 import { type Random, randomBelow } from '../../src/base/random.ts';
 import { seededRandom } from '../support/fakes/seeded-random.ts';
 import type { Feature } from './mix/features.ts';
@@ -101,6 +101,8 @@ export interface Draws {
   readonly heartbeatsPerSecond: number;
   /** The default period changes with each node that joins or is removed, as in a large cluster. */
   readonly sizesHeartbeat?: boolean;
+  /** The period that it reaches once all nodes have joined. */
+  readonly sizedHeartbeatMs?: number;
   /** A low value makes the leader plan in turns, as in a large cluster. */
   readonly tasksPerIteration?: number;
   readonly network: NetworkFaults;
@@ -427,10 +429,15 @@ function draw(seed: number): Draws {
   };
 }
 
-export function heartbeatStepsOf({ sizesHeartbeat, managers, workers }: Draws): HeartbeatSteps | undefined {
+export function heartbeatStepsOf({
+  sizesHeartbeat,
+  sizedHeartbeatMs = 3_000,
+  managers,
+  workers,
+}: Draws): HeartbeatSteps | undefined {
   if (sizesHeartbeat !== true) return undefined;
   return [
     { nodes: managers + workers - 1, heartbeatMs: 1_500 },
-    { nodes: managers + workers, heartbeatMs: 3_000 },
+    { nodes: managers + workers, heartbeatMs: sizedHeartbeatMs },
   ];
 }

@@ -6,6 +6,7 @@ import { BASE_FEATURE_LEVEL, LEVEL_0_4 } from '../../base/feature-level.ts';
 import { defaultClusterSpec, PARTITIONED_HEARTBEATS } from '../defaults.ts';
 import type { Cluster } from '../objects.ts';
 import { aliveUntil, type Liveness } from './liveness.ts';
+import { BACKLOG_NODES_MIN } from './reconnect.ts';
 
 /** Most periods between heartbeats. Only heartbeats reveal a hung daemon on a machine that answers TCP keepalives. */
 export const HEARTBEAT_PERIODS_MAX = 8;
@@ -41,6 +42,16 @@ export function leaseEndMs(liveness: Liveness, heartbeatMs: number, { sentMs, fl
   return Math.max(aliveUntil(liveness) + PARTITIONED_HEARTBEATS * heartbeatMs, sentMs + floorMs);
 }
 
+/** From how many nodes on each heartbeat period applies, in rising order. */
+export type HeartbeatSteps = readonly { readonly nodes: number; readonly heartbeatMs: number }[];
+
+export const HEARTBEAT_STEPS: HeartbeatSteps = [
+  { nodes: BACKLOG_NODES_MIN, heartbeatMs: 2_000 },
+  { nodes: 1_000, heartbeatMs: 5_000 },
+  { nodes: 3_000, heartbeatMs: 10_000 },
+  { nodes: 6_000, heartbeatMs: 20_000 },
+];
+
 /**
  * The heartbeat period in force: the spec's, or in place of the default the one for the cluster's size (ADR
  * 165).
@@ -75,4 +86,22 @@ export function afterHeartbeatChange(
   if (nextMs >= heartbeatMsOf(cluster)) return {};
   const heartbeatMs = leasePeriodMs(cluster, nowMs);
   return { formerHeartbeat: { heartbeatMs, until: nowMs + 2 * RESTART_PERIODS_MAX * heartbeatMs } };
+}
+
+/**
+ * What a recovered cluster must record. The former cluster may have grown after the recovered state, and
+ * given longer leases, so this allows for twice the nodes.
+ */
+export function afterRecovery(
+  cluster: Cluster,
+  nodes: number,
+  nowMs: number,
+): Pick<Cluster, 'formerHeartbeat'> {
+  const step = HEARTBEAT_STEPS.findLast((one) => 2 * nodes >= one.nodes);
+  if (step === undefined) return {};
+  return afterHeartbeatChange(
+    { ...cluster, sizedHeartbeatMs: step.heartbeatMs },
+    heartbeatMsOf(cluster),
+    nowMs,
+  );
 }

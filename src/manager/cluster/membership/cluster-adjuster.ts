@@ -4,8 +4,8 @@
  */
 import { type Clock, sleep } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/log.ts';
-import { heartbeatMsOf } from '../../../model/session/lease.ts';
-import { type HeartbeatSteps, planHeartbeat } from '../dispatcher/core/cluster-size.ts';
+import { heartbeatMsOf, type HeartbeatSteps } from '../../../model/session/lease.ts';
+import { planHeartbeat } from '../dispatcher/core/cluster-size.ts';
 import type { Proposer } from '../../state/actions.ts';
 import { clusterLevel, planRaise } from '../../state/feature-levels.ts';
 import type { StoreStateMachine } from '../../state/state-machine.ts';

@@ -1,9 +1,9 @@
 /** What the dispatcher derives from the number of nodes (ADR 83). */
 import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import { defaultClusterSpec } from '../../../../model/defaults.ts';
-import { afterHeartbeatChange, heartbeatMsOf } from '../../../../model/session/lease.ts';
+import { afterHeartbeatChange, HEARTBEAT_STEPS, heartbeatMsOf } from '../../../../model/session/lease.ts';
 import type { SessionMessage } from '../../../../model/session/messages.ts';
-import { BACKLOG_NODES_MIN, backlogMsOf } from '../../../../model/session/reconnect.ts';
+import { backlogMsOf } from '../../../../model/session/reconnect.ts';
 import type { Action } from '../../../state/actions.ts';
 import { levelOf } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -32,15 +32,6 @@ export function scanIntervalMs(view: StateView): number {
   return Math.floor(view.count('node') * SCAN_INTERVAL_MS_PER_NODE);
 }
 
-/** From how many nodes on each heartbeat period applies, in rising order. */
-export type HeartbeatSteps = readonly { readonly nodes: number; readonly heartbeatMs: number }[];
-
-export const HEARTBEAT_STEPS: HeartbeatSteps = [
-  { nodes: BACKLOG_NODES_MIN, heartbeatMs: 2_000 },
-  { nodes: 1_000, heartbeatMs: 5_000 },
-  { nodes: 3_000, heartbeatMs: 10_000 },
-  { nodes: 6_000, heartbeatMs: 20_000 },
-];
 /**
  * A cluster stays on a step down to this share of the step's nodes, so that a node that comes and goes
  * changes nothing.

@@ -5,7 +5,9 @@ import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import { planHeartbeat } from '../../../../../src/manager/cluster/dispatcher/core/cluster-size.ts';
 import { fenceMs } from '../../../../../src/manager/planning/orchestrator/fencing.ts';
+import { planRecovery, recovering } from '../../../../../src/manager/planning/replacement/recovery.ts';
 import { heartbeatMsOf } from '../../../../../src/model/session/lease.ts';
+import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
 import { aCluster, aNode, aTaskSpec } from '../../../../support/fixtures/builders.ts';
 import { apiContext, MemoryLog } from '../../../../support/fixtures/manager.ts';
 
@@ -28,7 +30,18 @@ function start(heartbeatMs = 1_000, featureLevel: number = LEVEL_0_4) {
     return runMethod(apiContext(log), 'cluster.update', params, new AbortController().signal);
   };
   const waitMs = (sinceMs: number): number => fenceMs(store, { spec: aTaskSpec() }, sinceMs, aNode('lost'));
-  return { periodAt, set, waitMs };
+  const recoveryMs = (nodes: number): number | null => {
+    periodAt(nodes);
+    log.apply([
+      { kind: 'update', table: 'cluster', object: recovering(cluster()), expect: cluster().meta.version },
+    ]);
+    const context = { nowMs: 0, random: seededRandom(1) };
+    log.apply(planRecovery(store, context).actions);
+    // The operator removes nodes that will not return.
+    periodAt(1);
+    return planRecovery(store, context).wakeAt;
+  };
+  return { periodAt, set, waitMs, recoveryMs };
 }
 
 test('the period rises at each step, and falls a tenth below it', () => {
@@ -55,4 +68,13 @@ test('a fence waits for the longer period after the cluster shrinks or a shorter
   shrunk.periodAt(899);
   await changed.set(2_000);
   assert.deepEqual([shrunk.waitMs(0), changed.waitMs(0), shrunk.waitMs(300_000)], [79_000, 79_000, 44_000]);
+});
+
+test('a recovery waits for the leases of a cluster that has doubled, or was upgraded, since its state', () => {
+  assert.deepEqual(
+    [255, 256, 990].map((nodes) => start().recoveryMs(nodes)),
+    [44_000, 74_000, 164_000],
+  );
+  assert.equal(start(1_000, LEVEL_0_3).recoveryMs(500), 164_000);
+  assert.equal(start(1_500).recoveryMs(500), 59_000, 'a set period does not follow the size');
 });
