@@ -20,15 +20,15 @@ export async function warnOfRestarts(
 ): Promise<void> {
   const nodes = await api.call('node.list', {}, { signal });
   const needed = nodes.filter((node) => isNeededForQuorum(nodes, node) && nodeIds.includes(node.id));
-  if (needed.length === 0) return;
+  if (needed.length === 0 || outlastsRestarts(await api.call('cluster.inspect', {}, { signal }), nodes))
+    return;
   const tasks = await api.call('task.list', { service: null, node: null, stack: null }, { signal });
   const names = tasks
     .filter(
       (task) => isFenced(task.spec) && keepsRunning(task) && needed.some(({ id }) => id !== task.nodeId),
     )
     .map(({ serviceAnnotations }) => serviceAnnotations.name);
-  if (names.length === 0 || outlastsRestarts(await api.call('cluster.inspect', {}, { signal }), nodes))
-    return;
+  if (names.length === 0) return;
   const warning = leaderlessWarning(`restarting ${printable(namesOf(needed))}`, [...new Set(names)]);
   printError(cli, `warning: ${warning}`);
 }
