@@ -76,14 +76,16 @@ import { specOnNode } from '../../../state/directories.ts';
 export function isDispatchable(view: StateView, task: Task): boolean {
   if (task.nodeId === '' || compareTaskStates(task.status.state, 'assigned') < 0) return false;
   if (task.status.state === 'orphaned') return false;
-  return hasEnded(task) || isAttachedFor(view.get('node', task.nodeId) ?? null, task);
+  if (hasEnded(task)) return true;
+  const node = view.get('node', task.nodeId);
+  return (
+    node !== undefined && isAttachedFor(task, (id) => node.attachments.some((own) => own.networkId === id))
+  );
 }
 
-function isAttachedFor(node: ClusterNode | null, task: Task): boolean {
-  if (node === null) return false;
-  return task.networks.every((network) =>
-    node.attachments.some((own) => own.networkId === network.networkId),
-  );
+/** Whether a node has the networks that the task waits for. */
+export function isAttachedFor(task: Task, isOn: (id: NetworkId) => boolean): boolean {
+  return task.networks.every(({ networkId }) => isOn(networkId));
 }
 
 /** Whether two versions of a task are the same assignment, ignoring the status that the node itself reported. */

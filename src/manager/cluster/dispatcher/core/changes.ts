@@ -8,7 +8,14 @@ import type { Change } from '../../../state/actions.ts';
 import type { StateView } from '../../../state/view.ts';
 import { attachedNodes } from './attached-nodes.ts';
 import type { OwnKind } from './session.ts';
-import { assignedNetworkOf, isDispatchable, peerOf, sameAssignment, assignedTask } from './assignments.ts';
+import {
+  assignedNetworkOf,
+  isAttachedFor,
+  isDispatchable,
+  peerOf,
+  sameAssignment,
+  assignedTask,
+} from './assignments.ts';
 import { frontScopes } from './scopes.ts';
 import type { SharedRecords } from './shared-records.ts';
 import { changedInPlace } from '../../../state/in-place.ts';
@@ -252,9 +259,8 @@ function nodeChanged(
   for (const task of view.tasksOfNode(id)) {
     if (endpointsChanged) sink.records.refreshTask(view, task.id);
     // A task is held back until its node is attached to its networks, which may be the case now.
-    const ids = task.networks.map(({ networkId }) => networkId);
-    const wasAttached = before !== null && ids.every((one) => was.has(one));
-    const hasJoined = !wasAttached && after !== null && ids.every((one) => is.has(one));
+    const wasAttached = before !== null && isAttachedFor(task, (one) => was.has(one));
+    const hasJoined = !wasAttached && after !== null && isAttachedFor(task, (one) => is.has(one));
     if (hasJoined && isDispatchable(view, task)) {
       sink.mark(id, 'task', task.id, { kind: 'task', id: task.id, value: assignedTask(view, task) });
     }
