@@ -98,7 +98,7 @@ export function withSettingsFlags(command: SwarmdCommand): SwarmdCommand {
     .value('--task-history-limit <count>', 'terminated tasks to keep per slot (default: 5)')
     .value(
       '--dispatcher-heartbeat <duration>',
-      'interval between node heartbeats (default: 1s, which grows from 512 nodes on)',
+      'interval between node heartbeats (default: 1s; longer from 512 nodes)',
     )
     .value('--cert-expiry <duration>', 'lifetime of node certificates (default: 2160h, 90 days)')
     .value(
