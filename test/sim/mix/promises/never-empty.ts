@@ -63,6 +63,10 @@ function isAnnounced({ cause, notes }: VolumeOperation, source: string, { record
   );
 }
 
+function mountOf({ container, machine }: Run, source: string): string {
+  return `${container.taskId} ${machine.engineId} ${source}`;
+}
+
 function hasDataOf({ machine }: Run, { source, run }: Written): boolean {
   return machine.engine.volumes.get(source)?.writers.has(run.container.taskId) === true;
 }
@@ -89,6 +93,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   const lastEngines = new Map<string, string>();
   /** By volume, the last entry that gave up a record of it after the operator had asked for that. */
   const abandonedAt = new Map<string, number>();
+  /** The tasks that have mounted each volume, as {@link mountOf} names them. */
+  const mounted = new Set<string>();
 
   function lapse(machine: Machine, volume: string, exemption: string): void {
     for (const one of written.values())
@@ -207,8 +213,9 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     const writtenAt = isPlacedAgain ? 0 : (placements.get(last.container.taskId)?.index ?? 0);
     const { index } = placements.get(next.container.taskId) ?? {};
     const { engineId } = next.machine;
-    // A partitioned node does not know that its volume was abandoned, and may restart a pod on it in place.
-    const sinceIndex = isOvertaken(next, last) ? (index ?? writtenAt) : writtenAt;
+    // A node that has not learnt that its volume was abandoned may restart a task on it in place.
+    const sinceIndex =
+      mounted.has(mountOf(next, source)) && isOvertaken(next, last) ? (index ?? writtenAt) : writtenAt;
     return {
       ...(earlier !== undefined && { [earlier]: true }),
       volumeAbandoned: (abandonedAt.get(parseAnonymous(source)?.prefix ?? source) ?? -1) >= sinceIndex,
@@ -307,6 +314,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
             exemptionsOf(expected, run, isAnonymous),
           );
       }
+      for (const { source } of namedVolumes(run.container)) mounted.add(mountOf(run, source));
       if (namedVolumes(run.container).some(({ target }) => target === ANONYMOUS_PATH))
         lastEngines.delete(slotOf(run.record));
       else lastEngines.set(slotOf(run.record), run.machine.engineId);
