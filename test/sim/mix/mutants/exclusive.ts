@@ -25,6 +25,22 @@ export const exclusiveMutants = {
     violation: /^one writer, fence/,
     stake: calm(['fence', 'grace', 'bounce', 'recreate']),
   },
+  'ignore-sized-heartbeat': {
+    promise: 'one-writer',
+    skipsHealing: true,
+    defect: "a fence waits by the spec's heartbeat period, although the size has made it longer",
+    violation: /^one writer, fence/,
+    patch: () => planWith('all', { cluster: ({ sizedHeartbeatMs: _sized, ...cluster }) => cluster }),
+    // Only a long period gives a lease that outlasts the floor, and the partition must outlast the wait.
+    stake: calm(['fence'], {
+      heartbeatMs: 1_000,
+      sizesHeartbeat: true,
+      sizedHeartbeatMs: 20_000,
+      faults: new Set(['partition']),
+      faultEveryMs: 60_000,
+      workloadEveryMs: 300_000,
+    }),
+  },
   'ignore-identity': {
     ...noExclusiveTask,
     defect: 'no task is exclusive, although it has a stable identity',
