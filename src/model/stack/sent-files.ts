@@ -1,4 +1,5 @@
 /** What the cluster knows of the files that a remote `up` has sent (ADR 100). */
+import { deepEqual } from '../../base/deep-equal.ts';
 import { type Secret, type Service, STACK_LABEL, type Task } from '../objects.ts';
 import { containersOf } from '../pod.ts';
 import type { ServiceSpec, TaskSpec } from '../spec.ts';
@@ -31,6 +32,14 @@ export function sharedBundles(spec: TaskSpec, key: 'id' | 'name' = 'id'): Map<st
 
 export function blankVolumes({ labels }: Pick<ServiceSpec, 'labels'>): string[] {
   return labels[BLANK_LABEL]?.split(',') ?? [];
+}
+
+/** A deployment that keeps a service's containers adds no blank volume, whose files some later task would delete. */
+export function withoutLateDeletions(spec: ServiceSpec, deployed: ServiceSpec): ServiceSpec {
+  const { [BLANK_LABEL]: blank, ...labels } = spec.labels;
+  if (blank === undefined || !deepEqual(containersOf(spec.task), containersOf(deployed.task))) return spec;
+  const kept = blankVolumes(spec).filter((volume) => blankVolumes(deployed).includes(volume));
+  return { ...spec, labels: kept.length === 0 ? labels : { ...labels, [BLANK_LABEL]: kept.join() } };
 }
 
 /** `sharedBundles`, and '' for each blank volume. */

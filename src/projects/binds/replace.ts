@@ -17,15 +17,8 @@ import {
   SENT_PACKED_BYTES_MAX,
   bundleMount,
 } from '../../model/stack/bundle.ts';
-import {
-  BLANK_LABEL,
-  blankVolumes,
-  SENT_LABEL,
-  sentVersions,
-  sharedBundles,
-} from '../../model/stack/sent-files.ts';
+import { BLANK_LABEL, SENT_LABEL, sentVersions, sharedBundles } from '../../model/stack/sent-files.ts';
 import { pathInside } from '../../model/volumes/directories.ts';
-import { isJob } from '../../model/workload/service-mode.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { engineVolumes } from '../../stacks/plan/project/ties.ts';
 import { isLent, requireInProject, requireNoEarlierData, writtenOnNode } from './refusals.ts';
@@ -187,16 +180,19 @@ function contentOf({ reader, roots }: Scene, use: BindUse): BindContent {
   return content;
 }
 
-/** Whether the root's volume should have no committed files. Only a commit decides that of a volume in use. */
-function isBlankRoot(scene: Scene, root: Root): boolean {
-  if (root.isSent || !scene.marksBlank) return false;
+/**
+ * Whether the root's volume should have no committed files. Only a commit decides that of a volume in use.
+ *
+ * A volume that is deployed with neither a bundle nor the label keeps its files. The commit that removes them may
+ * restart nothing, so they would vanish only with some later, unrelated change.
+ */
+function isBlankRoot({ marksBlank, commit, deployed, bundles, uses }: Scene, root: Root): boolean {
+  if (root.isSent || !marksBlank) return false;
   if (root.isNew) return true;
-  if (scene.commit !== undefined)
-    return scene.bundles.get(root)?.secrets.length === 0 && scene.uses.some(({ path }) => path === root.path);
-  return (
-    scene.deployed.some((spec) => blankVolumes(spec).includes(root.volume)) &&
-    !scene.deployed.some(({ task }) => sharedBundles(task).has(root.volume))
-  );
+  const versions = deployed.flatMap((spec) => sentVersions(spec).get(root.volume) ?? []);
+  if (commit === undefined) return versions.length > 0 && versions.every((version) => version === '');
+  if (versions.length === 0 && engineVolumes(deployed).some(({ name }) => name === root.volume)) return false;
+  return bundles.get(root)?.secrets.length === 0 && uses.some(({ path }) => path === root.path);
 }
 
 /** Whether the node may have files of an earlier commit in the root's volume. */
@@ -342,11 +338,7 @@ function treated(scene: Scene, treatments: readonly Treatment[]): StackPlan {
   const blank = roots.filter((root) => isBlankRoot(scene, root));
   const labelsOf = (spec: ServiceSpec): ServiceSpec['labels'] => {
     const own = treatments.flatMap(({ use }) => (use.service.name === spec.name ? [rootOf(roots, use)] : []));
-    // A new label alone would make a deployed job run again.
-    const job = isJob(spec) ? scene.deployed.find(({ name }) => name === spec.name) : undefined;
-    const volumes = blank
-      .filter((root) => own.includes(root) && (!job || root.isNew || sentVersions(job).has(root.volume)))
-      .map(({ volume }) => volume);
+    const volumes = blank.filter((root) => own.includes(root)).map(({ volume }) => volume);
     return volumes.length === 0 ? spec.labels : { ...spec.labels, [BLANK_LABEL]: volumes.join() };
   };
   const gone = treatments.flatMap(({ use, mounts }) => (mounts.includes(use.mount) ? [] : use.bind));

@@ -24,7 +24,7 @@ export interface BindFacts {
   readonly isRemote: boolean;
   /** False during an upgrade. */
   readonly hasBundles: boolean;
-  /** Whether the nodes know `BLANK_LABEL`. */
+  /** Whether the cluster's level allows `BLANK_LABEL`. A worker before 0.4.0 ignores it, and keeps the files. */
   readonly marksBlank: boolean;
 }
 

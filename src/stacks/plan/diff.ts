@@ -16,6 +16,7 @@ import { STACK_LABEL } from '../../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
 import { isOfProject } from '../../model/stack/project.ts';
+import { withoutLateDeletions } from '../../model/stack/sent-files.ts';
 import { keepUnmarkedTask } from '../../compat/stacks/translations.ts';
 import { keepEquivalent } from './equivalent.ts';
 import { type IdsByName, located, resolveSpec } from './resolve.ts';
@@ -178,7 +179,8 @@ export function planServices(
       keepIgnoredKeys(keepUnmarkedTask({ ...resolved.value, task, ...echo }, found.spec), found),
       found.spec,
     );
-    const spec = rescaled?.has(named.name) === true ? stated : keepScaledReplicas(stated, found.spec);
+    const scaled = rescaled?.has(named.name) === true ? stated : keepScaledReplicas(stated, found.spec);
+    const spec = withoutLateDeletions(scaled, found.spec);
     changes.push({ kind: deepEqual(spec, found.spec) ? 'unchanged' : 'update', spec, existing: found });
   }
   return { changes, problems };

@@ -390,16 +390,34 @@ for (const first of ['git', 'laptop'] as const)
     for (const [way, more, expected] of [
       [first, {}, ['shop_bind.data']],
       ['laptop', { 'data/unsent': '1' }, ['shop_bind.data']],
+      ['git', {}, ['shop_bind.data']],
       ['git', { 'data/logo': '1' }, []],
       // A checkout may only lack the files.
       ['laptop', {}, []],
       ['laptop', {}, []],
-      ['git', {}, ['shop_bind.data']],
+      // Nothing restarts here, so the label would delete the logo at some later time.
+      ['git', {}, []],
+      ['git', projectOf([{ volumes: ['./data:/w/data'], command: 'other' }, {}]), []],
     ] as const) {
       await site.deploy(way, { ...files, ...more });
       assert.deepEqual(site.specs().map(blankVolumes), [expected, []]);
     }
   });
+
+test('a rollback removes committed files only if it replaces the containers', async () => {
+  await using site = await startSite();
+  const files = projectOf([{ volumes: ['./data:/w/data'] }]);
+  await site.deploy('git', files);
+  for (const [ways, expected] of [
+    [['git'], ['shop_bind.data']],
+    [['git', 'laptop'], []],
+  ] as const) {
+    for (const way of ways) await site.deploy(way, { ...files, 'data/logo': '1' });
+    const { exitCode, stderr } = await site.cli.run('stack', 'rollback', '--detach', '--to', '1', 'shop');
+    assert.equal(exitCode, 0, stderr);
+    assert.deepEqual(site.specs().map(blankVolumes), [expected]);
+  }
+});
 
 test('commits do not empty a directory that only a laptop has', async () => {
   await using site = await startSite();
