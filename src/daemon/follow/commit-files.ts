@@ -178,7 +178,7 @@ export class CommitFiles implements ProjectFiles {
     }
   }
 
-  /** Changes whenever a file at or below the path does. It reads none. */
+  /** Changes whenever a file at or below the path does. It reads only the attributes above the path. */
   versionOf(path: string): unknown {
     const real = this.realPath(path);
     if (!real.ok) return real.reason;
@@ -186,7 +186,7 @@ export class CommitFiles implements ProjectFiles {
     return [
       this.#entry(real.value) ?? null,
       Object.fromEntries(values),
-      ...this.#attributesAbove(real.value),
+      ...(this.#objects.attributes?.versionOf(this.#attributesAbove(real.value)) ?? []),
     ];
   }
 

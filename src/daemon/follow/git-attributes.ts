@@ -6,7 +6,7 @@
  * be given every path, so it gets another work tree, with a numbered directory for each combination of attributes.
  * Invariant: `filter` never reaches `cat-file`, and neither work tree has a link.
  */
-import { randomUUID } from 'node:crypto';
+import { hash, randomUUID } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path/posix';
 import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
@@ -38,6 +38,8 @@ interface Ports {
 const NAMES = ['text', 'crlf', 'eol', 'ident', 'working-tree-encoding'];
 /** On Linux, `text` and `eol=lf` change a file only when it is committed. */
 const CONVERTS = /\s(?:eol=crlf|ident|working-tree-encoding)\b/;
+/** A line that can affect a conversion, also one that another file asks for. `binary` includes `-text`. */
+const RELEVANT = new RegExp(`[\\s"][-!]?(?:binary|${NAMES.join('|')})\\b`);
 const [PATHS, CONVERSIONS] = ['attribute-paths', 'attribute-conversions'];
 const ATTRIBUTES_BYTES_MAX = 64 * 2 ** 20;
 const BLOCK_BYTES = 4096;
@@ -47,6 +49,7 @@ const CACHED_BYTES_MAX = 64 * 2 ** 20;
 export class GitAttributes {
   readonly #git: Ports;
   readonly #convertsById = new Map<string, boolean>();
+  readonly #versionsById = new Map<string, string | null>();
   readonly #conversionsByPath = new Map<string, string>();
   readonly #numbersByConversion = new Map<string, number>();
   readonly #written = new Set<string>();
@@ -92,6 +95,15 @@ export class GitAttributes {
     }
   }
 
+  /** Changes with the lines of these files that can affect a conversion, but not with `linguist-vendored`. */
+  versionOf(attributes: readonly AttributesFile[]): readonly AttributesFile[] {
+    const versions = attributes.map(({ id }) =>
+      this.#versionsById.getOrInsertComputed(id, () => relevantDigest(this.#read(id).toString('latin1'))),
+    );
+    if (versions.includes(null)) return attributes;
+    return attributes.flatMap(({ directory }, i) => (versions[i] ? { directory, id: versions[i] } : []));
+  }
+
   #request(request: string, bytesMax: number): Received {
     this.#catFile ??= this.#git.start('cat-file --batch --filters', CONVERSIONS);
     // The header has the size before conversion, so the response to an unknown name marks the end.
@@ -133,6 +145,13 @@ export class GitAttributes {
     }
     this.#written.add(path);
   }
+}
+
+/** '' if no line is relevant. Null if the text defines a macro, which can make any line of any file relevant. */
+function relevantDigest(text: string): string | null {
+  if (text.includes('[attr]')) return null;
+  const lines = text.split('\n').filter((line) => RELEVANT.test(line));
+  return lines.length === 0 ? '' : hash('sha256', lines.join('\n'));
 }
 
 function requireWithinLimit(bytes: number): void {

@@ -116,12 +116,18 @@ test('a link is not converted, and its target has its own attributes', () => {
   assert.deepEqual(files.readFile(`${ROOT}/link`), { ok: true, value: Buffer.from(TEXT) });
 });
 
-test('a bound directory has a new version when only the attributes above it change', () => {
+test('a bound directory has a new version when attributes above it change that affect conversion', () => {
   const versionWith = (more: Record<string, string>) =>
     committed({ 'app/conf/a': TEXT, '.gitattributes': '* text', ...more }).files.versionOf(
       `${ROOT}/app/conf`,
     );
   const before = versionWith({});
   assert.deepEqual(versionWith({ 'other/.gitattributes': '* ident' }), before);
-  assert.notDeepEqual(versionWith({ '.gitattributes': '* ident' }), before);
+  assert.deepEqual(versionWith({ '.gitattributes': '* text\n*.js linguist-vendored' }), before);
+  assert.deepEqual(versionWith({ 'app/.gitattributes': '* linguist-vendored' }), before);
+  // The last two would end a conversion that a file inside the directory asks for.
+  for (const line of ['* ident', '* -text', '* binary'])
+    assert.notDeepEqual(versionWith({ '.gitattributes': `* text\n${line}` }), before);
+  const macro = { '.gitattributes': '[attr]dos eol=crlf' };
+  assert.notDeepEqual(versionWith({ ...macro, 'app/.gitattributes': '* dos' }), versionWith(macro));
 });
