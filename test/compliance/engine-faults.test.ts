@@ -205,7 +205,7 @@ test('an engine error is reported verbatim on the task, and no container is left
   assert.equal(engine.containers.size, 0);
 });
 
-test('a task starts with four calls to the engine, and one container shows the log defaults to all', async (t) => {
+test('a task starts with five calls to the engine, and one container shows the log defaults to all', async (t) => {
   const { engine, manager, list } = await makeWorld(t, []);
   await list();
   engine.requests.length = 0;
@@ -217,7 +217,7 @@ test('a task starts with four calls to the engine, and one container shows the l
   assert.equal(count('GET /containers/json'), 0);
   assert.equal(count('POST /containers/create'), tasks.length + 1);
   // The extra container takes four calls, and the event of its removal causes an inspection.
-  assert.ok(calls.length <= 4 * tasks.length + 5, calls.join('\n'));
+  assert.ok(calls.length <= 5 * tasks.length + 5, calls.join('\n'));
 });
 
 test('an incomplete container of an earlier daemon or attempt is replaced', async (t) => {

@@ -11,8 +11,6 @@ export class ContainerIndex {
   /** The tasks that may have a container, even an incomplete one: those that were listed or began to create one. */
   readonly #claimed = new Set<TaskId>();
   #hasListed = false;
-  /** The last inspection of each container that waits for its first start. */
-  readonly #unstarted = new Map<TaskId, Dockerode.ContainerInspectInfo>();
 
   constructor(containers: DockerContainers) {
     this.#containers = containers;
@@ -34,29 +32,15 @@ export class ContainerIndex {
     return isFirst;
   }
 
-  observe(taskId: TaskId, info: Dockerode.ContainerInspectInfo): void {
-    if (info.State.Status === 'created') this.#unstarted.set(taskId, info);
-    else this.#unstarted.delete(taskId);
-  }
-
-  /** Like {@link required}, but the first attempt to start a new container reuses its last inspection. */
-  async forStart(taskId: TaskId, signal: AbortSignal): Promise<Dockerode.ContainerInspectInfo> {
-    const info = this.#unstarted.get(taskId);
-    this.#unstarted.delete(taskId);
-    return info !== undefined && info.Id === this.ids.get(taskId)
-      ? info
-      : await this.required(taskId, signal);
-  }
-
   /** Call it when the task has no container any more. */
   forget(taskId: TaskId): void {
-    for (const table of [this.ids, this.#claimed, this.#unstarted]) table.delete(taskId);
+    this.ids.delete(taskId);
+    this.#claimed.delete(taskId);
   }
 
   /** Drops what is left of tasks that were never removed, because they had no container at their end. */
   keepOnly(isAssigned: (taskId: TaskId) => boolean): void {
-    for (const table of [this.#claimed, this.#unstarted])
-      for (const taskId of table.keys()) if (!isAssigned(taskId)) table.delete(taskId);
+    for (const taskId of this.#claimed) if (!isAssigned(taskId)) this.#claimed.delete(taskId);
   }
 
   /** A task's container, from the cache if possible. */

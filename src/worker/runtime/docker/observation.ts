@@ -107,7 +107,6 @@ export class ContainerObservation {
     found: Dockerode.ContainerInspectInfo,
     signal: AbortSignal,
   ): Promise<RuntimeTaskState> {
-    this.#parts.index.observe(taskId, found);
     const info = this.#parts.revived.shown(taskId, found);
     this.#parts.fence.observe(taskId, info);
     this.#parts.terminationLogs.observe(taskId, info);
