@@ -9,7 +9,7 @@ import { X509Certificate } from 'node:crypto';
 import { constants, existsSync } from 'node:fs';
 import { access, readdir, readFile, statfs } from 'node:fs/promises';
 import { get } from 'node:http';
-import { hostname, totalmem } from 'node:os';
+import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
@@ -21,6 +21,7 @@ import { record, text } from '../../network/plan/json.ts';
 import { signingRootOf } from '../../pki/node-certificate.ts';
 import { defaultPort } from '../../rpc/address.ts';
 import { loadLibc } from '../../system/libc.ts';
+import { usableMemoryBytes } from '../../system/host-memory.ts';
 import { openFilesMax } from '../../system/open-files.ts';
 import type { CertificateFacts, DiskFacts, EngineFacts, HostFacts } from './core/host-facts.ts';
 import { suspectFirewalls } from './core/check-firewall.ts';
@@ -169,7 +170,7 @@ async function observeLimits(family: string): Promise<HostFacts['limits']> {
     listenBacklog: await sysctl('core/somaxconn'),
     neighbours: await sysctl(`${family}/neigh/default/gc_thresh3`),
     openFiles: openFilesMax(),
-    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+    memoryBytes: usableMemoryBytes(),
   };
 }
 

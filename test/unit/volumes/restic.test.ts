@@ -12,7 +12,7 @@ import { memoryNeeds } from '../../../src/worker/volumes/restic/run.ts';
 
 it('slows restic down to save memory only on a small host', () => {
   assert.equal(memoryNeeds(2 ** 30).env?.['GOMAXPROCS'], '1');
-  assert.deepEqual(memoryNeeds(4 * 2 ** 30), {});
+  assert.deepEqual(memoryNeeds(1.8 * 2 ** 30), {});
 });
 
 it('gives up only on complaints without progress, whatever they say, and masks secrets', () => {

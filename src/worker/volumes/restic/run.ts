@@ -1,19 +1,20 @@
 /** One run of restic. Its output is handled line by line, and it has ended when the promise settles. */
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { totalmem } from 'node:os';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { onAbort } from '../../../base/abort.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
+import { usableMemoryBytes } from '../../../system/host-memory.ts';
 import { CONFINED, confinedCommand, EXIT_UNAVAILABLE, type Needs } from './confine.ts';
 import { EXIT_INCOMPLETE, Failures, type RetryPolicy } from './failures.ts';
 
 /** For an interrupted restic to remove its lock. */
 const STOP_GRACE_MS = 2_000;
 const SETUP_MS_MAX = 60_000;
-const SMALL_HOST_BYTES = 2 * 1024 ** 3;
+/** A server that is sold with 2 GB reports a little less, and does not count as small. */
+const SMALL_HOST_BYTES = 1.5 * 1024 ** 3;
 
 export interface Run {
   readonly program: string | null;
@@ -60,7 +61,7 @@ export function requireConfinement(
 export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Promise<void> {
   signal.throwIfAborted();
   const { argv, env } = confinedCommand(run.program, run.root, [
-    memoryNeeds(Math.min(totalmem(), process.constrainedMemory() || Infinity)),
+    memoryNeeds(usableMemoryBytes()),
     ...run.needs,
     { hasRawOutput: run.output !== undefined },
   ]);
