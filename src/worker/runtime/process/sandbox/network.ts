@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { errorMessage, SwarmdError } from '../../../../base/errors.ts';
 import { formatResolvConf } from '../../../../model/network/resolv-conf.ts';
-import { runBatch } from '../../../../system/ip-batch.ts';
+import { runBatch, TOOLS_PATH } from '../../../../system/ip-batch.ts';
 import { createTaskEtc, removeTaskEtc, withTaskEtc } from './etc.ts';
 import type { TaskNamespace } from '../../../types.ts';
 
@@ -21,7 +21,7 @@ const LEGACY_RESOLVERS = '/etc/netns';
 
 /** The absolute path of a system tool, since the task controls PATH. */
 function tool(name: string): string {
-  const directories = ['/usr/sbin', '/sbin', '/usr/bin', '/bin'];
+  const directories = TOOLS_PATH.split(':');
   return directories.map((directory) => join(directory, name)).find((path) => existsSync(path)) ?? name;
 }
 
