@@ -21,23 +21,23 @@ export function metricsText(values: MetricValues): string {
   for (const [name, { type, help, labels }] of Object.entries(metricDefinitions)) {
     const value = values[name as MetricName];
     if (value === undefined || (Array.isArray(value) && value.length === 0)) continue;
-    const labelText = labelWriter(labels);
     text += `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`;
     if (typeof value === 'number') text += `${name} ${value}\n`;
     else if ('counts' in value) text += histogramLines(name, '', durationBuckets, value);
     else if ('series' in value)
       for (const one of value.series)
-        text += histogramLines(name, labelText(one.labels, 0), value.bounds, one);
-    else for (const sample of value) text += `${name}{${labelText(sample, 1)}} ${sample[0]}\n`;
+        text += histogramLines(name, labelText(labels, one.labels), value.bounds, one);
+    else for (const sample of value) text += `${name}{${labelText(labels, sample.slice(1))}} ${sample[0]}\n`;
   }
   return text;
 }
 
-/** The result writes `a="1",b="2"`, with the values from the index `first` on. */
-function labelWriter(names: readonly string[]): (values: readonly unknown[], first: number) => string {
-  const openings = names.map((name, i) => `${i === 0 ? '' : ','}${name}="`);
-  return (values, first) =>
-    openings.reduce((pairs, opening, i) => `${pairs}${opening}${escaped(String(values[first + i]))}"`, '');
+/** `a="1",b="2"` */
+function labelText(names: readonly string[], values: readonly unknown[]): string {
+  let pairs = '';
+  for (const [i, name] of names.entries())
+    pairs += `${i === 0 ? '' : ','}${name}="${escaped(String(values[i]))}"`;
+  return pairs;
 }
 
 function histogramLines(

@@ -17,7 +17,6 @@ import {
   isRecoveryRestore,
 } from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
-import { isPod } from '../../model/pod.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { lastNodeOf } from './anonymous-volumes.ts';
 import { STACK_LABEL } from '../../model/meta.ts';
@@ -36,13 +35,6 @@ import { claimHold } from './volume-claims.ts';
 import { volumeArgument } from './volume-commands.ts';
 import { nodeNamedHold } from './node-named.ts';
 import { startsOnPausedNodes } from '../../model/placement/closed-nodes.ts';
-
-/** A quick check that spares most tasks the questions about their volumes and host paths. */
-export function mayHaveVolumes({ spec, serviceAnnotations }: Task): boolean {
-  return (
-    spec.container.mounts.length > 0 || isPod(spec) || traitsOf(serviceAnnotations).keepsAnonymousVolumes
-  );
-}
 
 /** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
 export function mountKeys(task: Task): string[] {
@@ -102,7 +94,6 @@ export function isInDoubt(view: StateView, operation: VolumeOperation): boolean 
 
 /** What the task must wait for before it is assigned to the node; null if nothing. */
 export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string | null {
-  if (!mayHaveVolumes(task) && view.count('volumeOperation') === 0) return claimHold(view, task, nodeId);
   for (const one of unsettledOperations(view, task.serviceAnnotations.labels[STACK_LABEL] ?? '')) {
     if (one.whole?.isMixed) return mixtureText(one.stack, one.whole);
     if (isHoldInForce(one)) return `the restore of stack ${one.stack} is in progress`;

@@ -110,6 +110,9 @@ it('each node hashes a layer once, and once more after a restart', async (t) => 
   assert.equal(passes(), 4);
   writeFileSync(join(c.directory, 'layers', hexOf(digest)), layer.toReversed());
   await assert.rejects(bytesOf(damaged.read(digest)), { code: 'CORRUPT' });
+  // A store that has checked the digest finds the same damage by the CRC.
+  writeFileSync(join(b.directory, 'layers', hexOf(digest)), layer.toReversed());
+  await assert.rejects(bytesOf(restarted.read(digest)), { code: 'CORRUPT' });
 });
 
 const faults: Record<string, readonly [RpcStreamHandler, RegExp]> = {

@@ -25,7 +25,7 @@ export function formatBlock(block: Ipv4Block): string {
   return `${formatIpv4(block.first)}/${block.prefixLength}`;
 }
 
-/** Parses dotted decimal; null if invalid. */
+/** Null if invalid. Unlike `ipv4Value`, it also takes an IPv4-mapped address, such as `::ffff:10.0.0.1`. */
 export function parseIpv4(text: string): number | null {
   const address = parseIpAddress(text);
   return address === null || address.version !== 4 ? null : Number(address.value);

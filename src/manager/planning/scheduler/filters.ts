@@ -378,7 +378,7 @@ export const filters: readonly Filter[] = [
   volumeFilter,
 ];
 
-/** Filters that reject only nodes of an older version. They read the whole spec, which is most of their cost. */
+/** Filters that reject only nodes of an older version. They take a quarter of a small service's placement. */
 const levelFilters = [
   hostIpFilter,
   clusterImageFilter,

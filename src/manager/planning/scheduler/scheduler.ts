@@ -57,7 +57,7 @@ import {
   withoutNomination,
 } from './nominations.ts';
 import { byPriority, groupTasks, withoutHeld } from './queue.ts';
-import { mayHaveVolumes, volumeHold } from '../../state/volume-holds.ts';
+import { volumeHold } from '../../state/volume-holds.ts';
 import { JOINT_RETURN_MS, jointReturnAt, meetsLostTask } from '../../state/outage-index.ts';
 import { isDue } from '../../state/deadline.ts';
 import { homeOfFiles } from '../../../model/stack/file-copies.ts';
@@ -352,7 +352,6 @@ function isRecordPending({ volumes, records }: Draft, task: Task): boolean {
 }
 
 function recordVolumes(draft: Draft, task: Task, info: NodeInfo): void {
-  if (!mayHaveVolumes(task)) return;
   const actions = recordPlacement(draft.view, task, info.node, draft.nowMs);
   if (actions.length === 0) return;
   draft.actions.push(...actions);

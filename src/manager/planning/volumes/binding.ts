@@ -40,7 +40,7 @@ import {
   placedAt,
 } from '../../state/volume-locations.ts';
 import { currentHolder, volumeIndex } from '../../state/volume-index.ts';
-import { isOutdatedOn, managedFor, mayHaveVolumes, mayReturnTo } from '../../state/volume-holds.ts';
+import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.ts';
 import { liveVolumes, liveVolumesOn, volumesByKey } from '../../state/managed-volumes.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from '../../state/task-data.ts';
@@ -94,7 +94,6 @@ export function hasHome(view: StateView, task: Task): boolean {
 
 /** Whether the placement of the task may differ from that of the other tasks of its service. */
 export function hasKnownVolumes(view: StateView, task: Task): boolean {
-  if (!mayHaveVolumes(task)) return false;
   if (traitsOf(task.serviceAnnotations).keepsAnonymousVolumes || managedFor(view, task).length > 0)
     return true;
   if (unclaimedBy(view, task).length > 0) return true;
