@@ -723,18 +723,17 @@ test('the first copies replace no task, repeat no job and spread no global servi
 });
 
 test('a full cluster keeps the copies that it has, and fails no up for new ones', async (t) => {
-  const { store, write, spec, copied, upLocally } = await localProject(t, { a: 'one' });
+  const { cli, write, spec, copied, upLocally } = await localProject(t, { a: 'one' });
   const binds = { web: ['./a:/a:ro'] };
   await upLocally(binds);
   const first = spec('web');
-  const all = store.all.bind(store);
   const large = {
     id: 'large',
     meta: NEW_META,
     spec: { name: 'large', labels: {} },
     bytes: 2 * PAYLOADS_BYTES_MAX,
   };
-  t.mock.method(store, 'all', (table) => (table === 'config' ? [large].values() : all(table)));
+  cli.node.log.apply([{ kind: 'create', table: 'config', object: large }]);
   assert.doesNotMatch(await upLocally(binds), /no room/);
   assert.deepEqual(await copied('web'), ['one']);
   write({ a: 'two' });
