@@ -30,6 +30,9 @@ import { entryKey } from '../../../src/raft/storage/keys.ts';
 import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
 import { encodePeerAddresses } from '../../../src/raft/members.ts';
 import { readSnapshotState } from '../../../src/raft/storage/interface.ts';
+import { LEVEL_0_4 } from '../../../src/base/feature-level.ts';
+import { workload } from '../../support/fixtures/kubernetes.ts';
+import { KubernetesCluster } from '../../support/fixtures/kubernetes-cluster.ts';
 import { TestCli } from '../../support/cli.ts';
 
 const random = systemRandom();
@@ -197,6 +200,31 @@ describe('snapshot commands', () => {
     const again = await cli.run('snapshot', 'restore', 'a.snap', ...flags);
     assert.match(again.stderr, /belongs to node .* already/);
     assert.equal((await readIdentity(dataDir))?.identity.nodeId, identity.nodeId, 'it is left as it was');
+  });
+
+  it('restore revisions with pages, and the changes that those lack', async () => {
+    const cluster = new KubernetesCluster();
+    cluster.store.load(new Store().contents());
+    cluster.log.apply([...(await actionsOf(clusterId, nodeId)), { kind: 'raise-level', level: LEVEL_0_4 }]);
+    for (const name of 'ab') await cluster.put(workload('Deployment', name));
+    await cluster.update('shop_a', (spec) => ({ ...spec, priority: 5 }));
+    assert.ok(cluster.store.get('revision', 'shop/2')?.pages);
+    const saved = encodeCheckpoint(cluster.store.contents());
+    await writeFile(join(directory, 'pages.snap'), encodeSnapshotFile({ ...header, clusterId }, saved));
+    const flags = ['--data-dir', 'r3', '--listen-addr', '127.0.0.1:0'];
+    const { exitCode, stderr } = await cli.run('snapshot', 'restore', 'pages.snap', ...flags);
+    assert.equal(exitCode, 0, stderr);
+    const storage = await LevelStorage.open(join(directory, 'r3', 'raft'));
+    const { index, term } = (await storage.load()).snapshot ?? assert.fail();
+    const restored = decodeCheckpoint((await readSnapshotState(storage, index, term)) as Uint8Array);
+    await storage.close();
+    assert.ok(restored.ok);
+    cluster.store.load(restored.value);
+    await cluster.delete(workload('Deployment', 'b'));
+    assert.deepEqual(await cluster.history(), ['1 deploy', '2 deploy', '3 adopted', '4 deploy']);
+    await cluster.rollBack(2);
+    assert.equal(cluster.service('shop_a').spec.priority, undefined);
+    assert.equal(cluster.stored(workload('Deployment', 'b'))?.service, cluster.service('shop_b').spec.name);
   });
 
   it('leave no member behind when they fail', async () => {

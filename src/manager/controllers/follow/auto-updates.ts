@@ -14,7 +14,13 @@ import { automaticRefusal } from '../../admission/spec-checks.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { stackAction } from '../stacks/deployment.ts';
 import { commitPrepared } from '../stacks/staging.ts';
-import { addRevisions, definitionOf, listIn, revisionOf } from '../../records/stacks/revisions.ts';
+import {
+  addRevisions,
+  definitionOf,
+  listIn,
+  objectPartsOf,
+  revisionOf,
+} from '../../records/stacks/revisions.ts';
 import type { Action, Change } from '../../state/actions.ts';
 import { startUpdate } from '../../planning/update/start.ts';
 import { decideAutoUpdate, storedAuth, waitingDependants } from './core/auto-update.ts';
@@ -111,12 +117,14 @@ function revisionActions(
   const services = definition.services.map((spec) =>
     following.has(spec) ? withPinnedImage(spec, images.get(spec.name) ?? pinned) : spec,
   );
+  const kubernetesObjects = objectPartsOf(view, current);
   const snapshot = {
     ...definition,
     services,
     secrets: listIn(view, [current], 'secrets'),
     configs: listIn(view, [current], 'configs'),
     origins: current.origins,
+    ...(kubernetesObjects.length > 0 && { kubernetesObjects }),
   };
   const { name: _name, ...content } = snapshot;
   const number = current.number + 1;

@@ -14,6 +14,7 @@ import { type ClusterNode, isNodeUp } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
 import { hasEnded } from '../../../model/task-state.ts';
+import { listIn } from '../../records/stacks/revisions.ts';
 import type { Action } from '../../state/actions.ts';
 import { earlier } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -45,13 +46,11 @@ export function imageUsers(view: StateView): Map<string, Set<string>> {
     for (const task of view.tasksOfService(id))
       if (task.specVersion !== specVersion && !hasEnded(task)) add(task.spec, spec.name);
   }
-  const addPart = (id: string, user: string): void => {
-    const spec = view.get('part', id)?.spec;
-    if (spec !== undefined && 'task' in spec) add(spec.task, user);
-    if (spec !== undefined && 'services' in spec) for (const part of spec.services) addPart(part, user);
-  };
-  for (const { id, services, pages = services } of view.all('revision'))
-    for (const part of pages) addPart(part, id);
+  for (const revision of view.all('revision'))
+    for (const id of listIn(view, [revision], 'services')) {
+      const spec = view.get('part', id)?.spec;
+      if (spec !== undefined && 'task' in spec) add(spec.task, revision.id);
+    }
   return users;
 }
 

@@ -16,6 +16,7 @@ import { atomicVerdict, migratedServices } from './atomic.ts';
 import { stackAction } from './deployment.ts';
 import { deploy } from './methods.ts';
 import { forgetStack } from './removal.ts';
+import { isScopedWrite } from '../../records/stacks/revisions.ts';
 import { objectsByStack } from '../../records/stacks/snapshot.ts';
 import { collectChunks, commitWhole } from './staging.ts';
 import { isAbandoned } from './views.ts';
@@ -54,8 +55,7 @@ export class StackSupervisor {
 
   changed(changes: readonly Change[]): void {
     let isRelevant = this.#isWatching;
-    // A revision with pages has just the services that exist, so its write abandons no stack.
-    const isRecorded = changes.some((one) => one.table === 'revision' && one.after?.pages !== undefined);
+    const isRecorded = isScopedWrite(changes);
     for (const { table, before, after } of changes) {
       if (table === 'stack' || table === 'chunk') isRelevant = true;
       else if (

@@ -8,7 +8,7 @@
 import { assertDefined } from '../../../base/assert.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { NEW_META } from '../../../model/meta.ts';
-import type { Config, Secret } from '../../../model/objects.ts';
+import { type Config, type Secret, STACK_LABEL } from '../../../model/objects.ts';
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../../model/spec.ts';
 import type { StackDefinition, StackPackage } from '../../../model/stack/definition.ts';
 import { NOTE_LENGTH_MAX, REVISION_PAGES, REVISIONS_MAX } from '../../../model/stack/limits.ts';
@@ -20,7 +20,7 @@ import type {
   RevisionPart,
   StoredRevision,
 } from '../../../model/stack/objects.ts';
-import type { Action } from '../../state/actions.ts';
+import type { Action, Change } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { isSameService, type StackSnapshot } from './snapshot.ts';
 import { isSentTo, SENT_HISTORY_BYTES_MAX } from '../../../model/stack/sent-files.ts';
@@ -44,6 +44,14 @@ export function revisionsOf(view: StateView, stack: string): StoredRevision[] {
     if (revision === undefined) return revisions;
     revisions.unshift(revision);
   }
+}
+
+/**
+ * Whether the changes are a write through the Kubernetes API that has derived all that it affects in its
+ * stack, and has recorded just the services that exist. Only such a write makes pages.
+ */
+export function isScopedWrite(changes: readonly Change[]): boolean {
+  return changes.some((one) => one.table === 'revision' && one.after?.pages !== undefined);
 }
 
 function specOf(view: StateView, id: string): RevisionPart['spec'] {
@@ -203,14 +211,25 @@ function allIdsIn(
   return new Set([...pages, ...[...revisions, ...pages.map(pageOf)].flatMap(idsIn)]);
 }
 
+function receiverOf({ spec }: Pick<RevisionPart, 'spec'>): string[] {
+  if (!('data' in spec)) return [];
+  return [spec.labels[STACK_LABEL] ?? ''].filter((stack) => isSentTo(stack, spec));
+}
+
+const sentSecrets = reverseIndex('secret', receiverOf);
+const sentParts = reverseIndex('part', receiverOf);
+
 /** How many of the newest `revisions` stay within the limit for sent files; at least one. */
 function countThatFits(view: StateView, stack: string, revisions: readonly StoredRevision[]): number {
   // A watched deployment may return to any of them.
   if (view.get('stack', stack)?.atomic?.state === 'watching') return revisions.length;
+  // Otherwise each write would read all pages.
+  if (!view.derived(sentSecrets).ids.has(stack) && !view.derived(sentParts).ids.has(stack))
+    return revisions.length;
   const counted = new Set<string>();
   let bytes = 0;
-  for (const [index, { secrets }] of revisions.toReversed().entries()) {
-    for (const id of new Set(secrets).difference(counted)) {
+  for (const [index, revision] of revisions.toReversed().entries()) {
+    for (const id of new Set(listIn(view, [revision], 'secrets')).difference(counted)) {
       const spec = specOf(view, id) as SecretSpec;
       if (isSentTo(stack, spec)) bytes += (spec.data.length * 3) / 4;
       counted.add(id);

@@ -377,6 +377,46 @@ test("a chart's stack gets Helm's record back, and its reach after a removal", a
   assert.deepEqual(state(), before);
 });
 
+test('a backup of what kubectl wrote outlives the pages of its revision, and writes go on after its restore', async () => {
+  const site = await Site.open();
+  const write = (verb: 'create' | 'update', kind: string, rest: object) => {
+    const document = { apiVersion: 'v1', kind, metadata: { name: 'db' }, ...rest };
+    return site.call('kubernetes.write', {
+      verb,
+      kind,
+      namespace: 'lab',
+      name: 'db',
+      document,
+      dryRun: false,
+    });
+  };
+  const volumes = [
+    { name: 'data', persistentVolumeClaim: { claimName: 'db' } },
+    { name: 'key', secret: { secretName: 'db' } },
+  ];
+  const volumeMounts = volumes.map(({ name }) => ({ name, mountPath: `/${name}` }));
+  await write('create', 'PersistentVolumeClaim', { spec: {} });
+  await write('create', 'Secret', { stringData: { key: 'first' } });
+  await write('create', 'Pod', {
+    spec: { containers: [{ name: 'db', image: 'db:1', volumeMounts }], volumes },
+  });
+  await site.pass(5_000);
+  site.write('old');
+  assert.ok(site.view.get('revision', 'lab/3')?.pages);
+  await site.run((await site.call('stack.backup', { stack: 'lab' })).id);
+  for (const round of ['second', 'third']) {
+    for (let n = 0; n <= REVISIONS_MAX; n++)
+      await write('update', 'Secret', { stringData: { key: round + n } });
+    site.write('new');
+    assert.equal((await site.restore({ stack: 'lab' })).error, '');
+    const id = site.view.byName('service', 'lab_db')?.spec.task.container.secrets[0]?.id ?? '';
+    assert.deepEqual(
+      [site.running('lab'), site.view.get('secret', id)?.spec.data],
+      ['db:1=old', btoa('first')],
+    );
+  }
+});
+
 test('a revision that cannot be deployed is refused at once, and its data stays within reach', async () => {
   const site = await afterBadRelease();
   await site.call('stack.remove', { stack: 'shop' });
