@@ -25,3 +25,5 @@ jobs:
           persist-credentials: false
       - run: npm ci --no-audit --no-fund
       - run: npm run sim -- ${{ matrix.arguments }}
+      - if: ${{ !cancelled() && matrix.arguments == '--hunt' }}
+        run: SCOPE_RUNS=100 npx node test/unit/manager/controllers/kubernetes/scope.test.ts

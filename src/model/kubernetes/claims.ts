@@ -67,6 +67,11 @@ export function claimTemplates(set: KubernetesObject): ReadonlyMap<string, Claim
   });
 }
 
+/** True at least for claims, PersistentVolumes and the workloads with claims. It parses no document. */
+export function mentionsClaims({ json }: KubernetesObject): boolean {
+  return /persistentVolume|volumeClaimTemplates/i.test(json);
+}
+
 /** The claims that the volumes of a workload's pods name. */
 export function namedClaims(workload: KubernetesObject): string[] {
   if (!workload.json.includes('"claimName"')) return [];

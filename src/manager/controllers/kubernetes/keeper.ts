@@ -11,13 +11,13 @@ import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { Logger } from '../../../base/log.ts';
 import { DERIVED_LABEL, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
-import { STACK_LABEL, type Task } from '../../../model/objects.ts';
+import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { fileKinds, type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
 import { withAdmission } from '../../admission/admission.ts';
 import type { StackContext } from '../../calls/context.ts';
 import { withOwnAudit } from '../../records/audit/changes.ts';
 import { objectRemoval } from '../../records/stacks/kubernetes-objects.ts';
-import { retainPayload } from '../../records/stacks/revisions.ts';
+import { isScopedWrite, retainPayload } from '../../records/stacks/revisions.ts';
 import type { Action, Change } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -30,7 +30,7 @@ import { deletePod } from './eviction.ts';
 import { tolerationDeadlines } from './tolerations.ts';
 import { loadDerivation } from './load.ts';
 import { peerTraits } from './surroundings.ts';
-import { CLAIM, usesClaim } from '../../../model/kubernetes/claims.ts';
+import { CLAIM, mentionsClaims, usesClaim } from '../../../model/kubernetes/claims.ts';
 import { dependentClaims, withDeletions } from './claims/removal.ts';
 import { lookup } from '../../state/reverse-index.ts';
 
@@ -85,6 +85,11 @@ export class KubernetesKeeper {
   #changed: Sources = new Map();
   /** The same for the policies that can select the pods of these namespaces; '' if a Namespace has changed. */
   #namespaces: Sources = new Map();
+  /**
+   * The stacks that have been written since the last {@link sourceOfDrift}. Any other is derived after its
+   * next write. Doing so at once would give away the port of a stack that is removed and deployed again.
+   */
+  #current = new Set<string>();
 
   constructor(context: StackContext, { clock, log }: { readonly clock: Clock; readonly log: Logger }) {
     this.#context = withAdmission(withOwnAudit(context, 'swarmd', 'kubernetes.write'));
@@ -107,13 +112,14 @@ export class KubernetesKeeper {
     const hasObjects = view.count('kubernetesObject') > 0;
     if (changes.some((one) => this.#concernsClaims(one)) && mayHaveClaims(view))
       this.#claimRounds.runWithin(DEBOUNCE_MS);
-    const isWrite = changes.some((one) => one.table === 'revision' && one.after?.pages !== undefined);
+    const isWrite = isScopedWrite(changes);
     for (const change of changes) {
       const { table, before, after } = change;
       if (table === 'kubernetesObject') this.#objectChanged(before, after, isWrite);
       else if (table === 'service' && (after === null || after.updateStatus !== before?.updateStatus)) {
         if (view.count('stack') > 0) this.#collections.runWithin(COLLECT_AFTER_MS);
       }
+      this.#noteDrift(change, isWrite);
       if (!hasObjects) continue;
       const node = table === 'task' ? view.get('node', after?.nodeId ?? '') : table === 'node' ? after : null;
       if (node?.taintedAt !== undefined) this.#tolerations.runWithin(TOLERATIONS_MS);
@@ -136,6 +142,21 @@ export class KubernetesKeeper {
     this.#abort.abort(new SwarmdError('CANCELLED', 'no longer the leader'));
     const all = [this.#rounds, this.#collections, this.#claimRounds, this.#tolerations, this.#reflections];
     await Promise.all(all.map((rounds) => rounds.stop()));
+  }
+
+  #noteDrift(change: Change, isWrite: boolean): void {
+    const source = this.#current.size === 0 ? undefined : sourceOfDrift(change);
+    if (source !== undefined) this.#current = this.#current.intersection(new Set([source]));
+    const { table, id, before, after } = change;
+    // `service rm` and rollbacks remove objects without a derivation.
+    if (table === 'kubernetesObject' && !isWrite && !after && before && isDerivedFrom(before))
+      this.#current.delete(before.stack);
+    if (table !== 'stack') return;
+    if (!isWrite) this.#current.delete(id);
+    else if (!this.#current.has(id)) {
+      this.#current.add(id);
+      this.#examine(({ stack }) => stack === id);
+    }
   }
 
   #compare(objects: readonly KubernetesObject[], withinMs = 0): void {
@@ -181,9 +202,8 @@ export class KubernetesKeeper {
     if (!isDerivedFrom(object) || (before?.json === after?.json && before?.isPrivate === after?.isPrivate))
       return;
     const { kind, namespace, name, stack, service } = object;
-    if (stack === '') this.#examine(isPending);
-    if (kind === 'ServiceAccount' && [before, after].some((one) => one?.json.includes('"imagePullSecrets"')))
-      this.#examine((one) => one.namespace === namespace && one.stack !== stack);
+    for (const one of [before, after])
+      for (const dependence of one ? dependentsOf(one) : []) this.#examine(dependence);
     const note = (sources: Sources, key: string): unknown =>
       sources.set(key, isWrite && (sources.get(key) ?? stack) === stack ? stack : '');
     const isPeer = kind === 'Namespace' || (service !== undefined && kind !== 'Service');
@@ -303,11 +323,23 @@ export class KubernetesKeeper {
       });
       if (error instanceof SwarmdError && PERMANENT.has(error.code)) return;
       this.#dependences.add(looksOutside);
+      this.#current.delete(stack);
       this.#rounds.runWithin(RETRY_MS);
       this.#claimRounds.runWithin(RETRY_MS);
       this.#compare(this.#context.view.derived(kubernetesIndex).ofStack(stack), RETRY_MS);
     }
   }
+}
+
+/** The objects of other stacks that read this one, beside policies and those with `uses`. */
+function dependentsOf({ kind, namespace, name, stack, json }: KubernetesObject): Dependence[] {
+  if (kind === 'ServiceAccount' && json.includes('"imagePullSecrets"'))
+    return [(one) => one.namespace === namespace && one.stack !== stack];
+  if (kind === 'Namespace') return [(one) => one.kind === 'Gateway' && one.json.includes('"Selector"')];
+  if (stack !== '') return [];
+  if (kind !== 'PriorityClass') return [isPending];
+  const isDefault = json.includes('"globalDefault":true');
+  return [(one) => isDefault || one.json.includes(`"priorityClassName":"${name}"`)];
 }
 
 /** The objects that this change may have left behind their services. */
@@ -321,8 +353,37 @@ function objectsToCompare(view: StateView, { table, before, after }: Change): Ku
   return owner === undefined || deepEqual(before?.spec, after.spec) ? [] : [owner];
 }
 
-function mayConcernClaims({ kind, json }: KubernetesObject): boolean {
-  return kind === 'Namespace' || /persistentVolume|volumeClaimTemplates/i.test(json);
+/**
+ * The stack of a change after which other stacks may derive differently, because a port is free, for
+ * example; '' outside stacks.
+ */
+function sourceOfDrift({ table, before, after }: Change): string | undefined {
+  const ifDiffering = (a: unknown, b: unknown): '' | undefined => (deepEqual(a, b) ? undefined : '');
+  if (table === 'cluster') return ifDiffering(before?.spec.router, after?.spec.router);
+  // A stack's deployers decide which Secrets it may borrow.
+  if (table === 'identity' || table === 'trust')
+    return ifDiffering(
+      before?.stacks ? [before.role, before.stacks] : [],
+      after?.stacks ? [after.role, after.stacks] : [],
+    );
+  if (table === 'provider') return ifDiffering(before?.groups, after?.groups);
+  if (table === 'kubernetesObject')
+    return before?.kind === 'PersistentVolume' && before.json !== after?.json ? before.stack : undefined;
+  if (table !== 'service' || heldPorts(before).isSubsetOf(heldPorts(after))) return undefined;
+  return before?.spec.labels[STACK_LABEL] ?? '';
+}
+
+function heldPorts(service: Service | null): Set<string> {
+  if (service === null || service.pendingDelete) return new Set();
+  const { spec, endpoint } = service;
+  const ports = [...spec.endpoint.ports, ...endpoint.ports].map(
+    (one) => `${one.publishedPort}/${one.protocol}`,
+  );
+  return new Set(spec.routes === undefined ? ports : [...ports, 'router']);
+}
+
+function mayConcernClaims(object: KubernetesObject): boolean {
+  return object.kind === 'Namespace' || mentionsClaims(object);
 }
 
 /** An earlier release may have deleted a StatefulSet, and with it the last object. */

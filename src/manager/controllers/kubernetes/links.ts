@@ -4,14 +4,14 @@
  */
 import { isObject } from '../../../base/is-object.ts';
 import { ACCOUNT, DEFAULT_ACCOUNT } from '../../../model/kubernetes/accounts.ts';
-import { CLAIM, splitOrdinal } from '../../../model/kubernetes/claims.ts';
+import { CLAIM, mentionsClaims } from '../../../model/kubernetes/claims.ts';
 import { listAt, membersAt, podTemplateOf, valueAt } from '../../../model/kubernetes/document.ts';
 import { documentOf, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import { normalizeHost } from '../../../model/routes/normalize.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { workloadKinds } from '../../../stacks/formats/kubernetes/kinds.ts';
 import { tryLabelSelector } from '../../../stacks/formats/kubernetes/label-selector.ts';
-import { POD_INDEX, POD_NAME } from '../../../stacks/formats/kubernetes/network/pods.ts';
+import { NAME_LABEL, POD_INDEX, POD_NAME } from '../../../stacks/formats/kubernetes/network/pods.ts';
 
 /** Stands for the objects that have all of these tags. Never empty. */
 export type Query = readonly string[];
@@ -22,10 +22,12 @@ export interface Links {
   readonly reads: Query[];
   /** Their translations depend on this object, which waits if there is none. */
   readonly changes: Query[];
+  /** Of a policy, which names such peers in a short form if they are all the workloads of the stack. */
+  readonly peers: Query[];
 }
 
 const ANY = 'object';
-const WORKLOAD = 'workload';
+export const WORKLOAD = 'workload';
 
 const textAt = (value: unknown, ...keys: string[]): string => {
   const found = valueAt(value, ...keys) ?? '';
@@ -62,7 +64,12 @@ function selected(selector: unknown): Query {
 /** @param running the spec of its service. */
 export function linksOf(object: KubernetesObject, running: ServiceSpec | undefined): Links {
   const { kind, name, stack, key, service = `${stack}_${key}` } = object;
-  const links: Links = { tags: [ANY, kind, `service/${service}`], reads: [['shared']], changes: [] };
+  const links: Links = {
+    tags: [ANY, kind, `service/${service}`],
+    reads: [['shared']],
+    changes: [],
+    peers: [],
+  };
   for (const one of running?.dependsOn ?? []) links.reads.push([`service/${one.service}`]);
   const document = documentOf(object);
   const { spec } = document;
@@ -121,7 +128,7 @@ function linkWorkload(links: Links, object: KubernetesObject): void {
   for (const selector of valuesUnder(affinity, /^labelSelector$/)) tie(links, ...selected(selector));
   if (valuesUnder(affinity, /^namespaceSelector$/).length > 0) tie(links, WORKLOAD);
   if (valuesUnder(spec, /^host(?:Port|Network)$/).some(Boolean)) links.tags.push('ports');
-  if (/"(?:persistentVolumeClaim|volumeClaimTemplates)"/.test(json)) join(links, 'storage');
+  if (mentionsClaims(object)) join(links, 'storage');
   if (fromFiles !== undefined && json.includes('"helm.sh/hook"')) tie(links, WORKLOAD);
 }
 
@@ -130,7 +137,7 @@ function linkService(links: Links, name: string, spec: unknown): void {
   const selector = membersAt(spec, 'selector');
   const { [POD_NAME]: pod, [POD_INDEX]: _index, ...matchLabels } = selector;
   if (Object.keys(selector).length > 0) tie(links, ...selected({ matchLabels }));
-  if (pod !== undefined) tie(links, `workload/${splitOrdinal(textAt(pod)).stem.slice(0, -1)}`);
+  if (pod !== undefined) tie(links, `workload/${textAt(pod).replace(/-\d+$/, '')}`);
   if (/NodePort|LoadBalancer/.test(textAt(spec, 'type')) || listAt(spec, 'externalIPs').length > 0) {
     join(links, 'ports');
     // The first route takes the router's ports.
@@ -145,7 +152,7 @@ function linkRoute(links: Links, object: KubernetesObject): void {
   for (const backend of valuesUnder(spec, /^(?:backend|defaultBackend|backendRefs)$/))
     for (const name of valuesUnder(backend, /^(?:name|serviceName)$/)) tie(links, `Service/${textAt(name)}`);
   // Any Service may carry a redirect.
-  if (object.json.includes('"RequestRedirect"')) tie(links, 'Service');
+  if (object.json.includes('"requestRedirect"')) tie(links, 'Service');
   if (object.kind !== 'Ingress') return tie(links, 'route');
   const hosts = listAt(spec, 'rules').map((rule) => textAt(rule, 'host'));
   for (const stated of [...(hosts.length === 0 ? [''] : hosts), ...valuesUnder(spec, /^hosts$/)]) {
@@ -159,8 +166,13 @@ function linkPolicy(links: Links, object: KubernetesObject): void {
   const query = [...selected(podSelector), `namespace/${object.namespace}`];
   if (listAt(podSelector, 'matchExpressions').length > 0) tie(links, ...query);
   else links.changes.push(query);
-  // Peers have a short form if they are all workloads, and a port's name is looked up in all workloads.
-  const hasPodPeer = valuesUnder([ingress, egress], /^(?:from|to)$/).some((one) => !valueAt(one, 'ipBlock'));
-  if (hasPodPeer || valuesUnder(egress, /^port$/).some((port) => typeof port === 'string'))
-    links.reads.push([WORKLOAD]);
+  for (const peer of valuesUnder([ingress, egress], /^(?:from|to)$/)) {
+    if (valueAt(peer, 'ipBlock') !== undefined) continue;
+    const namespace = textAt(peer, 'namespaceSelector', 'matchLabels', NAME_LABEL);
+    const pods = selected(valueAt(peer, 'podSelector'));
+    links.peers.push(namespace === '' ? pods : [...pods, `namespace/${namespace}`]);
+  }
+  links.reads.push(...links.peers);
+  // A port's name may be looked up in all workloads.
+  if (valuesUnder(egress, /^port$/).some((port) => typeof port === 'string')) links.reads.push([WORKLOAD]);
 }

@@ -5,11 +5,12 @@
 import { SetMap } from '../../../base/set-map.ts';
 import { ACCOUNT } from '../../../model/kubernetes/accounts.ts';
 import type { KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import { workloadKinds } from '../../../stacks/formats/kubernetes/kinds.ts';
 import type { Change } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import { lookup } from '../../state/reverse-index.ts';
 import type { Follower, StateView } from '../../state/view.ts';
-import { type Links, linksOf, type Query } from './links.ts';
+import { type Links, linksOf, type Query, WORKLOAD } from './links.ts';
 
 type Direction = 'reads' | 'changes';
 
@@ -35,6 +36,22 @@ class Graph {
     return Iterator.from(sets[0] ?? []).filter((id) => sets.every((set) => set.has(id)));
   }
 
+  /** A workload that shows that these peers are not all workloads. */
+  #outsider(peers: Query): string | undefined {
+    return this.#tagged
+      .get(WORKLOAD)
+      .values()
+      .find((id) => peers.some((tag) => !this.#tagged.get(tag).has(id)));
+  }
+
+  /** The objects that a change of these can change. Any workload can end a policy's short form. */
+  affectedBy(ids: readonly string[], hasWorkload: boolean): Set<string> {
+    const short = [...(hasWorkload ? this.#tagged.get('NetworkPolicy') : [])].filter((id) =>
+      this.links.get(id)?.peers.some((peers) => this.#outsider(peers) === undefined),
+    );
+    return this.reach([...ids, ...short], 'changes');
+  }
+
   /** The objects `from`, and all that they read or change, directly or not. Follows each query once. */
   reach(from: Iterable<string>, direction: Direction): Set<string> {
     const opposite = direction === 'reads' ? 'changes' : 'reads';
@@ -55,6 +72,7 @@ class Graph {
       }
       // One workload is enough to show that a policy does not wait.
       for (const query of links.changes) for (const other of this.matching(query).take(1)) found.add(other);
+      if (direction === 'reads') for (const peers of links.peers) found.add(this.#outsider(peers) ?? id);
     }
     return found;
   }
@@ -133,11 +151,12 @@ export function scopeOf(
   const graph = view.derived(graphs).of(stack);
   const changed = [...written, ...removals];
   const ids = changed.map(({ id }) => id);
-  const before = graph.reach(graph.reach(ids, 'changes'), 'reads');
+  const hasWorkload = changed.some(({ kind }) => workloadKinds.has(kind));
+  const before = graph.reach(graph.affectedBy(ids, hasWorkload), 'reads');
   for (const one of removals) graph.set(one.id, undefined);
   for (const one of written) graph.set(one.id, linksIn(view, one));
   for (const one of changed) view.derived(graphs).touch(one);
-  const after = graph.reach(before.union(graph.reach(ids, 'changes')), 'reads');
+  const after = graph.reach(before.union(graph.affectedBy(ids, hasWorkload)), 'reads');
   const scope = [...after].flatMap((id) => view.get('kubernetesObject', id) ?? []);
   // The account of another stack may name any Secret of this stack.
   const mayBorrow = [...new Set([...scope, ...written].map(({ namespace }) => namespace))].some((namespace) =>

@@ -14,8 +14,9 @@ import { specFields } from './keep.ts';
 import { scopeOf } from '../scope.ts';
 import { kubernetesIndex } from '../../../state/kubernetes-index.ts';
 
-const COMMIT_TRIALS_MIN = 6;
-const COMMIT_TRANSLATIONS_MAX = 20;
+/** A commit takes no further workload once it has made this many trials and translated this many objects. */
+const ENOUGH_TRIALS = 6;
+const ENOUGH_TRANSLATIONS = 20;
 
 export interface Trial {
   readonly document: Members;
@@ -32,7 +33,10 @@ export class Trials {
   readonly #stack: string;
   /** By the object and its other document. */
   readonly #derived = new Map<string, Derived | undefined>();
-  /** Set once a scope was most of the stack. All objects then share one derivation of what is stored. */
+  /**
+   * Set once a scope was most of the stack. All objects then share one derivation of what is stored. After
+   * an upgrade each workload needs a trial, and would otherwise derive the whole stack again.
+   */
   #isWhole = false;
   #translated = 0;
 
@@ -43,7 +47,7 @@ export class Trials {
 
   /** Whether other workloads should wait for the next commit, so that the leader does not stall. */
   get isSpent(): boolean {
-    return this.#derived.size >= COMMIT_TRIALS_MIN && this.#translated >= COMMIT_TRANSLATIONS_MAX;
+    return this.#derived.size >= ENOUGH_TRIALS && this.#translated >= ENOUGH_TRANSLATIONS;
   }
 
   /** Undefined if the translator refuses the document. */

@@ -16,7 +16,7 @@ import { awaits, type Manifest, NAMESPACE_LABEL, type NeighbourWorkload, type Wo
 /** Labels that differ among the pods of a StatefulSet. */
 export const POD_NAME = 'statefulset.kubernetes.io/pod-name';
 export const POD_INDEX = 'apps.kubernetes.io/pod-index';
-const NAME_LABEL = 'kubernetes.io/metadata.name';
+export const NAME_LABEL = 'kubernetes.io/metadata.name';
 /** Each search for the nearest labels reads all workloads, and only the first errors are shown. */
 const HINTS_MAX = 20;
 
@@ -52,10 +52,11 @@ export class Pods {
     }
   }
 
+  /** Sorted, so that the order of a policy's peers does not depend on unrelated objects. */
   namespaces(field: Field): string[] {
     const selector = readLabelSelector(field);
     const foreign = this.#stack.cluster?.neighbours?.namespaces();
-    return [...new Set([...this.#namespaces.keys(), ...this.#byNamespace().keys()])].filter((name) => {
+    return [...new Set([...this.#namespaces.keys(), ...this.#byNamespace().keys()])].sort().filter((name) => {
       const labels = this.#stated.has(name) ? this.#namespaces.get(name) : foreign?.get(name);
       return matchesLabels(selector, { ...labels, [NAME_LABEL]: name });
     });

@@ -6,8 +6,13 @@ import { SwarmdError } from '../../../../../src/base/errors.ts';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { randomBelow } from '../../../../../src/base/random.ts';
 import { withValue } from '../../../../../src/kubernetes/schema/json.ts';
-import { prepareObjects } from '../../../../../src/manager/controllers/kubernetes/deployment.ts';
+import {
+  prepareObjects,
+  upkeepActions,
+} from '../../../../../src/manager/controllers/kubernetes/deployment.ts';
 import type { ObjectChanges } from '../../../../../src/manager/controllers/kubernetes/drafts.ts';
+import { updateImage } from '../../../../../src/manager/controllers/follow/auto-updates.ts';
+import { Trials } from '../../../../../src/manager/controllers/kubernetes/overrides/trials.ts';
 import { scopeOf } from '../../../../../src/manager/controllers/kubernetes/scope.ts';
 import { stateBefore } from '../../../../../src/manager/controllers/stacks/deployment.ts';
 import { pageSnapshots } from '../../../../../src/manager/records/stacks/pages.ts';
@@ -20,6 +25,7 @@ import {
 } from '../../../../../src/manager/records/stacks/revisions.ts';
 import { differingServices } from '../../../../../src/manager/records/stacks/snapshot.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
+import { objectId } from '../../../../../src/model/kubernetes/objects.ts';
 import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
 import { object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
 import { deployerOf, KubernetesCluster } from '../../../../support/fixtures/kubernetes-cluster.ts';
@@ -55,7 +61,7 @@ const currentOf = ({ store }: KubernetesCluster) => revisionsOf(store, 'shop').a
 /** The current revision has the whole stack, and the revisions have exactly the parts that exist. */
 function assertRecorded(cluster: KubernetesCluster): void {
   const { store } = cluster;
-  const [all, current] = [revisionsOf(store, 'shop'), currentOf(cluster)];
+  const [all, current] = [store.all('revision'), currentOf(cluster)];
   const [whole, recorded] = [stateBefore(store, 'shop', current).before, definitionOf(store, current)];
   assert.deepEqual(differingServices(recorded.services, whole.services), []);
   assert.deepEqual(recorded.networks, whole.networks);
@@ -77,15 +83,27 @@ for (const theme of THEMES)
         .call('network.create', { spec: { name: 'ingress', ingress: true } } as never)
         .catch(refusalOf);
       await cluster.put(workload('Deployment', 'a'));
+      const deploy = (stack: string) =>
+        cluster.deployFiles(stack, [drawObject(random, theme)]).catch(refusalOf);
+      // Another stack in the same namespaces, and objects from files.
+      for (const stack of ['other', 'shop'])
+        for (let n = randomBelow(random, 6); n > 0; n--) await deploy(stack);
+      cluster.log.apply(upkeepActions(cluster.context, 'shop'));
       for (let step = 0; step < 30; step++) {
         const document = drawObject(random, theme);
         const by = randomBelow(random, 5) === 0 ? deployerOf('shop') : LOCAL_ADMIN;
-        const removed = randomBelow(random, 3) === 0 ? cluster.stored(document) : undefined;
-        const draft = { kind: document.kind, namespace: 'shop', name: document.metadata.name, document };
+        const { name, namespace = '' } = document.metadata;
+        const draft = { kind: document.kind, namespace, name, document };
+        const removed =
+          randomBelow(random, 3) === 0 && cluster.store.get('kubernetesObject', objectId('shop', draft));
         const changes = removed ? { writes: [], removals: [removed] } : { writes: [draft], removals: [] };
-        assert.deepEqual(outcomeOf(cluster, changes, by, true), outcomeOf(cluster, changes, by, false));
+        const outcome = outcomeOf(cluster, changes, by, true);
+        assert.deepEqual(outcome, outcomeOf(cluster, changes, by, false));
+        if (typeof outcome === 'string') continue;
         const before = currentOf(cluster);
-        await (removed ? cluster.delete(document, by) : cluster.put(document, by)).catch(refusalOf);
+        // The API would choose another stack for some of them.
+        const made = prepareObjects(cluster.context, { ...TARGET, ...(by.stacks && { by }) }, changes, true);
+        assert.equal(cluster.log.apply(made.actions()).kind, 'applied');
         if (currentOf(cluster) !== before) assertRecorded(cluster);
       }
     });
@@ -203,4 +221,110 @@ test('a Service that comes before its workload examines the pods of no other', a
 
 test('a revision has no pages while a manager runs 0.3.0', async () => {
   assert.equal(currentOf(await withApps(1, LEVEL_0_3)).pages, undefined);
+});
+
+const admitting = (peer: object) =>
+  object('NetworkPolicy', 'allow', {
+    apiVersion: 'networking.k8s.io/v1',
+    spec: { podSelector: { matchLabels: { app: 'w0' } }, ingress: [{ from: [peer] }] },
+  });
+
+test('a policy with some peers does not make a write translate all workloads', async () => {
+  const cluster = await withApps(12);
+  await cluster.put(admitting({ podSelector: { matchLabels: { app: 'w1' } } }));
+  for (const name of ['w0', 'w1', 'w7'])
+    assert.ok(scopeOf(cluster.store, 'shop', [cluster.stored(app(name)) ?? assert.fail()], []).length <= 12);
+});
+
+test('a policy admits the whole stack only while all workloads are its peers', async () => {
+  const cluster = new KubernetesCluster(LEVEL_0_4);
+  const peers = () => cluster.service('shop_w0').spec.networkPolicy?.ingress?.[0]?.peers;
+  const stranger = object('Pod', 'stranger', { spec: podSpec() });
+  for (const one of [app('w0'), app('w1'), admitting({ podSelector: { matchLabels: { tier: 'all' } } })])
+    await cluster.put(one);
+  for (const one of [stranger, app('w1')]) {
+    await cluster.put(one);
+    assert.deepEqual(peers(), [{ service: 'shop_w0' }, { service: 'shop_w1' }]);
+  }
+  await cluster.delete(stranger);
+  assert.deepEqual(peers(), [{ service: '*' }]);
+});
+
+test('the trials of workloads whose scope is the whole stack share one derivation', async () => {
+  const cluster = await withApps(8);
+  await cluster.put(admitting({ podSelector: {} }));
+  const trials = new Trials(cluster.context, 'shop');
+  for (const one of cluster.store.all('kubernetesObject').filter(({ kind }) => kind === 'Deployment'))
+    assert.ok(trials.of(one, cluster.service(`shop_${one.name}`), JSON.parse(one.json)));
+  assert.equal(trials.isSpent, false);
+});
+
+test('workloads follow a PriorityClass outside stacks', async () => {
+  const cluster = new KubernetesCluster(LEVEL_0_4);
+  await cluster.put(workload('Deployment', 'named', {}, podSpec({}, { priorityClassName: 'high' })));
+  await cluster.put(workload('Deployment', 'plain', {}, podSpec(), { namespace: 'lab' }));
+  const high = (value: number, globalDefault: boolean) =>
+    object('PriorityClass', 'high', { apiVersion: 'scheduling.k8s.io/v1', value, globalDefault });
+  const priorities = async () => {
+    await cluster.keep();
+    return ['shop_named', 'lab_plain'].map((name) => cluster.service(name).spec.priority ?? 0);
+  };
+  assert.deepEqual(await priorities(), [0, 0]);
+  await cluster.put(high(5, false));
+  assert.deepEqual(await priorities(), [5, 0]);
+  await cluster.put(high(7, true));
+  assert.deepEqual(await priorities(), [7, 7]);
+  await cluster.delete(high(7, true));
+  assert.deepEqual(await priorities(), [0, 0]);
+});
+
+test('a Service gets the port that another stack has freed after any write of its own stack', async () => {
+  const cluster = new KubernetesCluster(LEVEL_0_4);
+  const spec = { type: 'LoadBalancer', selector: { app: 'web' }, ports: [{ port: 8080 }] };
+  const balancer = (namespace: string) => object('Service', 'web', { spec }, { namespace });
+  const port = async () => {
+    await cluster.keep();
+    return cluster.service('shop_web-svc').spec.endpoint.ports[0]?.publishedPort;
+  };
+  await cluster.call('network.create', { spec: { name: 'ingress', ingress: true } } as never);
+  for (const namespace of ['lab', 'shop']) await cluster.put(balancer(namespace));
+  assert.equal(await port(), 0);
+  await cluster.delete(balancer('lab'));
+  assert.equal(await port(), 0);
+  await cluster.put(settings('unrelated', ''));
+  assert.equal(await port(), 8080);
+});
+
+test("a Gateway follows the labels of another stack's Namespace", async () => {
+  const cluster = await withApps(1);
+  const apiVersion = 'gateway.networking.k8s.io/v1';
+  const allowedRoutes = { namespaces: { from: 'Selector', selector: { matchLabels: { open: 'yes' } } } };
+  await cluster.put(
+    object('Gateway', 'g', {
+      apiVersion,
+      spec: { listeners: [{ protocol: 'HTTP', port: 80, allowedRoutes }] },
+    }),
+  );
+  const rules = [{ backendRefs: [{ name: 'w0', port: 80 }] }];
+  await cluster.put(object('HTTPRoute', 'r', { apiVersion, spec: { parentRefs: [{ name: 'g' }], rules } }));
+  await cluster.call('network.create', { spec: { name: 'ingress', ingress: true } } as never);
+  for (const open of ['no', 'yes', 'no']) {
+    await cluster.deployFiles('base', [object('Namespace', 'shop', {}, { labels: { open } })]);
+    await cluster.keep();
+    assert.equal(cluster.service('shop_w0-svc').spec.routes !== undefined, open === 'yes');
+  }
+});
+
+test('the revision of an automatic update has the objects of the pages before it', async () => {
+  const cluster = await withApps(1);
+  const { updateStatus: _, ...service } = cluster.service('shop_w0');
+  const following = withValue(service, ['spec', 'autoUpdate'], { intervalMs: 300_000 });
+  cluster.log.apply([{ kind: 'update', table: 'service', object: following, expect: service.meta.version }]);
+  await cluster.put(settings('other', ''));
+  const parts = objectPartsOf(cluster.store, currentOf(cluster));
+  const call = () => Promise.resolve({ image: `app:1@sha256:${'a'.repeat(64)}` });
+  const context = { ...cluster.context, connectionOf: () => ({ call }) };
+  await updateImage(context as never, [following], new AbortController().signal);
+  assert.equal(currentOf(cluster).cause, 'auto-update');
+  assert.deepEqual(objectPartsOf(cluster.store, currentOf(cluster)), parts);
 });
