@@ -50,7 +50,16 @@ function outcomeOf(
   const context = { view: store, random: seededRandom(987_654), nowMs: () => 1 };
   try {
     const made = prepareObjects(context, { ...TARGET, ...(by.stacks && { by }) }, changes, isScoped);
-    return [made.objectActions(), made.derived, made.plan.warnings];
+    // A whole derivation repeats this for unrelated objects. The actions have its reason, as `pending`.
+    const warnings = made.derived.warnings.filter(({ message }) => !message.startsWith('it stays as it is'));
+    const actions = made.objectActions();
+    let text = JSON.stringify([actions, { ...made.derived, warnings }, made.plan.warnings]);
+    // It also plans again for those objects, and so draws other ids.
+    for (const [n, one] of actions.entries())
+      if (one.kind === 'create' && /^\w{25}$/.test(one.object.id))
+        text = text.replaceAll(one.object.id, `new ${n}`);
+    // This hint looks only at the workloads in the scope.
+    return JSON.parse(text.replaceAll(/; the nearest are [^"]*/g, ''));
   } catch (error) {
     return refusalOf(error);
   }
@@ -90,6 +99,8 @@ for (const theme of THEMES)
         for (let n = randomBelow(random, 6); n > 0; n--) await deploy(stack);
       cluster.log.apply(upkeepActions(cluster.context, 'shop'));
       for (let step = 0; step < 30; step++) {
+        // Objects of the same age would change their order once they are stored.
+        cluster.log.nowMs++;
         const document = drawObject(random, theme);
         const by = randomBelow(random, 5) === 0 ? deployerOf('shop') : LOCAL_ADMIN;
         const { name, namespace = '' } = document.metadata;
