@@ -1,6 +1,6 @@
 /**
- * Makes a container that has started send a frame on each of its networks. Its address may have been on
- * another node before, and the bridges would send its traffic there for as long as the container is silent.
+ * Makes a task that has started send a frame on each of its networks. Its address may have been on
+ * another node before, and the bridges would send its traffic there for as long as the task is silent.
  */
 import { readFileSync } from 'node:fs';
 import { Socket } from 'node:net';
@@ -17,20 +17,23 @@ export class Announcements {
   /** The process whose namespace was announced. */
   readonly #announced = new WeakMap<Task, number>();
 
-  /** Connects to the node's DNS server, for which the container first broadcasts an ARP request. */
-  send(task: Task, state: StartedTask, networks: RoutingState['networks']): void {
+  /**
+   * Connects to each gateway, for which the task first broadcasts an ARP request.
+   * @param hasLink whether it is a pod that sends only replies on the ingress network (`pod-links.ts`).
+   */
+  send(task: Task, state: StartedTask, networks: RoutingState['networks'], hasLink: boolean): void {
     const { pid } = state.pause ?? state.container;
-    if (this.#announced.get(task) === pid) return;
+    if (task.networks.length === 0 || this.#announced.get(task) === pid) return;
     this.#announced.set(task, pid);
     let namespace: NetworkNamespace | undefined;
     try {
-      namespace = new NetworkNamespace(`/proc/${pid}/ns/net`);
+      namespace = new NetworkNamespace(state.namespacePath ?? `/proc/${pid}/ns/net`);
       // The process id may be another's by now.
       const own = localAddresses(namespace.run(() => readFileSync('/proc/thread-self/net/fib_trie', 'utf8')));
       for (const { networkId, address } of task.networks) {
         const network = networks.get(networkId);
-        if (network?.ingress !== false || network.driver !== undefined || !own.has(bareAddress(address)))
-          continue;
+        if (network === undefined || network.driver !== undefined || (network.ingress && hasLink)) continue;
+        if (!own.has(bareAddress(address))) continue;
         const options = { fd: namespace.tcpSocket(4), pauseOnCreate: true };
         const socket = new Socket(options);
         const close = (): void => void socket.destroy();

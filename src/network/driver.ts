@@ -45,7 +45,6 @@ import { isLinked, taskNetworking } from './task-networking.ts';
 import { syncTunnel } from './tunnel.ts';
 import type { OverlayDependencies, OverlayOptions } from './overlay-options.ts';
 import { Announcements } from './announcements.ts';
-import { traitsOf } from '../model/workload/traits.ts';
 import type { NodeNetworks } from '../model/network/node-networks.ts';
 import { withCarried } from './carried-networks.ts';
 
@@ -241,9 +240,8 @@ export class OverlayNetworks implements TaskNetworkProvider {
 
   async started(task: Task, state: StartedTask, signal: AbortSignal): Promise<void> {
     const { networks } = this.#routing;
-    if (this.#settings.overlay && traitsOf(task.serviceAnnotations).keepsAddress)
-      this.#announcements.send(task, state, networks);
     const hasLink = isLinked(task, this.#options.linksPods);
+    if (this.#settings.overlay) this.#announcements.send(task, state, networks, hasLink);
     if (hasLink) await this.#links.connect(task, state, () => this.prepare(task, networks, signal), signal);
     const addresses = taskAddresses(task, networks, hasLink);
     if (addresses !== null) await this.#ownAddresses?.load(task, addresses, state, signal);

@@ -16,10 +16,10 @@ import { nodeDevice, pairCommand, POD_DEVICE, podCommands, podRules, REPLY_RULE 
 export class PodLinks {
   readonly #deps: Pick<OverlayDependencies, 'commands' | 'logger'>;
   readonly #attempts = new Map<string, Promise<void>>();
-  /** By the node's end of each link: the pod's pause process, its bridge, and the index which that had. */
+  /** By the node's end of each link: the pod's pause process, the link, and the index which its bridge had. */
   readonly #joined = new Map<
     string,
-    { readonly pid: number; readonly bridge: string; readonly index: number }
+    { readonly pid: number; readonly link: IngressLink; readonly index: number }
   >();
 
   constructor(deps: Pick<OverlayDependencies, 'commands' | 'logger'>) {
@@ -73,18 +73,21 @@ export class PodLinks {
     } finally {
       namespace.close();
     }
-    this.#joined.set(device, { pid, bridge: link.bridge, index: 0 });
+    this.#joined.set(device, { pid, link, index: 0 });
     await this.rejoin(signal);
   }
 
   /** The engine does not know the links, so `docker network prune` removes their bridge, which is then created again. */
   async rejoin(signal: AbortSignal): Promise<void> {
-    for (const [device, { pid, bridge, index: before }] of this.#joined) {
+    for (const [device, { pid, link, index: before }] of this.#joined) {
+      const { bridge, mac } = link;
       const index = deviceIndex(bridge);
       if (deviceIndex(device) === 0) this.#joined.delete(device);
       else if (index !== before && index !== 0) {
         await this.#run('ip -batch -', [`link set ${device} master ${bridge} up`], signal);
-        this.#joined.set(device, { pid, bridge, index });
+        // The pod never speaks first here, and the bridge may have learned its address on another node.
+        await this.#run('bridge -batch -', [`fdb replace ${mac} dev ${device} master static`], signal);
+        this.#joined.set(device, { pid, link, index });
       }
     }
   }

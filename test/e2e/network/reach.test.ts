@@ -93,6 +93,9 @@ test('pods reach the Services and pods of other stacks under their own addresses
   await reaches(db, 'web.front');
   await reaches(job, 'web-pods.front:8080');
   await reaches(web, 'job.shop');
+  // The bridge must know the silent interface before any request: its address may have been on another node.
+  const { stdout: entries } = await one.host.exec(['bridge', 'fdb', 'show']);
+  assert.match(entries, new RegExp(`^02:42:\\S+ dev swt${web.id?.slice(-10)}i master \\S+ static`, 'm'));
   const outside = await bed.client.exec(['curl', '-sf', '-m', '5', `${two.host.address}:30080/cgi-bin/who`]);
   assert.equal(outside.stdout.trim(), '10.78.0.5');
 
