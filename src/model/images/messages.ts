@@ -37,6 +37,8 @@ export interface ImageSource {
   readonly nodeId: string;
   readonly hostname: string;
   readonly address: string;
+  /** Set for a manager, from feature level 9: its word for a {@link GzipForm} is taken. */
+  readonly isTrusted?: boolean;
 }
 
 export interface ImageLocation {
@@ -53,4 +55,13 @@ export interface BlobRequest {
   readonly image: string;
   /** The digest of one of its layers; the image's own for its config. */
   readonly blob: string;
+  /** Lets the holder send a {@link GzipForm}, and then the compressed bytes. */
+  readonly acceptsGzip?: boolean;
+}
+
+/** A layer as an engine compressed it. */
+export interface GzipForm {
+  /** The digest of the compressed bytes. */
+  readonly digest: string;
+  readonly plainBytes: number;
 }

@@ -5,31 +5,9 @@ import { SwarmdError } from '../../base/errors.ts';
 import { canonicalReference } from '../../model/image-reference.ts';
 import { hexOf } from '../../model/images/reference.ts';
 import type { BorrowedChunks, Incoming } from '../verified-files.ts';
+import { uncompressed } from './compression.ts';
 import { manifestOf } from './manifest.ts';
 import type { ImageStore } from './store.ts';
-
-/** The bytes of a file, decompressed if they are gzip or zstd: the containerd store exports layers as it got them. */
-export async function* uncompressed(file: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  const chunks = file[Symbol.asyncIterator]();
-  let head: Buffer = Buffer.alloc(0);
-  while (head.length < 4) {
-    const next = await chunks.next();
-    if (next.done === true) return yield head;
-    head = Buffer.concat([head, next.value]);
-  }
-  async function* whole(): AsyncGenerator<Buffer> {
-    yield head;
-    yield* { [Symbol.asyncIterator]: () => chunks };
-  }
-  const magic = head.toString('hex', 0, 4);
-  if (!magic.startsWith('1f8b08') && magic !== '28b52ffd') return yield* whole();
-  const { createGunzip, createZstdDecompress } = await import('node:zlib');
-  const options = { chunkSize: 256 * 1024 };
-  const decoder = magic === '28b52ffd' ? createZstdDecompress(options) : createGunzip(options);
-  // A failure destroys the decoder, and so reaches the reader.
-  pipeline(whole, decoder).catch(() => {});
-  yield* decoder as AsyncIterable<Buffer>;
-}
 
 /**
  * Stores the image of an archive that has these layers, and returns its digest. Files are recognized by their content,
@@ -76,7 +54,7 @@ async function configsOf(files: ReadonlyMap<string, Incoming>): Promise<Incoming
 const pathOf = (digest: string): string => `blobs/sha256/${hexOf(digest)}`;
 
 /**
- * The files that make the containerd store keep layers under their uncompressed digests, which the pull of
+ * The files that make the containerd store keep layers under the digests of their stored files, which the pull of
  * the next image names. Without them it substitutes the compressed copies that it has from a registry.
  */
 async function ociLayout(store: ImageStore, digest: string, tag: string): Promise<[string, string][]> {
@@ -111,9 +89,10 @@ export async function* exportArchive(
   omitted: number,
 ): BorrowedChunks {
   const layers = store.config(digest)?.layers ?? [];
+  const fileOf = (blob: string): string => pathOf(store.fileDigest(blob));
   for (const blob of new Set([digest, ...layers.slice(omitted)]))
-    yield* tarFile(pathOf(blob), await store.sizeOf(blob), store.read(blob));
-  const manifest = [{ Config: pathOf(digest), RepoTags: [tag], Layers: layers.map(pathOf) }];
+    yield* tarFile(fileOf(blob), await store.sizeOf(blob), store.read(blob));
+  const manifest = [{ Config: pathOf(digest), RepoTags: [tag], Layers: layers.map(fileOf) }];
   const files: [string, string][] = [['manifest.json', JSON.stringify(manifest)]];
   // The containerd store must reject a partial archive, and would accept it as an OCI layout.
   if (omitted === 0) files.push(...(await ociLayout(store, digest, tag)));

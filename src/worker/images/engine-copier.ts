@@ -47,7 +47,12 @@ export class EngineCopier {
   }
 
   /** Stores an image of the engine, and gives it the tag for its digest there. Returns the digest. */
-  async copyIn(image: EngineImage, tagOf: (digest: string) => string, signal: AbortSignal): Promise<string> {
+  async copyIn(
+    image: EngineImage,
+    tagOf: (digest: string) => string,
+    signal: AbortSignal,
+    keepsGzip = false,
+  ): Promise<string> {
     const store = this.#store;
     // Removing an image's last name would delete it, so the temporary one goes after the lasting one has come.
     await using names = new AsyncDisposableStack();
@@ -58,7 +63,7 @@ export class EngineCopier {
       if (store.isWhole(known)) return known;
       await store.requireRoom(image.sizeBytes);
       const pushed = image.hasTag
-        ? await this.#attempt(() => this.#push(image, names, signal), signal)
+        ? await this.#attempt(() => this.#push(image, names, signal, keepsGzip), signal)
         : null;
       return pushed ?? (await importArchive(store, await this.#engine.save(image.id, signal), image.layers));
     });
@@ -68,12 +73,17 @@ export class EngineCopier {
   }
 
   /** Null if an archive is the better way to the layers that are missing. */
-  async #push(image: EngineImage, names: AsyncDisposableStack, parent: AbortSignal): Promise<string | null> {
+  async #push(
+    image: EngineImage,
+    names: AsyncDisposableStack,
+    parent: AbortSignal,
+    keepsGzip: boolean,
+  ): Promise<string | null> {
     const store = this.#store;
     // A push pays off later, when the engine skips what it has compressed once. But the next build replaces a top layer.
     const hasRest = image.layers.slice(0, -1).every((layer) => store.hasLayer(layer));
     if (hasRest && (await this.#lacksMuch(image))) return null;
-    await using receiver = new PushReceiver(store, image);
+    await using receiver = new PushReceiver(store, image, keepsGzip);
     await using endpoint = await this.#open(receiver.handle, parent);
     const signal = AbortSignal.any([parent, endpoint.failed]);
     const tag = this.#temporary(endpoint, ':transfer', names);

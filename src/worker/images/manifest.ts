@@ -1,4 +1,4 @@
-/** The OCI manifest of a stored image, whose layers are uncompressed. */
+/** The OCI manifest of a stored image, with its layers in their stored forms. */
 import { hash } from 'node:crypto';
 import type { ImageStore } from './store.ts';
 
@@ -23,8 +23,8 @@ export const digestOf = (bytes: Buffer): string => `sha256:${hash('sha256', byte
 
 export async function manifestOf(store: ImageStore, image: string): Promise<StoredManifest> {
   const describe = async (mediaType: string, digest: string): Promise<Descriptor> => ({
-    mediaType,
-    digest,
+    mediaType: store.gzipOf(digest) === undefined ? mediaType : `${mediaType}+gzip`,
+    digest: store.fileDigest(digest),
     size: await store.sizeOf(digest),
   });
   const config = await describe(CONFIG_TYPE, image);

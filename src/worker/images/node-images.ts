@@ -102,10 +102,14 @@ export class NodeImages {
   }
 
   /** Copies an image of the engine into the store, and registers it under its name. */
-  async push(image: string, signal: AbortSignal): Promise<ImageView> {
+  async push(image: string, signal: AbortSignal, keepsGzip = false): Promise<ImageView> {
     this.#pushes.begun += 1;
     try {
-      return (await this.#call(REGISTER_METHOD, await this.#copyIn(image, signal), signal)) as ImageView;
+      return (await this.#call(
+        REGISTER_METHOD,
+        await this.#copyIn(image, signal, image, keepsGzip),
+        signal,
+      )) as ImageView;
     } finally {
       this.#endPush();
     }
@@ -127,7 +131,12 @@ export class NodeImages {
     this.#reportSoon();
   }
 
-  async #copyIn(image: string, signal: AbortSignal, name: string = image): Promise<ImageRegistration> {
+  async #copyIn(
+    image: string,
+    signal: AbortSignal,
+    name: string,
+    keepsGzip = false,
+  ): Promise<ImageRegistration> {
     const problem =
       imageReferenceProblem(image) ??
       (image.includes('@') || image.startsWith(CLUSTER_IMAGE_PREFIX) ? 'name it by a tag of your own' : null);
@@ -139,7 +148,12 @@ export class NodeImages {
         'NOT_FOUND',
         `the engine of this node has no image ${image}; build or load it first`,
       );
-    const digest = await copier.copyIn(found, (one) => engineImage(clusterReference(name, one)), signal);
+    const digest = await copier.copyIn(
+      found,
+      (one) => engineImage(clusterReference(name, one)),
+      signal,
+      keepsGzip,
+    );
     const platform = this.#store.config(digest)?.platform ?? { os: '', architecture: '' };
     const sizeBytes = await this.#store.storedBytes(digest);
     return { digest, name: imageName(name), platform, sizeBytes };
@@ -219,7 +233,7 @@ export class NodeImages {
 
   /** Serves `images.read`. A removed node's certificate is still valid, so the managers must admit the reader. */
   async serve(params: unknown, stream: RpcStream, { connection, signal }: RpcContext): Promise<void> {
-    const { image, blob } = (params ?? {}) as Partial<BlobRequest>;
+    const { image, blob, acceptsGzip } = (params ?? {}) as Partial<BlobRequest>;
     if (connection.peer === null) throw new SwarmdError('UNAUTHENTICATED', 'a node certificate is needed');
     if (!isDigest(image) || !isDigest(blob)) throw invalidArgument('invalid digest');
     const request = { digest: image, reader: connection.peer.nodeId };
@@ -228,7 +242,7 @@ export class NodeImages {
     );
     await admitted;
     try {
-      await sendBlob(this.#store, { image, blob }, stream);
+      await sendBlob(this.#store, { image, blob, acceptsGzip: acceptsGzip === true }, stream);
     } catch (error) {
       // The managers list this node for a copy that it does not have.
       if (error instanceof SwarmdError && ['CORRUPT', 'NOT_FOUND'].includes(error.code)) this.#reportSoon();

@@ -4,8 +4,7 @@ import { rm } from 'node:fs/promises';
 import { SwarmdError } from '../../base/errors.ts';
 import { readBounded } from '../../base/read-bounded.ts';
 import { countTransferred } from '../../system/trim-memory.ts';
-import type { Incoming } from '../verified-files.ts';
-import { uncompressed } from './archive.ts';
+import { identify, type IncomingLayer, uncompressed } from './compression.ts';
 import type { RegistryHandler, RegistryReply, RegistryRequest } from './endpoint.ts';
 import type { EngineImage } from './engine.ts';
 import { digestOf, manifestOf } from './manifest.ts';
@@ -21,6 +20,7 @@ export async function pullHandler(
   const { bytes, descriptor, blobs } = await manifestOf(store, image);
   const { digest } = descriptor;
   const parts = [descriptor, ...blobs];
+  const layers = new Map(store.config(image)?.layers.map((layer) => [store.fileDigest(layer), layer]));
   const handle: RegistryHandler = async ({ method, name }) => {
     const part = parts.find((one) => one.digest === name);
     if (part === undefined || !['GET', 'HEAD'].includes(method)) return NOT_FOUND;
@@ -29,7 +29,7 @@ export async function pullHandler(
       'content-length': part.size,
       'docker-content-digest': name,
     };
-    return { status: 200, headers, body: name === digest ? [bytes] : store.read(name) };
+    return { status: 200, headers, body: name === digest ? [bytes] : store.read(layers.get(name) ?? name) };
   };
   return { digest, handle };
 }
@@ -52,14 +52,16 @@ interface Manifest {
 export class PushReceiver implements AsyncDisposable {
   readonly #store: ImageStore;
   readonly #image: EngineImage;
-  readonly #files: Incoming[] = [];
+  readonly #keepsGzip: boolean;
+  readonly #files: IncomingLayer[] = [];
   readonly #manifests: Manifest[] = [];
   /** The digests that the engine gave its uploads. */
   readonly #uploaded = new Set<string>();
   /** The digests that a second push need not upload; null during the first. */
   #unwanted: ReadonlySet<string> | null = null;
 
-  constructor(store: ImageStore, image: EngineImage) {
+  constructor(store: ImageStore, image: EngineImage, keepsGzip = false) {
+    this.#keepsGzip = keepsGzip;
     this.#store = store;
     this.#image = image;
   }
@@ -90,7 +92,7 @@ export class PushReceiver implements AsyncDisposable {
         yield chunk;
       }
     }
-    if (body !== null) this.#files.push(await this.#store.receive(uncompressed(counted(body))));
+    if (body !== null) this.#files.push(await this.#receive(counted(body)));
     if (method === 'PUT') {
       const digest = url.searchParams.get('digest') ?? '';
       this.#uploaded.add(digest);
@@ -99,6 +101,11 @@ export class PushReceiver implements AsyncDisposable {
     const id = name || randomUUID();
     const range = `0-${Math.max(0, bytes - 1)}`;
     return { status: 202, headers: { location: new URL(id, url).href, 'docker-upload-uuid': id, range } };
+  }
+
+  async #receive(body: AsyncIterable<Buffer>): Promise<IncomingLayer> {
+    if (this.#keepsGzip) return await identify(await this.#store.receive(body));
+    return await this.#store.receive(uncompressed(body));
   }
 
   /** Stores what a push has brought. Returns the image's digest, or null if its config is still missing. */

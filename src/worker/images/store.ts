@@ -1,6 +1,6 @@
 /**
  * A node's copies of cluster images, outside its engine: `configs/HEX` and `layers/HEX` (uncompressed tar files), each
- * named by its digest. Images share their layers.
+ * named by its digest. Images share their layers. A compressed layer is `layers/HEX.GZIPHEX.PLAINBYTES`.
  * Invariants:
  * - A file gets its name only after its digest was checked. Every read checks it again: by its checksum if this
  *   process has checked the digest, and otherwise by the digest.
@@ -10,12 +10,13 @@
 import { hash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { copyFile, link, mkdir, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { hasCode, ignoreMissing, SwarmdError, systemErrorCode } from '../../base/errors.ts';
-import type { ImageReport } from '../../model/images/messages.ts';
+import type { GzipForm, ImageReport } from '../../model/images/messages.ts';
 import { hexOf, isDigest } from '../../model/images/reference.ts';
 import type { Platform } from '../../model/objects.ts';
 import { type Incoming, readVerified, receiveFile, RESERVED_BYTES } from '../verified-files.ts';
+import { type IncomingLayer, uncompressed } from './compression.ts';
 
 export const CONFIG_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -38,6 +39,16 @@ function parseConfig(bytes: Buffer): ImageConfig | null {
   }
 }
 
+interface StoredFile {
+  readonly path: string;
+  readonly digest: string;
+  readonly gzip: GzipForm | undefined;
+}
+
+function fileName(digest: string, gzip: GzipForm | undefined): string {
+  return gzip === undefined ? hexOf(digest) : `${hexOf(digest)}.${hexOf(gzip.digest)}.${gzip.plainBytes}`;
+}
+
 export class ImageStore {
   readonly #directory: string;
   /** Null for a config that is damaged. */
@@ -45,6 +56,7 @@ export class ImageStore {
   #layers = new Set<string>();
   /** The CRC-32 of each layer whose digest this process has checked. */
   readonly #checksums = new Map<string, number>();
+  readonly #gzip = new Map<string, GzipForm>();
   #writers = 0;
   /** A scan or a sweep; writers wait for it. */
   #maintenance: Promise<void> = Promise.resolve();
@@ -61,17 +73,20 @@ export class ImageStore {
   }
 
   async #tidy(): Promise<void> {
-    const configs = new Set(await this.#list('configs'));
+    const configs = new Set((await this.#list('configs')).map(({ digest }) => digest));
     for (const digest of this.#configs.keys()) if (!configs.has(digest)) this.#configs.delete(digest);
     for (const digest of configs.difference(this.#configs)) {
       const bytes = await readFile(this.#path('configs', digest));
       this.#configs.set(digest, `sha256:${hash('sha256', bytes)}` === digest ? parseConfig(bytes) : null);
     }
     const needed = new Set([...this.#configs.values()].flatMap((config) => config?.layers ?? []));
-    const present = new Set(await this.#list('layers'));
-    this.#layers = present.intersection(needed);
+    const files = await this.#list('layers');
+    const kept = new Map(files.filter(({ digest }) => needed.has(digest)).map((file) => [file.digest, file]));
+    this.#layers = new Set(kept.keys());
+    this.#gzip.clear();
+    for (const { digest, gzip } of kept.values()) if (gzip !== undefined) this.#gzip.set(digest, gzip);
     for (const layer of this.#checksums.keys()) if (!this.#layers.has(layer)) this.#checksums.delete(layer);
-    for (const layer of present.difference(needed)) await rm(this.#path('layers', layer), { force: true });
+    for (const file of files) if (kept.get(file.digest) !== file) await rm(file.path, { force: true });
     await rm(this.incoming, { recursive: true, force: true });
   }
 
@@ -101,11 +116,20 @@ export class ImageStore {
     return this.#layers.has(layer);
   }
 
+  gzipOf(layer: string): GzipForm | undefined {
+    return this.#gzip.get(layer);
+  }
+
+  /** The digest of what {@link read} yields. */
+  fileDigest(blob: string): string {
+    return this.#gzip.get(blob)?.digest ?? blob;
+  }
+
   isWhole(digest: string): boolean {
     return this.config(digest)?.layers.every((layer) => this.#layers.has(layer)) ?? false;
   }
 
-  /** The size of a config or a layer. */
+  /** The size of the file of a config or a layer. */
   async sizeOf(blob: string): Promise<number> {
     try {
       return (await stat(this.#pathOf(blob))).size;
@@ -119,20 +143,51 @@ export class ImageStore {
     return (await this.sizeOf(digest)) + (await this.layerBytes(this.config(digest)?.layers ?? []));
   }
 
-  /** The size of those of the layers that the store has. */
+  /** The uncompressed size of those of the layers that the store has. */
   async layerBytes(layers: readonly string[]): Promise<number> {
     const stored = new Set(layers).intersection(this.#layers);
-    const sizes = await Promise.all(Array.from(stored, (layer) => this.sizeOf(layer)));
+    const sizes = await Promise.all(
+      Array.from(stored, (layer) =>
+        this.sizeOf(layer).then((size) => this.#gzip.get(layer)?.plainBytes ?? size),
+      ),
+    );
     return sizes.reduce((sum, size) => sum + size, 0);
   }
 
   /** Yields a config or a layer, as {@link readVerified} does. A damaged one is deleted. */
   async *read(blob: string): AsyncGenerator<Buffer> {
     try {
-      const checksum = yield* readVerified(this.#pathOf(blob), blob, this.#checksums.get(blob));
+      const checksum = yield* readVerified(
+        this.#pathOf(blob),
+        this.fileDigest(blob),
+        this.#checksums.get(blob),
+      );
       if (this.#layers.has(blob)) this.#checksums.set(blob, checksum);
     } catch (error) {
       throw await (hasCode(error, 'CORRUPT') ? this.#discard(blob, 'damaged') : this.#lost(blob, error));
+    }
+  }
+
+  /** Like {@link read}, but never compressed. */
+  async *readPlain(blob: string): AsyncGenerator<Buffer> {
+    const stored = this.read(blob);
+    let left = this.#gzip.get(blob)?.plainBytes;
+    if (left === undefined) return yield* stored;
+    async function* copies(): AsyncGenerator<Buffer> {
+      for await (const chunk of stored) yield Buffer.from(chunk);
+    }
+    try {
+      for await (const chunk of uncompressed(copies())) {
+        // A reader would hang up at the excess, and the damage would never be found.
+        if ((left -= chunk.length) < 0) throw await this.#discard(blob, 'damaged');
+        yield chunk;
+      }
+    } catch (error) {
+      // The decoder meets damage before the checksum is complete.
+      const isDamaged = (error as { code?: unknown }).code === 'Z_DATA_ERROR';
+      throw isDamaged ? await this.#discard(blob, 'damaged') : error;
+    } finally {
+      await stored.return(undefined);
     }
   }
 
@@ -170,8 +225,16 @@ export class ImageStore {
     return config;
   }
 
-  async addLayer({ path, digest, checksum }: Incoming): Promise<void> {
-    await rename(path, this.#path('layers', digest));
+  /** The first form of a layer stays, because a reader may have its digest already. */
+  async addLayer({ path, digest, checksum, gzip }: IncomingLayer): Promise<void> {
+    const target = join(this.#directory, 'layers', fileName(digest, gzip));
+    await rename(path, target);
+    if (this.#layers.has(digest)) {
+      if (target !== this.#path('layers', digest)) await rm(target, { force: true });
+      return;
+    }
+    if (gzip === undefined) this.#gzip.delete(digest);
+    else this.#gzip.set(digest, gzip);
     this.#layers.add(digest);
     this.#checksums.set(digest, checksum);
   }
@@ -188,7 +251,7 @@ export class ImageStore {
   }
 
   /** Adds those of the files that are missing layers of an image. */
-  async addLayersOf(image: string, files: Iterable<Incoming>): Promise<void> {
+  async addLayersOf(image: string, files: Iterable<IncomingLayer>): Promise<void> {
     const layers = this.config(image)?.layers ?? [];
     for (const file of files)
       if (layers.includes(file.digest) && !this.hasLayer(file.digest)) await this.addLayer(file);
@@ -198,7 +261,8 @@ export class ImageStore {
   async linkInto(digest: string, directory: string): Promise<void> {
     for (const blob of [...(this.config(digest)?.layers ?? []), digest]) {
       const part = blob === digest ? 'configs' : 'layers';
-      const [from, to] = [this.#path(part, blob), join(directory, part, hexOf(blob))];
+      const from = this.#path(part, blob);
+      const to = join(directory, part, basename(from));
       await mkdir(join(directory, part), { recursive: true, mode: 0o700 });
       await link(from, to).catch((error: unknown) =>
         systemErrorCode(error) === 'EEXIST' ? undefined : copyFile(from, to),
@@ -226,9 +290,15 @@ export class ImageStore {
     return new SwarmdError('CORRUPT', `the stored file of ${blob} is ${state}`);
   }
 
-  async #list(part: 'configs' | 'layers'): Promise<string[]> {
+  async #list(part: 'configs' | 'layers'): Promise<StoredFile[]> {
     const names = (await readdir(join(this.#directory, part)).catch(ignoreMissing)) ?? [];
-    return names.map((name) => `sha256:${name}`).filter(isDigest);
+    return names.flatMap((name) => {
+      const [, hex, gzipHex, bytes] = /^([0-9a-f]{64})(?:\.([0-9a-f]{64})\.(\d+))?$/.exec(name) ?? [];
+      if (hex === undefined) return [];
+      const gzip =
+        gzipHex === undefined ? undefined : { digest: `sha256:${gzipHex}`, plainBytes: Number(bytes) };
+      return { path: join(this.#directory, part, name), digest: `sha256:${hex}`, gzip };
+    });
   }
 
   #pathOf(blob: string): string {
@@ -236,6 +306,6 @@ export class ImageStore {
   }
 
   #path(part: 'configs' | 'layers', digest: string): string {
-    return join(this.#directory, part, hexOf(digest));
+    return join(this.#directory, part, fileName(digest, this.#gzip.get(digest)));
   }
 }

@@ -1,28 +1,34 @@
 /**
  * Copies images between the stores of nodes, one RPC stream for each config and layer.
  * Invariants: a holder is not trusted, and only bytes that have the expected digest are stored; a layer that the store
- * has, or that another fetch is receiving, is not requested.
+ * has, or that another fetch is receiving, is not requested. Only a manager may name a compressed layer's digest.
  */
 import type { Clock } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import {
   type BlobRequest,
+  type GzipForm,
   type ImageLocation,
   type ImageSource,
   READ_METHOD,
 } from '../../model/images/messages.ts';
+import { isDigest } from '../../model/images/reference.ts';
 import type { RpcConnection, RpcStream } from '../../rpc/types.ts';
-import { fetchAll, fetchFile, type Incoming, messagesOf, sendChunks } from '../verified-files.ts';
+import { fetchAll, fetchFile, messagesOf, sendChunks } from '../verified-files.ts';
+import type { IncomingLayer } from './compression.ts';
 import { CONFIG_BYTES_MAX, type ImageStore } from './store.ts';
 
 /** Sends a config or a layer of a stored image. The store holds cluster images only. */
 export async function sendBlob(
   store: ImageStore,
-  { image, blob }: BlobRequest,
+  { image, blob, acceptsGzip }: BlobRequest,
   stream: RpcStream,
 ): Promise<void> {
   if (!store.isWhole(image) || (blob !== image && store.config(image)?.layers.includes(blob) !== true))
     throw new SwarmdError('NOT_FOUND', 'it has no copy');
+  const gzip = acceptsGzip === true ? store.gzipOf(blob) : undefined;
+  if (gzip === undefined) return await sendChunks(stream, store.readPlain(blob));
+  await stream.write(gzip);
   await sendChunks(stream, store.read(blob));
 }
 
@@ -36,6 +42,7 @@ interface Attempt {
   readonly image: string;
   readonly connection: RpcConnection;
   readonly signal: AbortSignal;
+  readonly acceptsGzip?: boolean;
   /** Called with the size of every message. */
   onBytes(bytes: number): void;
 }
@@ -101,7 +108,8 @@ export class ImageFetcher {
         if ((received += bytes) > sizeBytes) throw tooLong();
         onProgress(received);
       };
-      await fetchAll(connection, new Set(layers), (layer) => this.#fetchLayer({ ...base, onBytes }, layer));
+      const attempt = { ...base, onBytes, acceptsGzip: source.isTrusted === true };
+      await fetchAll(connection, new Set(layers), (layer) => this.#fetchLayer(attempt, layer));
     } finally {
       connection.close('the fetch is over');
     }
@@ -117,11 +125,41 @@ export class ImageFetcher {
     await stored;
   }
 
-  async #receive({ image, connection, signal, onBytes }: Attempt, blob: string): Promise<Incoming> {
-    const { clock } = this.#dependencies;
-    const stream = connection.openStream(READ_METHOD, { image, blob } satisfies BlobRequest, { signal });
-    return await fetchFile(messagesOf(stream, clock), blob, this.#store.incoming, onBytes);
+  async #receive(attempt: Attempt, blob: string): Promise<IncomingLayer> {
+    const { image, connection, signal, onBytes, acceptsGzip = false } = attempt;
+    const request: BlobRequest = { image, blob, ...(acceptsGzip && { acceptsGzip }) };
+    const messages = messagesOf(
+      connection.openStream(READ_METHOD, request, { signal }),
+      this.#dependencies.clock,
+    );
+    try {
+      const first = await messages.next();
+      const gzip: unknown = first.value;
+      if (!acceptsGzip || !isGzipForm(gzip))
+        return await fetchFile(resumed(first, messages), blob, this.#store.incoming, onBytes);
+      // Progress counts uncompressed bytes, and gzip makes some layers longer.
+      let left = gzip.plainBytes;
+      const count = (bytes: number): void => {
+        onBytes(Math.min(bytes, left));
+        left = Math.max(0, left - bytes);
+      };
+      const file = await fetchFile(messages, gzip.digest, this.#store.incoming, count);
+      count(left);
+      return { ...file, digest: blob, gzip };
+    } finally {
+      await messages.return(undefined);
+    }
   }
+}
+
+async function* resumed(first: IteratorResult<unknown>, rest: AsyncIterable<unknown>): AsyncGenerator {
+  if (first.done !== true) yield first.value;
+  yield* rest;
+}
+
+function isGzipForm(message: unknown): message is GzipForm {
+  const { digest, plainBytes = -1 } = (message ?? {}) as Partial<GzipForm>;
+  return isDigest(digest) && Number.isSafeInteger(plainBytes) && plainBytes >= 0;
 }
 
 function tooLong(): SwarmdError {

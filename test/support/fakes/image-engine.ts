@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { hash, randomBytes } from 'node:crypto';
 import { basename } from 'node:path';
-import { gzipSync, zstdCompressSync } from 'node:zlib';
+import { gunzipSync, gzipSync, zstdCompressSync } from 'node:zlib';
 import { pack } from 'tar-stream';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { EngineImage, ImageEngine, RegistryLogin } from '../../../src/worker/images/engine.ts';
@@ -82,7 +82,13 @@ export class FakeImageEngine implements ImageEngine {
     if (this.kind === 'containerd' && manifest.Layers.some((path: string) => !text.includes(`${path}\0`)))
       throw new SwarmdError('RUNTIME', 'layer not found');
     this.loads.push(bytes);
-    const layers = manifest.Layers.map((path: string) => `sha256:${basename(path)}`);
+    const layers = manifest.Layers.map((path: string) => {
+      const header = text.indexOf(`${path}\0`);
+      const start = header + 512;
+      if (header < 0 || !text.startsWith('\x1f\x8b\x08', start)) return `sha256:${basename(path)}`;
+      const size = Number.parseInt(text.slice(header + 124, header + 136), 8);
+      return digestOf(gunzipSync(bytes.subarray(start, start + size)));
+    });
     this.images.set(manifest.RepoTags[0], {
       id: basename(manifest.Config),
       layers,

@@ -5,7 +5,9 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
+import { gzipSync } from 'node:zlib';
 import { systemClock } from '../../../src/base/clock.ts';
+import { LEVEL_0_4 } from '../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { nodeCalls } from '../../../src/manager/controllers/images/calls.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
@@ -22,7 +24,7 @@ import { asNode, createCluster, noHandlers, soon, TestNet } from '../rpc/cluster
 const BASE = randomBytes(700_000);
 const authority = await createCluster('cluster');
 
-async function startNodes(t: TestContext) {
+async function startNodes(t: TestContext, featureLevel = 3) {
   const log = new MemoryLog();
   const net = new TestNet();
   const root = mkdtempSync(join(tmpdir(), 'swarmd-images-'));
@@ -33,7 +35,7 @@ async function startNodes(t: TestContext) {
     rmSync(root, { recursive: true, force: true });
   });
   await log.propose(
-    [{ kind: 'create', table: 'cluster', object: { ...makeCluster(), featureLevel: 3 } }],
+    [{ kind: 'create', table: 'cluster', object: { ...makeCluster(), featureLevel } }],
     soon(),
   );
   const start = async (id: string) => {
@@ -64,7 +66,7 @@ async function startNodes(t: TestContext) {
       handlers: { ...noHandlers, streams: { [READ_METHOD]: read } },
     });
     const manager = { raftId: 1, address: String(server.address.port) };
-    const object = { ...makeNode(nodeId, { description: { hostname: id, featureLevel: 3 } }), manager };
+    const object = { ...makeNode(nodeId, { description: { hostname: id, featureLevel } }), manager };
     await log.propose([{ kind: 'create', table: 'node', object }], soon());
     return Object.assign(node, { server });
   };
@@ -114,6 +116,51 @@ it('each node hashes a layer once, and once more after a restart', async (t) => 
   writeFileSync(join(b.directory, 'layers', hexOf(digest)), layer.toReversed());
   await assert.rejects(bytesOf(restarted.read(digest)), { code: 'CORRUPT' });
 });
+
+const TEXT = Buffer.alloc(3_000_000, 'text');
+
+async function pushCompressed(t: TestContext, featureLevel = LEVEL_0_4) {
+  const nodes = await startNodes(t, featureLevel);
+  nodes.a.engine.kind = 'classic';
+  nodes.a.engine.add('app:2', [TEXT, randomBytes(1_000)]);
+  const image = await nodes.a.images.push('app:2', soon(), true);
+  const fetch = (node: typeof nodes.a) => node.images.sync({ digest: image.id }, soon());
+  return { ...nodes, image, fetch, layer: digestOf(TEXT) };
+}
+
+it("a manager's layer stays compressed on other nodes, and in a backup", async (t) => {
+  const { b, image, ensure, layer } = await pushCompressed(t);
+  await ensure(b, image);
+  assert.ok(b.engine.loads[0]?.includes(gzipSync(TEXT)) && image.sizeBytes > TEXT.length);
+  await b.images.linkInto(image.id, join(b.directory, 'backup'), soon());
+  const restored = new ImageStore(join(b.directory, 'backup'));
+  await restored.tidy();
+  assert.equal(await restored.storedBytes(image.id), image.sizeBytes);
+  assert.ok(TEXT.equals(await bytesOf(restored.readPlain(layer))));
+});
+
+it("a worker's compressed layer is refused, and its plain bytes are taken", async (t) => {
+  const { log, a, b, fetch, layer } = await pushCompressed(t);
+  const { manager, ...node } = log.store.get('node', a.nodeId) ?? assert.fail();
+  const object = { ...node, rpcAddress: manager?.address ?? '' };
+  await log.propose([{ kind: 'update', table: 'node', object, expect: node.meta.version }], soon());
+  const sound = a.serve;
+  a.serve = (params, ...rest) => sound({ ...(params as BlobRequest), acceptsGzip: true }, ...rest);
+  await assert.rejects(fetch(b), { message: /do not have the digest/ });
+  a.serve = sound;
+  await fetch(b);
+  assert.ok(TEXT.equals(await bytesOf(b.store.read(layer))));
+});
+
+for (const level of [3, LEVEL_0_4]) {
+  it(`a damaged compressed layer is deleted when a node of level ${level} reads it`, async (t) => {
+    const { a, b, fetch, layer } = await pushCompressed(t, level);
+    const name = `${hexOf(layer)}.${hexOf(a.store.fileDigest(layer))}.${TEXT.length}`;
+    writeFileSync(join(a.directory, 'layers', name), gzipSync(TEXT, { level: 0 }).fill(255, 10, 99));
+    await assert.rejects(fetch(b), { message: /is damaged/ });
+    assert.deepEqual([a.store.hasLayer(layer), b.store.hasLayer(layer)], [false, false]);
+  });
+}
 
 const faults: Record<string, readonly [RpcStreamHandler, RegExp]> = {
   'sends wrong bytes': [(_params, stream) => stream.write(randomBytes(100)), /do not have the digest/],

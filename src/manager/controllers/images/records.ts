@@ -1,5 +1,6 @@
 /** Reads and changes the records of cluster images. Invariant: a name belongs to one image at most. */
 import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ImageLocation, ImageRegistration, ImageReport } from '../../../model/images/messages.ts';
 import type { ClusterImage, ImageView } from '../../../model/images/objects.ts';
@@ -8,6 +9,7 @@ import { imageNamed } from '../../../model/images/resolve.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import { isNodeUp } from '../../../model/objects.ts';
 import type { Action } from '../../state/actions.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { copyCandidates, copyTargets, IMAGES_MAX, imageUsers, nodesAmong, rankedHolders } from './plan.ts';
 import { whyNotDialable } from '../../../model/network/overlay-report.ts';
@@ -138,9 +140,10 @@ export function locateImage(view: StateView, digest: string): ImageLocation {
     ...(obstacles.length > 0 && { obstacles }),
     sources: holders.filter(isNodeUp).flatMap(({ id, description, manager, rpcAddress }) => {
       const address = manager?.address ?? rpcAddress;
+      const isTrusted = manager !== undefined && clusterLevel(view) >= LEVEL_0_4;
       return address === undefined || whyNotDialable(description) !== null
         ? []
-        : [{ nodeId: id, hostname: description.hostname, address }];
+        : [{ nodeId: id, hostname: description.hostname, address, ...(isTrusted && { isTrusted }) }];
     }),
     down: holders.filter((node) => !isNodeUp(node)).map(({ description }) => description.hostname),
   };
