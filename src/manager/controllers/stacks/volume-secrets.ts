@@ -177,7 +177,7 @@ export function lostSecretNotes(view: StateView, stack: string): string[] {
   const own = holdersOf(view, stack).flatMap(({ spec, secrets }) => {
     const [storage, names] = [storageWithData(spec, findData), ownNames(stack, secrets)];
     if (storage.length === 0 || names === '') return [];
-    return `the data of ${spec.name} stays in ${shown(storage)}, but its secrets go: ${names}. To use it again, deploy the same values; a chart may draw new passwords unless it is given the old ones`;
+    return `the data of ${spec.name} in ${shown(storage)} is kept, but its secrets go: ${names}. You need the same values to use that data again; a chart may draw new passwords unless it is given the old ones`;
   });
   return [...own, ...borrowerWarnings(view, view.derived(kubernetesIndex).ofStack(stack), 'goes')];
 }

@@ -45,7 +45,8 @@ async function start(t: TestContext) {
   };
 }
 
-const LOST = /warning: the data of shop_db stays in shop_data-db-N, but its secrets go: shop_login\.password/;
+const LOST =
+  /warning: the data of shop_db in shop_data-db-N is kept, but its secrets go: shop_login\.password/;
 const UNKNOWN = /shop_db gets the data that is left in shop_data-db-N, .* shop_login\.password are not known/;
 
 test('`stack rm` says that the password goes, and the next deployment that it meets the data', async (t) => {
