@@ -65,7 +65,7 @@ function checkAddresses(
   const sizing = size < block.prefixLength && grownSize(view, network) === size ? '' : `${flag} `;
   const replace = `swarmd network rm ${spec.name} && swarmd network create ${spec.ingress ? '--ingress ' : ''}${sizing}${spec.name}`;
   return warning(
-    `network ${spec.name} (${subnet}) has ${room} addresses, and its tasks, services and nodes need ${needed}`,
+    `network ${spec.name} (${subnet}) has ${room} addresses, and its tasks, services and nodes need at least ${needed}`,
     spec.ingress
       ? `Remove all published ports and routes, and add them again after: ${replace}`
       : `Remove its services, then run this with its other options: ${replace}\nIn a compose file, the key is x-subnet-size.`,
