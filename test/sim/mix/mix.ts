@@ -5,6 +5,7 @@ import type { Container, EngineObserver } from '../world/runtime.ts';
 import { describeRun, Ledger, type MixWorld } from './ledger.ts';
 import { Operator } from './operator.ts';
 import { commits, unfinishedCommits } from './promises/commits.ts';
+import { sizedHeartbeat, staleHeartbeat } from './promises/heartbeat.ts';
 import { missingCopies, sharedImages } from './promises/images.ts';
 import {
   leftOneOffs,
@@ -95,6 +96,7 @@ export class Mix {
       rollouts(this.ledger),
       safeUpdates(this.ledger),
       ownTargets(this.ledger),
+      sizedHeartbeat(this.ledger),
       withheld(this.ledger),
       restartsInPlace(this.ledger),
       unhealthyData(this.ledger),
@@ -143,6 +145,7 @@ export class Mix {
       ...unfinishedCommits(state.store, this.operator.repository),
       ...leftOneOffs(state.store),
       ...misreportedPauses(this.ledger, state.store),
+      ...staleHeartbeat(this.ledger, state.store),
       ...keptRemovals(state.store),
       ...underived(this.ledger, state.store, clock.nowMs()),
       ...unfinishedOperations(this.ledger, state.store, healed),

@@ -6,7 +6,7 @@ import type { Service } from '../../../../src/model/objects.ts';
 import type { Placement, ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
 import { graceTheme, outageDraws } from '../../draws.ts';
 import { isGang } from '../../model/state.ts';
-import { planWith, wrapPlanners } from '../../patches.ts';
+import { planWith, rewriteActions, wrapPlanners } from '../../patches.ts';
 import type { Feature } from '../features.ts';
 import { calm, type Mutant } from './mutant.ts';
 
@@ -40,6 +40,19 @@ export const progressMutants = {
     violation: /^grace: .* kept after/,
     patch: () => planWith(['unreachable'], { service: changing('unreachableGraceMs', 1e12) }),
     stake: { theme: graceTheme },
+  },
+  'oversize-heartbeat': {
+    defect: 'a cluster gets the heartbeat period of a much larger one',
+    promise: 'heartbeat',
+    violation: /^heartbeat: /,
+    skipsHealing: true,
+    patch: () =>
+      rewriteActions((action) =>
+        action.kind === 'update' && action.table === 'cluster' && action.object.sizedHeartbeatMs !== undefined
+          ? { ...action, object: { ...action.object, sizedHeartbeatMs: 60_000 } }
+          : action,
+      ),
+    stake: calm(['removeNode'], { heartbeatMs: 1_000, sizesHeartbeat: true }),
   },
   'no-recall': {
     defect: 'a node that returns loses the tasks that were replaced meanwhile',
