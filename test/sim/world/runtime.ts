@@ -40,6 +40,8 @@ export interface Container {
   hasFailed?: true;
   /** A user's signal has ended its last run. */
   wasSignalled?: boolean;
+  /** Its daemon had been told to stop the task when it requested the last start. */
+  wasToldToStop?: boolean;
   /** Set at the stop signal; resolves when it exits. */
   stopped?: Promise<void>;
 }
@@ -134,6 +136,8 @@ export class Engine {
   observer: EngineObserver | null = null;
   /** False once the machine's watchdog has fenced the task. */
   mayStart: (taskId: TaskId) => boolean = () => true;
+  /** Whether the machine's daemon can know that the task is no longer desired. */
+  isToldToStop: (taskId: TaskId) => boolean = () => false;
   /** The chance, per 1,000, that a task started from now on is unhealthy. */
   sickness = 0;
 
@@ -269,7 +273,11 @@ export class Engine {
         }),
       create: (task: Task, setup: TaskSetup, signal) =>
         around('create', () => this.#create(task, setup, signal)),
-      start: (taskId, signal) => around('start', () => fake.start(taskId, signal)),
+      start: (taskId, signal) => {
+        const container = this.#containers.get(taskId);
+        if (container !== undefined) container.wasToldToStop = this.isToldToStop(container.taskId);
+        return around('start', () => fake.start(taskId, signal));
+      },
       markOutdated: (taskId) => fake.markOutdated(taskId),
       renew: (taskId, history, signal) =>
         around('create', async () => {

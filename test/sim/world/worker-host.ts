@@ -20,6 +20,7 @@ import { noTaskNetworks } from '../../support/fakes/runtime.ts';
 import { FakeWatchdog } from '../../support/fakes/watchdog.ts';
 import type { Dice } from '../draws.ts';
 import { ImageStore } from './images.ts';
+import { KnownTasks } from './known-tasks.ts';
 import { CLUSTER_ID, type World } from './manager-host.ts';
 import { connect, dropConnections } from './rpc.ts';
 import { Engine } from './runtime.ts';
@@ -230,6 +231,10 @@ export class WorkerHost {
     };
     this.process = process;
     const clock = driftingClock(world.time, process, this.drift, (max) => dice.below(max), this.#rate);
+    const known = new KnownTasks(
+      [...this.#records.tasks.values()].map((text) => (JSON.parse(text) as StoredTask).task),
+    );
+    this.engine.isToldToStop = (taskId) => known.isToldToStop(taskId);
     const agent = new Agent(
       {
         nodeId: this.nodeId,
@@ -291,7 +296,7 @@ export class WorkerHost {
         store: new SimWorkerStore(this.#records, inOrder, ({ task, status }) => {
           if (status.message === RESUMING_MESSAGE && !hasHadSession) this.#resumed.set(task.id, task);
         }),
-        ...(world.Link === undefined ? {} : { Link: world.Link }),
+        Link: known.watching(world.Link),
       },
     );
     this.agent = agent;

@@ -214,8 +214,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     const { index } = placements.get(next.container.taskId) ?? {};
     const { engineId } = next.machine;
     // A node that has not learnt that its volume was abandoned may restart a task on it in place.
-    const sinceIndex =
-      mounted.has(mountOf(next, source)) && isOvertaken(next, last) ? (index ?? writtenAt) : writtenAt;
+    const isUninformedRestart = mounted.has(mountOf(next, source)) && next.container.wasToldToStop !== true;
+    const sinceIndex = isUninformedRestart && isOvertaken(next, last) ? (index ?? writtenAt) : writtenAt;
     return {
       ...(earlier !== undefined && { [earlier]: true }),
       volumeAbandoned: (abandonedAt.get(parseAnonymous(source)?.prefix ?? source) ?? -1) >= sinceIndex,
