@@ -123,17 +123,22 @@ function rejectForeign(view: StateView, token: string): void {
   );
 }
 
+export function isRevoked(view: StateView, { identityId, serial }: Caller): boolean {
+  if (identityId !== undefined && view.get('identity', identityId) === undefined) return true;
+  return (
+    serial !== undefined &&
+    [serial, ALL_SERIALS].some((one) => view.get('identity', revocationId(one)) !== undefined)
+  );
+}
+
 /** The error for a caller whose credential has been revoked or has expired; null while it is valid. */
 export function lapseOf(view: StateView, caller: Caller, nowMs: number): SwarmdError | null {
-  const { identityId, serial, expiresAt = 0 } = caller;
-  const isRevoked =
-    serial === undefined
-      ? identityId !== undefined && view.get('identity', identityId) === undefined
-      : [serial, ALL_SERIALS].some((one) => view.get('identity', revocationId(one)) !== undefined);
-  if (!isRevoked && !isExpired(caller, nowMs)) return null;
+  const { expiresAt = 0 } = caller;
+  const wasRevoked = isRevoked(view, caller);
+  if (!wasRevoked && !isExpired(caller, nowMs)) return null;
   const subject = `the ${caller.via === 'oidc' ? 'sign-in' : caller.via} of ${caller.name}`;
   const advice = caller.via === 'oidc' ? 'run "swarmd login" again' : 'ask an admin for a new one';
-  return isRevoked
+  return wasRevoked
     ? unauthenticated('revoked', `${subject} was revoked; ${advice}`)
     : unauthenticated('expired', `${subject} expired at ${new Date(expiresAt).toISOString()}; ${advice}`);
 }

@@ -8,8 +8,12 @@ import {
   CLIENT_UNIT,
   type Identity,
   type IdentityView,
+  isActiveAdmin,
   LEGACY_CLIENT_UNIT,
+  type Revoked,
   SERVER_UNIT,
+  sourceIdentityId,
+  stackOfIdentity,
 } from '../../model/access/identity.ts';
 import type { ApiParams, ApiResult } from '../../model/api.ts';
 import { NEW_META } from '../../model/meta.ts';
@@ -30,6 +34,7 @@ import {
   revocationId,
   roomForIdentity,
 } from '../access/identity-records.ts';
+import { commitRevocation } from '../access/revocation.ts';
 import { theCluster } from '../calls/lookup.ts';
 import type { StateView } from '../state/view.ts';
 import type { Handlers } from './handler.ts';
@@ -62,7 +67,9 @@ async function createToken(
   checkName(name);
   checkTtl(ttlMs);
   const authority = checkedAuthority(params);
-  const earlier = [...view.all('identity')].find((one) => one.kind === 'token' && one.name === name);
+  const earlier = [...view.all('identity')].find(
+    (one) => one.kind === 'token' && one.name === name && stackOfIdentity(one.id) === null,
+  );
   if (earlier !== undefined && !isExpired(earlier, nowMs))
     throw new SwarmdError(
       'ALREADY_EXISTS',
@@ -162,7 +169,7 @@ async function removeIdentities(
   context: ApiContext,
   { ref, force }: ApiParams<'identity.remove'>,
   signal: AbortSignal,
-): Promise<null> {
+): Promise<Revoked | null> {
   const all = listIdentities(context);
   const matching = all.filter(({ id, name }) => id === ref || name === ref);
   const removed = new Set(matching.filter(({ kind }) => kind !== 'revocation').map(({ id }) => id));
@@ -179,15 +186,16 @@ async function removeIdentities(
       context,
       all.filter(({ id }) => !removed.has(id)),
     );
-  await commit(context, matching.filter(({ id }) => removed.has(id)).map(deletionOf), signal);
-  return null;
+  for (const { id, admin } of context.view.all('source'))
+    if (removed.has(admin?.identityId ?? '')) removed.add(sourceIdentityId(id));
+  return await commitRevocation(context, all.filter(({ id }) => removed.has(id)).map(deletionOf), signal);
 }
 
 async function revokeLegacy(
   context: ApiContext,
   params: ApiParams<'identity.revoke-legacy'>,
   signal: AbortSignal,
-): Promise<null> {
+): Promise<Revoked | null> {
   const { view, caller } = context;
   const serial = params.serial.replaceAll(':', '').toLowerCase();
   const isAll = serial === ALL_SERIALS;
@@ -210,12 +218,7 @@ async function revokeLegacy(
   const room = isAll
     ? [...view.all('identity')].filter(({ kind }) => kind === 'revocation').map(deletionOf)
     : roomForIdentity(view, context.nowMs());
-  await commit(context, [{ kind: 'create', table: 'identity', object }, ...room], signal);
-  return null;
-}
-
-function isActiveAdmin({ role, status }: IdentityView): boolean {
-  return role === 'admin' && status === 'active';
+  return await commitRevocation(context, [{ kind: 'create', table: 'identity', object }, ...room], signal);
 }
 
 /** The socket's own client is admin whatever is removed, so it cannot lock itself out. */

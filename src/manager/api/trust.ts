@@ -30,6 +30,7 @@ import {
 import { reusingDiscovery } from '../access/oidc/discovered.ts';
 import { checkCa, countLive, SIGN_INS_LOCK } from '../access/oidc/settings.ts';
 import type { VerifyToken } from '../access/oidc/token-issuer.ts';
+import { commitRevocation } from '../access/revocation.ts';
 import { commit } from '../calls/commit.ts';
 import type { ApiContext, StackContext } from '../calls/context.ts';
 import { theCluster } from '../calls/lookup.ts';
@@ -111,9 +112,12 @@ async function setRule(
       before === undefined
         ? { kind: 'create', table: 'trust', object }
         : { kind: 'update', table: 'trust', object, expect: before.meta.version };
-    if (isChanged) await commit(context, [write, ...ended.map(deletionOf)], signal);
+    const revoked = isChanged
+      ? await commitRevocation(context, [write, ...ended.map(deletionOf)], signal)
+      : null;
     return {
       ...viewOf(context, object),
+      ...revoked,
       endedTokens: countLive(ended, context.nowMs()),
       rootDigest: rootDigest(theCluster(view).rootCertificatePem),
     };
@@ -128,12 +132,12 @@ function removeRule(
   return context.withLocks(SIGN_INS_LOCK, async () => {
     const { id } = theRule(context.view, name);
     const ended = tokensOf(context.view, id);
-    await commit(
+    const revoked = await commitRevocation(
       context,
       [{ kind: 'delete', table: 'trust', id, expect: null }, ...ended.map(deletionOf)],
       signal,
     );
-    return { endedTokens: countLive(ended, context.nowMs()) };
+    return { ...revoked, endedTokens: countLive(ended, context.nowMs()) };
   });
 }
 

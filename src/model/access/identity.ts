@@ -42,6 +42,16 @@ export interface IdentityView extends Omit<Identity, 'hash' | 'rootDigest'> {
   readonly status: 'active' | 'expired' | 'revoked';
 }
 
+/** Whether someone can administer the cluster with it. */
+export function isActiveAdmin({ id, role, status }: IdentityView): boolean {
+  return role === 'admin' && status === 'active' && stackOfIdentity(id) === null;
+}
+
+export interface Revoked {
+  /** One for each stack that has stopped following its repository. */
+  readonly warnings?: readonly string[];
+}
+
 /** What a client presents. A certificate's signature has been verified by TLS. */
 export type Credential =
   | { readonly kind: 'token'; readonly token: string }

@@ -2,7 +2,7 @@
 import { ACCESS_LEVEL, LEVEL_0_3 } from '../../base/feature-level.ts';
 import type { Caller } from '../access/caller.ts';
 import type { GrantResult, StackGrant } from '../access/grant.ts';
-import type { IdentityTerms, IdentityView } from '../access/identity.ts';
+import type { IdentityTerms, IdentityView, Revoked } from '../access/identity.ts';
 import type { OidcSettings, OidcView, SignInPrompt, SignedIn } from '../access/oidc.ts';
 import type { QuotaAmounts, QuotaView } from '../access/quota.ts';
 import type { TrustSettings, TrustView } from '../access/trust.ts';
@@ -26,28 +26,36 @@ export const accessContracts = {
     }),
     'identity.list': onManager<Record<never, never>, IdentityView[]>('admin', 'read'),
     /** `ref` is an id, or a name, which selects all identities that have it. */
-    'identity.remove': onLeader<{ ref: string; force?: boolean; once?: string | null }, null>(
+    'identity.remove': onLeader<{ ref: string; force?: boolean; once?: string | null }, Revoked | null>(
       'admin',
       'change',
       { locks: 'all', retriedBy: 'client', inDashboard: true },
     ),
     /** Revokes a certificate by its serial number or, with `all`, every certificate that has no record. */
-    'identity.revoke-legacy': onLeader<{ serial: string; force?: boolean }, null>('admin', 'change', {
-      locks: 'none',
-      level: [ACCESS_LEVEL, 'revoking a certificate'],
-    }),
+    'identity.revoke-legacy': onLeader<{ serial: string; force?: boolean }, Revoked | null>(
+      'admin',
+      'change',
+      {
+        locks: 'none',
+        level: [ACCESS_LEVEL, 'revoking a certificate'],
+      },
+    ),
   }),
 
   ...about('oidc', {
     /** An absent secret, CA or list of scopes is kept if the issuer and the client stay the same. */
     'oidc.set': onLeader<
       Pick<OidcSettings, 'issuer' | 'clientId' | 'groups'> & Partial<OidcSettings>,
-      OidcView & { readonly endedSignIns: number }
+      OidcView & Revoked & { readonly endedSignIns: number }
     >('admin', 'change', { locks: 'none', level: [ACCESS_LEVEL, 'sign-in by OpenID Connect'] }),
     'oidc.inspect': onManager<Record<never, never>, OidcView>('admin', 'read'),
-    'oidc.unset': onLeader<Record<never, never>, { readonly endedSignIns: number }>('admin', 'change', {
-      locks: 'none',
-    }),
+    'oidc.unset': onLeader<Record<never, never>, Revoked & { readonly endedSignIns: number }>(
+      'admin',
+      'change',
+      {
+        locks: 'none',
+      },
+    ),
     'oidc.status': onManager<Record<never, never>, { readonly hasProvider: boolean }>('viewer', 'read', {
       reach: 'anonymous',
     }),
@@ -79,12 +87,16 @@ export const accessContracts = {
     'trust.set': onLeader<
       { name: string; caPem?: string } & Pick<TrustSettings, 'issuer' | 'audience' | 'claims'> &
         IdentityTerms,
-      TrustView & { readonly endedTokens: number; readonly rootDigest: string }
+      TrustView & Revoked & { readonly endedTokens: number; readonly rootDigest: string }
     >('admin', 'change', { locks: 'none', level: [LEVEL_0_3, 'a trust rule'] }),
     'trust.list': onManager<Record<never, never>, TrustView[]>('admin', 'read'),
-    'trust.remove': onLeader<{ name: string }, { readonly endedTokens: number }>('admin', 'change', {
-      locks: 'none',
-    }),
+    'trust.remove': onLeader<{ name: string }, Revoked & { readonly endedTokens: number }>(
+      'admin',
+      'change',
+      {
+        locks: 'none',
+      },
+    ),
   }),
 
   ...about('grant', {

@@ -61,6 +61,8 @@ export interface FollowedSource {
   readonly spec: SourceSpec;
   /** The non-admin who followed it, and whose rights its commits have. */
   readonly by?: Caller;
+  /** The admin who followed it. Absent for the socket's client, and if it was followed below level 9. */
+  readonly admin?: Caller;
   readonly applied: AppliedCommit;
   readonly problem?: SourceProblem;
   /** Why a project's applied commit did not come up. It is in the view's `problem`. */

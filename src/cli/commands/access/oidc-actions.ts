@@ -9,7 +9,7 @@ import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
-import { formatTable, printInspect, printLine } from '../../output/format.ts';
+import { formatTable, printInspect, printLine, printWarnings } from '../../output/format.ts';
 
 /** `GROUP=ROLE[:PATTERN,...]`. The group may itself contain `=`, as an LDAP name does. */
 export function parseGroupMapping(text: string): GroupMapping {
@@ -52,6 +52,7 @@ export async function setProvider(cli: CliEnv, command: SwarmdCommand): Promise<
   };
   return await withApi(command, cli, async (api) => {
     const provider = await api.call('oidc.set', params);
+    printWarnings(cli, provider.warnings);
     printProvider(cli, provider, await api.call('info', {}));
     if (provider.endedSignIns > 0)
       printLine(cli, `\nSign-ins ended because these settings do not support them: ${provider.endedSignIns}`);
@@ -96,7 +97,8 @@ export function printLoginCommand(
 
 export function removeProvider(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   return withApi(command, cli, async (api) => {
-    const { endedSignIns } = await api.call('oidc.unset', {});
+    const { endedSignIns, warnings } = await api.call('oidc.unset', {});
+    printWarnings(cli, warnings);
     printLine(cli, `Removed the identity provider. Sign-ins ended: ${endedSignIns}`);
   });
 }

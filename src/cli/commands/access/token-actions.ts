@@ -96,7 +96,7 @@ export function remove(cli: CliEnv, command: SwarmdCommand, refs: readonly strin
   const { force = false } = command.opts<{ force?: boolean }>();
   return withApi(command, cli, (api) =>
     forEachRef(cli, refs, async (ref) => {
-      await api.call('identity.remove', { ref, force });
+      printWarnings(cli, (await api.call('identity.remove', { ref, force }))?.warnings);
       printLine(cli, ref);
     }),
   );
@@ -121,15 +121,16 @@ export function revokeCertificates(
         `warning: these managers cannot be reached, and accept legacy certificates until they are back: ${unreachable.join(', ')}`,
       );
     if (allLegacy) {
-      await api.call('identity.revoke-legacy', { serial: 'all', force });
+      printWarnings(cli, (await api.call('identity.revoke-legacy', { serial: 'all', force }))?.warnings);
       printLine(cli, 'All legacy certificates are revoked.');
       return 0;
     }
     const revoke = async (ref: string): Promise<void> => {
       const target = certificateOf(cli, ref);
-      await ('serial' in target
+      const revoked = await ('serial' in target
         ? api.call('identity.revoke-legacy', { ...target, force })
         : api.call('identity.remove', { ...target, force }));
+      printWarnings(cli, revoked?.warnings);
       printLine(cli, ref);
     };
     return await forEachRef(cli, refs, revoke);

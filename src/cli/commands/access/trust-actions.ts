@@ -8,7 +8,7 @@ import { withApi } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
 import type { CliEnv } from '../../context.ts';
 import { FlagReader, unwrap } from '../../flags/values.ts';
-import { columnsOf, type ListOptions, printLine, printList } from '../../output/format.ts';
+import { columnsOf, type ListOptions, printLine, printList, printWarnings } from '../../output/format.ts';
 import { printLoginCommand, readFlagFile } from './oidc-actions.ts';
 import { termsOf } from './token-terms.ts';
 
@@ -42,7 +42,8 @@ export function set(cli: CliEnv, command: SwarmdCommand, [name = '']: readonly s
     ...(caFile === undefined ? {} : { caPem: readFlagFile(cli, 'ca-file', caFile) }),
   };
   return withApi(command, cli, async (api) => {
-    const { stacks, ttlMs, endedTokens, rootDigest } = await api.call('trust.set', params);
+    const { stacks, ttlMs, endedTokens, rootDigest, warnings } = await api.call('trust.set', params);
+    printWarnings(cli, warnings);
     const scope = stacks === null ? '' : ` in ${stacks.join(', ')}`;
     printLine(
       cli,
@@ -83,7 +84,7 @@ export function list(cli: CliEnv, command: SwarmdCommand): Promise<void> {
 export function remove(cli: CliEnv, command: SwarmdCommand, names: readonly string[]): Promise<number> {
   return withApi(command, cli, (api) =>
     forEachRef(cli, names, async (name) => {
-      await api.call('trust.remove', { name });
+      printWarnings(cli, (await api.call('trust.remove', { name })).warnings);
       printLine(cli, name);
     }),
   );

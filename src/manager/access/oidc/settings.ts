@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto';
 import { errorMessage, failedPrecondition, invalidArgument } from '../../../base/errors.ts';
 import { randomBase36 } from '../../../base/random.ts';
-import type { Identity } from '../../../model/access/identity.ts';
+import { type Identity, stackOfIdentity } from '../../../model/access/identity.ts';
 import {
   authorityOfGroups,
   coversAuthority,
@@ -18,7 +18,7 @@ import { NEW_META } from '../../../model/meta.ts';
 import { parseOidcSettings } from '../../../model/validation/methods/oidc.ts';
 import { rootDigest } from '../../../pki/join-token.ts';
 import { checkedAuthority, deletionOf, isExpired } from '../identity-records.ts';
-import { commit } from '../../calls/commit.ts';
+import { commitRevocation } from '../revocation.ts';
 import type { ApiContext, StackContext } from '../../calls/context.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -51,7 +51,7 @@ export function signInsOf(view: StateView): Identity[] {
 }
 
 export function countLive(signIns: readonly Identity[], nowMs: number): number {
-  return signIns.filter((one) => !isExpired(one, nowMs)).length;
+  return signIns.filter((one) => stackOfIdentity(one.id) === null && !isExpired(one, nowMs)).length;
 }
 
 export function inspectProvider(context: ApiContext): OidcView {
@@ -105,8 +105,8 @@ export async function setProvider(
       before === undefined
         ? { kind: 'create', table: 'provider', object }
         : { kind: 'update', table: 'provider', object, expect: before.meta.version };
-    await commit(context, [write, ...ended.map(deletionOf)], signal);
-    return { ...inspectProvider(context), endedSignIns: countLive(ended, context.nowMs()) };
+    const revoked = await commitRevocation(context, [write, ...ended.map(deletionOf)], signal);
+    return { ...inspectProvider(context), ...revoked, endedSignIns: countLive(ended, context.nowMs()) };
   });
 }
 
@@ -137,11 +137,11 @@ export function unsetProvider(
   return context.withLocks(SIGN_INS_LOCK, async () => {
     const { id } = theProvider(context.view);
     const ended = signInsOf(context.view);
-    await commit(
+    const revoked = await commitRevocation(
       context,
       [{ kind: 'delete', table: 'provider', id, expect: null }, ...ended.map(deletionOf)],
       signal,
     );
-    return { endedSignIns: countLive(ended, context.nowMs()) };
+    return { ...revoked, endedSignIns: countLive(ended, context.nowMs()) };
   });
 }

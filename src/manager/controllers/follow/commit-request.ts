@@ -31,7 +31,7 @@ import { lapseOf } from './owner.ts';
 import { revisionDigest } from './source-view.ts';
 
 /** What a deployment needs of a source, which may not be stored yet. */
-export type Target = Pick<FollowedSource, 'id' | 'spec' | 'registryAuth' | 'by'>;
+export type Target = Pick<FollowedSource, 'id' | 'spec' | 'registryAuth' | 'by' | 'admin'>;
 
 /** The errors with which the cluster refuses a plan. Any other leaves the outcome open, and is no fault of the commit. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set([
@@ -152,10 +152,10 @@ export function problemOf(reason: SourceProblem['reason'], message: string, comm
 /** What a source that is set again keeps of the former one, with its new settings. */
 export function settingsOf(
   view: StateView,
-  { id, spec, registryAuth, by }: Target,
+  { id, spec, registryAuth, by, admin }: Target,
 ): Omit<FollowedSource, 'applied' | 'digests'> {
   const hookSecret = view.get('source', id)?.hookSecret;
-  return { id, meta: NEW_META, spec, registryAuth, ...compact({ by, hookSecret }) };
+  return { id, meta: NEW_META, spec, registryAuth, ...compact({ by, admin, hookSecret }) };
 }
 
 /** The source after the commit became `revision`. */

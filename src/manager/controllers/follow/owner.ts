@@ -1,50 +1,97 @@
 /**
- * Whose rights the commits of a source have, and for how long (ADR 158). A project keeps a copy of the record
- * of the sign-in that followed it, without a token. Revoking the person deletes the copy.
- * Invariant: the copy alone allows nothing. The person must be signed in with at least the copy's rights, or
- * an admin must have granted the repository.
+ * Whose rights the commits of a source have, and for how long (ADR 158). A source that may outlast the
+ * credential that followed it keeps a copy of its record, without a token. Revoking the holder deletes the copy.
+ * Invariant: the copy alone allows nothing. The credential must be valid (for a person, the latest sign-in,
+ * with at least the copy's rights), or an admin must have granted the repository.
  */
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { shellWord } from '../../../base/shell-word.ts';
-import type { Caller } from '../../../model/access/caller.ts';
+import { GRANTS_MAX, parseGrant } from '../../../model/access/grant.ts';
 import { type Identity, sourceIdentityId } from '../../../model/access/identity.ts';
 import { coversAuthority } from '../../../model/access/oidc.ts';
 import { type FollowedSource, refollowCommand } from '../../../model/follow/source.ts';
 import { NEW_META } from '../../../model/meta.ts';
-import { isExpired, roomForIdentity } from '../../access/identity-records.ts';
+import { isExpired, isRevoked, roomForIdentity } from '../../access/identity-records.ts';
+import { followerOf } from '../../access/revocation.ts';
 import { sourceRefusal } from '../../admission/confinement.ts';
 import { ProposedState } from '../../admission/proposed-state.ts';
+import { grantActions } from '../../admission/reach-grants.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import { forgetOwner } from '../../records/stacks/attempts.ts';
 import type { Action } from '../../state/actions.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import { lookup } from '../../state/reverse-index.ts';
 import type { StateView } from '../../state/view.ts';
 
-type Source = Pick<FollowedSource, 'id' | 'spec' | 'by'>;
+type Source = Pick<FollowedSource, 'id' | 'spec' | 'by' | 'admin'>;
 
 /** An expiry that is further away gets only the alert. */
 const WARNED_EXPIRY_MS = 30 * 86_400_000;
 
-/** What the source stores of the non-admin `caller`, and the actions to commit with the source. */
-export function recordOwner(
-  { view, nowMs }: ApiContext,
-  stack: string,
-  caller: Caller | undefined,
-): { readonly by?: Caller; readonly actions: Action[] } {
-  const { kind, origin } = view.get('identity', caller?.identityId ?? '') ?? {};
-  if (caller === undefined || kind !== 'oidc' || origin === undefined || origin.trust !== undefined)
-    return { ...(caller && { by: caller }), actions: forgetOwner(view, stack) };
-  const { expiresAt: _ofSignIn, ...by } = caller;
+interface OwnerRecord {
+  /** What the source stores of its caller. */
+  readonly owner: Pick<Source, 'by' | 'admin'>;
+  /** To commit with the source. */
+  readonly actions: readonly Action[];
+  readonly notices: readonly string[];
+}
+
+export function recordOwner(context: ApiContext, source: Source): OwnerRecord {
+  const { view, caller } = context;
+  const { id: stack, spec } = source;
+  const plain = { owner: {}, actions: forgetOwner(view, stack), notices: [] };
+  if (caller.role !== 'admin') {
+    if (spec.project === undefined || !isPerson(view.get('identity', caller.identityId ?? '')))
+      return { ...plain, owner: { by: caller } };
+    const { expiresAt: _ofSignIn, ...lasting } = caller;
+    const by = { ...lasting, identityId: sourceIdentityId(stack) };
+    return { owner: { by }, actions: copyIdentity(context, stack), notices: [] };
+  }
+  if ((caller.identityId ?? caller.serial) === undefined || clusterLevel(view) < LEVEL_0_4) return plain;
+  const owner = { admin: caller };
+  // A call finishes even if its caller is revoked meanwhile. It must not leave a copy then.
+  if (caller.expiresAt === undefined || isRevoked(view, caller)) return { ...plain, owner };
+  const grant = grantRepository(view, source);
+  const notice = `whoever can push to this repository deploys as an admin, even after your credentials expire; to deploy only while they are valid: ${grantCommand('rm', source)}`;
+  return {
+    owner,
+    actions: [...copyIdentity(context, stack), ...grant],
+    notices: grant.length > 0 ? [notice] : [],
+  };
+}
+
+function copyIdentity({ view, nowMs, caller }: ApiContext, stack: string): Action[] {
+  // Only a legacy certificate has no record.
+  const { kind = 'certificate', origin } = view.get('identity', caller.identityId ?? '') ?? {};
   const id = sourceIdentityId(stack);
   const meta = view.get('identity', id)?.meta;
-  const { name, role, stacks } = by;
-  const object = { id, meta: meta ?? NEW_META, name, kind, role, stacks, expiresAt: null, origin };
-  return {
-    by: { ...by, identityId: id },
-    actions:
-      meta === undefined
-        ? [{ kind: 'create', table: 'identity', object }, ...roomForIdentity(view, nowMs())]
-        : [{ kind: 'update', table: 'identity', object, expect: meta.version }],
+  const { name, role, stacks } = caller;
+  const object: Identity = {
+    id,
+    meta: meta ?? NEW_META,
+    name,
+    kind,
+    role,
+    stacks,
+    expiresAt: null,
+    ...(origin && { origin }),
   };
+  return meta === undefined
+    ? [{ kind: 'create', table: 'identity', object }, ...roomForIdentity(view, nowMs())]
+    : [{ kind: 'update', table: 'identity', object, expect: meta.version }];
+}
+
+/** No action if the stack has the grant, has no room for it, or no grant can name exactly this URL. */
+function grantRepository(view: StateView, source: Source): Action[] {
+  const text = `follow=${source.spec.url}`;
+  const allows = view.get('grant', source.id)?.allows ?? [];
+  if (isGranted(view, source) || allows.length >= GRANTS_MAX || text.includes('*') || !parseGrant(text).ok)
+    return [];
+  return grantActions(view, source.id, [...allows, text].sort());
+}
+
+function isPerson(identity: Identity | undefined): boolean {
+  return identity?.origin !== undefined && identity.origin.trust === undefined;
 }
 
 /** Neither a copy nor a CI job is a person's sign-in. */
@@ -56,37 +103,46 @@ function latestSignIn(view: StateView, { origin }: Identity): Identity | undefin
   return signInsOfPerson(view, origin?.subject ?? '').sort((a, b) => b.meta.version - a.meta.version)[0];
 }
 
-function needsSignIn(view: StateView, { id, spec, by }: Source): boolean {
-  return (
-    by?.identityId === sourceIdentityId(id) &&
-    !new ProposedState(view).isGranted(id, { kind: 'follow', value: spec.url })
-  );
+function isGranted(view: StateView, { id, spec }: Source): boolean {
+  return new ProposedState(view).isGranted(id, { kind: 'follow', value: spec.url });
 }
 
-function grantAdvice({ id, spec }: Source): string {
-  return `an admin can make following last with: swarmd grant add ${id} ${shellWord(`follow=${spec.url}`)}`;
+function lacksGrant(view: StateView, source: Source): boolean {
+  return followerOf(source)?.identityId === sourceIdentityId(source.id) && !isGranted(view, source);
 }
 
-/** Why the non-admin who set the source may not deploy now; null if they may, or an admin set it. */
+function grantCommand(verb: 'add' | 'rm', { id, spec }: Source): string {
+  return `swarmd grant ${verb} ${id} ${shellWord(`follow=${spec.url}`)}`;
+}
+
+function grantAdvice(source: Source): string {
+  return `an admin can make following last with: ${grantCommand('add', source)}`;
+}
+
+/** Why the caller who set the source may not deploy now; null if they may. */
 export function lapseOf(view: StateView, source: Source, nowMs: number): string | null {
-  const { id, spec, by } = source;
+  const { id, spec, admin } = source;
+  const by = followerOf(source);
   if (by === undefined) return null;
   const again = `follow it again: ${refollowCommand(id, spec)}`;
   const identity = view.get('identity', by.identityId ?? '');
-  if (identity === undefined || isExpired(identity, nowMs))
+  if (identity === undefined || isExpired(identity, nowMs) || isRevoked(view, by))
     return `the identity of ${by.name}, who followed it, was revoked or has expired; ${again}`;
-  if (needsSignIn(view, source)) {
-    const signIn = latestSignIn(view, identity);
-    if (signIn === undefined || isExpired(signIn, nowMs))
-      return `following is paused until ${by.name} signs in again; ${grantAdvice(source)}`;
-    if (!coversAuthority(signIn, by)) return `${by.name}, who followed it, now has fewer rights; ${again}`;
+  if (lacksGrant(view, source)) {
+    if (isPerson(identity)) {
+      const signIn = latestSignIn(view, identity);
+      if (signIn === undefined || isExpired(signIn, nowMs))
+        return `following is paused until ${by.name} signs in again; ${grantAdvice(source)}`;
+      if (!coversAuthority(signIn, by)) return `${by.name}, who followed it, now has fewer rights; ${again}`;
+    } else if (admin === undefined || isExpired(admin, nowMs) || isRevoked(view, admin))
+      return `the credentials of ${by.name}, who followed it, have ended; ${grantAdvice(source)}`;
   }
   return sourceRefusal(view, by, id, spec)?.message ?? null;
 }
 
 export function expiryWarnings(view: StateView, source: Source, nowMs: number): string[] {
   const { by } = source;
-  if (needsSignIn(view, source))
+  if (lacksGrant(view, source))
     return [`commits are deployed only while you are signed in; ${grantAdvice(source)}`];
   if (by?.expiresAt === undefined || !isExpired(by, nowMs + WARNED_EXPIRY_MS)) return [];
   return [

@@ -5,7 +5,7 @@
  * - git, the loader and registries are awaited without a lock. The source is read again under the lock, so a stack that
  *   was removed or unfollowed meanwhile is not deployed.
  * - A commit that fails changes nothing but the source's `problem`.
- * - The commits of a source that a non-admin set have that caller's rights, for as long as its identity is valid.
+ * - The commits of a source have the rights of the caller who set it, for as long as `owner.ts` allows.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
@@ -34,7 +34,6 @@ import type { LoadedCommit } from '../../calls/repositories.ts';
 import { required } from '../../calls/required.ts';
 import {
   attemptsOf,
-  forgetOwner,
   forgetSource,
   newAttempt,
   putAttempt,
@@ -121,19 +120,21 @@ export async function followSource(
   }
   return await context.withLocks('all', async () => {
     const changes = await deploy(context, parseTarget(request), null, signal);
+    const { owner, actions, notices } = recordOwner(context, target);
+    const owned = { ...target, ...owner };
     // A client that goes away now must not leave the stack deployed but not followed.
     await commit(
       context,
       [
-        putSource(view, appliedSource(context, target, loaded, [...warnings, ...changes.warnings])),
+        putSource(view, appliedSource(context, owned, loaded, [...warnings, ...changes.warnings])),
         ...recordAttempt(context, stack, loaded.commit, (one) => appliedAttempt(context, one, changes)),
-        ...forgetOwner(view, stack),
+        ...actions,
       ],
       new AbortController().signal,
     );
     return result({
       ...changes,
-      warnings: [...changes.warnings, ...expiryWarnings(view, target, context.nowMs())],
+      warnings: [...changes.warnings, ...notices, ...expiryWarnings(view, owned, context.nowMs())],
     });
   });
 }
@@ -149,19 +150,21 @@ async function followProject(
   const { view } = context;
   const { id: stack, by, spec } = target;
   const latest = { id: head, subject: '' };
+  let notices: readonly string[] = [];
   const build = (): Action[] => {
     const {
       applied = { id: '', subject: '', at: context.nowMs(), revision: 0, warnings: [] },
       digests = { files: '', revision: '' },
       failure,
     } = view.get('source', stack) ?? {};
-    const { actions, ...owner } = recordOwner(context, stack, by);
+    const recorded = recordOwner(context, target);
+    notices = recorded.notices;
     const stored = valueActions(context, target, nextValues(view, stack, by, change));
     const values = stored.find((one) => one.kind === 'create')?.object.id ?? valuesVersion(view, stack);
     return [
       putSource(view, {
         ...settingsOf(view, target),
-        ...owner,
+        ...recorded.owner,
         applied,
         digests,
         forcedCommit: head,
@@ -169,7 +172,7 @@ async function followProject(
         ...(isTakeover(view, target) && { isTakeover: true }),
       }),
       ...stored,
-      ...actions,
+      ...recorded.actions,
       ...recordAttempt(context, stack, latest, (one) => ({ ...one, values })),
     ];
   };
@@ -178,6 +181,7 @@ async function followProject(
     const revision = view.get('stack', stack)?.revision ?? 0;
     const warnings = [
       ...transportWarnings(spec),
+      ...notices,
       ...expiryWarnings(view, findSource(view, stack), context.nowMs()),
     ];
     return {
@@ -317,6 +321,9 @@ export async function syncSource(
   try {
     const { request, warnings } = await prepareCommit(context, source, loaded, signal);
     const apply = async (): Promise<Outcome> => {
+      // Its follower may have been revoked during the fetch.
+      const admitted = admittedRemote(context, source);
+      if (!admitted.ok) return admitted;
       const changes = await deploy(context, parseTarget(request), null, signal);
       const all = [...warnings, ...changes.warnings];
       await commit(

@@ -1,7 +1,7 @@
 /** Tokens, client certificates and sign-ins: the list, and revocation. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import type { IdentityView } from '../../../../model/access/identity.ts';
+import { type IdentityView, isActiveAdmin } from '../../../../model/access/identity.ts';
 import { useOnce } from '../../api/actions.ts';
 import { call } from '../../api/client.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
@@ -36,8 +36,8 @@ function RevokeDialog({ identity: { id, name, kind }, isLastAdmin, onClose }: Re
   const once = useOnce(force);
   const needsForce = isLastAdmin && caller?.via !== 'socket';
   const apply = async (): Promise<void> => {
-    await call('identity.remove', { ref: id, force, once });
-    toast(`Revoked ${name}`);
+    const revoked = await call('identity.remove', { ref: id, force, once });
+    toast(`Revoked ${name}`, revoked?.warnings);
   };
   return (
     <ActionDialog
@@ -86,7 +86,7 @@ export function TokensPage(): JSX.Element {
     () => (query.data ?? []).toSorted((a, b) => naturalCompare(a.name, b.name)),
     [query.data],
   );
-  const admins = rows.filter(({ role, status }) => role === 'admin' && status === 'active');
+  const admins = rows.filter(isActiveAdmin);
   const columns: readonly Column<IdentityView>[] = [
     {
       title: 'Name',
