@@ -101,8 +101,6 @@ export interface Draws {
   readonly heartbeatsPerSecond: number;
   /** The default period changes with each node that joins or is removed, as in a large cluster. */
   readonly sizesHeartbeat?: boolean;
-  /** The period that it reaches once all nodes have joined. */
-  readonly sizedHeartbeatMs?: number;
   /** A low value makes the leader plan in turns, as in a large cluster. */
   readonly tasksPerIteration?: number;
   readonly network: NetworkFaults;
@@ -429,15 +427,11 @@ function draw(seed: number): Draws {
   };
 }
 
-export function heartbeatStepsOf({
-  sizesHeartbeat,
-  sizedHeartbeatMs = 3_000,
-  managers,
-  workers,
-}: Draws): HeartbeatSteps | undefined {
+export function heartbeatStepsOf({ sizesHeartbeat, managers, workers }: Draws): HeartbeatSteps | undefined {
   if (sizesHeartbeat !== true) return undefined;
   return [
     { nodes: managers + workers - 1, heartbeatMs: 1_500 },
-    { nodes: managers + workers, heartbeatMs: sizedHeartbeatMs },
+    // Six of these periods would be a longer lease than a recovery waits for.
+    { nodes: managers + workers, heartbeatMs: 6_000 },
   ];
 }

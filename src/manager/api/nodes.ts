@@ -231,7 +231,7 @@ async function updateCluster(
     ...rest,
     ...required(withAcmeSecrets(cluster, spec, required(parseAcmeSecrets(params.acmeSecrets ?? {})))),
     ...lock,
-    ...afterHeartbeatChange(cluster, heartbeatMsOf({ ...cluster, spec }), context.nowMs()),
+    ...afterHeartbeatChange(cluster, spec.heartbeatMs, context.nowMs()),
   };
   const update: Action = { kind: 'update', table: 'cluster', object, expect: params.version };
   await commit(context, [update, ...renewIngress(context.view, spec, context.random)], signal);

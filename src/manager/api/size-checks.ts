@@ -4,6 +4,7 @@ import type { Check } from '../../model/doctor.ts';
 import type { Network } from '../../model/objects.ts';
 import { heartbeatMsOf } from '../../model/session/lease.ts';
 import { BACKLOG_NODES_MIN } from '../../model/session/reconnect.ts';
+import { isFenced } from '../../model/workload/exclusivity.ts';
 import { connectedServices } from '../planning/allocator/connected-services.ts';
 import { blockSize, type Ipv4Block, lastAddress, parseBlock } from '../planning/allocator/ipv4.ts';
 import { leasesOf } from '../planning/allocator/leases.ts';
@@ -94,6 +95,15 @@ function* checkSettings(view: StateView, entryNodes: number): Generator<Check> {
     yield warning(
       `the heartbeat period is set to ${heartbeatMsOf(cluster)} ms, which is short for ${nodes} nodes`,
       'The default follows the size: swarmd swarm update --dispatcher-heartbeat 1s',
+    );
+  }
+  const fenced = new Set(
+    [...view.all('task')].flatMap(({ spec, nodeId }) => (isFenced(spec) && nodeId) || []),
+  );
+  if (fenced.size >= BACKLOG_NODES_MIN && heartbeatMsOf(cluster) !== cluster?.spec.heartbeatMs) {
+    yield warning(
+      `${fenced.size} nodes have fenced tasks, and each sends the leader a heartbeat every second`,
+      `Set the period, and then take a new snapshot: swarmd swarm update --dispatcher-heartbeat ${heartbeatMsOf(cluster) / 1_000}s`,
     );
   }
   const working = [...view.all('node')].filter(

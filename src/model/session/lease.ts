@@ -54,7 +54,7 @@ export const HEARTBEAT_STEPS: HeartbeatSteps = [
 
 /**
  * The heartbeat period in force: the spec's, or in place of the default the one for the cluster's size (ADR
- * 165).
+ * 165). Nodes with fenced tasks keep the spec's period, so no wait for a lease depends on the size.
  */
 export function heartbeatMsOf(cluster: Cluster | undefined): number {
   const { heartbeatMs } = cluster?.spec ?? defaultClusterSpec;
@@ -67,7 +67,7 @@ export function heartbeatMsOf(cluster: Cluster | undefined): number {
 export function leasePeriodMs(cluster: Cluster, atMs: number): number {
   const former = cluster.formerHeartbeat;
   return Math.max(
-    heartbeatMsOf(cluster),
+    cluster.spec.heartbeatMs,
     former !== undefined && atMs < former.until ? former.heartbeatMs : 0,
   );
 }
@@ -83,25 +83,7 @@ export function afterHeartbeatChange(
   nextMs: number,
   nowMs: number,
 ): Pick<Cluster, 'formerHeartbeat'> {
-  if (nextMs >= heartbeatMsOf(cluster)) return {};
+  if (nextMs >= cluster.spec.heartbeatMs) return {};
   const heartbeatMs = leasePeriodMs(cluster, nowMs);
   return { formerHeartbeat: { heartbeatMs, until: nowMs + 2 * RESTART_PERIODS_MAX * heartbeatMs } };
-}
-
-/**
- * What a recovered cluster must record. The former cluster may have grown after the recovered state, and
- * given longer leases, so this allows for twice the nodes.
- */
-export function afterRecovery(
-  cluster: Cluster,
-  nodes: number,
-  nowMs: number,
-): Pick<Cluster, 'formerHeartbeat'> {
-  const step = HEARTBEAT_STEPS.findLast((one) => 2 * nodes >= one.nodes);
-  if (step === undefined) return {};
-  return afterHeartbeatChange(
-    { ...cluster, sizedHeartbeatMs: step.heartbeatMs },
-    heartbeatMsOf(cluster),
-    nowMs,
-  );
 }

@@ -48,7 +48,7 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
     (one) => !isEarlier(one) && one.desiredState !== 'ready' && (isPlaced(one) || hasEnded(one)),
   );
   const isFenced = task.spec.whenCutOff === 'stop';
-  const heartbeatMs = periodOf(before);
+  const heartbeatMs = before.cluster?.spec.heartbeatMs ?? Infinity;
   const isGone = (id: string): boolean => !after.tasks.some((one) => one.id === id && isKept(one));
   return {
     ...graceCuts(before, after, task),
@@ -75,10 +75,4 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
       task.finished === true &&
       (service.launch ?? service.spec.job ?? service.spec.unreachableGraceMs) !== undefined,
   };
-}
-
-/** The setting of 1 s follows the cluster's size (docs/operating/scale.md). */
-function periodOf({ cluster }: State): number {
-  const setMs = cluster?.spec.heartbeatMs ?? Infinity;
-  return setMs === 1_000 ? (cluster?.sizedHeartbeatMs ?? setMs) : setMs;
 }

@@ -34,6 +34,7 @@ export interface Machine {
   readonly engine: Engine;
   /** It stays when the machine rejoins as another node. */
   readonly engineId: string;
+  readonly leaseLeftMs: number;
 }
 
 /** The environment shared by all hosts. */

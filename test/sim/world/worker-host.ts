@@ -156,6 +156,10 @@ export class WorkerHost {
     return new FakeWatchdog(clock, (taskId) => this.engine.kill(taskId));
   }
 
+  get leaseLeftMs(): number {
+    return this.#watchdog.leaseLeftMs;
+  }
+
   get description(): NodeDescription {
     return {
       hostname: this.name,

@@ -23,6 +23,10 @@ export class FakeWatchdog implements Watchdog {
     return this.#fired.has(taskId);
   }
 
+  get leaseLeftMs(): number {
+    return this.#leaseEndMs - this.#clock.monotonicMs();
+  }
+
   adopt(tasks: readonly Task[], firstLeaseEndMs: number): number {
     if (tasks.length === 0 || this.#timers.size === 0) this.#leaseEndMs = firstLeaseEndMs;
     for (const task of tasks) if (!this.#timers.has(task.id)) this.#watch(task);

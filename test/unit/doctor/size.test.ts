@@ -5,7 +5,7 @@ import { checkHost } from '../../../src/host/doctor/core/check-host.ts';
 import { sizeChecks } from '../../../src/manager/api/size-checks.ts';
 import type { Check } from '../../../src/model/doctor.ts';
 import type { ClusterSpec } from '../../../src/model/spec.ts';
-import { aCluster, aNetwork, aNode, aService } from '../../support/fixtures/builders.ts';
+import { aCluster, aNetwork, aNode, aService, aTask, aTaskSpec } from '../../support/fixtures/builders.ts';
 import { healthyHost, healthyMember } from '../../support/fixtures/doctor.ts';
 import { MemoryLog } from '../../support/fixtures/manager.ts';
 
@@ -55,6 +55,18 @@ test('a network that is nearly full is named', () => {
   }));
   add('network', aNetwork('app'));
   assert.match(advice(), /network create --subnet-size 20 app/);
+});
+
+test('a set period is advised once very many nodes have fenced tasks', () => {
+  const adviceFor = (fenced: number, heartbeatMs: number): string => {
+    const { add, advice } = aState(512, { heartbeatMs });
+    const spec = aTaskSpec({ whenCutOff: 'stop' });
+    for (let index = 1; index <= fenced; index++)
+      add('task', aTask(`t${index}`, 'db', 'assigned', { nodeId: aNode(`n${index}`).id, spec }));
+    return advice();
+  };
+  assert.match(adviceFor(512, 1_000), /--dispatcher-heartbeat 2s/);
+  assert.doesNotMatch(adviceFor(511, 1_000) + adviceFor(512, 2_000), /heartbeat/);
 });
 
 test('a large fan-out is named', () => {

@@ -23,6 +23,7 @@ import type { NeededNames } from '../../../model/session/needs.ts';
 import type { HeartbeatResponse, SessionRequest, StatusResponse } from '../../../model/session/messages.ts';
 import { backlogMsOf, unpingedMs } from '../../../model/session/reconnect.ts';
 import { compareTaskStates } from '../../../model/task-state.ts';
+import { isFenced } from '../../../model/workload/exclusivity.ts';
 import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../../rpc/types.ts';
 import { trustOf } from '../membership/root-trust.ts';
 import { rejectDuplicate } from '../membership/node-claims.ts';
@@ -44,12 +45,19 @@ import { nextHeartbeat } from './core/heartbeat-period.ts';
 import { neededAmong } from './core/needed-names.ts';
 import { DispatcherCore } from './core/sessions.ts';
 import { StallTimer } from './stall-timer.ts';
-import { type Directions, directionsOf, hasRoomForKeepalive, scanIntervalMs } from './core/cluster-size.ts';
+import {
+  type Directions,
+  directionsOf,
+  hasRoomForKeepalive,
+  periodFor,
+  scanIntervalMs,
+} from './core/cluster-size.ts';
 import { type ListenProbe, probeManagers, probeSuspects } from './manager-probes.ts';
 import { NodeWrites } from './node-writes.ts';
 import { Flusher } from './flusher.ts';
 import { cleanStatus } from '../../access/hidden-values.ts';
 import { StatusBatcher } from './status-batcher.ts';
+import { Throttle } from './throttle.ts';
 import { KeptOutputs } from './kept-outputs.ts';
 import { KeepaliveResponder } from './keepalives.ts';
 import { type OpenSession, SessionWriter } from './session-writer.ts';
@@ -65,6 +73,9 @@ import {
 import { requirePeer } from '../../access/peers.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
 import { messagesLength } from '../../../model/status/termination-messages.ts';
+
+/** Sessions that a large cluster's leader opens before it reads its sockets again. */
+const OPENINGS_PER_ITERATION = 64;
 
 export interface DispatcherDependencies {
   readonly store: Store;
@@ -99,6 +110,7 @@ export class DispatcherServer {
   readonly #timer: StallTimer;
   readonly #flusher: Flusher;
   readonly #writer: SessionWriter;
+  readonly #openings = new Throttle(OPENINGS_PER_ITERATION);
   readonly #keepalives: KeepaliveResponder;
   readonly #reports: StatusBatcher;
   readonly #outputs: KeptOutputs;
@@ -179,6 +191,11 @@ export class DispatcherServer {
         // Nodes learn the new period from their next full heartbeat.
         this.#keepalives.clear();
       }
+      if (change.table === 'task' && change.after !== null && isFenced(change.after.spec)) {
+        // The next session's welcome shortens the lease before the node learns of the task.
+        const session = this.#sessions.get(change.after.nodeId as NodeId);
+        if (session?.hasSizedLease) this.#end(session.nodeId, null);
+      }
       if (change.table !== 'node') continue;
       if (change.after === null) this.#end(change.before?.id, removed(change.id));
       else this.#sendRole(change.before, change.after);
@@ -223,6 +240,8 @@ export class DispatcherServer {
     this.#allowSilence(context.connection, 0);
     if (this.#core.hasFollowers) await this.#dependencies.confirmLeadership?.(context.signal);
     if (this.#flusher.preparing !== null) await this.#flusher.preparing;
+    // After an election, nodes with fenced tasks skip the queue, because their leases are short.
+    if (periodFor(this.#dependencies.store, nodeId).isSized) await this.#openings.pass();
     await rejectDuplicate(this, this.#dependencies.store, params, context);
     const session = await this.#nodes.serially(nodeId, () => this.#open(nodeId, request, context));
     const { log } = this.#dependencies;
@@ -260,6 +279,7 @@ export class DispatcherServer {
     if (this.connectionOf(nodeId) !== context.connection) this.#forgetOnClose(nodeId, context.connection);
     this.#end(nodeId, null);
     this.#connections.set(nodeId, context.connection);
+    const { heartbeatMs, isSized } = periodFor(store, nodeId);
     const session: OpenSession = {
       id: randomBase36(random, 25),
       nodeId,
@@ -267,6 +287,7 @@ export class DispatcherServer {
       takesCompressed: request.takesCompressed === true,
       queue: [],
       over: new AbortController(),
+      hasSizedLease: isSized,
       wake: null,
       keepaliveToken: null,
       keepalive: null,
@@ -278,7 +299,7 @@ export class DispatcherServer {
       kind: 'welcome',
       ...(ownNode !== undefined && { leaderId: ownNode }),
       sessionId: session.id,
-      heartbeatMs: this.#core.heartbeatMs,
+      heartbeatMs,
       ...this.#leaseFloor(),
       ...(this.#core.offersKeepalive(clock.monotonicMs()) && this.#keepaliveOffer(session)),
       observedAddress: hostOf(session.connection.remoteAddress),
@@ -328,9 +349,15 @@ export class DispatcherServer {
     const next = this.#core.heartbeat(nodeId, sessionIdOf(params), clock.monotonicMs());
     if (next === null) throw sessionOver();
     if (this.#core.confirm(nodeId, withdrawalOf(params))) this.#flusher.soon();
-    const { heartbeatMs } = this.#core;
+    const { heartbeatMs, isSized } = periodFor(this.#dependencies.store, nodeId);
     const { nextMs, extraSilenceMs, offersKeepalive, allowsKeepaliveBytes } = next;
     const session = this.#sessions.get(nodeId);
+    if (session !== undefined) session.hasSizedLease ||= isSized;
+    if (heartbeatMs < this.#core.heartbeatMs) {
+      // Keepalive bytes are answered only once in the longer period, by which the node also still expires.
+      this.#allowSilence(context.connection, 0);
+      return { heartbeatMs, nextMs: heartbeatMs, ...(offersKeepalive && this.#keepaliveOffer(session)) };
+    }
     const shortBeats =
       allowsKeepaliveBytes && !this.#alwaysNeedsQuorum(nodeId)
         ? this.#keepalives.expect(nodeId, session?.keepalive, nextMs, heartbeatMs)

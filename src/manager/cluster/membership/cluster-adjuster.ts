@@ -49,7 +49,7 @@ export class ClusterAdjuster {
     this.#isAdjusting = true;
     while (!signal.aborted) {
       const raise = planRaise(store, features.supported);
-      const actions = raise.length > 0 ? raise : planHeartbeat(store, clock.nowMs(), heartbeatSteps);
+      const actions = raise.length > 0 ? raise : planHeartbeat(store, heartbeatSteps);
       if (actions.length === 0) break;
       const result = await proposer.propose(actions, signal);
       const [cluster] = store.all('cluster');

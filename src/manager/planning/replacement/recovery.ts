@@ -6,7 +6,6 @@
 import { defaultTaskSpec, FENCE_MARGIN_MS } from '../../../model/defaults.ts';
 import { type Cluster, type ClusterNode, stateSince, type Task } from '../../../model/objects.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
-import { afterRecovery } from '../../../model/session/lease.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { compareTaskStates, isReleased, isDesired } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
@@ -66,8 +65,7 @@ export function planRecovery(view: StateView, context: PlanContext): Plan {
       const object = { ...volume, isUnconfirmed: true } as const;
       builder.actions.push({ kind: 'update', table: 'managedVolume', object, expect: volume.meta.version });
     }
-    const former = afterRecovery(cluster, view.count('node'), context.nowMs);
-    return write({ ...cluster, ...former, recovery: { since: context.nowMs } });
+    return write({ ...cluster, recovery: { since: context.nowMs } });
   }
   const slowest = slowestToStop(view);
   const endMs = endOf(view, slowest, since, context);

@@ -1,5 +1,6 @@
 /** Mutants that let two exclusive tasks run at once. */
-import { planWith } from '../../patches.ts';
+import { DispatcherServer } from '../../../../src/manager/cluster/dispatcher/server.ts';
+import { patch, planWith } from '../../patches.ts';
 import { calm, type Mutant } from './mutant.ts';
 
 const noExclusiveTask = {
@@ -25,21 +26,23 @@ export const exclusiveMutants = {
     violation: /^one writer, fence/,
     stake: calm(['fence', 'grace', 'bounce', 'recreate']),
   },
-  'ignore-sized-heartbeat': {
+  'keep-sized-lease': {
     promise: 'one-writer',
     skipsHealing: true,
-    defect: "a fence waits by the spec's heartbeat period, although the size has made it longer",
-    violation: /^one writer, fence/,
-    patch: () => planWith('all', { cluster: ({ sizedHeartbeatMs: _sized, ...cluster }) => cluster }),
-    // Only a long period gives a lease that outlasts the floor, and the partition must outlast the wait.
-    stake: calm(['fence'], {
-      heartbeatMs: 1_000,
-      sizesHeartbeat: true,
-      sizedHeartbeatMs: 20_000,
-      faults: new Set(['partition']),
-      faultEveryMs: 60_000,
-      workloadEveryMs: 300_000,
-    }),
+    defect: 'a node gets its first fenced task under the long lease of a large cluster',
+    violation: /^one writer, lease/,
+    patch: () =>
+      patch(DispatcherServer.prototype, 'changed', (changed) => {
+        return function (this: DispatcherServer, changes) {
+          const unfenced = changes.map((change) => {
+            if (change.table !== 'task' || change.after === null) return change;
+            const { whenCutOff: _fence, ...spec } = change.after.spec;
+            return { ...change, after: { ...change.after, spec } };
+          });
+          changed.call(this, unfenced);
+        };
+      }),
+    stake: calm(['fence'], { heartbeatMs: 1_000, sizesHeartbeat: true }),
   },
   'ignore-identity': {
     ...noExclusiveTask,

@@ -4,6 +4,7 @@
  *   whose node was removed.
  * - Nor does a task with stable identity, unless the other's node was lost and no volume binds the slot.
  * - The per-slot volume of such a task has one such writer, whatever their services are, unless one of them shares.
+ * - A fenced task starts under a lease that any recovery outwaits: 30 of the longest period that was set.
  */
 import { containersOf } from '../../../../src/model/pod.ts';
 import type { Conditions } from '../../exemptions.ts';
@@ -93,9 +94,16 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
         isForgotten && !isFenced(old.record) && store?.get('node', old.machine.nodeId) === undefined,
     };
   };
+  let longestSetMs = 0;
   return {
+    committed(store) {
+      for (const { spec } of store.all('cluster')) longestSetMs = Math.max(longestSetMs, spec.heartbeatMs);
+    },
     started(run) {
       const { record } = run;
+      const leaseMs = Math.floor(run.machine.leaseLeftMs);
+      if (isFenced(record) && leaseMs > 30 * longestSetMs)
+        ledger.breach(`one writer, lease: ${describeRun(run)} starts with ${leaseMs} ms`);
       if (ledger.hasLostEntries && isExclusive(record)) ledger.count('check.startAfterRecovery');
       const volumes = isExclusive(record) ? slotVolumes(run) : [];
       if (isExclusive(record))

@@ -1,9 +1,11 @@
 /** What the dispatcher derives from the number of nodes (ADR 83). */
 import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import { defaultClusterSpec } from '../../../../model/defaults.ts';
-import { afterHeartbeatChange, HEARTBEAT_STEPS, heartbeatMsOf } from '../../../../model/session/lease.ts';
+import type { NodeId } from '../../../../model/ids.ts';
+import { HEARTBEAT_STEPS, heartbeatMsOf } from '../../../../model/session/lease.ts';
 import type { SessionMessage } from '../../../../model/session/messages.ts';
 import { backlogMsOf } from '../../../../model/session/reconnect.ts';
+import { isFenced } from '../../../../model/workload/exclusivity.ts';
 import type { Action } from '../../../state/actions.ts';
 import { levelOf } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -33,6 +35,19 @@ export function scanIntervalMs(view: StateView): number {
 }
 
 /**
+ * The heartbeat period that a node is told, and whether the cluster's size has lengthened it. A node counts
+ * its lease in that period. A recovery from an old snapshot cannot know how large the cluster became, so a
+ * node with the record of a fenced task is told the spec's period at every size.
+ */
+export function periodFor(view: StateView, nodeId: NodeId): { heartbeatMs: number; isSized: boolean } {
+  const [cluster] = view.all('cluster');
+  const setMs = (cluster?.spec ?? defaultClusterSpec).heartbeatMs;
+  const sizedMs = heartbeatMsOf(cluster);
+  const isSized = sizedMs > setMs && ![...view.tasksOfNode(nodeId)].some(({ spec }) => isFenced(spec));
+  return { heartbeatMs: isSized ? sizedMs : setMs, isSized };
+}
+
+/**
  * A cluster stays on a step down to this share of the step's nodes, so that a node that comes and goes
  * changes nothing.
  */
@@ -40,10 +55,9 @@ const STEP_KEPT_SHARE = 0.9;
 
 /**
  * The write that gives the cluster the heartbeat period for its size (ADR 165); none if it has that period.
- * Nodes that are down count, since they may all return at once. An older leader would wait for leases of the
- * spec's period only.
+ * Nodes that are down count, since they may all return at once.
  */
-export function planHeartbeat(view: StateView, nowMs: number, steps = HEARTBEAT_STEPS): Action[] {
+export function planHeartbeat(view: StateView, steps = HEARTBEAT_STEPS): Action[] {
   const [cluster] = view.all('cluster');
   if (cluster === undefined || levelOf(cluster) < LEVEL_0_4) return [];
   const currentMs = cluster.sizedHeartbeatMs ?? defaultClusterSpec.heartbeatMs;
@@ -53,7 +67,6 @@ export function planHeartbeat(view: StateView, nowMs: number, steps = HEARTBEAT_
   );
   const sizedHeartbeatMs = (step ?? defaultClusterSpec).heartbeatMs;
   if (sizedHeartbeatMs === currentMs) return [];
-  const sized = { ...cluster, sizedHeartbeatMs };
-  const object = { ...sized, ...afterHeartbeatChange(cluster, heartbeatMsOf(sized), nowMs) };
+  const object = { ...cluster, sizedHeartbeatMs };
   return [{ kind: 'update', table: 'cluster', object, expect: cluster.meta.version }];
 }

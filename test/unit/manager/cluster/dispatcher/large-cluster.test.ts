@@ -12,7 +12,7 @@ import {
   backlogMsOf,
 } from '../../../../../src/model/session/reconnect.ts';
 import { socketsMax } from '../../../../../src/rpc/limits.ts';
-import { aCluster, aNode } from '../../../../support/fixtures/builders.ts';
+import { aCluster, aNode, aTask, aTaskSpec } from '../../../../support/fixtures/builders.ts';
 import {
   aConnection,
   aContext,
@@ -64,7 +64,17 @@ function aLeader(t: TestContext, nodes: number, sockets = Infinity, sizedHeartbe
     }
   };
   const stateOf = (index: number): string | undefined => log.store.get('node', `n${index}`)?.status.state;
-  return { log, server, add, open, pass, stateOf };
+  const fence = (index: number): void => {
+    const spec = aTaskSpec({ whenCutOff: 'stop' });
+    const object = aTask('db', 'db', 'assigned', { nodeId: aNode(`n${index}`).id, spec });
+    log.apply([{ kind: 'create', table: 'task', object }]);
+  };
+  const resize = (ms: number): void => {
+    const [cluster] = log.store.all('cluster');
+    const object = { ...cluster, sizedHeartbeatMs: ms };
+    log.apply([{ kind: 'update', table: 'cluster', object, expect: cluster.meta.version }]);
+  };
+  return { fence, resize, log, server, add, open, pass, stateOf };
 }
 
 it('tells all nodes once when the cluster has grown so that they must expect a queue', async (t) => {
@@ -134,11 +144,42 @@ it('waits 25 ms longer for each node that is overdue, and spares those that retu
 });
 
 it("gives nodes the period for the cluster's size, from its start and after a change", async (t) => {
-  const { log, open } = aLeader(t, 1, Infinity, 5_000);
+  const { resize, open } = aLeader(t, 1, Infinity, 5_000);
   const { beat } = await open(0);
   assert.equal(beat().heartbeatMs, 5_000);
-  const [cluster] = log.store.all('cluster');
-  const object = { ...cluster, sizedHeartbeatMs: 2_000 };
-  log.apply([{ kind: 'update', table: 'cluster', object, expect: cluster.meta.version }]);
+  resize(2_000);
   assert.equal(beat().heartbeatMs, 2_000);
+});
+
+it('keeps the set period and the session of a node with a fenced task as the cluster grows', async (t) => {
+  const { server, fence, resize, open } = aLeader(t, 1);
+  const { beat } = await open(0);
+  fence(0);
+  resize(20_000);
+  assert.partialDeepStrictEqual(beat(), { heartbeatMs: 1_000, nextMs: 1_000 });
+  assert.equal(server.sessionCount, 1);
+});
+
+for (const [first, second] of [
+  [20_000, 20_000],
+  [1_000, 20_000],
+  [20_000, 1_000],
+])
+  it(`sends a fenced task only in a new session after periods of ${first} and ${second} ms`, async (t) => {
+    const { server, fence, resize, open } = aLeader(t, 1, Infinity, first);
+    const { beat } = await open(0);
+    resize(second);
+    beat();
+    fence(0);
+    assert.equal(server.sessionCount, 0);
+    assert.partialDeepStrictEqual((await open(0)).messages[0], { heartbeatMs: 1_000 });
+  });
+
+it('opens the session of a node with a fenced task ahead of the queue', async (t) => {
+  const { server, fence, open } = aLeader(t, 400, Infinity, 2_000);
+  fence(399);
+  const opened = Array.from({ length: 400 }, (_, index) => open(index));
+  await opened[399];
+  assert.ok(server.sessionCount < 200);
+  await Promise.all(opened);
 });

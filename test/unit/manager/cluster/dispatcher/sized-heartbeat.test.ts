@@ -1,4 +1,4 @@
-/** The heartbeat period follows the number of nodes, and fences wait for every lease that it gave. */
+/** The heartbeat period follows the number of nodes, and the waits for leases do not. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
@@ -21,15 +21,16 @@ function start(heartbeatMs = 1_000, featureLevel: number = LEVEL_0_4) {
       log.apply([{ kind: 'create', table: 'node', object: aNode(`n${store.count('node') + 1}`) }]);
     while (store.count('node') > nodes)
       log.apply([{ kind: 'delete', table: 'node', id: `n${store.count('node')}`, expect: null }]);
-    log.apply(planHeartbeat(store, 0));
-    assert.deepEqual(planHeartbeat(store, 0), []);
+    log.apply(planHeartbeat(store));
+    assert.deepEqual(planHeartbeat(store), []);
     return heartbeatMsOf(cluster());
   };
   const set = (ms: number) => {
     const params = { version: cluster().meta.version, spec: { ...cluster().spec, heartbeatMs: ms } };
     return runMethod(apiContext(log), 'cluster.update', params, new AbortController().signal);
   };
-  const waitMs = (sinceMs: number): number => fenceMs(store, { spec: aTaskSpec() }, sinceMs, aNode('lost'));
+  const waitMs = (laterMs: number): number =>
+    fenceMs(store, { spec: aTaskSpec() }, apiContext(log).nowMs() + laterMs, aNode('lost'));
   const recoveryMs = (nodes: number): number | null => {
     periodAt(nodes);
     log.apply([
@@ -37,8 +38,6 @@ function start(heartbeatMs = 1_000, featureLevel: number = LEVEL_0_4) {
     ]);
     const context = { nowMs: 0, random: seededRandom(1) };
     log.apply(planRecovery(store, context).actions);
-    // The operator removes nodes that will not return.
-    periodAt(1);
     return planRecovery(store, context).wakeAt;
   };
   return { periodAt, set, waitMs, recoveryMs };
@@ -61,20 +60,16 @@ test('a set period applies at every size, until the default is set again', async
   assert.partialDeepStrictEqual(await set(1_000), { spec: { heartbeatMs: 1_000 }, sizedHeartbeatMs: 2_000 });
 });
 
-test('a fence waits for the longer period after the cluster shrinks or a shorter period is set', async () => {
-  const [shrunk, changed] = [start(), start()];
-  for (const { periodAt } of [shrunk, changed]) periodAt(1_000);
-  assert.equal(shrunk.waitMs(0), 79_000);
-  shrunk.periodAt(899);
-  await changed.set(2_000);
-  assert.deepEqual([shrunk.waitMs(0), changed.waitMs(0), shrunk.waitMs(300_000)], [79_000, 79_000, 44_000]);
+test('a fence waits for a period that was set, also after the size has taken its place', async () => {
+  const { periodAt, set, waitMs } = start(5_000);
+  periodAt(1_000);
+  await set(1_000);
+  assert.deepEqual([waitMs(0), waitMs(300_000)], [79_000, 44_000]);
 });
 
-test('a recovery waits for the leases of a cluster that has doubled, or was upgraded, since its state', () => {
+test('a recovery waits by the set period at every size', () => {
   assert.deepEqual(
-    [255, 256, 990].map((nodes) => start().recoveryMs(nodes)),
-    [44_000, 74_000, 164_000],
+    [start().recoveryMs(1), start().recoveryMs(1_000), start(1_500).recoveryMs(512)],
+    [44_000, 44_000, 59_000],
   );
-  assert.equal(start(1_000, LEVEL_0_3).recoveryMs(500), 164_000);
-  assert.equal(start(1_500).recoveryMs(500), 59_000, 'a set period does not follow the size');
 });
