@@ -17,7 +17,7 @@ import { VIRTUAL_IP_LABEL } from '../model/network/lasting-addresses.ts';
 import { CONTAINER_NAME_LABEL } from '../model/stack/compose-names.ts';
 import { DEFAULT_RESTART_LABEL } from '../model/workload/one-shot.ts';
 import { HOME_LABEL, SENT_OWNER_LABEL } from '../model/stack/project.ts';
-import { BLANK_LABEL } from '../model/stack/sent-files.ts';
+import { BLANK_LABEL, INHERITED_LABEL } from '../model/stack/sent-files.ts';
 import { PAUSE_LABEL } from '../model/workload/safe-update.ts';
 
 /** Tasks named for one service; the rest are counted. */
@@ -201,6 +201,7 @@ const INTERNAL_LABELS = [
   HOME_LABEL,
   SENT_OWNER_LABEL,
   BLANK_LABEL,
+  INHERITED_LABEL,
 ];
 
 /** The change in the file's terms: a label that stands for a key becomes that key, and internal labels go. */

@@ -14,6 +14,7 @@ import { inScope, listOf, own, ownService, ownTask } from '../access/visibility.
 import { hasOpenRun, withRun } from '../planning/orchestrator/schedules.ts';
 import { startRollback, startUpdate } from '../planning/update/start.ts';
 import { stoppedAtGoodVersion } from '../planning/update/stopped-trial.ts';
+import { keptFileWarnings } from '../planning/update/undone-files.ts';
 import type { Action } from '../state/actions.ts';
 import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import { laterThan } from '../state/deadline.ts';
@@ -169,6 +170,7 @@ async function rollbackService(
     ...higherKeepWarnings(context.view, [current.previousSpec ?? current.spec], [next.value.spec]),
     ...(starts ? [`${current.spec.name} was stopped, and the rollback starts it again`] : []),
     ...sameTemplateWarnings(context.view, current.spec, next.value.spec),
+    ...keptFileWarnings([next.value.spec], () => [current.spec]),
   ];
   const result = await replace(context, current, next.value, signal);
   return warnings.length === 0 ? result : { ...result, warnings: [...(result.warnings ?? []), ...warnings] };

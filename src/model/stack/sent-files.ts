@@ -13,6 +13,11 @@ export const SENT_LABEL = 'swarmd.sent';
  * It acts as an empty bundle, so a rollback removes the first committed file. Unlike a bundle, it restarts no task.
  */
 export const BLANK_LABEL = 'swarmd.blank-volumes';
+/**
+ * On a service: the volumes that began empty and keep what commits put there, as after a laptop's `up`.
+ * It tells such a version from a version of 0.3.0, which had no committed files.
+ */
+export const INHERITED_LABEL = 'swarmd.inherited-volumes';
 /** Of all earlier revisions of a stack. Any two fit. */
 export const SENT_HISTORY_BYTES_MAX = 2 * SENT_PACKED_BYTES_MAX;
 
@@ -34,12 +39,24 @@ export function blankVolumes({ labels }: Pick<ServiceSpec, 'labels'>): string[] 
   return labels[BLANK_LABEL]?.split(',') ?? [];
 }
 
+export function inheritedVolumes({ labels }: Pick<ServiceSpec, 'labels'>): string[] {
+  return labels[INHERITED_LABEL]?.split(',') ?? [];
+}
+
+/** Adds volumes to one of the two labels. */
+export function withVolumes(spec: ServiceSpec, label: string, volumes: readonly string[]): ServiceSpec {
+  if (volumes.length === 0) return spec;
+  const all = new Set([...(spec.labels[label]?.split(',') ?? []), ...volumes]);
+  return { ...spec, labels: { ...spec.labels, [label]: [...all].sort().join() } };
+}
+
 /** A deployment that keeps a service's containers adds no blank volume, whose files some later task would delete. */
 export function withoutLateDeletions(spec: ServiceSpec, deployed: ServiceSpec): ServiceSpec {
   const { [BLANK_LABEL]: blank, ...labels } = spec.labels;
   if (blank === undefined || !deepEqual(containersOf(spec.task), containersOf(deployed.task))) return spec;
   const kept = blankVolumes(spec).filter((volume) => blankVolumes(deployed).includes(volume));
-  return { ...spec, labels: kept.length === 0 ? labels : { ...labels, [BLANK_LABEL]: kept.join() } };
+  const next = { ...spec, labels: kept.length === 0 ? labels : { ...labels, [BLANK_LABEL]: kept.join() } };
+  return withVolumes(next, INHERITED_LABEL, inheritedVolumes(deployed));
 }
 
 /** `sharedBundles`, and '' for each blank volume. */
@@ -49,10 +66,17 @@ export function sentVersions(spec: Pick<ServiceSpec, 'labels' | 'task'>): Map<st
 
 /** The services whose running tasks may see the files of a deployment that was undone. `tasks` has the oldest first. */
 export function onUndoneFiles(services: readonly Service[], tasks: readonly Task[]): Set<string> {
+  const blank = new Map(services.map(({ id, spec }) => [id, blankVolumes(spec)]));
+  // A task of 0.3.0 lacks the label that the rollback gave its service.
+  const versionsOf = ({ serviceId, serviceAnnotations, spec }: Task): Map<string, string> =>
+    new Map([
+      ...(blank.get(serviceId) ?? []).map((volume) => [volume, ''] as const),
+      ...sentVersions({ ...serviceAnnotations, task: spec }),
+    ]);
   const uses = tasks
     .filter(({ status }) => status.container !== undefined)
     .flatMap((task) =>
-      Array.from(sentVersions({ ...task.serviceAnnotations, task: task.spec }), ([volume, bundle]) => ({
+      Array.from(versionsOf(task), ([volume, bundle]) => ({
         task,
         volume,
         bundle,

@@ -17,7 +17,13 @@ import {
   SENT_PACKED_BYTES_MAX,
   bundleMount,
 } from '../../model/stack/bundle.ts';
-import { BLANK_LABEL, SENT_LABEL, sentVersions, sharedBundles } from '../../model/stack/sent-files.ts';
+import {
+  BLANK_LABEL,
+  inheritedVolumes,
+  SENT_LABEL,
+  sentVersions,
+  sharedBundles,
+} from '../../model/stack/sent-files.ts';
 import { pathInside } from '../../model/volumes/directories.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { engineVolumes } from '../../stacks/plan/project/ties.ts';
@@ -200,6 +206,11 @@ function hasCommittedFiles({ commit, deployed }: Scene, { volume }: Root): boole
   return commit?.followsCommit === true && deployed.some(({ task }) => sharedBundles(task).has(volume));
 }
 
+/** Whether a commit takes over a volume with files that may never have been in git. */
+function inheritsFiles({ commit, deployed }: Scene, { isSent, volume }: Root): boolean {
+  return commit?.followsCommit === false && (isSent || deployed.flatMap(inheritedVolumes).includes(volume));
+}
+
 /** All binds of a root get the same bundle, which has only what one of them shows. */
 function bundleFor(scene: Scene, root: Root): Bundle {
   const uses = scene.uses
@@ -245,6 +256,10 @@ function asSentVolume(scene: Scene, use: BindUse, root: Root, inner: readonly Mo
 function withBundle(scene: Scene, use: BindUse, root: Root, mounts: readonly Mount[]): Treatment {
   const { secrets, seeds, omitted } = scene.bundles.getOrInsertComputed(root, () => bundleFor(scene, root));
   const base = { use, secrets, mounts };
+  if (secrets.length === 0 && inheritsFiles(scene, root)) {
+    const text = `not in this commit, but volume ${root.volume} keeps any files that were deployed earlier. If you do not need them, delete them with "swarmd compose exec"`;
+    return { ...base, text, isWarning: true };
+  }
   if (isBlank(scene.reader.kindOf(use))) return { ...base, text: KEPT, isWarning: false };
   if (seeds.some((seed) => pathInside(seed, use.path) !== null)) {
     const text = `taken for data and ${KEPT}. Only the first "up" copies the files; later edits here are not used (add ":ro" if they are only read)`;

@@ -32,6 +32,14 @@ export function isAtCommit(view: StateView, stack: string): boolean {
   );
 }
 
+/** Like {@link isAtCommit}, but also after a rollback to an earlier commit. */
+export function isAtAnyCommit(view: StateView, stack: string): boolean {
+  const latest = revisionDigest(view, stack, view.get('stack', stack)?.revision ?? 0);
+  const madeLatest = ({ revision = 0 }: StoredAttempt): boolean =>
+    revisionDigest(view, stack, revision) === latest;
+  return isAtCommit(view, stack) || (latest !== '' && attemptsOf(view, stack).some(madeLatest));
+}
+
 /** Whether a user has undone the latest known commit, by a rollback or a restore. */
 export function isUndone(view: StateView, stack: string): boolean {
   const { problem, ...source } = findSource(view, stack);

@@ -17,9 +17,6 @@ import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { Stack, StoredRevision } from '../../../model/stack/objects.ts';
-import { withOwnGeneration } from '../../../stacks/plan/project/volume-generations.ts';
-import { keepInProject, PIN } from '../../../model/stack/project.ts';
-import { keepRetention } from '../../../model/volumes/retention.ts';
 import { type ExistingObjects, undeployable } from '../../../stacks/plan/diff.ts';
 import { type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
 import { type DeploymentPlan, planDeployment } from '../../../stacks/plan/plan.ts';
@@ -28,8 +25,6 @@ import { credentialActions } from '../../calls/credentials.ts';
 import { requireNoCycle } from '../../admission/service-conflicts.ts';
 import { withUpdater } from '../../admission/spec-checks.ts';
 import { cancelRemovals } from '../../planning/dependencies/networks.ts';
-import { traitsOf } from '../../../model/workload/traits.ts';
-import { immovablePath } from '../../../model/placement/host-paths.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { requireNoRestore, reservedServiceId } from '../../state/stack-operations.ts';
 import { skipDependants } from '../../planning/dependencies/restarts.ts';
@@ -40,11 +35,11 @@ import { hostnameWarnings } from '../../planning/forecast/hostname-warnings.ts';
 import type { StateView } from '../../state/view.ts';
 import { withWithdrawal } from '../../planning/orchestrator/hold.ts';
 import { startUpdate } from '../../planning/update/start.ts';
+import { outlivedFileWarnings, withMarkedVolumes } from '../../planning/update/undone-files.ts';
 import { describeChanges, planDigest } from './changes.ts';
 import { conflictsOf } from './checks.ts';
 import {
   addRevisions,
-  definitionOf,
   hasServices,
   type NewRevision,
   objectPartsOf,
@@ -72,15 +67,13 @@ import {
   dropLaterHelmRecords,
 } from '../../records/stacks/kubernetes-objects.ts';
 import { formerKeysAfter } from '../kubernetes/drafts.ts';
+import { restored, undoneFileWarnings } from './restored.ts';
 import { retriedServices, retriedSlots } from './retries.ts';
 import { secretWarnings } from './volume-secrets.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
 import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.ts';
 import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy-warnings.ts';
-import { adoptionWarnings, servicesWithKeys, withKeysAdopted } from './adopted-keys.ts';
-import { keepMovedData } from '../../planning/volumes/directories.ts';
-import { movedDirectories } from '../../state/directories.ts';
-import { defaultTarget } from '../../state/volume-policy.ts';
+import { adoptionWarnings, withKeysAdopted } from './adopted-keys.ts';
 import { restoredSecurityWarnings } from '../../state/pod-security.ts';
 
 export interface DeploymentContext {
@@ -147,7 +140,9 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     configs: [...view.all('config')],
   };
   const wanted = request.definition ?? sparing(view, restored(view, target()), request.spared);
-  const planned = planDeployment(wanted, existing, {
+  // A restore brings the files back with the data.
+  const marked = request.restored ? wanted : withMarkedVolumes(view, wanted, request.definition === null);
+  const planned = planDeployment(marked, existing, {
     prune: request.prune,
     isRevision: request.definition === null,
     newId: () => newId(random),
@@ -187,6 +182,8 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       : unusedFiles(plan.superseded, [...view.all('service')], [...view.all('task')]);
   const stated = request.definition === null ? servicesOf(view, target()) : [];
   const left = [...written.values()].flatMap((one) => leftAnonymousWarnings(view, one));
+  if (request.definition === null && !request.restored)
+    left.push(...undoneFileWarnings(view, target(), plan));
   const parts = request.definition === null ? objectPartsOf(view, target()) : null;
   const described: StackChanges = {
     stack,
@@ -215,6 +212,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
           failure: withRollbackWarnings(failure, [
             ...policyWarnings(view, [...written.values()], plan.removed),
             ...left,
+            ...[...written.values()].flatMap((one) => outlivedFileWarnings(view, one)),
           ]),
         };
   const changes = (): Action[] => [
@@ -295,28 +293,6 @@ export function findRevision(view: StateView, stack: string, number: number | nu
   throw new SwarmdError('NOT_FOUND', `stack ${stack} has no revision ${number}; ${kept}`);
 }
 
-export function restored(view: StateView, revision: StoredRevision): StackDefinition {
-  const { stack, backup } = revision;
-  const definition = definitionOf(view, revision);
-  const newestFirst = [
-    ...objectsOf(view, stack).services.map(({ spec }) => spec),
-    ...revisionsOf(view, stack)
-      .reverse()
-      .flatMap((one) => servicesOf(view, one)),
-  ];
-  const moved = movedDirectories(view, stack).map(({ directory }) => directory);
-  const services = (backup ? definition.services : servicesWithKeys(view, stack, revision.number)).map(
-    (spec) => {
-      const service = view.byName('service', spec.name);
-      const placed = backup ? withLivePins(view, spec, service) : spec;
-      const task = keepMovedData(placed.task, (service?.spec ?? spec).task, moved);
-      const own = withOwnGeneration({ ...spec, task }, revision.meta.createdAt, service);
-      return keepRetention(keepInProject(own, service?.spec ?? spec), newestFirst, defaultTarget(view));
-    },
-  );
-  return { ...definition, services };
-}
-
 /** The earlier definition, with the services `names` and what they may use as the current revision has them. */
 function sparing(view: StateView, earlier: StackDefinition, names: readonly string[] = []): StackDefinition {
   if (names.length === 0) return earlier;
@@ -345,17 +321,6 @@ function sparing(view: StateView, earlier: StackDefinition, names: readonly stri
     configs: both(({ configs }) => configs),
     external: { networks: external('networks'), secrets: external('secrets'), configs: external('configs') },
   };
-}
-
-/** A backup outlives the nodes that its project was pinned to. The service then stays where it is now. */
-function withLivePins(view: StateView, spec: ServiceSpec, current: Service | undefined): ServiceSpec {
-  if (current === undefined || !traitsOf(spec).pinFollowsData || immovablePath(spec)) return spec;
-  const { placement } = spec.task;
-  const pins = current.spec.task.placement.constraints.filter((one) => one.startsWith(PIN));
-  const constraints = placement.constraints.flatMap((one) =>
-    one.startsWith(PIN) && view.get('node', one.slice(PIN.length)) === undefined ? pins : one,
-  );
-  return { ...spec, task: { ...spec.task, placement: { ...placement, constraints } } };
 }
 
 /** The services that the plan creates or updates, by name. */

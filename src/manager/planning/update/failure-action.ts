@@ -12,6 +12,7 @@ import type { StateView } from '../../state/view.ts';
 import { withRestorableRoutes } from './restored-routes.ts';
 import { leftAnonymousWarnings } from './anonymous-warnings.ts';
 import { policyWarnings } from './policy-warnings.ts';
+import { keptFileWarnings, outlivedFileWarnings } from './undone-files.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';
 
 /** `rolledBack` if its spec passes the checks. Otherwise the update pauses with `status`, and says why. */
@@ -25,7 +26,12 @@ export function rollBackOrPause(
   const refusal = automaticRefusal(view, service, restored);
   if (refusal === null) {
     const { updateStatus = status } = restored;
-    const warnings = [...policyWarnings(view, [restored], []), ...leftAnonymousWarnings(view, restored)];
+    const warnings = [
+      ...policyWarnings(view, [restored], []),
+      ...leftAnonymousWarnings(view, restored),
+      ...keptFileWarnings([restored.spec], () => [service.spec]),
+      ...outlivedFileWarnings(view, restored),
+    ];
     return warnings.length === 0 ? restored : { ...restored, updateStatus: { ...updateStatus, warnings } };
   }
   const message = `cannot roll back (${refusal}): ${status.message}`;

@@ -21,6 +21,7 @@ import { holdChange } from '../orchestrator/hold.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
 import { laterThan } from '../../state/deadline.ts';
 import { abandoned, startingStatus, withCanaries } from './canary-changes.ts';
+import { withoutLaterFiles } from './undone-files.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { rejectionText, updateFailureText } from '../../../model/status/texts.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
@@ -157,7 +158,8 @@ export function startUpdate(
 }
 
 function restoredSpec(previous: ServiceSpec, current: ServiceSpec, fallback?: DefaultTarget): ServiceSpec {
-  return keepRetention(keepScaledReplicas(keepInProject(previous, current), current), [current], fallback);
+  const spec = withoutLaterFiles(keepInProject(previous, current), current);
+  return keepRetention(keepScaledReplicas(spec, current), [current], fallback);
 }
 
 /** The service as rolled back to its previous spec. The two specs swap, so a second rollback undoes the first. */

@@ -187,7 +187,27 @@ export async function unpackBundle(
       recordEntry(RECORD, next),
       recordEntry(JOURNAL, []),
     ]);
-  return kept.length === 0 ? [] : [`the node keeps ${listed(kept)}, which the project no longer has`];
+  return [
+    ...(kept.length === 0 ? [] : [`the node keeps ${listed(kept)}, which the project no longer has`]),
+    ...unrestoredSeeds(entries, record, seeds),
+  ];
+}
+
+/** A rollback from a commit to a laptop's `./data` turns committed files into data, which stays. */
+function unrestoredSeeds(
+  entries: readonly BundleEntry[],
+  record: ReadonlyMap<string, SentFile>,
+  seeds: ReadonlyMap<string, SentFile>,
+): string[] {
+  const turned = new Set(entries.flatMap(({ name, isSeed }) => (isSeed && record.has(name) ? name : [])));
+  const names = entries
+    .filter(({ name, type }) => type !== 'directory' && parentsOf(name).some((one) => turned.has(one)))
+    .filter((one) => seeds.get(one.name)?.digest !== sentFile(one).digest)
+    .map(({ name }) => name);
+  if (names.length === 0) return [];
+  return [
+    `the node did not update ${listed(names)}, which this version treats as data; use "swarmd compose cp"`,
+  ];
 }
 
 /** Removes none if a service has changed one. Resolves to those that stay. */

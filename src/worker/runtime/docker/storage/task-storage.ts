@@ -288,6 +288,18 @@ export class TaskStorage {
       .catch(() => false);
   }
 
+  /** A daemon without access to the volume asks the engine, so that it can name the files that stay. */
+  async #gotFiles(job: HelperJob, volume: string): Promise<boolean> {
+    const found = await this.#inspect(volume, job.signal).catch(() => null);
+    if (found === null || !isPlain(found)) return false;
+    if (await lstat(`${found.Mountpoint}/.`).catch(() => null))
+      return await this.#hasRecords(volume, job.signal);
+    const records = await withHelper(job, volumeMounts([volume]), (helper) =>
+      helper.read(volume, BUNDLE_RECORDS, 0),
+    );
+    return records?.type === 'directory';
+  }
+
   /** A volume keeps its records when a task has no bundle for it, as after a rollback. */
   async #recordsCovers({ spec: { container } }: Task, signal: AbortSignal): Promise<Mount[]> {
     const hasRecords = async (name: string): Promise<boolean> =>
@@ -312,8 +324,7 @@ export class TaskStorage {
     const blank = blankVolumes(task.serviceAnnotations).filter((name) => stackOfBind(name) === stack);
     // A volume that never got a file is left alone: the engine and PostgreSQL fill only an empty one.
     for (const { source = '' } of mounts)
-      if (blank.includes(source) && (await this.#hasRecords(source, job.signal)))
-        bundles.getOrInsert(source, []);
+      if (blank.includes(source) && (await this.#gotFiles(job, source))) bundles.getOrInsert(source, []);
     for (const [source, parts] of bundles) {
       const mount =
         mounts[container.mounts.findIndex((one) => one.type === 'volume' && one.source === source)];

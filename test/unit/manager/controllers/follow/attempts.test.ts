@@ -295,6 +295,17 @@ test('a forced commit that fails is rebuilt once, and later pushes must descend 
   );
 });
 
+test('a commit follows a commit after a rollback, but not after a deployment by hand', async (t) => {
+  const { cluster, push, loads, states } = await aProject(t);
+  await push(web('v2'), 15);
+  await push(web('crash'), 30);
+  await push(web('v3'), 15);
+  assert.deepEqual([states(), loads.at(-1).followsCommit], ['deployed deployed rolled-back deployed', true]);
+  await cluster.apply(target(web('hand')));
+  await push(web('v4'), 15);
+  assert.equal(loads.at(-1).followsCommit, false);
+});
+
 test('a first commit that would change running values is loaded once, until that is accepted', async (t) => {
   const { cluster, git, follow } = await aProject(t);
   await cluster.apply(target('services: {web: {image: v1, environment: [A=1]}}', {}, 'blog'));

@@ -1,0 +1,69 @@
+/** An earlier revision as it is deployed again, and the files that it cannot bring back. */
+import type { Service } from '../../../model/objects.ts';
+import type { StackDefinition } from '../../../model/stack/definition.ts';
+import type { StoredRevision } from '../../../model/stack/objects.ts';
+import { withOwnGeneration } from '../../../stacks/plan/project/volume-generations.ts';
+import { keepInProject, PIN } from '../../../model/stack/project.ts';
+import { keepRetention } from '../../../model/volumes/retention.ts';
+import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
+import { immovablePath } from '../../../model/placement/host-paths.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import type { StateView } from '../../state/view.ts';
+import { keptFileWarnings } from '../../planning/update/undone-files.ts';
+import { definitionOf, revisionsOf, servicesOf } from '../../records/stacks/revisions.ts';
+import { objectsOf } from '../../records/stacks/snapshot.ts';
+import { servicesWithKeys } from './adopted-keys.ts';
+import { keepMovedData } from '../../planning/volumes/directories.ts';
+import { movedDirectories } from '../../state/directories.ts';
+import { defaultTarget } from '../../state/volume-policy.ts';
+
+export function restored(view: StateView, revision: StoredRevision): StackDefinition {
+  const { stack, backup } = revision;
+  const definition = definitionOf(view, revision);
+  const newestFirst = [
+    ...objectsOf(view, stack).services.map(({ spec }) => spec),
+    ...revisionsOf(view, stack)
+      .reverse()
+      .flatMap((one) => servicesOf(view, one)),
+  ];
+  const moved = movedDirectories(view, stack).map(({ directory }) => directory);
+  const services = (backup ? definition.services : servicesWithKeys(view, stack, revision.number)).map(
+    (spec) => {
+      const service = view.byName('service', spec.name);
+      const placed = backup ? withLivePins(view, spec, service) : spec;
+      const task = keepMovedData(placed.task, (service?.spec ?? spec).task, moved);
+      const own = withOwnGeneration({ ...spec, task }, revision.meta.createdAt, service);
+      return keepRetention(keepInProject(own, service?.spec ?? spec), newestFirst, defaultTarget(view));
+    },
+  );
+  return { ...definition, services };
+}
+
+/** A backup outlives the nodes that its project was pinned to. The service then stays where it is now. */
+function withLivePins(view: StateView, spec: ServiceSpec, current: Service | undefined): ServiceSpec {
+  if (current === undefined || !traitsOf(spec).pinFollowsData || immovablePath(spec)) return spec;
+  const { placement } = spec.task;
+  const pins = current.spec.task.placement.constraints.filter((one) => one.startsWith(PIN));
+  const constraints = placement.constraints.flatMap((one) =>
+    one.startsWith(PIN) && view.get('node', one.slice(PIN.length)) === undefined ? pins : one,
+  );
+  return { ...spec, task: { ...spec.task, placement: { ...placement, constraints } } };
+}
+
+export function undoneFileWarnings(
+  view: StateView,
+  target: StoredRevision,
+  { services }: DeploymentPlan,
+): string[] {
+  const undone = (): ServiceSpec[] => [
+    ...revisionsOf(view, target.stack).flatMap((one) =>
+      one.number > target.number ? servicesOf(view, one) : [],
+    ),
+    ...objectsOf(view, target.stack).services.map(({ spec }) => spec),
+  ];
+  return keptFileWarnings(
+    services.map(({ spec }) => spec),
+    undone,
+  );
+}
