@@ -256,7 +256,7 @@ function asSentVolume(scene: Scene, use: BindUse, root: Root, inner: readonly Mo
 function withBundle(scene: Scene, use: BindUse, root: Root, mounts: readonly Mount[]): Treatment {
   const { secrets, seeds, omitted } = scene.bundles.getOrInsertComputed(root, () => bundleFor(scene, root));
   const base = { use, secrets, mounts };
-  if (secrets.length === 0 && inheritsFiles(scene, root)) {
+  if (secrets.length === 0 && (inheritsFiles(scene, root) || hasCommittedFiles(scene, root))) {
     const text = `not in this commit, but volume ${root.volume} keeps any files that were deployed earlier. If you do not need them, delete them with "swarmd compose exec"`;
     return { ...base, text, isWarning: true };
   }

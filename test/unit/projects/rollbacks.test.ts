@@ -188,3 +188,20 @@ test('an automatic rollback names the volume of a task of 0.3 that outlived the 
   assert.match(told(tasks), /shop_web kept running, so volume shop_bind\.html/);
   assert.equal(told(tasks.slice(0, 1)), '');
 });
+
+test('a volume of which only a part is bound loses its files in a rollback, and a commit names those that stay', async () => {
+  await using site = await startSite();
+  const commit = (directory: string, files = {}) =>
+    site.deploy('git', {
+      'compose.yaml': JSON.stringify({ services: { web: { image: 'web', volumes: [`./${directory}:/w`] } } }),
+      ...files,
+    });
+  await commit('html');
+  await commit('html/part');
+  await commit('html/part', { 'html/part/a': '1' });
+  await site.cli.run('stack', 'rollback', '--detach', 'shop');
+  assert.deepEqual(blankVolumes(site.store.byName('service', 'shop_web').spec), ['shop_bind.html']);
+  await commit('html/part', { 'html/part/a': '2' });
+  await commit('html/part');
+  assert.match(site.warnings.join(), /html\/part: not in this commit/);
+});
