@@ -1,6 +1,6 @@
 /**
  * The feature levels that this program supports. A level is a set of object kinds and actions that every manager of a
- * cluster can apply; `manager/state/feature-levels.ts` says what each level contains. See docs/operating/upgrades.md.
+ * cluster can apply; `manager/state/feature-levels.ts` says what each level contains. See docs/reference/versions.md.
  */
 
 /** The level of swarmd 0.1.0, and of any node or cluster that does not state one. */

@@ -2,7 +2,7 @@
  * Format versions of stored files.
  *
  * A file without a version has the first format. A file with a higher version than its reader supports is not damaged:
- * the reader rejects it as newer, and nothing may replace or delete it. See docs/operating/upgrades.md.
+ * the reader rejects it as newer, and nothing may replace or delete it. See docs/reference/versions.md.
  */
 import { SwarmdError } from './errors.ts';
 

@@ -1,5 +1,5 @@
 /**
- * A running cluster of each release is upgraded node by node, as docs/operating/upgrades.md says, under writes and requests.
+ * A running cluster of each release is upgraded node by node, as docs/reference/versions.md says, under writes and requests.
  * @needs hosts release
  */
 import assert from 'node:assert/strict';
