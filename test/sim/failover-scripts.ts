@@ -1,4 +1,4 @@
-/** Failures of managers and the procedures of docs/reference/nodes.md and docs/operating/backup.md, as scripts for a {@link FailoverCluster}. */
+/** Failures of managers and the procedures of docs/reference/nodes.md and docs/reference/recovery.md, as scripts for a {@link FailoverCluster}. */
 import type { NodeView } from '../../src/model/api.ts';
 import { reconnectBoundMs } from '../../src/model/session/reconnect.ts';
 import { FailoverCluster, type FailoverOptions } from './failover-cluster.ts';

@@ -355,7 +355,7 @@ const blocks: readonly string[] = [
     [
       'backups of all removed volumes',
       count(volumePolicy.LEFTOVER_BACKUPS_MAX),
-      "the oldest are forgotten, each volume's newest last, with an alert; [restic alone](../guides/data/backups.md#restore-with-restic-alone) still reads them",
+      "the oldest are forgotten, each volume's newest last, with an alert; [restic alone](backups.md#restore-with-restic-alone) still reads them",
     ],
     ['standby copies of a volume', count(volumePolicy.COPIES_MAX), 'rejected'],
     [
