@@ -11,7 +11,7 @@ import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { Logger } from '../../../base/log.ts';
 import { DERIVED_LABEL, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
-import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
+import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { fileKinds, type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
 import { withAdmission } from '../../admission/admission.ts';
 import type { StackContext } from '../../calls/context.ts';
@@ -29,10 +29,10 @@ import { formerKeysAfter } from './drafts.ts';
 import { deletePod } from './eviction.ts';
 import { tolerationDeadlines } from './tolerations.ts';
 import { loadDerivation } from './load.ts';
-import { peerTraits } from './surroundings.ts';
+import { heldPorts, peerTraits } from './surroundings.ts';
 import { CLAIM, mentionsClaims, usesClaim } from '../../../model/kubernetes/claims.ts';
 import { dependentClaims, withDeletions } from './claims/removal.ts';
-import { lookup } from '../../state/reverse-index.ts';
+import { lookup, reverseIndex } from '../../state/reverse-index.ts';
 
 /** Changes within this time are examined together. */
 const DEBOUNCE_MS = 100;
@@ -41,6 +41,8 @@ const TOLERATIONS_MS = 1_000;
 /** The objects of a stack that one round compares with their services. */
 const COMPARED_MAX = 200;
 const RETRY_MS = 5_000;
+/** The previous leader may not have derived a stack that was written this recently. */
+const RECENT_MS = 60_000;
 /** Long enough for `docker stack rm`, which removes the same secrets and configs itself. */
 const COLLECT_AFTER_MS = 30_000;
 /** The errors that another attempt would meet again. */
@@ -53,18 +55,33 @@ const PERMANENT = new Set([
 ]);
 
 type Dependence = (object: KubernetesObject) => boolean;
+type StackTest = (stack: string) => boolean;
 
 /** For each key, the stack that has already derived all its changes; '' if there is none. */
 type Sources = Map<string, string>;
 
+const isOfStack =
+  (stack: string): Dependence =>
+  (one) =>
+    one.stack === stack;
 const hasPolicy: Dependence = ({ kind }) => kind === 'NetworkPolicy';
 const isPending: Dependence = ({ pending }) => pending !== undefined;
 const usesOthers: Dependence = ({ uses }) => uses !== undefined;
 const isAhead: Dependence = (one) => one.isAhead === true;
 const looksOutside: Dependence = (one) => isAhead(one) || hasPolicy(one) || isPending(one) || usesOthers(one);
+const selectsNamespaces: Dependence = ({ kind, json }) => kind === 'Gateway' && json.includes('"Selector"');
 const watchersOf = lookup('kubernetesObject', (one) =>
   hasPolicy(one) || usesOthers(one) ? [one.stack] : [],
 );
+
+/** The objects that may take a port or a PersistentVolume, as `ports/STACK` and `volumes/STACK`. */
+const takerIndex = reverseIndex('kubernetesObject', (one) => {
+  const publishes = one.kind === 'Service' && /NodePort|LoadBalancer|externalIPs/.test(one.json);
+  return [
+    publishes || isPending(one) ? `ports/${one.stack}` : [],
+    mentionsClaims(one) ? `volumes/${one.stack}` : [],
+  ].flat();
+});
 
 export class KubernetesKeeper {
   readonly #context: StackContext;
@@ -80,16 +97,16 @@ export class KubernetesKeeper {
   /** @see ClaimPlan.isWaiting */
   #isClaimWaiting = false;
   /** A stack is derived again if one of these holds for one of its objects. */
-  #dependences = new Set([looksOutside]);
+  #dependences = new Set([looksOutside, selectsNamespaces]);
   /** The same for these values of `uses`. */
   #changed: Sources = new Map();
   /** The same for the policies that can select the pods of these namespaces; '' if a Namespace has changed. */
   #namespaces: Sources = new Map();
   /**
-   * The stacks that have been written since the last {@link sourceOfDrift}. Any other is derived after its
+   * The stacks that have been written since their last {@link driftOf}. Any other is derived after its
    * next write. Doing so at once would give away the port of a stack that is removed and deployed again.
    */
-  #current = new Set<string>();
+  readonly #current = new Set<string>();
 
   constructor(context: StackContext, { clock, log }: { readonly clock: Clock; readonly log: Logger }) {
     this.#context = withAdmission(withOwnAudit(context, 'swarmd', 'kubernetes.write'));
@@ -102,6 +119,7 @@ export class KubernetesKeeper {
     if (mayHaveClaims(context.view)) this.#claimRounds.runWithin(0);
     if (context.view.count('kubernetesObject') === 0) return;
     this.#compare([...context.view.all('kubernetesObject')]);
+    for (const one of inheritedDependences(context.view, context.nowMs())) this.#dependences.add(one);
     this.#rounds.runWithin(0);
     this.#tolerations.runWithin(0);
     this.#collections.runWithin(COLLECT_AFTER_MS);
@@ -145,8 +163,9 @@ export class KubernetesKeeper {
   }
 
   #noteDrift(change: Change, isWrite: boolean): void {
-    const source = this.#current.size === 0 ? undefined : sourceOfDrift(change);
-    if (source !== undefined) this.#current = this.#current.intersection(new Set([source]));
+    const drifts = this.#current.size === 0 ? undefined : driftOf(this.#context.view, change);
+    if (drifts !== undefined)
+      for (const stack of this.#current) if (drifts(stack)) this.#current.delete(stack);
     const { table, id, before, after } = change;
     // `service rm` and rollbacks remove objects without a derivation.
     if (table === 'kubernetesObject' && !isWrite && !after && before && isDerivedFrom(before))
@@ -155,7 +174,7 @@ export class KubernetesKeeper {
     if (!isWrite) this.#current.delete(id);
     else if (!this.#current.has(id)) {
       this.#current.add(id);
-      this.#examine(({ stack }) => stack === id);
+      this.#examine(isOfStack(id));
     }
   }
 
@@ -229,7 +248,7 @@ export class KubernetesKeeper {
     const index = view.derived(kubernetesIndex);
     for (const stack of index.stacks()) {
       if (stack === '') continue;
-      await this.#attempt(stack, async () => {
+      const needsRetry = await this.#attempt(stack, async () => {
         const { orphansOf, upkeepActions } = await loadDerivation();
         // This makes no revision, so that a stack that `docker stack rm` empties counts as abandoned.
         if (orphansOf(view, stack).length > 0)
@@ -240,6 +259,7 @@ export class KubernetesKeeper {
         // A derivation that changes nothing awaits no I/O, and many in a row would stall the leader.
         await setImmediate();
       });
+      if (needsRetry && index.ofStack(stack).some(isAffected)) this.#dependences.add(isOfStack(stack));
     }
   }
 
@@ -311,31 +331,46 @@ export class KubernetesKeeper {
     await this.#context.withLocks('all', () => commitPrepared(this.#context, prepare, this.#abort.signal));
   }
 
-  async #attempt(stack: string, run: () => Promise<void>): Promise<void> {
-    if (this.#abort.signal.aborted) return;
+  /** Returns whether it has failed, and has scheduled another round. */
+  async #attempt(stack: string, run: () => Promise<void>): Promise<boolean> {
+    if (this.#abort.signal.aborted) return false;
     try {
       await run();
+      return false;
     } catch (error) {
-      if (this.#abort.signal.aborted) return;
+      if (this.#abort.signal.aborted) return false;
       this.#log.warn('failed to derive services from the objects of Kubernetes', {
         stack,
         error: errorMessage(error),
       });
-      if (error instanceof SwarmdError && PERMANENT.has(error.code)) return;
+      if (error instanceof SwarmdError && PERMANENT.has(error.code)) return false;
       this.#dependences.add(looksOutside);
       this.#current.delete(stack);
       this.#rounds.runWithin(RETRY_MS);
       this.#claimRounds.runWithin(RETRY_MS);
       this.#compare(this.#context.view.derived(kubernetesIndex).ofStack(stack), RETRY_MS);
+      return true;
     }
   }
+}
+
+/** Stands for the dependences that the previous leader may have noted without completing their round. */
+function inheritedDependences(view: StateView, nowMs: number): Dependence[] {
+  const isRecent: Dependence = ({ stack, meta }) =>
+    nowMs - Math.max(meta.updatedAt, view.get('stack', stack)?.meta.updatedAt ?? 0) < RECENT_MS;
+  // Its PriorityClass may have been deleted.
+  const hasPriority: Dependence = ({ service = '' }) => {
+    const { priority, preemption } = view.byName('service', service)?.spec ?? {};
+    return (priority ?? preemption) !== undefined;
+  };
+  return [isRecent, hasPriority, ...[...view.all('kubernetesObject')].flatMap(dependentsOf)];
 }
 
 /** The objects of other stacks that read this one, beside policies and those with `uses`. */
 function dependentsOf({ kind, namespace, name, stack, json }: KubernetesObject): Dependence[] {
   if (kind === 'ServiceAccount' && json.includes('"imagePullSecrets"'))
     return [(one) => one.namespace === namespace && one.stack !== stack];
-  if (kind === 'Namespace') return [(one) => one.kind === 'Gateway' && one.json.includes('"Selector"')];
+  if (kind === 'Namespace') return [selectsNamespaces];
   if (stack !== '') return [];
   if (kind !== 'PriorityClass') return [isPending];
   const isDefault = json.includes('"globalDefault":true');
@@ -353,12 +388,14 @@ function objectsToCompare(view: StateView, { table, before, after }: Change): Ku
   return owner === undefined || deepEqual(before?.spec, after.spec) ? [] : [owner];
 }
 
-/**
- * The stack of a change after which other stacks may derive differently, because a port is free, for
- * example; '' outside stacks.
- */
-function sourceOfDrift({ table, before, after }: Change): string | undefined {
-  const ifDiffering = (a: unknown, b: unknown): '' | undefined => (deepEqual(a, b) ? undefined : '');
+/** Selects the stacks that may derive differently after this change, because a port is free, for example. */
+function driftOf(view: StateView, { table, before, after }: Change): StackTest | undefined {
+  const ifDiffering = (a: unknown, b: unknown): StackTest | undefined =>
+    deepEqual(a, b) ? undefined : () => true;
+  const takers =
+    (what: 'ports' | 'volumes', source: string | undefined): StackTest =>
+    (stack) =>
+      stack !== source && view.derived(takerIndex).ids.get(`${what}/${stack}`).size > 0;
   if (table === 'cluster') return ifDiffering(before?.spec.router, after?.spec.router);
   // A stack's deployers decide which Secrets it may borrow.
   if (table === 'identity' || table === 'trust')
@@ -368,18 +405,11 @@ function sourceOfDrift({ table, before, after }: Change): string | undefined {
     );
   if (table === 'provider') return ifDiffering(before?.groups, after?.groups);
   if (table === 'kubernetesObject')
-    return before?.kind === 'PersistentVolume' && before.json !== after?.json ? before.stack : undefined;
+    return before?.kind === 'PersistentVolume' && before.json !== after?.json
+      ? takers('volumes', before.stack)
+      : undefined;
   if (table !== 'service' || heldPorts(before).isSubsetOf(heldPorts(after))) return undefined;
-  return before?.spec.labels[STACK_LABEL] ?? '';
-}
-
-function heldPorts(service: Service | null): Set<string> {
-  if (service === null || service.pendingDelete) return new Set();
-  const { spec, endpoint } = service;
-  const ports = [...spec.endpoint.ports, ...endpoint.ports].map(
-    (one) => `${one.publishedPort}/${one.protocol}`,
-  );
-  return new Set(spec.routes === undefined ? ports : [...ports, 'router']);
+  return takers('ports', before?.spec.labels[STACK_LABEL]);
 }
 
 function mayConcernClaims(object: KubernetesObject): boolean {

@@ -28,12 +28,23 @@ import { mapServiceFiles } from '../../../stacks/plan/resolve.ts';
 import type { ExistingObjects } from '../../../stacks/plan/diff.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 
+/** Its published ports as `80/tcp`, and `router` if it has routes. */
+export function heldPorts(service: Service | null): Set<string> {
+  if (service === null || service.pendingDelete) return new Set();
+  const { spec, endpoint } = service;
+  const ports = [...spec.endpoint.ports, ...endpoint.ports].map(
+    (one) => `${one.publishedPort}/${one.protocol}`,
+  );
+  return new Set(spec.routes === undefined ? ports : [...ports, 'router']);
+}
+
 const OPEN = '/open';
 /** By stack, and under {@link OPEN} those that have a port or a route. */
-const serviceIndex = reverseIndex('service', ({ spec, endpoint, pendingDelete }) => {
-  const isOpen = spec.endpoint.ports.length + endpoint.ports.length > 0 || spec.routes !== undefined;
-  return pendingDelete ? [] : [spec.labels[STACK_LABEL] ?? [], isOpen ? OPEN : []].flat();
-});
+const serviceIndex = reverseIndex('service', (service) =>
+  service.pendingDelete
+    ? []
+    : [service.spec.labels[STACK_LABEL] ?? [], heldPorts(service).size > 0 ? OPEN : []].flat(),
+);
 
 /** By their name without its version, and under '' those of no stack. */
 const fileKeys = ({ spec }: FileObject): string[] => [
