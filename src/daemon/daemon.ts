@@ -10,7 +10,6 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock } from '../base/clock.ts';
 import { errorMessage, failedPrecondition, invalidArgument, SwarmdError } from '../base/errors.ts';
-import { LEVEL_0_4 } from '../base/feature-level.ts';
 import { createLogger, type Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
 import { EventFeed } from '../http/docker/event-feed.ts';
@@ -365,10 +364,8 @@ class Daemon implements RunningNode {
       case 'image.push': {
         const member = this.#requireMember();
         // Fails on a worker, and in a cluster that has no quorum, before the image is copied.
-        const cluster = await member.call('cluster.inspect', {}, signal, caller);
-        const { featureLevel = 0 } = cluster as { readonly featureLevel?: number };
-        const keepsGzip = featureLevel >= LEVEL_0_4;
-        return await member.images.push(parseParams(method, params).image, signal, keepsGzip);
+        await member.call('cluster.inspect', {}, signal, caller);
+        return await member.images.push(parseParams(method, params).image, signal);
       }
       case 'source.hook': {
         const hook = (await this.#requireMember().call(method, params, signal, caller)) as SourceHook;

@@ -6,6 +6,9 @@ import { failedPrecondition, invalidArgument } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { NodeBuilder } from '../builds/node/builder.ts';
 import type { BuildOrder } from '../model/images/builds.ts';
+import { LEVEL_0_4 } from '../base/feature-level.ts';
+import { clusterLevel } from '../manager/state/feature-levels.ts';
+import type { StateView } from '../manager/state/view.ts';
 import { BUILD_METHOD, OFFER_METHOD, SYNC_METHOD } from '../model/images/messages.ts';
 import { parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
@@ -28,7 +31,12 @@ export interface MemberImagesDependencies {
   readonly connectToManager: (address: string, signal: AbortSignal) => Promise<RpcConnection>;
 }
 
-export function memberImages(options: NodeOptions, member: MemberImagesDependencies): NodeImages {
+/** @param state undefined on a worker. */
+export function memberImages(
+  options: NodeOptions,
+  member: MemberImagesDependencies,
+  state: () => StateView | undefined,
+): NodeImages {
   const { nodeId, clock, log } = member;
   const engineHost = options.runtimes.includes('docker') ? options.engineHost : null;
   return new NodeImages({
@@ -37,6 +45,10 @@ export function memberImages(options: NodeOptions, member: MemberImagesDependenc
     log: log.child({ part: 'images' }),
     store: new ImageStore(join(options.dataDir, 'images')),
     engine: engineHost === null ? null : imageEngine(engineHost),
+    keepsGzip() {
+      const view = state();
+      return view !== undefined && clusterLevel(view) >= LEVEL_0_4;
+    },
     callLeader: (method, params, signal) =>
       callManagers(member.managers(), member.connectToManager, method, { params }, signal),
     connect: (source, signal) => connectForTransfer(member, source, signal),

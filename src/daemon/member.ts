@@ -198,7 +198,7 @@ export class Member {
       managers: this.#addresses,
       connectToManager: this.#connectToManager,
     };
-    this.images = memberImages(options, links);
+    this.images = memberImages(options, links, () => this.#manager?.stateMachine.store);
     this.#volumes = new MemberVolumes(options, {
       ...links,
       runHooks: async (...hook) => (await this.#worker?.agent.runBackupHooks(...hook)) ?? null,

@@ -164,6 +164,7 @@ test('an engine in another network namespace exports an archive', async () => {
   const engine = imageEngine(`unix://${third.engine.socketPath}`);
   const store = new ImageStore(join(bed.directory, 'outside'));
   const copier = new EngineCopier(engine, {
+    keepsGzip: () => false,
     nodeId: 'outside',
     store,
     clock: systemClock(),

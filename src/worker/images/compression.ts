@@ -17,6 +17,13 @@ export interface IncomingLayer extends Incoming {
   readonly gzip?: GzipForm;
 }
 
+/** @param head at least the first four bytes of a file, if it has them. */
+function compressionOf(head: Buffer): 'gzip' | 'zstd' | null {
+  const magic = head.toString('hex', 0, 4);
+  if (magic.startsWith(GZIP_MAGIC)) return 'gzip';
+  return magic === ZSTD_MAGIC ? 'zstd' : null;
+}
+
 /** The bytes of a file, decompressed if they are gzip or zstd: the containerd store exports layers as it got them. */
 export async function* uncompressed(file: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const chunks = file[Symbol.asyncIterator]();
@@ -30,11 +37,11 @@ export async function* uncompressed(file: AsyncIterable<Buffer>): AsyncGenerator
     yield head;
     yield* { [Symbol.asyncIterator]: () => chunks };
   }
-  const magic = head.toString('hex', 0, 4);
-  if (!magic.startsWith(GZIP_MAGIC) && magic !== ZSTD_MAGIC) return yield* whole();
+  const compression = compressionOf(head);
+  if (compression === null) return yield* whole();
   const { createGunzip, createZstdDecompress } = await import('node:zlib');
   const options = { chunkSize: 256 * 1024 };
-  const decoder = magic === ZSTD_MAGIC ? createZstdDecompress(options) : createGunzip(options);
+  const decoder = compression === 'zstd' ? createZstdDecompress(options) : createGunzip(options);
   // A failure destroys the decoder, and so reaches the reader.
   pipeline(whole, decoder).catch(() => {});
   yield* decoder as AsyncIterable<Buffer>;
@@ -42,10 +49,11 @@ export async function* uncompressed(file: AsyncIterable<Buffer>): AsyncGenerator
 
 /** Finds which layer an engine's upload is. Gzip is kept; zstd, which not every engine loads, is not. */
 export async function identify(file: Incoming): Promise<IncomingLayer> {
-  const magic = (await buffer(createReadStream(file.path, { end: 3 }))).toString('hex');
-  if (!magic.startsWith(GZIP_MAGIC) && magic !== ZSTD_MAGIC) return file;
+  const compression = compressionOf(await buffer(createReadStream(file.path, { end: 3 })));
+  if (compression === null) return file;
   const plain = uncompressed(createReadStream(file.path, { highWaterMark: 256 * 1024 }));
-  if (magic === ZSTD_MAGIC) return await receiveFile(dirname(file.path), plain).finally(() => rm(file.path));
+  if (compression === 'zstd')
+    return await receiveFile(dirname(file.path), plain).finally(() => rm(file.path));
   const sum = createHash('sha256');
   let plainBytes = 0;
   for await (const chunk of plain) {

@@ -26,6 +26,8 @@ export interface EngineCopierDependencies {
   readonly store: ImageStore;
   readonly clock: Clock;
   readonly log: Logger;
+  /** Whether a layer is stored as the engine compressed it. Other nodes take that form only from a manager. */
+  keepsGzip(): boolean;
 }
 
 export class EngineCopier {
@@ -47,12 +49,7 @@ export class EngineCopier {
   }
 
   /** Stores an image of the engine, and gives it the tag for its digest there. Returns the digest. */
-  async copyIn(
-    image: EngineImage,
-    tagOf: (digest: string) => string,
-    signal: AbortSignal,
-    keepsGzip = false,
-  ): Promise<string> {
+  async copyIn(image: EngineImage, tagOf: (digest: string) => string, signal: AbortSignal): Promise<string> {
     const store = this.#store;
     // Removing an image's last name would delete it, so the temporary one goes after the lasting one has come.
     await using names = new AsyncDisposableStack();
@@ -63,7 +60,7 @@ export class EngineCopier {
       if (store.isWhole(known)) return known;
       await store.requireRoom(image.sizeBytes);
       const pushed = image.hasTag
-        ? await this.#attempt(() => this.#push(image, names, signal, keepsGzip), signal)
+        ? await this.#attempt(() => this.#push(image, names, signal), signal)
         : null;
       return pushed ?? (await importArchive(store, await this.#engine.save(image.id, signal), image.layers));
     });
@@ -73,17 +70,12 @@ export class EngineCopier {
   }
 
   /** Null if an archive is the better way to the layers that are missing. */
-  async #push(
-    image: EngineImage,
-    names: AsyncDisposableStack,
-    parent: AbortSignal,
-    keepsGzip: boolean,
-  ): Promise<string | null> {
+  async #push(image: EngineImage, names: AsyncDisposableStack, parent: AbortSignal): Promise<string | null> {
     const store = this.#store;
     // A push pays off later, when the engine skips what it has compressed once. But the next build replaces a top layer.
     const hasRest = image.layers.slice(0, -1).every((layer) => store.hasLayer(layer));
     if (hasRest && (await this.#lacksMuch(image))) return null;
-    await using receiver = new PushReceiver(store, image, keepsGzip);
+    await using receiver = new PushReceiver(store, image, this.#dependencies.keepsGzip());
     await using endpoint = await this.#open(receiver.handle, parent);
     const signal = AbortSignal.any([parent, endpoint.failed]);
     const tag = this.#temporary(endpoint, ':transfer', names);

@@ -15,7 +15,6 @@ import {
   SwarmdError,
   toSwarmdError,
 } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
 import {
   type BlobRequest,
@@ -39,7 +38,7 @@ import type { RpcConnection, RpcContext, RpcStream } from '../../rpc/types.ts';
 import { downloadText, throttleProgress } from '../runtime/pull-progress.ts';
 import { type OnProgress, SingleFlight } from '../runtime/single-flight.ts';
 import type { ImageEngine } from './engine.ts';
-import { EngineCopier } from './engine-copier.ts';
+import { EngineCopier, type EngineCopierDependencies } from './engine-copier.ts';
 import type { ImageStore } from './store.ts';
 import { type FetcherDependencies, ImageFetcher, sendBlob } from './transfer.ts';
 
@@ -47,12 +46,9 @@ import { type FetcherDependencies, ImageFetcher, sendBlob } from './transfer.ts'
 const REPORT_INTERVAL_MS = 60_000;
 const CALL_TIMEOUT_MS = 30_000;
 
-export interface NodeImagesDependencies extends FetcherDependencies {
-  readonly nodeId: string;
-  readonly store: ImageStore;
+export interface NodeImagesDependencies extends FetcherDependencies, EngineCopierDependencies {
   /** Null on a node without one, which can still keep copies. */
   readonly engine: ImageEngine | null;
-  readonly log: Logger;
   callLeader(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
 }
 
@@ -102,12 +98,12 @@ export class NodeImages {
   }
 
   /** Copies an image of the engine into the store, and registers it under its name. */
-  async push(image: string, signal: AbortSignal, keepsGzip = false): Promise<ImageView> {
+  async push(image: string, signal: AbortSignal): Promise<ImageView> {
     this.#pushes.begun += 1;
     try {
       return (await this.#call(
         REGISTER_METHOD,
-        await this.#copyIn(image, signal, image, keepsGzip),
+        await this.#copyIn(image, signal, image),
         signal,
       )) as ImageView;
     } finally {
@@ -131,12 +127,7 @@ export class NodeImages {
     this.#reportSoon();
   }
 
-  async #copyIn(
-    image: string,
-    signal: AbortSignal,
-    name: string,
-    keepsGzip = false,
-  ): Promise<ImageRegistration> {
+  async #copyIn(image: string, signal: AbortSignal, name: string): Promise<ImageRegistration> {
     const problem =
       imageReferenceProblem(image) ??
       (image.includes('@') || image.startsWith(CLUSTER_IMAGE_PREFIX) ? 'name it by a tag of your own' : null);
@@ -148,12 +139,7 @@ export class NodeImages {
         'NOT_FOUND',
         `the engine of this node has no image ${image}; build or load it first`,
       );
-    const digest = await copier.copyIn(
-      found,
-      (one) => engineImage(clusterReference(name, one)),
-      signal,
-      keepsGzip,
-    );
+    const digest = await copier.copyIn(found, (one) => engineImage(clusterReference(name, one)), signal);
     const platform = this.#store.config(digest)?.platform ?? { os: '', architecture: '' };
     const sizeBytes = await this.#store.storedBytes(digest);
     return { digest, name: imageName(name), platform, sizeBytes };

@@ -60,7 +60,7 @@ export class PushReceiver implements AsyncDisposable {
   /** The digests that a second push need not upload; null during the first. */
   #unwanted: ReadonlySet<string> | null = null;
 
-  constructor(store: ImageStore, image: EngineImage, keepsGzip = false) {
+  constructor(store: ImageStore, image: EngineImage, keepsGzip: boolean) {
     this.#keepsGzip = keepsGzip;
     this.#store = store;
     this.#image = image;

@@ -23,7 +23,13 @@ function setUp(t: TestContext, kind: FakeImageEngine['kind']) {
   const directory = join(root, 'images');
   const store = new ImageStore(directory);
   const copierOf = (engine: FakeImageEngine) =>
-    new EngineCopier(engine, { nodeId: 'me', store, clock: systemClock(), log: silentLogger });
+    new EngineCopier(engine, {
+      nodeId: 'me',
+      store,
+      clock: systemClock(),
+      log: silentLogger,
+      keepsGzip: () => false,
+    });
   const engine = new FakeImageEngine(kind);
   const copier = copierOf(engine);
   /** Stores an image, and returns its digest and what the engine sent for it. */

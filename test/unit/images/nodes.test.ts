@@ -50,6 +50,7 @@ async function startNodes(t: TestContext, featureLevel = 3) {
       engine,
       clock: systemClock(),
       log: silentLogger,
+      keepsGzip: () => true,
       callLeader: async (method, params, signal) =>
         await nodeCalls[method]?.(apiContext(log), nodeId, params, signal),
       connect: ({ address }) =>
@@ -123,7 +124,7 @@ async function pushCompressed(t: TestContext, featureLevel = LEVEL_0_4) {
   const nodes = await startNodes(t, featureLevel);
   nodes.a.engine.kind = 'classic';
   nodes.a.engine.add('app:2', [TEXT, randomBytes(1_000)]);
-  const image = await nodes.a.images.push('app:2', soon(), true);
+  const image = await nodes.a.images.push('app:2', soon());
   const fetch = (node: typeof nodes.a) => node.images.sync({ digest: image.id }, soon());
   return { ...nodes, image, fetch, layer: digestOf(TEXT) };
 }
@@ -137,6 +138,14 @@ it("a manager's layer stays compressed on other nodes, and in a backup", async (
   await restored.tidy();
   assert.equal(await restored.storedBytes(image.id), image.sizeBytes);
   assert.ok(TEXT.equals(await bytesOf(restored.readPlain(layer))));
+});
+
+it('a manager keeps the layers of an image that it offers compressed too', async (t) => {
+  const { a } = await startNodes(t, LEVEL_0_4);
+  a.engine.kind = 'classic';
+  a.engine.add('app:2', [TEXT, randomBytes(1_000)]);
+  await a.images.offer('app:2', soon());
+  assert.equal(a.store.gzipOf(digestOf(TEXT))?.plainBytes, TEXT.length);
 });
 
 it("a worker's compressed layer is refused, and its plain bytes are taken", async (t) => {
