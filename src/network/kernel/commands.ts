@@ -1,6 +1,7 @@
 /** Runs the system's network commands, without a shell. Output is bounded, and a command that times out is killed. */
 import { spawn } from 'node:child_process';
 import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
+import { TOOLS_PATH } from '../../system/ip-batch.ts';
 
 export interface CommandResult {
   readonly exitCode: number;
@@ -21,7 +22,7 @@ const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 const COMMAND_TIMEOUT_MS = 20_000;
 /** Includes the sbin directories that an ordinary user's PATH omits, and fixes the locale of messages. */
 export const SYSTEM_ENVIRONMENT = {
-  PATH: '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin',
+  PATH: TOOLS_PATH,
   LC_ALL: 'C',
 };
 

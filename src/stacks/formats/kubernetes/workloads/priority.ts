@@ -1,4 +1,7 @@
-/** PriorityClasses, and the pods that name them. A class counts only for the files that it is deployed with. */
+/**
+ * PriorityClasses, and the pods that name them. A class in a stack's files counts only for that stack. A
+ * class outside stacks counts for all of them.
+ */
 import { PRIORITY_MAX, PRIORITY_MIN } from '../../../../model/placement/priority.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
