@@ -16,7 +16,9 @@ export const swarmdCommand: readonly string[] = binary === '' ? checkoutCommand 
 
 /** Path of the single executable, for tests that need that form. */
 export function builtBinary(): string {
-  if (binary === '')
+  // A runner may have built it since this module was loaded.
+  const path = process.env['SWARMD_TEST_BINARY'];
+  if (!path)
     throw new Error('this test needs the executable: add `@needs binary` and run it with `node test/run.ts`');
-  return binary;
+  return path;
 }

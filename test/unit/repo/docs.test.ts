@@ -68,7 +68,7 @@ const missingPaths: Check = ({ text }) =>
     (path) => !existsSync(join(projectRoot, path)) && !sources.some((source) => source.endsWith(`/${path}`)),
   );
 
-const SWARMD_LINE = /^ *(?:\$ )?(?:sudo |npx )?(?:swarmd|\.\/swarmd-linux-\w+) (.*)$/gm;
+const SWARMD_LINE = /^ *(?:\w*\$ )?(?:sudo |npx )?(?:swarmd|\.\/swarmd-linux-\w+) (.*)$/gm;
 
 /** The arguments of each `swarmd` command in a code block, up to a comment or a shell operator. */
 function commandLines(text: string): string[][] {
@@ -98,13 +98,16 @@ function composeExamples(text: string): string[] {
   return codeBlocks(text, ['yaml']).filter((block) => /^services:$/m.test(block));
 }
 
+/** The `.env` of the guides' running example. */
+const DOT_ENV: Readonly<Record<string, string>> = { DB_PASSWORD: 'example' };
+
 /** Throws if the file does not load, or loads with a warning. Variables are a package's options. */
 function loadExample(text: string): void {
   const options = text.startsWith('x-package:') ? readPackage('example', text).options : undefined;
   const { warnings } = loadStack({
     sources: [{ file: 'example', text }],
     stack: 'shop',
-    environment: (name) => (options?.has(name) ? (options.get(name)?.default ?? 'value') : undefined),
+    environment: (name) => (options?.has(name) ? (options.get(name)?.default ?? 'value') : DOT_ENV[name]),
     readFile: (path) => ({ ok: false, reason: `${path} is not part of the example` }),
     directory: '/srv/shop',
     home: undefined,
