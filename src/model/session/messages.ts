@@ -238,6 +238,8 @@ export type SessionMessage =
       readonly heartbeatMs: number;
       /** As in {@link HeartbeatResponse}. */
       readonly leaseFloorMs?: number | undefined;
+      /** The leader may not know the node's tasks, so the session's lease begins only with its assignments. */
+      readonly isRecovering?: boolean | undefined;
       readonly watch?: string | undefined;
       /** The address from which the leader sees the node. Absent before 0.3.0. */
       readonly observedAddress?: string;

@@ -162,8 +162,9 @@ export class ManagerLink {
     if (this.#session?.id === undefined)
       throw new SwarmdError('NO_LEADER', 'there is no session with a leader');
     const endMs = clock.monotonicMs() + RESTART_PERIODS_MAX * this.#session.heartbeatMs;
+    const { isLeaseWithheld } = this.#session;
     await this.#session.announce('restart');
-    this.#setLease(endMs);
+    if (!isLeaseWithheld) this.#setLease(endMs);
   }
 
   /** Announces that the node leaves the cluster, then stops. Never rejects: unannounced, the node counts as lost. */

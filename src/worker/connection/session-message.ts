@@ -23,6 +23,7 @@ const controlMessage: z.ZodType<SessionMessage> = z.discriminatedUnion('kind', [
     sessionId: z.string(),
     heartbeatMs: z.number().positive(),
     leaseFloorMs: z.number().positive().optional(),
+    isRecovering: z.boolean().optional(),
     watch: z.string().optional(),
     observedAddress: z.string().exactOptional(),
   }),

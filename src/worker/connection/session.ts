@@ -91,6 +91,7 @@ export class Session {
   /** A lower bound on when the leader last heard from this node: the send time of the last answered request. */
   #liveness: Liveness;
   #renewal: Renewal;
+  #isLeaseWithheld = false;
   #heartbeatTimer: Timer | null = null;
   #report: Timer | null = null;
   #watchdog: Timer | null;
@@ -154,12 +155,19 @@ export class Session {
     if (this.#failure !== null) throw this.#failure;
     if (next.done === true) return null;
     const message = (this.#dependencies.parseMessage ?? parseSessionMessage)(next.value);
-    if (message.ok) return message.value;
+    if (message.ok) {
+      if (this.#isLeaseWithheld && message.value.kind === 'assignments' && !message.value.more) {
+        this.#isLeaseWithheld = false;
+        this.#reportLease();
+      }
+      return message.value;
+    }
     const { remoteAddress } = this.#connection;
     throw new SwarmdError('CORRUPT', `manager ${remoteAddress} sent an invalid message: ${message.reason}`);
   }
 
-  welcome({ sessionId, heartbeatMs, leaseFloorMs = 0, watch }: Welcome): void {
+  welcome({ sessionId, heartbeatMs, leaseFloorMs = 0, isRecovering = false, watch }: Welcome): void {
+    this.#isLeaseWithheld = isRecovering;
     this.#watchdog?.cancel();
     this.#watchdog = null;
     this.id = sessionId;
@@ -173,7 +181,13 @@ export class Session {
     this.reportIn(0);
   }
 
+  /** A recovered leader waits only for former leases, so a task that it does not know gets no new lease. */
+  get isLeaseWithheld(): boolean {
+    return this.#isLeaseWithheld;
+  }
+
   #reportLease(): void {
+    if (this.#isLeaseWithheld) return;
     this.#link.onLease(leaseEndMs(this.#liveness, this.#heartbeatMs, this.#renewal));
   }
 

@@ -34,6 +34,7 @@ export class FakeManager {
   heartbeats = 0;
   /** The node has announced its leave, and opened no session since. */
   hasLeft = false;
+  isRecovering = false;
   /** The newest withdrawal the worker says its routes follow. */
   confirmed = 0;
   heartbeatMs = 50;
@@ -163,8 +164,8 @@ export class FakeManager {
       this.#session = session;
       this.hasLeft = false;
       this.#sequence = 0;
-      const { managers, heartbeatMs, leaderId } = this;
-      this.send({ kind: 'welcome', sessionId: session.id, heartbeatMs, managers, leaderId });
+      const { managers, heartbeatMs, leaderId, isRecovering } = this;
+      this.send({ kind: 'welcome', sessionId: session.id, heartbeatMs, managers, leaderId, isRecovering });
       this.onSession(this);
     }
     const destroy = (error?: SwarmdError): void => {

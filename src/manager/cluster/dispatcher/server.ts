@@ -279,6 +279,7 @@ export class DispatcherServer {
     if (this.connectionOf(nodeId) !== context.connection) this.#forgetOnClose(nodeId, context.connection);
     this.#end(nodeId, null);
     this.#connections.set(nodeId, context.connection);
+    const [cluster] = store.all('cluster');
     const { heartbeatMs, isSized } = periodFor(store, nodeId);
     const session: OpenSession = {
       id: randomBase36(random, 25),
@@ -301,12 +302,12 @@ export class DispatcherServer {
       sessionId: session.id,
       heartbeatMs,
       ...this.#leaseFloor(),
+      ...(cluster?.recovery !== undefined && { isRecovering: true }),
       ...(this.#core.offersKeepalive(clock.monotonicMs()) && this.#keepaliveOffer(session)),
       observedAddress: hostOf(session.connection.remoteAddress),
       ...this.#directions,
     });
     this.#writer.send(session, roleOf(node));
-    const [cluster] = store.all('cluster');
     if (cluster !== undefined) this.#writer.send(session, trustOf(cluster));
     const set = this.#core.open(store, node, session.id, clock.monotonicMs(), request.takesPeers, resumed);
     for (const message of set) this.#writer.sendSet(session, message);

@@ -35,6 +35,7 @@ function startLink(
   inventory: () => Inventory | null = () => null,
 ) {
   const clock = new ManualClock();
+  const leases: number[] = [];
   const link = new ManagerLink(
     {
       connect,
@@ -49,14 +50,29 @@ function startLink(
       nextReport,
       inventory,
       onAcknowledged: () => {},
+      onLease: (endMs) => leases.push(endMs),
       onPartitioned: () => {},
     },
     addresses,
   );
   t.after(() => link.stop());
   link.start();
-  return { link, clock };
+  return { link, clock, leases };
 }
+
+test('a recovering leader renews no lease until the node has all its assignments', async (t) => {
+  const leader = Object.assign(new FakeManager('m1'), { isRecovering: true, onSession: () => {} });
+  const { clock, leases } = startLink(t, ['m1'], (_, handlers, signal) => leader.connect(handlers, signal));
+  const set = { kind: 'assignments', type: 'complete', sequence: 1, put: [], remove: [] } as const;
+  await settle();
+  leader.send({ ...set, more: true });
+  clock.advance(leader.heartbeatMs);
+  await settle();
+  assert.equal(leases.length, 1, 'only the lease of its start');
+  leader.send({ ...set, more: false });
+  await settle();
+  assert.equal(leases.length, 2);
+});
 
 test('however long no manager answers, each is retried within the wait that a new leader allows for', async (t) => {
   const tries = new Map<string, number[]>(['m1', 'm2', 'm3'].map((address) => [address, []]));
