@@ -1068,7 +1068,7 @@ const blocks: readonly string[] = [
     [
       'records of the image that a stack last ran for a tag',
       `${count(USED_IMAGES_MIN)}, and up to ${count(USED_IMAGES_MAX)} whose images the engine has`,
-      'the oldest are deleted, and `compose up` [warns](../guides/compose-projects.md) that it cannot tell the version',
+      'the oldest are deleted, and `compose up` [warns](projects/README.md) that it cannot tell the version',
     ],
     ['ports of process tasks', `${PROCESS_PORT_FIRST}-${PROCESS_PORT_LAST}`, 'the task is rejected'],
     [

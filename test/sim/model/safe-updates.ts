@@ -1,4 +1,4 @@
-/** A bad version never takes the site down (docs/guides/compose-projects.md#updates-without-downtime). */
+/** A bad version never takes the site down (docs/reference/projects/lifecycle.md#updates-without-downtime). */
 import type { Service, Task } from '../../../src/model/objects.ts';
 import { linkedServices } from './groups.ts';
 import { eligibleNodes } from './rules.ts';
