@@ -7,6 +7,16 @@ on:
 permissions:
   contents: read
 jobs:
+  # Not in .ci/run, which must work with a registry that has no advisories.
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      # Development dependencies count too: the dashboard's libraries are bundled from them.
+      - run: npm audit --package-lock-only --audit-level=moderate
   verify:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
