@@ -1,8 +1,9 @@
 /**
- * `npm run test:vm`: runs scenario.sh on an emulated host with systemd and cgroup v2. It is too slow for CI.
+ * `npm run test:slow -- vm`: runs scenario.sh on the emulated host of machine.ts. It is too slow for CI.
+ * The host is stopped after VM_SECONDS, by default an hour.
  *
- * The host comes from a tool outside the project, with two commands: `build DIRECTORY` creates the machine, and
- * `run DIRECTORY PAYLOAD` boots it, runs PAYLOAD/run at every boot and prints its output.
+ * `--tool` names a program that provides another host. It has two commands: `build DIRECTORY` creates root.img
+ * there, and `run DIRECTORY PAYLOAD` boots it, runs PAYLOAD/run at every boot and prints its output.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { copyFileSync, existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
@@ -13,14 +14,23 @@ import { Command } from 'commander';
 import { version } from '../../src/system/program.ts';
 import { buildDeb } from '../../tools/dist/deb.ts';
 import { projectRoot } from '../../tools/imports/check.ts';
+import { thisMachine } from '../support/needs.ts';
+import { buildMachine, prepareBoot, TOOLS } from './machine.ts';
 
-const command = new Command('npm run test:vm --')
-  .option('--tool <path>', 'the tool that builds and boots the host', join(projectRoot, '../shared/tools/vm'))
+const command = new Command('npm run test:slow -- vm')
+  .option('--tool <path>', 'a program that builds and boots another host')
   .option('--machine <directory>', 'where the host is kept between runs', '/var/cache/swarmd-test-vm')
   .parse();
-const { tool, machine } = command.opts<{ tool: string; machine: string }>();
-if (!existsSync(tool)) command.error(`${tool} does not exist; name the tool with --tool`);
+const { tool, machine } = command.opts<{ tool?: string; machine: string }>();
 if (process.getuid?.() !== 0) command.error('building the host needs root');
+if (tool === undefined) {
+  if (process.arch !== 'x64') command.error('building the host needs an x64 machine');
+  const missing = Object.entries(TOOLS).flatMap(([name, from]) =>
+    thisMachine.hasCommand(name) ? [] : [from],
+  );
+  if (missing.length > 0)
+    command.error(`programs are missing; run: .ci/install-packages ${missing.join(' ')}`);
+} else if (!existsSync(tool)) command.error(`${tool} does not exist`);
 
 /** Builds the project as `asVersion` into `payload`: the executable as `name`, and its package beside it. */
 async function build(payload: string, asVersion: string, name: string): Promise<void> {
@@ -34,7 +44,12 @@ async function build(payload: string, asVersion: string, name: string): Promise<
 
 async function passes(payload: string): Promise<boolean> {
   const env = { VM_SECONDS: '3600', ...process.env };
-  const host = spawn(tool, ['run', machine, payload], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const argv = tool === undefined ? await prepareBoot(machine, payload) : [tool, 'run', machine, payload];
+  const host = spawn('timeout', ['--foreground', '--verbose', env.VM_SECONDS, ...argv], {
+    cwd: tool === undefined ? machine : undefined,
+    env,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   let hasPassed = false;
   for await (const line of createInterface({ input: host.stdout })) {
     console.log(line);
@@ -43,7 +58,8 @@ async function passes(payload: string): Promise<boolean> {
   return hasPassed;
 }
 
-if (!existsSync(join(machine, 'root.img'))) execFileSync(tool, ['build', machine], { stdio: 'inherit' });
+if (tool === undefined) await buildMachine(machine);
+else if (!existsSync(join(machine, 'root.img'))) execFileSync(tool, ['build', machine], { stdio: 'inherit' });
 const payload = mkdtempSync(join(tmpdir(), 'swarmd-vm-'));
 try {
   await build(payload, `${version}-previous`, 'old');
