@@ -2,9 +2,9 @@
  * The HTTP API: latency of long lists and how long they block the process, requests per second compared with Docker's
  * Swarm mode, and many subscribers to events and logs.
  *
- * `node bench/api.ts [lists] [followers] [docker]`; all parts by default. Lists come from an in-process manager with
- * its state in memory, the rest from real daemons. The last part needs root and an engine it can start. CPU times are
- * the server's alone.
+ * `npm run bench -- api [lists] [followers] [docker]`; all parts by default. Lists come from an in-process
+ * manager with its state in memory, the rest from real daemons. The last part needs root and an engine it can
+ * start. CPU times are the server's alone.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -2,9 +2,9 @@
  * Service changes on one engine: 60 replicas are created, scaled to 120 and removed; 30 others are updated 5 at a time,
  * stop-first and start-first. Compares direct engine calls (the lower bound), swarmd and Docker's Swarm mode.
  *
- * `node bench/changes.ts [--runs 1] [--replicas 60] [--rolling 30] [--only raw,swarmd,swarm]`. Needs root and a
- * container engine, which it starts on a private host. Running containers are counted on the engine every 100 ms, by a
- * label that distinguishes old from new; services have no network. Cleans up after itself.
+ * `npm run bench -- changes [--runs 1] [--replicas 60] [--rolling 30] [--only raw,swarmd,swarm]`. Needs root
+ * and a container engine, which it starts on a private host. Running containers are counted on the engine
+ * every 100 ms, by a label that distinguishes old from new; services have no network. Cleans up after itself.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -1,10 +1,10 @@
 /**
  * `up` of ten services beside `docker-compose`: the first, an unchanged one, and one after an edit of one service.
  *
- * `node bench/compose.ts [--runs 5] [--nodes 2]`. Needs root and Compose 5. Compose has one host, and every engine has
- * the image. Both wait until the services run; swarmd then monitors them, so it is also measured with `monitor: 0s`.
- * "Until it serves" ends when the edited service's published port first answers with the new revision.
- * `SWARMD_TEST_BINARY` names the executable; the default is the checkout.
+ * `npm run bench -- compose [--runs 5] [--nodes 2]`. Needs root and Compose 5. Compose has one host, and
+ * every engine has the image. Both wait until the services run; swarmd then monitors them, so it is also
+ * measured with `monitor: 0s`. "Until it serves" ends when the edited service's published port first answers
+ * with the new revision. `SWARMD_TEST_BINARY` names the executable; the default is the checkout.
  */
 import { spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';

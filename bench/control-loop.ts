@@ -2,8 +2,8 @@
  * Time of the leader's control loop in a large cluster: whole iterations of src/manager/planning/forecast/planner-chain.ts and
  * the application of their plans, without log and network.
  *
- * `node bench/control-loop.ts [--runs 3] [--nodes 1000] [--services 100] [--replicas 100] [--scale 1000] [--detail]`.
- * Needs only Node. Every run builds a new cluster; `--detail` adds each planner's share.
+ * `npm run bench -- control-loop [--runs 3] [--nodes 1000] [--services 100] [--replicas 100] [--scale 1000]
+ * [--detail]`. Needs only Node. Every run builds a new cluster; `--detail` adds each planner's share.
  */
 import { parseArgs } from 'node:util';
 import { seededRandom } from '../test/support/fakes/seeded-random.ts';

@@ -2,8 +2,9 @@
  * The data-plane process: failed lookups in a container during ten restarts of its daemon, and its resident memory, idle
  * and under load, with a small and a large routing state.
  *
- * `node bench/data-plane.ts [--only restarts|memory] [--tasks 10000] [--seconds 10]`. The restarts need root and dockerd; the
- * load needs dnsperf. SWARMD_TEST_BINARY names an executable to measure instead of the checkout. Target: 0 failures, 60 MiB.
+ * `npm run bench -- data-plane [--only restarts|memory] [--tasks 10000] [--seconds 10]`. The restarts need
+ * root and dockerd; the load needs dnsperf. SWARMD_TEST_BINARY names an executable to measure instead of the
+ * checkout. Target: 0 failures, 60 MiB.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -2,8 +2,9 @@
  * DNS responses per second and per CPU second: swarmd's server, dnsmasq and unbound with the same names, queried by
  * dnsperf over UDP on loopback. The baseline is a plain Node socket with a fixed response, at two system calls each.
  *
- * `node bench/dns.ts [--runs 3] [--names 1000] [--seconds 3] [--clients 8]`. Needs dnsperf, dnsmasq and unbound
- * (Debian: dnsperf, dnsmasq-base, unbound); a missing server is skipped. The servers alternate, so compare the ratios.
+ * `npm run bench -- dns [--runs 3] [--names 1000] [--seconds 3] [--clients 8]`. Needs dnsperf, dnsmasq and
+ * unbound (Debian: dnsperf, dnsmasq-base, unbound); a missing server is skipped. The servers alternate, so
+ * compare the ratios.
  */
 import { type ChildProcess, execFile, fork, spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';

@@ -2,8 +2,8 @@
  * Compares the executable, the checkout and Docker's Swarm mode: `init` to a ready node, an idle manager's memory, and
  * the time of `service ls`. Nomad's idle memory is shown too, if it is in PATH or micromamba can fetch it.
  *
- * `node bench/executable.ts [--runs 3] [--idle-seconds 30] [--commands 40]`. Builds the executable first. Needs root
- * and a container engine, and runs on a private host. Cleans up after itself.
+ * `npm run bench -- executable [--runs 3] [--idle-seconds 30] [--commands 40]`. Builds the executable first.
+ * Needs root and a container engine, and runs on a private host. Cleans up after itself.
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';

@@ -2,7 +2,7 @@
  * Write downtime when the leader of three managers is killed: from the signal to a write that another manager
  * acknowledges. `bench/raft` measures the same for etcd.
  *
- * `node bench/failover.ts [--trials 10]`. Needs only Node. Each trial has a new cluster.
+ * `npm run bench -- failover [--trials 10]`. Needs only Node. Each trial has a new cluster.
  */
 import { parseArgs } from 'node:util';
 import { LocalCluster } from '../test/integration/lib/cluster.ts';

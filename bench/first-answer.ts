@@ -2,7 +2,7 @@
  * How long a new leader with a large state takes until it answers a read and a write, places a task and opens a session.
  * The state has a node for 30 tasks, a service for 100 and a network for 1,000.
  *
- * `node bench/first-answer.ts [--tasks 300000] [--runs 1]`. Needs only Node, and 4 GiB for 300,000 tasks.
+ * `npm run bench -- first-answer [--tasks 300000] [--runs 1]`. Needs only Node, and 4 GiB for 300,000 tasks.
  * `SWARMD_TEST_BINARY` names the executable to measure, which may be that of an earlier release.
  */
 import { parseArgs } from 'node:util';

@@ -1,9 +1,9 @@
 /**
  * CPU use of an idle leader of three managers that receives many workers' heartbeats.
  *
- * `node bench/idle.ts [--nodes 1000] [--settle-seconds 240] [--minutes 9]`. Needs only Node; uses the cluster of
- * lib/fleet.ts with default settings. Prints every minute after settling, and the mean: in nine minutes each worker
- * sends one full heartbeat. `--nodes 0` measures the leader alone.
+ * `npm run bench -- idle [--nodes 1000] [--settle-seconds 240] [--minutes 9]`. Needs only Node; uses the
+ * cluster of lib/fleet.ts with default settings. Prints every minute after settling, and the mean: in nine
+ * minutes each worker sends one full heartbeat. `--nodes 0` measures the leader alone.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -2,9 +2,9 @@
  * How long an image takes from one node's engine until it runs on two others: as a cluster image, and through a registry
  * on the first node, both for the same service. A third way has no orchestrator: `docker push` and `docker run`.
  *
- * `node bench/images.ts [--megabytes 200] [--runs 3] [--containerd]`. The second row adds one small layer to the image.
- * Builds the executable first, unless `SWARMD_TEST_BINARY` names one. Needs root, an engine, the `docker` command and
- * `docker-registry`.
+ * `npm run bench -- images [--megabytes 200] [--runs 3] [--containerd]`. The second row adds one small layer
+ * to the image. Builds the executable first, unless `SWARMD_TEST_BINARY` names one. Needs root, an engine,
+ * the `docker` command and `docker-registry`.
  */
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';

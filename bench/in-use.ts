@@ -1,8 +1,8 @@
 /**
  * Memory of a manager in use, by process.
  *
- * `node bench/in-use.ts [--rounds 10]`. Builds the executable, unless SWARMD_TEST_BINARY names one. Needs root, an
- * engine and restic. Cleans up after itself.
+ * `npm run bench -- in-use [--rounds 10]`. Builds the executable, unless SWARMD_TEST_BINARY names one. Needs
+ * root, an engine and restic. Cleans up after itself.
  */
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';

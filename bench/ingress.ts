@@ -2,8 +2,8 @@
  * Overhead of the user-space ingress proxy: requests, connections and bytes per second on loopback, directly to a task
  * and through the proxy, compared with docker-proxy and haproxy (TCP mode, one thread) if installed.
  *
- * `node bench/ingress.ts [--runs 3] [--connections 32] [--seconds 3]`. Needs only Node. Task, proxy and load generator
- * are separate processes; with fewer than three cores they compete, so compare the ratios.
+ * `npm run bench -- ingress [--runs 3] [--connections 32] [--seconds 3]`. Needs only Node. Task, proxy and
+ * load generator are separate processes; with fewer than three cores they compete, so compare the ratios.
  */
 import { fork, spawn } from 'node:child_process';
 import { once } from 'node:events';

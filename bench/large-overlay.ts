@@ -2,7 +2,8 @@
  * Routine changes in a large cluster whose nodes share one overlay, as they do once a port is published: the time until
  * the worker has its task, and the cost to the leader.
  *
- * `node bench/large-overlay.ts [--nodes 1000] [--runs 5]`. Needs only Node; uses the cluster of lib/fleet.ts.
+ * `npm run bench -- large-overlay [--nodes 1000] [--runs 5]`. Needs only Node; uses the cluster of
+ * lib/fleet.ts.
  */
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

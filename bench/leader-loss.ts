@@ -1,10 +1,11 @@
 /**
  * The leader's machine is lost without a packet, again and again: no task on a healthy node may be replaced.
  *
- * `npm run bench:leader-loss -- [--simulated 100] [--real 20] [--all]`. The simulated losses need nothing but Node; they take
- * the six orders of node ids in turn. `--all` runs every script of the simulator that often, also with nodes of 0.1.0 and with
- * the heartbeats of a large cluster. The real losses need root: three managers and a worker in network namespaces, each with
- * one process task. Exits with 1 if a healthy node was marked down or lost its task.
+ * `npm run bench -- leader-loss [--simulated 100] [--real 20] [--all]`. The simulated losses need nothing but
+ * Node; they take the six orders of node ids in turn. `--all` runs every script of the simulator that often,
+ * also with nodes of 0.1.0 and with the heartbeats of a large cluster. The real losses need root: three
+ * managers and a worker in network namespaces, each with one process task. Exits with 1 if a healthy node was
+ * marked down or lost its task.
  */
 import { parseArgs } from 'node:util';
 import { FailoverBed } from '../test/e2e/lib/failover-bed.ts';

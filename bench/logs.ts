@@ -1,10 +1,10 @@
 /**
  * Lines per second that `swarmd service logs -f` sustains over many tasks.
  *
- * `node bench/logs.ts [--tasks 20] [--rate 50000] [--seconds 10]`. One daemon with process tasks. They first write at
- * the given total rate while their output is followed; the benchmark prints the lines received, the lag of the last
- * one, and the CPU use of daemon and reader. It then reads the same output from the start at full speed. Needs only
- * Node.
+ * `npm run bench -- logs [--tasks 20] [--rate 50000] [--seconds 10]`. One daemon with process tasks. They
+ * first write at the given total rate while their output is followed; the benchmark prints the lines
+ * received, the lag of the last one, and the CPU use of daemon and reader. It then reads the same output from
+ * the start at full speed. Needs only Node.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -1,9 +1,9 @@
 /**
  * Memory of an idle one-node cluster, compared with Docker's.
  *
- * `node bench/memory.ts [--runs 3] [--idle-seconds 30] [--services 0,100]`. Reports VmRSS after the idle time, and its
- * anonymous part. With root and a container engine everything runs on a private host; otherwise only swarmd is
- * measured, with the process runtime. Cleans up after itself.
+ * `npm run bench -- memory [--runs 3] [--idle-seconds 30] [--services 0,100]`. Reports VmRSS after the idle
+ * time, and its anonymous part. With root and a container engine everything runs on a private host; otherwise
+ * only swarmd is measured, with the process runtime. Cleans up after itself.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -1,8 +1,8 @@
 /**
  * Cost of a metrics scrape on the leader: the CPU time of its thread, and the size of the text.
  *
- * `node bench/metrics.ts [--runs 30] [--nodes 1000] [--services 1000] [--replicas 10]`. Needs only Node. A tenth of the
- * tasks is pending. Collecting stats of the leader's own tasks is not included.
+ * `npm run bench -- metrics [--runs 30] [--nodes 1000] [--services 1000] [--replicas 10]`. Needs only Node. A
+ * tenth of the tasks is pending. Collecting stats of the leader's own tasks is not included.
  */
 import { parseArgs } from 'node:util';
 import { clusterMetrics, stateMetrics } from '../src/manager/api/cluster-metrics.ts';

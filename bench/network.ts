@@ -2,8 +2,9 @@
  * Cost of each path to a task: direct, by virtual IP and by published port, on one host and between two; and the time
  * that the kernel takes to load services and to apply a change.
  *
- * `node bench/network.ts [--runs 3] [--connections 32] [--seconds 2] [--only NAME]`. Needs root and network namespaces
- * but no engine: it uses plain bridges, and processes in namespaces as tasks. Compare the ratios to the first row.
+ * `npm run bench -- network [--runs 3] [--connections 32] [--seconds 2] [--only NAME]`. Needs root and
+ * network namespaces but no engine: it uses plain bridges, and processes in namespaces as tasks. Compare the
+ * ratios to the first row.
  */
 import { parseArgs } from 'node:util';
 import { callEngine, callEngineJson } from '../examples/voting/lib/engine-api.ts';

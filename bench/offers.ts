@@ -1,10 +1,11 @@
 /**
  * The time from a freed resource to its offer, and the allocator's cost when every offer is declined.
  *
- * `node bench/offers.ts [--frameworks 20] [--nodes 20] [--runs 50] [--allocator-nodes 10000]`. Needs only Node.
- * The delay is measured with the cluster of lib/fleet.ts and real subscriptions. A framework's task takes a whole node
- * and is killed. Its resources are free with the log entry that records its end, whose time the history gives. The time
- * from the kill also includes the worker's report, which is delayed by up to 100 ms.
+ * `npm run bench -- offers [--frameworks 20] [--nodes 20] [--runs 50] [--allocator-nodes 10000]`. Needs only
+ * Node. The delay is measured with the cluster of lib/fleet.ts and real subscriptions. A framework's task
+ * takes a whole node and is killed. Its resources are free with the log entry that records its end, whose
+ * time the history gives. The time from the kill also includes the worker's report, which is delayed by up to
+ * 100 ms.
  */
 import { EventEmitter, once } from 'node:events';
 import { parseArgs } from 'node:util';

@@ -2,9 +2,10 @@
  * A service's whole path over three managers: from the request until every task is assigned, and until each has reached
  * its node.
  *
- * `node bench/pipeline.ts [--nodes 1000] [--shapes 1x10000,1000x10,1x100000] [--runs 1]`. Needs only Node; uses the
- * cluster of lib/fleet.ts. A shape is services x tasks each. Several services are created with one request each, and
- * again in one request, as a stack is. A step that takes more than two minutes aborts the benchmark.
+ * `npm run bench -- pipeline [--nodes 1000] [--shapes 1x10000,1000x10,1x100000] [--runs 1]`. Needs only Node;
+ * uses the cluster of lib/fleet.ts. A shape is services x tasks each. Several services are created with one
+ * request each, and again in one request, as a stack is. A step that takes more than two minutes aborts the
+ * benchmark.
  *
  * Tasks count as assigned once the leader's log shows that it applied the last plan. That is measured last, after the
  * workers have disconnected and before their nodes are marked down, so that their decoding does not compete for the

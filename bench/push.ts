@@ -2,8 +2,8 @@
  * How long an edit takes until its first response on three hosts: by `git push` to Gitea, which sends a webhook, and
  * by `swarmd up` on a node. Both deploy a copy of one project, with a build and a migration, in turns.
  *
- * `node bench/push.ts [--runs 5] [--files 0]`. `--files` adds files of 5 kB to the build context.
- * It needs what `npm run test:push` needs.
+ * `npm run bench -- push [--runs 5] [--files 0]`. `--files` adds files of 5 kB to the build context.
+ * It needs what `npm run test:slow -- push` needs.
  */
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';

@@ -2,11 +2,11 @@
  * 60 replicas from the request to all running, and from the request to all removed, on one engine: direct engine calls,
  * swarmd, and Docker's Swarm mode.
  *
- * `node bench/replicas.ts [--runs 3] [--replicas 60] [--only raw,swarmd,swarm] [--no-overlay] [--at-once 1,2,4]`.
- * Needs root and a container engine (see test/support/needs.ts), which it starts on a private host. The image is
- * already present. swarmd and Swarm mode take turns to go first, each with a new cluster in every run.
- * Requests go to the APIs, so CLI startup is not counted; "all running" is the manager's count, polled every 50 ms.
- * Cleans up after itself.
+ * `npm run bench -- replicas [--runs 3] [--replicas 60] [--only raw,swarmd,swarm] [--no-overlay]
+ * [--at-once 1,2,4]`. Needs root and a container engine (see test/support/needs.ts), which it starts on a
+ * private host. The image is already present. swarmd and Swarm mode take turns to go first, each with a new
+ * cluster in every run. Requests go to the APIs, so CLI startup is not counted; "all running" is the
+ * manager's count, polled every 50 ms. Cleans up after itself.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -6,8 +6,9 @@
  * swarmd runs twice: with a deployer's token and the audit log, and as a copy of the same source that is held at feature
  * level 3, which has neither.
  *
- * `node bench/requests.ts [--nodes 1000] [--services 1000] [--replicas 10] [--runs 3] [--at-once 32] [--no-swarm-mode]`.
- * Every run has a new cluster, which gets that many services twice. Swarm mode needs root and engines that it can start.
+ * `npm run bench -- requests [--nodes 1000] [--services 1000] [--replicas 10] [--runs 3] [--at-once 32]
+ * [--no-swarm-mode]`. Every run has a new cluster, which gets that many services twice. Swarm mode needs root
+ * and engines that it can start.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -2,9 +2,10 @@
  * Tasks scheduled per second, in the shapes of swarmkit's benchmark: the scheduler alone on a store in memory, without
  * log and network. control-loop.ts measures all planners, and pipeline.ts the whole path over three managers.
  *
- * `node bench/scheduler.ts [--runs 3] [--only TEXT]`. Needs only Node. Nodes have 64 CPUs, 256 GiB and a zone (number
- * mod 10); "full" adds `zone!=z3`, `os==linux`, a spread over zones, 0.1 CPU, 64 MiB and a limit of replicas per node;
- * the other kinds are in `placements`. CPU time is printed too, since it is more reliable on a busy machine.
+ * `npm run bench -- scheduler [--runs 3] [--only TEXT]`. Needs only Node. Nodes have 64 CPUs, 256 GiB and a
+ * zone (number mod 10); "full" adds `zone!=z3`, `os==linux`, a spread over zones, 0.1 CPU, 64 MiB and a limit
+ * of replicas per node; the other kinds are in `placements`. CPU time is printed too, since it is more
+ * reliable on a busy machine.
  */
 import { parseArgs } from 'node:util';
 import { setFlagsFromString } from 'node:v8';

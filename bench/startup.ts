@@ -2,7 +2,7 @@
  * Startup time: `swarmd init` on an empty directory until its API responds and its node is ready, and `swarmd daemon`
  * on a directory with services; compared with Docker's Swarm mode on a separate engine.
  *
- * `node bench/startup.ts [--runs 5] [--services 0,100,1000]`. With root and a container engine (see
+ * `npm run bench -- startup [--runs 5] [--services 0,100,1000]`. With root and a container engine (see
  * test/support/needs.ts) everything runs on a private host; otherwise only swarmd is measured, with the process
  * runtime. Cleans up after itself.
  */

@@ -2,8 +2,8 @@
  * Requests lost in start-first rolling updates under load: new and persistent connections through every node's
  * published port, and from the service's own network by virtual IP and by name.
  *
- * `node bench/updates.ts [--updates 20] [--hosts 3] [--replicas 4] [--clients 2] [--burners 0]`. Needs root: hosts are
- * network namespaces. Burners are CPU-bound processes that overload the machine.
+ * `npm run bench -- updates [--updates 20] [--hosts 3] [--replicas 4] [--clients 2] [--burners 0]`. Needs
+ * root: hosts are network namespaces. Burners are CPU-bound processes that overload the machine.
  */
 import { spawn } from 'node:child_process';
 import { parseArgs } from 'node:util';

@@ -1,8 +1,8 @@
 /**
  * Cost of an idle worker, without tasks and with 200 sleeping containers.
  *
- * `node bench/worker.ts [--tasks 200] [--idle-seconds 30]`. Needs root and a container engine, which it starts on a
- * private host; the manager is on another. Cleans up after itself.
+ * `npm run bench -- worker [--tasks 200] [--idle-seconds 30]`. Needs root and a container engine, which it
+ * starts on a private host; the manager is on another. Cleans up after itself.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

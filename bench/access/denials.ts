@@ -2,8 +2,9 @@
  * Rolling updates with and without a flood of denied calls at the leader: their time, the leader's memory and CPU, and
  * what the flood writes. Tasks are processes on three managers.
  *
- * `node bench/access/denials.ts [--calls 100000] [--connections 32] [--replicas 30] [--runs 5]`. Updates have no delay, and
- * follow one another while the flood lasts. `--runs` updates before it, and as many after it, are the baseline.
+ * `npm run bench -- denials [--calls 100000] [--connections 32] [--replicas 30] [--runs 5]`. Updates have no
+ * delay, and follow one another while the flood lasts. `--runs` updates before it, and as many after it, are
+ * the baseline.
  */
 import { parseArgs } from 'node:util';
 import { LocalCluster } from '../../test/integration/lib/cluster.ts';

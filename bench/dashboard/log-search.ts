@@ -1,7 +1,7 @@
 /**
  * How long the dashboard takes to find one line in a long log, of a process task and of a container.
  *
- * `node bench/dashboard/log-search.ts [--lines 1000000]`. Needs root, a container engine and Chromium.
+ * `npm run bench -- log-search [--lines 1000000]`. Needs root, a container engine and Chromium.
  */
 import { parseArgs } from 'node:util';
 import { defaultContainerSpec, defaultServiceSpec, defaultTaskSpec } from '../../src/model/defaults.ts';

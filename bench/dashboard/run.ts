@@ -1,7 +1,7 @@
 /**
  * How soon the dashboard shows a large cluster and its changes, how much it loads, and what open pages cost the leader.
  *
- * `node bench/dashboard/run.ts [--nodes 1000] [--services 1000] [--replicas 10] [--pages 20] [--changes 2]
+ * `npm run bench -- dashboard [--nodes 1000] [--services 1000] [--replicas 10] [--pages 20] [--changes 2]
  * [--seconds 30] [--runs 5]`. Needs root and Chromium; runs the cluster of lib/fleet.ts in a network namespace.
  * `--changes` is the number of services that are scaled each second, and `--seconds` the length of a period of change.
  */

@@ -1,8 +1,8 @@
 /**
  * What one changed endpoint costs a node, step by step, with 100, 1,000 and 10,000 known endpoints.
  *
- * `node bench/endpoints/node.ts [--changes 200]`. Needs only Node. The store writes to a real disk; the kernel's own work
- * is not measured (test/support/kernel/loaded-node.ts).
+ * `npm run bench -- endpoint-cost [--changes 200]`. Needs only Node. The store writes to a real disk; the
+ * kernel's own work is not measured (test/support/kernel/loaded-node.ts).
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** What the simulated workers of `bench:endpoints` know. Each process of the fleet loads it. */
+/** What the simulated workers of `npm run bench -- endpoints` know. Each process of the fleet loads it. */
 import type { Observer } from '../lib/process-fleet.ts';
 import { isUnwanted } from '../lib/simulated-worker.ts';
 

@@ -2,7 +2,8 @@
  * Endpoint propagation in a large cluster: the time until starting tasks are known to all nodes that need them, and its
  * cost to the leader and to one real daemon. Target: 10,000 tasks on 1,000 nodes and 100 networks within 3 s.
  *
- * `node bench/endpoints/run.ts [--nodes 1000] [--tasks 10000] [--networks 100] [--processes 2]`. Needs only Node.
+ * `npm run bench -- endpoints [--nodes 1000] [--tasks 10000] [--networks 100] [--processes 2]`. Needs only
+ * Node.
  *
  * Each network has one service, and the scheduler spreads its tasks over the simulated workers: by default 100 tasks on
  * 100 nodes, so that a node has 10 networks and needs 1,000 endpoints. The real daemon runs no task, but has a DNS

@@ -2,7 +2,7 @@
  * The history: the cost of recording, its size, and the time to answer for a past moment. The target is one second with
  * 10,000 tasks and a million changes.
  *
- * `node bench/history/run.ts [--tasks 10000] [--changes 1000000] [--batch 100]`. Needs only Node. It runs a
+ * `npm run bench -- history [--tasks 10000] [--changes 1000000] [--batch 100]`. Needs only Node. It runs a
  * manager's state machine and history in this process, without Raft or HTTP, and replaces tasks as rolling updates do.
  */
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';

@@ -1,5 +1,6 @@
 /**
- * The HTTP router: `node bench/http/run.ts [PART...] [--runs 5] [--seconds 10] [--concurrency 64] [--threads N]`.
+ * The HTTP router: `npm run bench -- http [PART...] [--runs 5] [--seconds 10] [--concurrency 64]
+ * [--threads N]`.
  *
  * Needs root, wrk, h2load and haproxy; Traefik and Caddy are measured if they are on the PATH. Everything runs in network
  * namespaces. SWARMD_TEST_BINARY names an executable to measure instead of the checkout.

@@ -1,9 +1,9 @@
 /**
  * Kubernetes' API: `kubectl get pods`, how soon a watch sees a change, and what the API costs a daemon.
  *
- * `node bench/kubernetes/run.ts [--pods 5000] [--nodes 50] [--workloads 3000] [--runs 5]`. Needs kubectl. Three managers run one Deployment on
- * the simulated workers of lib/fleet.ts, and a follower serves the API. If kube-apiserver and etcd are in PATH, they get
- * the same pods afterwards.
+ * `npm run bench -- kubernetes [--pods 5000] [--nodes 50] [--workloads 3000] [--runs 5]`. Needs kubectl.
+ * Three managers run one Deployment on the simulated workers of lib/fleet.ts, and a follower serves the API.
+ * If kube-apiserver and etcd are in PATH, they get the same pods afterwards.
  *
  * `--only-writes` measures only the writes beside many workloads, and needs no kubectl. With `--apps`, each of
  * those has a Service and a ConfigMap.

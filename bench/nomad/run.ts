@@ -1,9 +1,10 @@
 /**
  * swarmd beside Nomad on one node: process tasks are started and then replaced by a rolling update.
  *
- * `node bench/nomad/run.ts [--runs 3] [--tasks 100] [--parallelism 10] [--idle-seconds 15] [--only swarmd|nomad]`. Needs
- * root, and `nomad` in PATH or micromamba to fetch it. Each run of each system has network, mount and PID namespaces of
- * its own, with loopback only, so it reaches nothing else and leaves no process behind. Asserts nothing.
+ * `npm run bench -- nomad [--runs 3] [--tasks 100] [--parallelism 10] [--idle-seconds 15]
+ * [--only swarmd|nomad]`. Needs root, and `nomad` in PATH or micromamba to fetch it. Each run of each system
+ * has network, mount and PID namespaces of its own, with loopback only, so it reaches nothing else and leaves
+ * no process behind. Asserts nothing.
  */
 import { parseArgs } from 'node:util';
 import { print, printHeading, printTable, ratioText, spreadOf, spreadText } from '../lib/results.ts';

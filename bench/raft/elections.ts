@@ -2,7 +2,7 @@
  * Measures spurious elections in a healthy cluster: three members on loopback under a fixed write rate, with their
  * terms sampled every second. Prints each election and the total.
  *
- * `node bench/raft/elections.ts [--minutes 60] [--rate 200] [--tick 50] [--ticks 5]`. Asserts nothing.
+ * `npm run bench -- elections [--minutes 60] [--rate 200] [--tick 50] [--ticks 5]`. Asserts nothing.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

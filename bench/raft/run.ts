@@ -1,11 +1,11 @@
 /**
  * swarmd's consensus beside etcd, in one run: three members of each on loopback, 256-byte values, the same load.
  *
- * `node bench/raft/run.ts [--parts one-client,throughput,rates,failover,restart] [--warm-up 10000] [--writes 5000]
- * [--seconds 5] [--trials 20] [--megabytes 205] [--clients 64,256] [--rates 1000,5000,10000]
- * [--only swarmd|etcd|etcd-tls]`.
- * swarmd speaks mutual TLS; etcd is measured plain and with it. Needs Debian's etcd-server and etcd-client for the
- * comparison; without them only swarmd's results are printed. Asserts nothing.
+ * `npm run bench -- raft [--parts one-client,throughput,rates,failover,restart] [--warm-up 10000]
+ * [--writes 5000] [--seconds 5] [--trials 20] [--megabytes 205] [--clients 64,256] [--rates 1000,5000,10000]
+ * [--only swarmd|etcd|etcd-tls]`. swarmd speaks mutual TLS; etcd is measured plain and with it. Needs
+ * Debian's etcd-server and etcd-client for the comparison; without them only swarmd's results are printed.
+ * Asserts nothing.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -1,9 +1,9 @@
 /**
  * Compares this checkout with the last release in one run, at sizes that take five to ten minutes in all.
  *
- * `node bench/regress/run.ts [SUITE...]`. Builds both executables first. A suite in which the checkout costs clearly more
- * is measured once more in the other order, since the machine's speed varies. Exits with 1 if it still does, or if a
- * suite cannot run.
+ * `npm run bench -- regress [SUITE...]`. Builds both executables first. A suite in which the checkout costs
+ * clearly more is measured once more in the other order, since the machine's speed varies. Exits with 1 if it
+ * still does, or if a suite cannot run.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-/** What `npm run bench:regress` asks of each benchmark that it runs. */
+/** What `npm run bench -- regress` asks of each benchmark that it runs. */
 
 /** A version of swarmd. */
 export interface Subject {

@@ -3,12 +3,12 @@
  * services of 100 with ten services on each network, 1% of the services are updated, 5% of the nodes are lost at once,
  * and the leader is killed.
  *
- * `node bench/scale/run.ts [--nodes 1000,3000,5000] [--pool 100] [--heartbeat MS] [--chart FILE.svg]`. Needs root, for
- * a network namespace. `SWARMD_TEST_BINARY` names the managers' executable.
- * A constraint confines the services of each network to a pool of `--pool` nodes. With 0 they spread over the
- * cluster, so that each task is sent to up to 1,000 nodes, and all of those decode it on this one machine.
- * Only what `swarmd doctor` names at 5,000 nodes is set: these pools, drained managers and `somaxconn`.
- * `--heartbeat` is for releases whose period does not follow the size.
+ * `npm run bench -- scale [--nodes 1000,3000,5000] [--pool 100] [--heartbeat MS] [--chart FILE.svg]`. Needs
+ * root, for a network namespace. `SWARMD_TEST_BINARY` names the managers' executable. A constraint confines
+ * the services of each network to a pool of `--pool` nodes. With 0 they spread over the cluster, so that each
+ * task is sent to up to 1,000 nodes, and all of those decode it on this one machine. Only what `swarmd
+ * doctor` names at 5,000 nodes is set: these pools, drained managers and `somaxconn`. `--heartbeat` is for
+ * releases whose period does not follow the size.
  */
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';

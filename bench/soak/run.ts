@@ -2,7 +2,7 @@
  * A soak: deploys and changes of leader on three managers with engines, under traffic, beside a crash loop and a
  * scheduled job. From the first third of the deploys to the last, no figure may grow by more than 10 %.
  *
- * `npm run bench:soak -- [--deploys 3000] [--leader-changes 100] [--warm-up 200] [--lanes 6] [--minutes N]
+ * `npm run bench -- soak [--deploys 3000] [--leader-changes 100] [--warm-up 200] [--lanes 6] [--minutes N]
  * [--samples FILE]`. The deploys of the warm-up come first and are not counted: they fill the stores that have a limit.
  * `--minutes` ends the run early, and judges what was done. Samples are appended to the file as lines of JSON, and
  * `--judge FILE` prints the result of such a file. Needs root. Exits with 1 if a figure grows, a process ends or the

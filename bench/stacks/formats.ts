@@ -3,7 +3,7 @@
  * is the equivalent compose file. Each Kubernetes application is five objects: a Deployment, its Service, ConfigMap,
  * Secret and PodDisruptionBudget. Each Marathon object is an app.
  *
- * `node bench/stacks/formats.ts [--objects 500,5000] [--runs 5]`. Cleans up after itself.
+ * `npm run bench -- formats [--objects 500,5000] [--runs 5]`. Cleans up after itself.
  */
 import { parseArgs } from 'node:util';
 import { toDefinition } from '../../src/stacks/compose/definition.ts';

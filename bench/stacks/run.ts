@@ -3,8 +3,8 @@
  * a follower. The workers are simulated, in this process. Each service has one task, ten variables, a config and an
  * address on the stack's network, and every tenth publishes a port.
  *
- * `node bench/stacks/run.ts [--services 200,2000] [--nodes 20] [--runs 3]`. Every size gets a new cluster, and its first
- * deployment is reported separately. Cleans up after itself.
+ * `npm run bench -- stacks [--services 200,2000] [--nodes 20] [--runs 3]`. Every size gets a new cluster, and
+ * its first deployment is reported separately. Cleans up after itself.
  */
 import { parseArgs } from 'node:util';
 import { toDefinition } from '../../src/stacks/compose/definition.ts';

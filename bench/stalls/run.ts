@@ -2,7 +2,7 @@
  * What a machine that stalls costs, in swarmd and in Swarm mode at the same time. Needs root, an engine and PostgreSQL.
  * docs/internals/feature-measurements.md has the method.
  *
- * `npm run bench:stalls -- [--executable FILE] [--only swarmd|swarm]` with one of:
+ * `npm run bench -- stalls [--executable FILE] [--only swarmd|swarm]` with one of:
  * - `[--cells 'freeze-leader-5,cut-*-20,death-*']`
  * - `--mode overload [--minutes 20] [--load 80]`
  * - `--mode flapping [--minutes 10]`

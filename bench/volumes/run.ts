@@ -1,9 +1,10 @@
 /**
  * Backups beside restic alone, and a move beside stop-rsync-start.
  *
- * `npm run bench:volumes -- [--gigabytes 1] [--file-kilobytes 1000] [--only backup,backup-xfs,move] [--s3] [--timeline]`.
- * The target is a directory, or SeaweedFS with `--s3`. Each part takes up to 3.2 times the size on disk, and frees it.
- * It builds the executable, unless SWARMD_TEST_BINARY names one. Needs root, an engine, restic, xfsprogs, rsync and sshd.
+ * `npm run bench -- volumes [--gigabytes 1] [--file-kilobytes 1000] [--only backup,backup-xfs,move] [--s3]
+ * [--timeline]`. The target is a directory, or SeaweedFS with `--s3`. Each part takes up to 3.2 times the
+ * size on disk, and frees it. It builds the executable, unless SWARMD_TEST_BINARY names one. Needs root, an
+ * engine, restic, xfsprogs, rsync and sshd.
  */
 import assert from 'node:assert/strict';
 import { mkdtempDisposableSync } from 'node:fs';

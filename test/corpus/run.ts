@@ -1,6 +1,7 @@
 /**
  * Runs the public Kubernetes and Marathon units with stand-ins on two test hosts, and calls every name and TCP port:
- * `node test/corpus/run.ts [PART-OF-A-NAME...]`, as root. A unit's name is like `kubernetes/058-sock-shop`.
+ * `npm run test:slow -- corpus [PART-OF-A-NAME...]`, as root. A unit's name is like
+ * `kubernetes/058-sock-shop`.
  */
 import assert from 'node:assert/strict';
 import type { StackSource } from '../../src/stacks/compose/load-stack.ts';

@@ -1,5 +1,5 @@
 /**
- * A short torture run that does every fault once. Longer ones: `npm run torture`.
+ * A short torture run that does every fault once. Longer ones: `npm run test:slow -- torture`.
  * @needs hosts
  */
 import assert from 'node:assert/strict';

@@ -1,6 +1,6 @@
 /**
  * Redis, etcd and PostgreSQL run from Kubernetes and Marathon files, on three managers behind ufw.
- * `npm run test:programs` runs this; `npm run test:all` does not.
+ * `npm run test:slow -- programs` runs this; `npm run test:all` does not.
  */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';

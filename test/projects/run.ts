@@ -1,6 +1,6 @@
 /**
  * Compares `swarmd compose` with `docker-compose`, as root:
- * `node test/projects/run.ts [--from 1] [--seeds 10] [--settle SECONDS] [--facts] [DIRECTORY...]`.
+ * `npm run test:slow -- projects [--from 1] [--seeds 10] [--settle SECONDS] [--facts] [DIRECTORY...]`.
  * With directories, it runs copies of those projects instead of generated ones.
  */
 import { cpSync, realpathSync } from 'node:fs';

@@ -11,7 +11,10 @@ import { releasedLink } from './released-link.ts';
 
 const Link = await releasedLink();
 const LOSS = "the leader's machine is lost";
-/** The scripts in which dialing one address at a time takes longest. `npm run bench:leader-loss -- --all` runs the others, too. */
+/**
+ * The scripts in which dialing one address at a time takes longest. `npm run bench -- leader-loss --all` runs
+ * the others, too.
+ */
 const SLOW_FOR_RELEASE: ReadonlySet<ScriptName> = new Set([
   'the leader and another of five managers are lost',
   'the only manager stalls, twice',

@@ -21,7 +21,7 @@ export interface TestResult {
   readonly details: { readonly type?: string };
 }
 
-/** `npm run test:corpus`, which no suite runs, and which fails by itself without its data. */
+/** `npm run test:slow -- corpus`, which no suite runs, and which fails by itself without its data. */
 const CORPUS_SCRIPT = 'test/corpus/run.ts';
 
 /** The files that read shared data. They are found by import, so that a misnamed test file is still found. */

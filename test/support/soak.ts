@@ -2,7 +2,8 @@
  * Runs the properties of the unit tests for a time instead of a number of cases: what fails once in 20,000 is found here, not by
  * somebody's unrelated change.
  *
- * `npm run test:soak -- [--seconds 10] [PATH-PART...]`. The seconds are each property's; there are about a hundred.
+ * `npm run test:slow -- soak [--seconds 10] [PATH-PART...]`. The seconds are each property's; there are about
+ * a hundred.
  */
 import { spawnSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';

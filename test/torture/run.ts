@@ -3,11 +3,11 @@
  * and lose data, while clients write and read registers through the API. The recorded histories must be linearizable,
  * and nothing acknowledged may be lost.
  *
- * `npm run torture -- [--daemons 3] [--seconds 60] [--clients 6] [--seed N] [--hosts] [--faults NAME,NAME] [--each]`.
- * With `--hosts` (root) each daemon runs in its own network namespace, and the faults include partitions. The seed
- * determines the faults, their victims and durations; `--each` begins with every kind of fault once. Exits 1 when a
- * history is not linearizable or a fault has an unexpected outcome; the artifacts are then kept in the printed
- * directory.
+ * `npm run test:slow -- torture [--daemons 3] [--seconds 60] [--clients 6] [--seed N] [--hosts]
+ * [--faults NAME,NAME] [--each]`. With `--hosts` (root) each daemon runs in its own network namespace, and
+ * the faults include partitions. The seed determines the faults, their victims and durations; `--each` begins
+ * with every kind of fault once. Exits 1 when a history is not linearizable or a fault has an unexpected
+ * outcome; the artifacts are then kept in the printed directory.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,7 @@
 /**
  * The built-in packages with the real programs, on a manager and two workers.
- * `npm run test:catalogue` runs this; `npm run test:all` does not. It needs apt-get, micromamba and Debian's python3.
+ * `npm run test:slow -- catalogue` runs this; `npm run test:all` does not. It needs apt-get, micromamba and
+ * Debian's python3.
  */
 import assert from 'node:assert/strict';
 import { homedir } from 'node:os';

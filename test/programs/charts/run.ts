@@ -1,7 +1,7 @@
 /**
- * `npm run test:charts -- [CHART-DIRECTORY...]`: real Helm 4 against three managers. Two releases with PostgreSQL keep
- * their data and password. Each named chart, with its dependencies in place, goes through its life with stand-ins.
- * A chart that needs values has them in `values-test.yaml`.
+ * `npm run test:slow -- charts [CHART-DIRECTORY...]`: real Helm 4 against three managers. Two releases with
+ * PostgreSQL keep their data and password. Each named chart, with its dependencies in place, goes through its
+ * life with stand-ins. A chart that needs values has them in `values-test.yaml`.
  */
 import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';

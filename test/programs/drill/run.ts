@@ -1,6 +1,6 @@
 /**
- * `npm run test:drill`: two machines with WordPress and a chart's PostgreSQL are destroyed under writes. Two
- * others take over from the default target, the second only after the first serves everything.
+ * `npm run test:slow -- drill`: two machines with WordPress and a chart's PostgreSQL are destroyed under
+ * writes. Two others take over from the default target, the second only after the first serves everything.
  */
 import assert from 'node:assert/strict';
 import { cpSync, rmSync, writeFileSync } from 'node:fs';

@@ -2,7 +2,7 @@
  * Two PostgreSQL servers take numbered writes on three managers, through rounds of random operations and faults. After
  * each round both must take writes again, have every acknowledged row, and never have had a second writer.
  *
- * `npm run test:one-writer -- [--minutes 15] [--seed N]`. The seed fixes the disruptions, not the
+ * `npm run test:slow -- one-writer [--minutes 15] [--seed N]`. The seed fixes the disruptions, not the
  * cluster's timing. It builds the executable, unless SWARMD_TEST_BINARY names one.
  */
 import assert from 'node:assert/strict';

@@ -1,4 +1,7 @@
-/** `npm run test:postgres-ha`: examples/postgres-ha takes numbered writes while it loses its primary in three ways. */
+/**
+ * `npm run test:slow -- postgres-ha`: examples/postgres-ha takes numbered writes while it loses its primary
+ * in three ways.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';

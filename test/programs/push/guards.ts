@@ -1,4 +1,4 @@
-/** The second part of `npm run test:push`: what BuildKit gives the commits of two deployers on one engine. */
+/** `npm run test:slow -- build-guards`: what BuildKit gives the commits of two deployers on one engine. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { makeTestBed } from '../../e2e/lib/hosts.ts';

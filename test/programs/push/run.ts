@@ -1,4 +1,6 @@
-/** `npm run test:push`: 20 pushes to Gitea deploy a project on three hosts, under reads and writes. */
+/**
+ * `npm run test:slow -- push`: 20 pushes to Gitea deploy a project on three hosts, under reads and writes.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

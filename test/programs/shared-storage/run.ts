@@ -1,4 +1,7 @@
-/** `npm run test:shared-storage`: a single writer follows its S3 bucket from node to node, through rclone's plugin. */
+/**
+ * `npm run test:slow -- shared-storage`: a single writer follows its S3 bucket from node to node, through
+ * rclone's plugin.
+ */
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

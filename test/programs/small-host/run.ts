@@ -1,6 +1,7 @@
 /**
- * `npm run test:small-host`: WordPress and MariaDB with HTTPS, a deploy and backups, in the memory that a host of
- * 1 GB leaves. The engine, swarmd, its commands and the containers share that memory, and there is no swap.
+ * `npm run test:slow -- small-host`: WordPress and MariaDB with HTTPS, a deploy and backups, in the memory
+ * that a host of 1 GB leaves. The engine, swarmd, its commands and the containers share that memory, and
+ * there is no swap.
  */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';

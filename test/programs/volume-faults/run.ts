@@ -2,8 +2,8 @@
  * Moves and backs up a busy PostgreSQL, each time with a process killed or a link cut at a random step. Afterwards it must
  * run on one node with every acknowledged commit, and each recorded backup must restore with right balances.
  *
- * `npm run test:volume-faults -- [--rounds 50] [--seed N]`. The seed fixes the faults, not the cluster's timing. It builds
- * the executable, unless SWARMD_TEST_BINARY names one.
+ * `npm run test:slow -- volume-faults [--rounds 50] [--seed N]`. The seed fixes the faults, not the cluster's
+ * timing. It builds the executable, unless SWARMD_TEST_BINARY names one.
  */
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';

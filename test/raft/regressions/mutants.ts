@@ -1,6 +1,7 @@
 /**
  * Proves that every named regression can fail: puts each defect of `mutations.ts` back into a temporary copy of the
- * sources, and runs its test there. `npm run test:mutants [NAME-PART...]`; fails when a test does not.
+ * sources, and runs its test there. `npm run test:slow -- mutants [NAME-PART...]`; fails when a test does
+ * not.
  */
 import { execFile } from 'node:child_process';
 import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';

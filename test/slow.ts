@@ -1,0 +1,90 @@
+/** `npm run test:slow -- NAME [ARGUMENT...]` runs a suite that CI leaves out. Without a name it lists them. */
+import { type ProgramTable, runProgram } from './runner/programs.ts';
+
+export const slowSuites: ProgramTable = {
+  script: 'test:slow',
+  directory: 'test',
+  programs: {
+    applications: [
+      'programs/projects/run',
+      'five real applications as Compose projects',
+      'root, engine, mmdebstrap, micromamba',
+    ],
+    'build-guards': [
+      'programs/push/guards',
+      'BuildKit confines the builds of two deployers',
+      'root, Engine 25+, PostgreSQL, micromamba',
+    ],
+    catalogue: [
+      'programs/catalogue/run',
+      'the built-in packages with their real programs',
+      'root, engine, PostgreSQL, apt-get, micromamba',
+    ],
+    charts: [
+      'programs/charts/run',
+      'Helm releases through upgrades and rollbacks',
+      'root, engine, PostgreSQL, kubectl, helm',
+    ],
+    corpus: ['corpus/run', 'public Kubernetes and Marathon examples', 'root, engine, the shared data'],
+    drill: [
+      'programs/drill/run',
+      'recovery after the loss of all machines',
+      'root, engine, PostgreSQL, helm, restic, SeaweedFS, mmdebstrap, micromamba',
+    ],
+    guides: [
+      'programs/guides/run',
+      'the commands of the guides, and their output',
+      'root, engine, sshd, PostgreSQL, the programs in each guide',
+    ],
+    mutants: ['raft/regressions/mutants', 'each regression test of Raft can fail', 'only Node'],
+    'one-writer': [
+      'programs/one-writer/run',
+      'PostgreSQL through 15 minutes of random faults',
+      'root, engine, PostgreSQL',
+    ],
+    'postgres-ha': [
+      'programs/postgres-ha/run',
+      'replicated PostgreSQL loses its primary',
+      'root, engine, mmdebstrap',
+    ],
+    programs: [
+      'programs/run',
+      'real programs from Kubernetes and Marathon files',
+      'root, engine, PostgreSQL, ufw, firewalld, apt-get',
+    ],
+    projects: ['projects/run', 'generated projects beside Docker Compose', 'root, engine, Compose 5'],
+    push: [
+      'programs/push/run',
+      '20 pushes to Gitea deploy under traffic',
+      'root, Engine 25+, PostgreSQL, micromamba',
+    ],
+    'shared-storage': [
+      'programs/shared-storage/run',
+      "a single writer on rclone's volume plugin",
+      'root, engine, fuse3, rclone, SeaweedFS',
+    ],
+    'small-host': [
+      'programs/small-host/run',
+      'WordPress with HTTPS and backups in 800 MiB',
+      'root, engine, restic, SeaweedFS, mmdebstrap',
+    ],
+    soak: ['support/soak', 'each property test for ten seconds', 'only Node'],
+    torture: [
+      'torture/run',
+      'real managers under kills and disk faults',
+      'root and a C compiler for some faults',
+    ],
+    vm: [
+      'vm/run',
+      'the .deb under systemd, through a reboot',
+      'root, x64, qemu-system-x86, mmdebstrap, e2fsprogs',
+    ],
+    'volume-faults': [
+      'programs/volume-faults/run',
+      '50 moves and backups, each with a fault',
+      'root, engine, docker, PostgreSQL, restic, SeaweedFS, xfsprogs',
+    ],
+  },
+};
+
+if (import.meta.main) process.exitCode = runProgram(slowSuites, process.argv.slice(2));
