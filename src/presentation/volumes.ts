@@ -141,7 +141,7 @@ export function operationTitle({ kind, volumes, stack, from, to }: VolumeOperati
 const PHASES = {
   queued: 'waiting for its turn',
   working: 'working',
-  holding: 'working, with its tasks held',
+  holding: 'working, with its tasks stopped',
   switching: 'replacing the data',
   done: 'done',
   failed: 'failed',

@@ -72,7 +72,10 @@ test('a slot stays on the node with its data, waits while that node is away, and
   assert.match(waiting.status.error, /no data of volume data-1 on 1 node/);
 
   const { stderr } = await manager.cli(['node', 'rm', '--force', home]);
-  assert.match(stderr, /tasks keep waiting for it: .*"swarmd volume abandon data-1 --node \w+"/);
+  assert.match(
+    stderr,
+    /tasks keep waiting for it\n.*join that machine again\n.*lose all the data.*"swarmd volume abandon data-1 --node \w+"/,
+  );
   await waitFor(
     'the advice',
     () => first(({ status }) => /was removed.*abandon data-1/.test(status.error)),

@@ -198,6 +198,7 @@ function printLog(cli: CliEnv, report: LogReport): void {
   printLine(cli, '');
   cli.terminal.stdout.write(
     formatTable(
+      cli,
       ['INDEX', 'TERM', 'KIND', 'BYTES', 'CRC', 'WHAT'],
       report.entries.map(({ index, term, kind, bytes, crcOk, what }) => [
         ...[index, term, kind, bytes].map(String),

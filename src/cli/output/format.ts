@@ -2,6 +2,7 @@
 import { styleText } from 'node:util';
 import { escapeText, escapeValue } from '../../base/control-characters.ts';
 import type { CliEnv, Terminal } from '../context.ts';
+import { fitTable } from './table.ts';
 import { renderTemplate, templateFields } from './template.ts';
 import type { ApiCaller, Cluster, Reporter } from '../../projects/ports.ts';
 
@@ -31,6 +32,9 @@ export function columnsOf(...columns: readonly (string | Column)[]): readonly Co
 export interface ListOptions {
   readonly format?: string | undefined;
   readonly quiet?: boolean | undefined;
+  readonly trunc?: boolean | undefined;
+  /** The headers of the columns that a narrow terminal may hide, the most useful first. */
+  readonly optional?: readonly string[];
 }
 
 /** Wraps the terminal so that control characters in all text are escaped. Commands only ever receive this wrapper. */
@@ -90,12 +94,21 @@ export function styled({ terminal }: CliEnv, style: Style, text: string): string
   return terminal.color ? styleText(style, text, { validateStream: false }) : text;
 }
 
-/** Columns padded to their widest cell, three blanks between them. */
-export function formatTable(headers: readonly string[], cells: readonly (readonly string[])[]): string {
-  return alignColumns(
-    headers,
-    cells.map((row) => row.map(escapeValue)),
-  );
+/** Whether a table is for a person to read. Pipes, `--format` and `--no-trunc` get every row on one line. */
+export function isFitted({ terminal }: CliEnv, { format, trunc }: ListOptions): boolean {
+  return terminal.isTty && format === undefined && trunc !== false;
+}
+
+/** Columns padded to their widest cell, three blanks between them. On a terminal, the table fits its width. */
+export function formatTable(
+  cli: CliEnv,
+  headers: readonly string[],
+  cells: readonly (readonly string[])[],
+  options: ListOptions = {},
+): string {
+  const rows = cells.map((row) => row.map(escapeValue));
+  if (!isFitted(cli, options)) return alignColumns(headers, rows);
+  return `${fitTable(headers, rows, cli.terminal.columns, options.optional).join('\n')}\n`;
 }
 
 function alignColumns(headers: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -125,10 +138,12 @@ export function printList(
   } else if (format === 'table' || format === '') {
     stdout.write(
       formatTable(
+        cli,
         columns.map(([header]) => header),
         rows
           .map(withoutLists)
           .map((row) => columns.map(([, field, cell]) => cell?.(row) ?? String(row[field] ?? ''))),
+        options,
       ),
     );
   } else if (format === 'json') {

@@ -16,6 +16,7 @@ import { lastRunText, nextRunText } from '../../presentation/schedule.ts';
 import { isRoutedOnly } from '../../model/routes/task-ports.ts';
 import { portsText, serviceWorkOf, workOf } from '../../model/summary/texts.ts';
 import { currentConditions } from '../../model/summary/node.ts';
+import { plainReason } from '../../model/status/texts.ts';
 import { placeOf } from '../../model/slots/slot.ts';
 
 export const serviceColumns = columnsOf('ID', 'Name', 'Mode', 'Replicas', 'Image', 'Ports');
@@ -77,6 +78,8 @@ export interface TaskRowOptions {
   readonly full: boolean;
   /** Show ids instead of names. */
   readonly raw: boolean;
+  /** Errors stay whole, because the table has room for them below it. */
+  readonly isFitted?: boolean;
   readonly nowMs: number;
 }
 
@@ -109,7 +112,7 @@ export function taskRows(
       Node: options.raw ? task.nodeId : (hostname ?? task.nodeId),
       DesiredState: capitalized(task.desiredState) + (task.canary === true ? ' (canary)' : ''),
       CurrentState: `${capitalized(isBackingOff(task.status) ? 'restarting' : task.status.state)} ${humanDuration(options.nowMs - task.status.at)} ago`,
-      Error: taskError(task, options.full),
+      Error: taskError(task, options),
       Ports: taskPorts(task),
     };
     previous = name;
@@ -127,11 +130,11 @@ export function lastingWarnings(task: TaskView): string[] {
   return taskWarnings(task).filter((text) => !text.includes(NEW_CONTAINER));
 }
 
-function taskError(task: Task, full: boolean): string {
+function taskError(task: Task, { full, isFitted }: TaskRowOptions): string {
   const waiting =
     waitingFor(task) || findCondition(task, 'DrainHeld')?.message || taskWarnings(task).join('; ');
   const error = (task.status.error === '' ? waiting : task.status.error).replace(/\s+/g, ' ');
-  if (error === '') return '';
+  if (error === '' || isFitted) return plainReason(error);
   const text = `"${error}"`;
   return full || text.length <= 60 ? text : `${text.slice(0, 58)}…"`;
 }

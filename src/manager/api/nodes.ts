@@ -146,7 +146,7 @@ export async function removeNode(
   const name = node.description.hostname;
   if (isNodeUp(node) && !params.force) {
     throw failedPrecondition(
-      `node ${name} is not down and can't be removed; run "swarmd leave" on it first, or remove it with --force`,
+      `node ${name} is not down and can't be removed; drain it, then run "swarmd leave" on it. With --force it is removed now, and the cluster loses the data on it`,
     );
   }
   const raftId = node.manager?.raftId ?? 0;
@@ -176,15 +176,19 @@ function requireRemovable(context: NodeApiContext, node: ClusterNode, force: boo
   if (member === undefined) return;
   const voters = status.members.filter((one) => one.voter);
   if (voters.length === 1 && member.voter) {
-    throw failedPrecondition(`node ${node.description.hostname} is the last manager; the cluster needs it`);
+    throw failedPrecondition(
+      `node ${node.description.hostname} is the last manager; first run "swarmd node promote NODE" for another node`,
+    );
   }
   if (!force) {
     throw failedPrecondition(
-      `node ${node.description.hostname} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal; removing it changes the quorum (${voters.length} voters now). Repeat with --force to do both`,
+      `node ${node.description.hostname} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal, which changes the quorum (${voters.length} voters now): run "swarmd node demote ${node.description.hostname}"`,
     );
   }
   if (raftId === status.memberId) {
-    throw failedPrecondition('the leader does not remove itself; run "swarmd leave --force" on it');
+    throw failedPrecondition(
+      'the leader does not remove itself; demote it first, or run "swarmd leave --force" on it',
+    );
   }
   requireQuorumWithout(context, node, 'removing');
 }

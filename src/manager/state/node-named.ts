@@ -1,7 +1,7 @@
 /** What tasks wait for while volumes that are named after a former node have yet to reach them (ADR 149). */
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
-import { nodeBoundVolumes } from '../../model/placement/local-volumes.ts';
+import { abandonAdvice, nodeBoundVolumes } from '../../model/placement/local-volumes.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { liveVolumesOn, openOperationOf } from './managed-volumes.ts';
 import { lookup } from './reverse-index.ts';
@@ -73,5 +73,5 @@ function byName(a: ManagedVolume, b: ManagedVolume): number {
 function wayOut(view: StateView, volume: ManagedVolume): string {
   return volume.failures.restore === undefined || openOperationOf(view, volume.id) !== undefined
     ? ''
-    : `; to start without it, run "swarmd volume abandon ${volumeArgument(view, volume)}"`;
+    : `; ${abandonAdvice([volumeArgument(view, volume)])}`;
 }

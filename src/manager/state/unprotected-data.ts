@@ -73,7 +73,7 @@ function unmountedGap(view: StateView, { name, nodeId, stack, isOptedOut }: Left
   );
   if (isSaved) return null;
   const first = defaultTarget(view) === undefined ? `${defaultAdvice(view)}, then ` : '';
-  const remedy = `data that no service mounts is backed up only on request: ${first}run "swarmd volume backup VOLUME"; if nobody needs it, run "swarmd volume rm VOLUME"`;
+  const remedy = `data that no service mounts is backed up only on request: ${first}run "swarmd volume backup VOLUME"; to delete the data instead, run "swarmd volume rm VOLUME"`;
   return { nodeId, reason: 'Unmounted', remedy, stack };
 }
 

@@ -34,6 +34,10 @@ export function isImplied(view: StateView, volume: ManagedVolume, backup: Volume
   );
 }
 
+export function failoverCommand(view: StateView, place: Place): string {
+  return `swarmd volume failover ${volumeArgument(view, place)}`;
+}
+
 export function restoreCommand(view: StateView, volume: ManagedVolume, backup: VolumeBackup): string {
   // A host path goes to no other node.
   const isAway = volume.isHostPath && view.get('node', volume.nodeId)?.status.state !== 'ready';

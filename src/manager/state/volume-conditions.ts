@@ -7,7 +7,7 @@ import { counted } from '../../base/counted.ts';
 import { nextTime, parseCron } from '../../model/cron.ts';
 import { roughDuration } from '../../model/history/event.ts';
 import { type Service } from '../../model/objects.ts';
-import { abandonAdvice, volumeName } from '../../model/placement/local-volumes.ts';
+import { abandonAdvice, fallbackAdvice, volumeName } from '../../model/placement/local-volumes.ts';
 import type { VolumeCondition } from '../../model/status/conditions.ts';
 import { isOwedHookWarning } from '../../model/status/texts.ts';
 import {
@@ -34,7 +34,7 @@ import { doubtOf, doubtText } from './volume-doubts.ts';
 import { policyOf, hasOwnProtection, captureOf, dataAt, policyStart } from './volume-policy.ts';
 import { longerPause, policyAdvice } from './policy-advice.ts';
 import { formatDuration } from '../../model/quantities.ts';
-import { restoreCommand, volumeArgument } from './volume-commands.ts';
+import { failoverCommand, restoreCommand, volumeArgument } from './volume-commands.ts';
 
 /** A backup or copy may be late by one period, within these limits. */
 const GRACE_MS_MIN = 60_000;
@@ -289,21 +289,15 @@ export function contentLoss(view: StateView, volume: ManagedVolume): VolumeCondi
   const isEarlier = hasBackupsAfterLoss(volume);
   const backup = isEarlier ? view.get('volumeBackup', volume.keptBackup ?? '') : lastGoodBackup(view, id);
   const ways = [
-    ...(usableCopies(view, volume).length > 0
-      ? [`"swarmd volume failover ${volumeArgument(view, volume)}" for its last copy`]
-      : []),
-    ...(backup
-      ? [
-          `"${restoreCommand(view, volume, backup)}" for ${isEarlier ? 'the backup before that' : 'its last backup'}`,
-        ]
-      : []),
-    `"swarmd volume accept ${volumeArgument(view, volume)}" to go on with what it has now`,
+    ...(usableCopies(view, volume).length > 0 ? [fallbackAdvice('copy', failoverCommand(view, volume))] : []),
+    ...(backup ? [fallbackAdvice('backup', restoreCommand(view, volume, backup))] : []),
+    `to keep the volume as it is and lose the earlier files, run "swarmd volume accept ${volumeArgument(view, volume)}"`,
   ];
   return {
     type: 'VolumeLost',
     reason: content.loss,
-    message: `volume ${name} on ${hostname} was ${what}, so its ${isRefilled ? 'moves' : 'backups'} and copies are suspended, as are those of any volume that its tasks also use`,
-    hint: `run ${ways.join(', or ')}`,
+    message: `volume ${name} on ${hostname} was ${what}, so its ${isRefilled ? 'moves' : 'backups'} and copies are suspended, also for the other volumes of its tasks`,
+    hint: ways.join('; '),
   };
 }
 
@@ -348,14 +342,10 @@ function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
       ? running === undefined
       : !hasWayBack && view.derived(volumeIndex).requiredOn(name, nodeId).length > 0;
   const ways = [
-    'bring the machine back',
-    ...(copy
-      ? [
-          `run "swarmd volume failover ${volumeArgument(view, volume)}" for a copy that is ${ageText(copy.at, nowMs)}`,
-        ]
-      : []),
+    `to keep all the data, ${isRemoved ? 'join that machine again' : `bring ${hostname} back online`}`,
+    ...(copy ? [fallbackAdvice('copy', failoverCommand(view, volume), ageText(copy.at, nowMs))] : []),
     ...(backup
-      ? [`run "${restoreCommand(view, volume, backup)}" for a backup that is ${ageText(backup.at, nowMs)}`]
+      ? [fallbackAdvice('backup', restoreCommand(view, volume, backup), ageText(backup.at, nowMs))]
       : []),
   ];
   return {
@@ -366,7 +356,7 @@ function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
       message: `volume ${name} is on ${hostname}, which ${isRemoved ? 'was removed' : 'is down'}${hasFailed ? ', and its restore failed' : ''}`,
       hint:
         (hasFailed ? `"swarmd volume inspect ${name}" shows the error; ` : '') +
-        (running ?? awaited ?? ways.join(', or ')) +
+        (running ?? awaited ?? ways.join('; ')) +
         (mayAbandon ? `; ${abandonAdvice([volumeArgument(view, volume)])}` : ''),
     },
   };
@@ -392,8 +382,7 @@ export function comebackOf(
 ): { readonly from: 'copy' | 'backup'; readonly command: string } | undefined {
   const volume = managedVolume(view, name, nodeId);
   if (volume === undefined) return undefined;
-  if (usableCopies(view, volume).length > 0)
-    return { from: 'copy', command: `swarmd volume failover ${volumeArgument(view, volume)}` };
+  if (usableCopies(view, volume).length > 0) return { from: 'copy', command: failoverCommand(view, volume) };
   const backup = restoredBackup(view, volume) ?? lastGoodBackup(view, volume.id);
   return backup && { from: 'backup', command: restoreCommand(view, volume, backup) };
 }

@@ -128,7 +128,7 @@ export function seemsMoved(view: StateView, record: VolumeLocation): boolean {
 export function pendingDoubt(name: string): Doubt {
   const message = `the recovered cluster is finding out which node has volume ${name}`;
   const hint =
-    'its tasks start once the nodes have reported, and the leases of the former cluster have ended';
+    'its tasks start by themselves, once the nodes have reported and no earlier task can still run';
   return { reason: 'Pending', message, hint };
 }
 
@@ -145,7 +145,7 @@ export function doubtOf(view: StateView, volume: ManagedVolume): Doubt | null {
     return {
       reason: 'Moved',
       message: `volume ${name} may have moved from ${hostname} to ${hosts.slice(0, 3).join(' or ') || 'a node that is not back'} before the cluster's recovery`,
-      hint: `run ${accept} NODE" with the node whose data counts`,
+      hint: `check which node has the newest data; to use that node and lose writes made on the others, run ${accept} NODE"`,
     };
   const [cluster] = view.all('cluster');
   const nodes = (ids: readonly string[] = []): ClusterNode[] =>
@@ -158,13 +158,13 @@ export function doubtOf(view: StateView, volume: ManagedVolume): Doubt | null {
   if (silent === undefined) {
     if (isRecovering(view)) return pendingDoubt(name);
     if (rivals[0] === undefined) return null;
-    const hint = `its tasks start once ${rivals[0].description.hostname} has set its data aside, or after ${accept} ${hostname}"`;
+    const hint = `its tasks start once ${rivals[0].description.hostname} has set its data aside; to start now and lose any newer data there, run ${accept} ${hostname}"`;
     return { ...pendingDoubt(name), hint };
   }
   return {
     reason: 'Unconfirmed',
     message: `no task starts on volume ${name}: ${silent.description.hostname} has not reported its volumes since the cluster's recovery, and may have newer data`,
-    hint: `bring it back, run "swarmd node rm ${silent.id}" if it is gone, or run ${accept} ${hostname}"`,
+    hint: `to keep all the data, bring ${silent.description.hostname} back online; to start now and lose any newer data, run ${accept} ${hostname}"; if the machine and its data are lost, run "swarmd node rm ${silent.id}"`,
   };
 }
 

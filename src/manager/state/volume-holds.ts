@@ -106,7 +106,7 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
     const operation = openOperationOf(view, volume.id);
     // On every node, since the owner's machine may have a new id.
     if (operation !== undefined && isInDoubt(view, operation))
-      return `node ${hostnameOf(view, operation.toNode)} may have newer data of ${volume.name}, from a ${operation.kind} before the cluster's recovery; to go on without that, run "swarmd volume cancel ${volumeArgument(view, volume)}"`;
+      return `node ${hostnameOf(view, operation.toNode)} may have newer data of ${volume.name}, from a ${operation.kind} before the cluster's recovery; to keep all the data, wait for that node or bring it back; to start now and lose any newer data, run "swarmd volume cancel ${volumeArgument(view, volume)}"`;
     if (operation !== undefined && closes(operation, volume, nodeId))
       return `the ${operation.kind} of ${volume.name} is in progress`;
     const doubt = doubtOf(view, volume);

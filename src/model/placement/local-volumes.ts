@@ -179,14 +179,20 @@ export type TaskWithVolumes = Task & {
   readonly hasAnonymousData?: true;
 };
 
-/** How to go on without the data of required volumes. */
+/** How to continue from a standby copy or a backup. */
+export function fallbackAdvice(from: 'copy' | 'backup', command: string, age?: string): string {
+  const source = `a ${from === 'copy' ? 'standby copy' : from}${age === undefined ? '' : ` that is ${age}`}`;
+  return `to use ${source} and lose newer writes, run "${command}"`;
+}
+
+/** How to go on without the data of required volumes. A message names this remedy last. */
 export function abandonAdvice(names: readonly string[], flags = ''): string {
-  return `to start without the data, run "swarmd volume abandon ${names.join(' ')}${flags}"`;
+  return `to start empty and lose all the data, run "swarmd volume abandon ${names.join(' ')}${flags}"`;
 }
 
 /** The reason of a task whose required volume no longer exists on `place`. */
 export function deletedVolumeText(name: string, place: string, flags = ''): string {
-  return `waiting for volume ${name}, which was deleted from ${place}: restore it or, ${abandonAdvice([name], flags)}`;
+  return `waiting for volume ${name}, which was deleted from ${place}; restore it if you have a backup; ${abandonAdvice([name], flags)}`;
 }
 
 /** Whether two tasks of one slot use the same volume when they run on the same node. */

@@ -75,7 +75,7 @@ export function returnAdvice(hostnames: readonly string[], replicas: number): st
 
 /** Unlike `volume abandon`, this also works for anonymous volumes that have no record. */
 export const LEAVE_ANONYMOUS_ADVICE =
-  'to start without its anonymous volumes, set the volume affinity to preferred';
+  'to start empty and lose the data in its anonymous volumes, set the volume affinity to preferred';
 
 const ANONYMOUS_VOLUME = /^(swarmd-anonymous-([^-]+)-\d+)-[0-9a-f]+$/;
 

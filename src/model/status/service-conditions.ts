@@ -58,7 +58,8 @@ export const GRACE_PERIOD_MS = 60_000;
 const ROLLBACK_WINDOW_MS = 24 * 3_600_000;
 /** Failures within the window that count as repeated. */
 export const REPEATED_FAILURES = 2;
-const AWAITS_NODE_HINT = 'if the node will not return, drain or remove it to replace its tasks now';
+const AWAITS_NODE_HINT =
+  'bring the node back; if the node will not return, drain or remove it to replace its tasks now';
 
 /** A service's tasks, classified. */
 interface Evidence {
@@ -258,7 +259,7 @@ const PAUSES = {
   'rollback-paused': {
     reason: 'RollbackPaused',
     message: 'its rollback is paused',
-    hint: 'the previous version fails too: update it to one that works',
+    hint: 'the previous version fails too: update it to a version that works',
   },
 } as const;
 

@@ -53,6 +53,16 @@ export function unschedulableText(explanations: readonly string[]): string {
   return explanations.length === 0 ? 'no suitable node' : `no suitable node (${explanations.join('; ')})`;
 }
 
+/**
+ * A task's error for a person. If it waits for its data and has remedies, the scheduler's count of the nodes
+ * that lack the data adds nothing, and is omitted.
+ */
+export function plainReason(error: string): string {
+  const clauses = /^no suitable node \((waiting for .*; to .*)\)$/.exec(error)?.[1]?.split('; ');
+  const isCount = (clause: string): boolean => /^no data of volume |^\d+ nodes? not available /.test(clause);
+  return clauses?.filter((clause) => !isCount(clause)).join('; ') ?? error;
+}
+
 /** An {@link unschedulableText} for the first task of a gang that found no node, as the reason of all its tasks. */
 export function gangText(text: string, size: number, room: number): string {
   const lead = `${filterPhrases.gang} ${size} tasks at once, room for ${room}`;
@@ -168,6 +178,11 @@ export function isStoppedWithProvider({ error }: Pick<TaskStatus, 'error'>): boo
 /** Whether the task stopped for one of the {@link STOP_REASONS}. */
 export function isStoppedBySwarmd({ error }: Pick<TaskStatus, 'error'>): boolean {
   return error.startsWith(STOPPED);
+}
+
+/** How to start the successor of a task that may still run. swarmd cannot check that the machine is off. */
+export function turnOffAdvice(command: string): string {
+  return `two tasks at once can corrupt the data, so turn that machine off before you run "swarmd ${command}"`;
 }
 
 /** The status of a task whose claim outlasts its node. */

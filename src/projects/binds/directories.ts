@@ -7,7 +7,7 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import { failedPrecondition } from '../../base/errors.ts';
 import { LEVEL_0_4, reportedLevel } from '../../base/feature-level.ts';
 import type { ClusterNode } from '../../model/objects.ts';
-import { abandonAdvice } from '../../model/placement/local-volumes.ts';
+import { abandonAdvice, fallbackAdvice } from '../../model/placement/local-volumes.ts';
 import { allMounts, mapContainers } from '../../model/pod.ts';
 import type { Mount, ServiceSpec } from '../../model/spec.ts';
 import { type KnownDirectory, pinsOf, type StackInventory } from '../../model/stack/project.ts';
@@ -113,7 +113,7 @@ function movedOf(
   const node = facts.nodes.find(({ id }) => id === nodeId);
   if (node === undefined)
     throw failedPrecondition(
-      `the data of ${path} is volume ${directory.name}, whose node was removed. If "swarmd volume ls" shows no restore of it, run "swarmd volume restore ${directory.name}" or, ${abandonAdvice([directory.name])}`,
+      `the data of ${path} is volume ${directory.name}, whose node was removed. Wait if "swarmd volume ls" shows a restore of it; ${fallbackAdvice('backup', `swarmd volume restore ${directory.name}`)}; ${abandonAdvice([directory.name])}`,
     );
   if (!known.isAlwaysKept && nodeId === facts.local && isHome(directory.home, node)) {
     const held = facts.inventory.nodes.find((one) => one.nodeId === nodeId)?.boundPaths;

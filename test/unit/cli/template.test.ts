@@ -5,6 +5,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { formatTable } from '../../../src/cli/output/format.ts';
 import { formatBytes, formatDuration } from '../../../src/model/quantities.ts';
 import { renderTemplate, templateFields } from '../../../src/cli/output/template.ts';
+import { TestCli } from '../../support/cli.ts';
 import { familiarImage } from '../../../src/model/summary/texts.ts';
 import { humanDuration, comparePlainNames, naturalCompare } from '../../../src/presentation/format.ts';
 
@@ -152,6 +153,7 @@ describe('output', () => {
   it('pads columns and leaves no blanks at the end of a line', () => {
     assert.equal(
       formatTable(
+        new TestCli().cliEnv(),
         ['A', 'B'],
         [
           ['1', ''],

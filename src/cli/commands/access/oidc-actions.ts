@@ -78,7 +78,7 @@ function printProvider(cli: CliEnv, provider: OidcView, info: InfoView): void {
   if (provider.scopes?.length) printLine(cli, `Scopes:        ${provider.scopes.join(' ')}`);
   printLine(cli, `Sign-ins:      ${provider.signIns}\n`);
   const rows = provider.groups.map(({ group, role, stacks }) => [group, role, stacks.join(',') || 'all']);
-  cli.terminal.stdout.write(formatTable(['GROUP', 'ROLE', 'STACKS'], rows));
+  cli.terminal.stdout.write(formatTable(cli, ['GROUP', 'ROLE', 'STACKS'], rows));
   printLoginCommand(cli, info, provider.rootDigest);
 }
 

@@ -45,7 +45,7 @@ export async function followDrain(
   const printOnce = oncePrinter(cli);
   for (let node = drained; ; ) {
     const tasks = await tasksLeft(api, node);
-    const hint = `To ignore budgets: swarmd node update --availability drain --force ${node.description.hostname}`;
+    const hint = `The drain continues once more tasks are ready. To drain now and risk downtime: swarmd node update --availability drain --force ${node.description.hostname}`;
     const holds = drainHoldsOf(tasks);
     const { volumesLeft: groups = [] } = node;
     const lines = [

@@ -1,5 +1,6 @@
 /** The `node` commands; `add` and `upgrade` are implemented in files of their own. */
 import type { NodeView } from '../../../model/api.ts';
+import type { RemovedNode } from '../../../model/api/views.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { isReadmitted, READMISSION_MS, readmitAdvice } from '../../../model/session/readmission.ts';
 import type { NodeSpec } from '../../../model/spec.ts';
@@ -16,9 +17,8 @@ import { printError, printInspect, printLine, printList, printWarnings } from '.
 import { naturalCompare } from '../../../presentation/format.ts';
 import { nodeColumns, nodeRow } from '../../output/rows.ts';
 import { printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
-import { drainHolds, followDrain } from './drain.ts';
 import { changeTaints } from '../../flags/placement-rules.ts';
-import { abandonAdvice } from '../../../model/placement/local-volumes.ts';
+import { abandonAdvice, fallbackAdvice } from '../../../model/placement/local-volumes.ts';
 import { runForEach, runWithApi } from '../../connection/run.ts';
 import { conditionColumns, readUsage, usageColumns, usageRow } from './usage.ts';
 import { managerCountWarnings } from '../../../model/status/manager-count.ts';
@@ -183,17 +183,25 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     }));
     const extra = options.versions === true ? [['VERSION', 'Version'] as const] : [];
     const conditions = rows.some((row) => row['Conditions'] !== '') ? conditionColumns : [];
-    printList(
-      cli,
-      rows,
-      [...nodeColumns, ...extra, ...(isWide ? [...usageColumns, ...conditions] : [])],
-      options,
-    );
+    printList(cli, rows, [...nodeColumns, ...extra, ...(isWide ? [...usageColumns, ...conditions] : [])], {
+      ...options,
+      optional: optionalHeaders(nodes, options),
+    });
     if (options.format === undefined && options.quiet !== true) {
       for (const text of managerCountWarnings(nodes)) printError(cli, `Warning: ${text}`);
       printNodeWarnings(cli, listed);
     }
   });
+}
+
+/** What a narrow terminal may hide. Only its id tells a node from another of the same name. */
+function optionalHeaders(nodes: readonly NodeView[], { usage }: { readonly usage?: boolean }): string[] {
+  const hasNamesakes = new Set(nodes.map(({ description }) => description.hostname)).size < nodes.length;
+  return [
+    ...(usage === true ? [] : usageColumns.map(([header]) => header)),
+    ...(hasNamesakes ? [] : ['ID']),
+    'ENGINE VERSION',
+  ];
 }
 
 /** Scripts that poll for other fields should not wait for the nodes. */
@@ -244,6 +252,7 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
         )
       : null;
     if (pretty === true) {
+      const { drainHolds } = await import('./drain.ts');
       const { prettyNode } = await import('../../../presentation/pretty.ts');
       for (const node of found)
         cli.terminal.stdout.write(prettyNode(node, await drainHolds(api, node), usageOf?.(node.id)));
@@ -334,7 +343,9 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
         cli,
         managerCountWarnings(nodes.map((node) => (node.id === updated.id ? updated : node))),
       );
-      if (availability === 'drain') await followDrain(cli, api, updated, flags.bool('wait') === true);
+      if (availability !== 'drain') return 0;
+      const { followDrain } = await import('./drain.ts');
+      await followDrain(cli, api, updated, flags.bool('wait') === true);
       return 0;
     });
   });
@@ -355,6 +366,30 @@ function registerPs(parent: SwarmdCommand, run: Run): void {
   });
 }
 
+/** The warning about a volume of a removed node, and its remedies, the safest first. */
+function leftDataLines(
+  { id, description: { hostname } }: NodeView,
+  { name, services, required, recovery, backup }: RemovedNode['volumes'][number],
+): string[] {
+  const volume = `volume ${name}${services.length === 0 ? '' : ` of ${services.join(', ')}`}`;
+  const command = `swarmd volume ${recovery} ${name} --node ${id}${backup === undefined ? '' : ` --backup ${backup}`}`;
+  const fallback =
+    recovery === undefined
+      ? []
+      : [`  ${fallbackAdvice(recovery === 'failover' ? 'copy' : 'backup', command)}`];
+  if (required !== true)
+    return [
+      `warning: abandoned ${volume}: its data stays on ${hostname}, and tasks no longer wait for it`,
+      ...fallback,
+    ];
+  return [
+    `warning: the data of ${volume} stays on ${hostname}, and tasks keep waiting for it`,
+    '  to keep all the data, join that machine again',
+    ...fallback,
+    `  ${abandonAdvice([name], ` --node ${id}`)}`,
+  ];
+}
+
 function registerRemove(parent: SwarmdCommand, run: Run): void {
   const command = parent
     .sub('rm', 'remove nodes that have left')
@@ -372,20 +407,8 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
           changed.set(node.id, 'worker');
           printLine(cli, ref);
           printWarnings(cli, removed?.warnings);
-          for (const { name, services, required, recovery, backup } of removed?.volumes ?? []) {
-            const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
-            printError(
-              cli,
-              required === true
-                ? `warning: the data of volume ${name}${users} stays on ${node.description.hostname}, and tasks keep waiting for it: join that machine again or, ${abandonAdvice([name], ` --node ${node.id}`)}`
-                : `warning: abandoned volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
-            );
-            if (recovery !== undefined)
-              printError(
-                cli,
-                `To continue from its ${recovery === 'failover' ? 'standby copy' : 'backup'}: swarmd volume ${recovery} ${name} --node ${node.id}${backup === undefined ? '' : ` --backup ${backup}`}`,
-              );
-          }
+          for (const volume of removed?.volumes ?? [])
+            for (const line of leftDataLines(node, volume)) printError(cli, line);
         }),
       ),
     );

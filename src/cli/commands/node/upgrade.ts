@@ -176,7 +176,7 @@ function printPlan(cli: CliEnv, targets: readonly Target[], version: string): vo
       address?.url ?? 'this machine',
     ].map(printable),
   );
-  printLine(cli, formatTable(['NODE', 'ROLE', 'FROM', 'TO', 'HOST'], rows));
+  printLine(cli, formatTable(cli, ['NODE', 'ROLE', 'FROM', 'TO', 'HOST'], rows));
 }
 
 async function finishDryRun({ cli, api }: Rollout, targets: readonly Target[]): Promise<void> {

@@ -119,7 +119,7 @@ export const describe: Action = async (cli, command, [source = '']) => {
     return [key, rangeOf(option), fallback, option.description];
   });
   if (rows.length > 0)
-    printLine(cli, `\n${formatTable(['OPTION', 'TAKES', 'DEFAULT', 'DESCRIPTION'], rows).trimEnd()}`);
+    printLine(cli, `\n${formatTable(cli, ['OPTION', 'TAKES', 'DEFAULT', 'DESCRIPTION'], rows).trimEnd()}`);
   return 0;
 };
 

@@ -71,7 +71,7 @@ function registerTop(compose: SwarmdCommand, run: Run): void {
         ...headers.map((header) => row[titles.indexOf(header)] ?? '-'),
       ]),
     );
-    if (cells.length > 0) cli.terminal.stdout.write(formatTable(['SERVICE', '#', ...headers], cells));
+    if (cells.length > 0) cli.terminal.stdout.write(formatTable(cli, ['SERVICE', '#', ...headers], cells));
     return exitCode;
   });
 }
@@ -118,7 +118,7 @@ function registerImages(compose: SwarmdCommand, run: Run): void {
     const headers = ['CONTAINER', 'REPOSITORY', 'TAG', 'PLATFORM', 'IMAGE ID', 'SIZE', 'CREATED'];
     if (quiet === true) for (const id of new Set(rows.map(({ ID }) => ID))) printLine(cli, hexOf(id));
     else if (format === 'json') printLine(cli, JSON.stringify(rows));
-    else cli.terminal.stdout.write(formatTable(headers, cells));
+    else cli.terminal.stdout.write(formatTable(cli, headers, cells));
     return exitCode;
   });
 }

@@ -6,7 +6,14 @@ import { capitalized, humanDuration, shortId } from '../../../presentation/forma
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import { matchesFilter, parseFilters } from '../../flags/filters.ts';
-import { columnsOf, type ListOptions, type NestedRow, printList, type Row } from '../../output/format.ts';
+import {
+  columnsOf,
+  isFitted,
+  type ListOptions,
+  type NestedRow,
+  printList,
+  type Row,
+} from '../../output/format.ts';
 import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
 import { serviceRow, taskName } from '../../output/rows.ts';
@@ -18,7 +25,8 @@ import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { isBetweenRuns, isStarting, lastExitOf, wholeMember } from '../../../model/status/restarts.ts';
 import { findDeclared } from './declared.ts';
 import { portFields } from './publishers.ts';
-import { awaitsDependency, waitIn } from '../../../model/status/texts.ts';
+import { findCondition, waitingFor } from '../../../model/status/conditions.ts';
+import { awaitsDependency, plainReason, waitIn } from '../../../model/status/texts.ts';
 
 interface PsFlags extends ListOptions {
   readonly all?: boolean;
@@ -56,6 +64,7 @@ export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
       nowMs: cli.clock.nowMs(),
       full: !flags.trunc,
       isQuiet: flags.quiet === true,
+      isFitted: isFitted(cli, flags),
       findsContainers: (await clusterLevel(api)) >= LEVEL_0_4,
     };
     const showsAll = flags.all === true || terms.length > 0;
@@ -70,7 +79,11 @@ export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
     if (flags.services === true) {
       const distinct = new Map(rows.map((row) => [row['Service'], row]));
       printList(cli, [...distinct.values()], COLUMNS, { quiet: true }, 'Service');
-    } else printList(cli, flags.quiet === true ? rows.filter(({ ID }) => ID !== '') : rows, COLUMNS, flags);
+    } else
+      printList(cli, flags.quiet === true ? rows.filter(({ ID }) => ID !== '') : rows, COLUMNS, {
+        ...flags,
+        optional: ['SERVICE', 'IMAGE'],
+      });
   });
 }
 
@@ -82,6 +95,7 @@ interface Listing {
   readonly nowMs: number;
   readonly full: boolean;
   readonly isQuiet: boolean;
+  readonly isFitted: boolean;
   /** Whether all managers know a container by its id and by Compose's name. */
   readonly findsContainers: boolean;
 }
@@ -121,8 +135,24 @@ function replicaRows(service: ServiceView, listing: Listing): NestedRow[] {
       ...portFields(service, task),
       Node,
       ...stateOf(task, history.some(hasEnded), nowMs),
+      ...(listing.isFitted && obstacleOf(task, nodes)),
     };
   });
+}
+
+/** Compose has no status for a replica that waits for a node, or whose node is down. */
+function obstacleOf(task: Task, nodes: readonly ClusterNode[]): Row {
+  if (hasEnded(task)) return {};
+  const node = nodes.find(({ id }) => id === task.nodeId);
+  if (node?.status.state === 'down')
+    return {
+      Status: `Unknown: node ${node.description.hostname} is down; bring it back, or see "swarmd status"`,
+    };
+  const reason =
+    task.status.state === 'pending'
+      ? task.status.error || waitingFor(task)
+      : findCondition(task, 'Blocked')?.message;
+  return reason ? { Status: `Waiting: ${plainReason(reason)}` } : {};
 }
 
 /** A task that has no container yet is listed with its own id. Like Compose's, `--quiet` prints whole ids. */

@@ -110,6 +110,7 @@ function printExplanation(
   else {
     stdout.write(
       formatTable(
+        cli,
         ['ID', 'TASK', 'NODE', 'STATE', 'REASON'],
         tasks.map((task) => [shortId(task.taskId), task.name, task.hostname, task.state, task.reason]),
       ),
@@ -121,6 +122,7 @@ function printExplanation(
   printLine(cli, `\n${subject} could run on ${able} of ${nodes.length} nodes, in this order:`);
   stdout.write(
     formatTable(
+      cli,
       ['ORDER', 'NODE', 'TASKS OF SERVICE', 'TASKS', 'FAILURES', 'PREFERENCES', 'VERDICT'],
       nodes.map((node) => [
         node.rank === null ? '-' : String(node.rank),

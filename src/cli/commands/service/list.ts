@@ -10,7 +10,7 @@ import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.
 import { withConnectionFlags } from '../../connection/host.ts';
 import { withAtFlag } from '../../connection/past.ts';
 import { findEach, forEachRef, withNearestName } from '../../connection/lookup.ts';
-import { printError, printInspect, printLine, printList } from '../../output/format.ts';
+import { isFitted, printError, printInspect, printLine, printList } from '../../output/format.ts';
 import {
   autoscaleColumns,
   scheduleColumns,
@@ -82,7 +82,10 @@ export function printServices(
   // Scripts get the JSON of 0.1.0 until a route exists.
   const omitsRoutes = options.format === 'json' && !extras.includes(serviceRouteColumns);
   const shown = omitsRoutes ? rows.map(({ Routes: _empty, ...row }) => row) : rows;
-  printList(cli, shown, [...serviceColumns, ...extras.flat()], options);
+  printList(cli, shown, [...serviceColumns, ...extras.flat()], {
+    ...options,
+    optional: ['IMAGE', 'MODE', 'ID'],
+  });
 }
 
 interface TaskFlags extends ListFlags {
@@ -111,9 +114,10 @@ export function printTasks(
   const rows = taskRows(matching, nodes, {
     full: options.trunc === false,
     raw: options.resolve === false,
+    isFitted: isFitted(cli, options),
     nowMs: cli.clock.nowMs(),
   });
-  printList(cli, rows, taskColumns, options);
+  printList(cli, rows, taskColumns, { ...options, optional: ['IMAGE', 'ID', 'PORTS'] });
 }
 
 export function registerServicePs(parent: SwarmdCommand, run: Run): void {

@@ -20,7 +20,14 @@ import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection } from '../../context.ts';
 import { matchesFilter, parseFilters } from '../../flags/filters.ts';
 import { localTimeText } from '../../flags/time.ts';
-import { columnsOf, type ListOptions, printInspect, printList, printError } from '../../output/format.ts';
+import {
+  columnsOf,
+  isFitted,
+  type ListOptions,
+  printInspect,
+  printList,
+  printError,
+} from '../../output/format.ts';
 import { withListFlags } from '../service/list.ts';
 import { findVolumes, isOnNode, readVolumes, withNodeFlag } from './lookup.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
@@ -34,6 +41,12 @@ async function readUsers(api: ApiConnection): Promise<(one: NodeVolume) => strin
   const services = await api.call('service.list', { stack: null });
   const names = new Map<string, string>(services.map(({ id, spec }) => [id, spec.name]));
   return ({ volume }) => volume.serviceIds.flatMap((id) => names.get(id) ?? []).sort();
+}
+
+/** What the conditions in a volume's status mean, and their remedies. */
+function conditionsText({ managed }: NodeVolume): string {
+  const texts = (managed?.conditions ?? []).flatMap(({ message, hint }) => [message, hint]);
+  return texts.length === 0 ? '' : `: ${texts.join('; ')}`;
 }
 
 function registerList(parent: SwarmdCommand, run: Run): void {
@@ -76,7 +89,7 @@ function registerList(parent: SwarmdCommand, run: Run): void {
         LastCopy: ageText(one.managed?.copies[0], nowMs),
         LastBackup: ageText(lastBackup(one), nowMs),
         LastCheck: checkText(one, nowMs),
-        Status: statusText(one),
+        Status: statusText(one) + (isFitted(cli, options) ? conditionsText(one) : ''),
       }))
       .filter(({ Name }, at, sorted) => !isQuiet || sorted[at - 1]?.Name !== Name);
     for (const one of nameless)
@@ -103,7 +116,7 @@ function registerList(parent: SwarmdCommand, run: Run): void {
       'Status',
     );
     const paths = rows.some(({ Path }) => Path !== '') ? columnsOf('Path') : [];
-    printList(cli, rows, [...columns, ...paths], options, 'Name');
+    printList(cli, rows, [...columns, ...paths], { ...options, optional: ['USED BY', 'LAST CHECK'] }, 'Name');
     if (isQuiet || options.format !== undefined) return;
     for (const [remedy, names] of unprotectedByRemedy(shown)) {
       const subject = names.length === 1 ? `${names[0]} is` : `${names.length} volumes are`;

@@ -86,7 +86,7 @@ export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void 
     (api, choice, _flags, [to = '']) => api.call('volume.move', { ...choice, to }),
   );
   runOperation(
-    sub('failover', 'go on from a standby copy, without the writes since it was made').value(
+    sub('failover', 'switch to a standby copy, and lose the writes since it was made').value(
       '--to <node>',
       'the node of the copy (default: the newest copy)',
     ),
@@ -94,12 +94,12 @@ export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void 
     (api, choice, { to }) => api.call('volume.failover', { ...choice, ...compact({ to }) }),
   );
   runOperation(
-    sub('accept', 'go on with what a volume has now, after it was emptied or the cluster was recovered'),
+    sub('accept', 'keep a volume as it is now, after it was emptied or the cluster was recovered'),
     run,
     (api, choice) => api.call('volume.accept', choice),
   );
   const cancel = withNodeFlag(
-    sub('cancel', "end a volume's operation; its tasks go on with the data that they had"),
+    sub('cancel', "end a volume's operation; its tasks keep the data that they had"),
   );
   runForEach(cancel, run, async (api, cli, given) => {
     const name = await volumeNameOf(cli, api, given);

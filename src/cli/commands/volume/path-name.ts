@@ -62,6 +62,6 @@ export async function volumeNameOf(
     const inside = top === undefined ? null : pathInside(top, path);
     throw new SwarmdError('NOT_FOUND', `${text} is only a part of volume ${parent}${advice(parent, inside)}`);
   }
-  printError(cli, `note: ${text} is a part of volume ${parent}, which is taken whole`);
+  printError(cli, `note: ${text} is a part of volume ${parent}, so this applies to the whole volume`);
   return parent;
 }

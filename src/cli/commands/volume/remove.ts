@@ -42,7 +42,7 @@ async function removeLeftovers(
       escapeValue(
         leftovers === 'copies'
           ? `Deleted the leftover copy on ${place}`
-          : `Forgot the backups in ${place}; you may delete that folder, unless another cluster uses it, as the original does in a recovery drill`,
+          : `Forgot the backups in ${place}; their files remain. Before you delete that directory, check that no other cluster uses it`,
       ),
     );
 }
@@ -73,7 +73,7 @@ export function registerVolumeRemoval(parent: SwarmdCommand, run: Run): void {
     await waitUntilUnreported(clusterOf(cli, api), [{ ...one, name }]);
   });
   const abandon = parent
-    .sub('abandon', 'stop waiting for the data of volumes, so that their tasks may start empty')
+    .sub('abandon', 'let tasks start with empty volumes, and lose the data that they wait for')
     .argument('<volume...>', 'names, as "service ps" shows them');
   runForEach(withNodeFlag(abandon), run, async (api, cli, given) => {
     const name = await volumeNameOf(cli, api, given, true);

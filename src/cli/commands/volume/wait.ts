@@ -52,7 +52,7 @@ export function continuationText(operation: VolumeOperationView, node?: string):
     stack === undefined
       ? [`volume inspect ${name}`, `volume cancel ${name}${node ? ` --node ${node}` : ''}`]
       : [`stack backups ${stack}`, `stack cancel ${stack}`];
-  return `The ${operationTitle(operation)} continues in the background. To check: swarmd ${check}. To end it: swarmd ${end}`;
+  return `The ${operationTitle(operation)} continues in the background. To check: swarmd ${check}. To cancel it: swarmd ${end}`;
 }
 
 /** The tasks that mount the volumes, in the slots where none runs yet. */

@@ -88,7 +88,7 @@ function obstacleOf(view: StateView, name: string, nodeId: NodeId, isChosen: boo
       .map(({ service }) => service),
     isUnusedGeneration(view, name) ? undefined : view.get('service', parseAnonymous(name)?.serviceId ?? ''),
   ].find((one) => one?.pendingDelete === false && !(isChosen && doesWithout(view, one, name, nodeId)));
-  if (user !== undefined) return `service ${user.spec.name} mounts it`;
+  if (user !== undefined) return `service ${user.spec.name} mounts it; remove the service or its mount first`;
   if (hostPathsNamed(view, name).some((one) => one.nodeId === nodeId)) return 'a service binds that path';
   const open = operationsOn(view, name, nodeId).find((one) => !isRoutine(one));
   return open === undefined
@@ -132,7 +132,7 @@ export async function removeVolume(
   const endRoutines = (): Action[] => {
     const obstacle = obstacleOf(view, name, nodeId, stack === undefined);
     if (obstacle !== null) throw refusal(obstacle);
-    const fault = { message: `it gave way to the removal of volume ${name}` };
+    const fault = { message: `it was cancelled by the removal of volume ${name}` };
     return operationsOn(view, name, nodeId).flatMap((one) => planFailure(view, one, fault, context.nowMs()));
   };
   await commitLatest(context, endRoutines, signal);

@@ -241,7 +241,7 @@ function momentNotes(view: StateView, volume: ManagedVolume): string[] {
   const [first = volume, ...others] = group.flatMap((one) => one ?? []);
   const common = backups.includes(undefined) ? undefined : commonBackup(view, first, others);
   const advice = common
-    ? `; for all as of ${utcText(common.at)}, run "swarmd volume restore ${first.name} --backup ${common.id.slice(0, 12)}" once they are restored`
+    ? `; to have all as of ${utcText(common.at)} and lose newer writes, run "swarmd volume restore ${first.name} --backup ${common.id.slice(0, 12)}" once they are restored`
     : '';
   return [...notes, `volumes that tasks use together may disagree: ${origins.join(', ')}${advice}`];
 }

@@ -122,7 +122,7 @@ async function leaveIfDamaged(run: Run, volume: ManagedVolume, place: Place, err
   if (damage === '') return;
   const lost = found?.lost ?? backups ?? [];
   run.note(
-    `the backups of ${volume.name} at ${place.target} were found damaged, so this one starts a new repository; ${counted(lost.length, 'earlier backup')} may not be restorable`,
+    `the backups of ${volume.name} at ${place.target} were found damaged, so this backup starts a new repository; ${counted(lost.length, 'earlier backup')} may not be restorable`,
   );
   await run.write(() => [
     put('volumeOperation', run.operation),

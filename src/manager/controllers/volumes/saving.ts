@@ -49,7 +49,7 @@ export async function backUp(run: Run): Promise<void> {
     )
       throw error;
     throw failedPrecondition(
-      `${errorMessage(error)}; if earlier backups are lost, "swarmd volume verify" records that, and the next one starts a new repository`,
+      `${errorMessage(error)}; if earlier backups are lost, "swarmd volume verify" records that, and the next backup starts a new repository`,
     );
   }
   const earlier = run.volumes.flatMap(({ id }) => backupsOf(view, id));

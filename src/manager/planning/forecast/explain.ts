@@ -282,7 +282,7 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo, reason = ''): Deta
         help:
           localVolumes(task).length === 0
             ? LEAVE_ANONYMOUS_ADVICE
-            : 'let the task run on the node that has it, or give the data up with "swarmd volume abandon"',
+            : 'let the task run on the node that has it; to start empty and lose all the data, run "swarmd volume abandon VOLUME"',
       };
     case 'max-replicas':
       return {

@@ -17,7 +17,7 @@ import {
   mayHaveStarted,
 } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
-import { nodeRemovedAt } from '../../../model/status/texts.ts';
+import { turnOffAdvice, nodeRemovedAt } from '../../../model/status/texts.ts';
 import { nameDependency } from '../../../model/volumes/mounts.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { enforcesFence, fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
@@ -277,11 +277,11 @@ export function removalWarnings(view: StateView, node: ClusterNode): string[] {
     const volume = reachableVolume(task);
     if (isFenced(task.spec)) {
       if (!enforcesFence(node, task))
-        warnings.add(`${fact}, and now starts elsewhere: turn that machine off at once`);
+        warnings.add(
+          `${fact}, and now starts elsewhere, which can corrupt its data: turn that machine off at once`,
+        );
     } else if (volume !== undefined)
-      warnings.add(
-        `${fact}, and keeps waiting: once that machine is off, run "swarmd volume abandon ${volume}"`,
-      );
+      warnings.add(`${fact}, and keeps waiting; ${turnOffAdvice(`volume abandon ${volume}`)}`);
   }
   return [...warnings];
 }

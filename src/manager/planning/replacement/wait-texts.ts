@@ -8,6 +8,7 @@ import {
   AWAITS_PREPULL_MESSAGE,
   AWAITS_PROVIDER_MESSAGE,
   failedTaskIn,
+  turnOffAdvice,
 } from '../../../model/status/texts.ts';
 import { compareTaskStates, hasEnded } from '../../../model/task-state.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
@@ -146,13 +147,13 @@ function pauseCause(view: StateView, task: Task, updateMessage: string): string 
 function remedyText(remedy: Remedy): string {
   switch (remedy.kind) {
     case 'remove-node':
-      return `once that machine is off, run "swarmd node rm ${remedy.node}"`;
+      return `bring that node back if you can; ${turnOffAdvice(`node rm ${remedy.node}`)}`;
     case 'abandon-volume':
-      return `once that machine is off, run "swarmd volume abandon ${remedy.volume}"`;
+      return `bring that node back if you can; ${turnOffAdvice(`volume abandon ${remedy.volume}`)}`;
     case 'restart-engine':
       return 'restart that engine';
     case 'separate-volumes':
-      return 'stop that one, or use another volume';
+      return 'stop that service, or use another volume';
     case 'drop-canaries':
       return 'roll back, or update without canaries';
     case 'satisfy-budget':

@@ -10,6 +10,8 @@ import { constraintsHold } from '../../../model/placement/constraint.ts';
 import {
   abandonAdvice,
   deletedVolumeText,
+  fallbackAdvice,
+  isAnonymousRecord,
   localVolumes,
   locationId,
   sharesLocalVolume,
@@ -252,20 +254,35 @@ function bindRequired(search: Search, required: readonly RecordedData[]): Volume
     [...nodes].some(({ takesTasks, node }) => takesTasks || mayReturnTo(search.view, search.task, node))
   )
     return binding;
-  return { ...binding, reason: loss ?? `${describeWait(binding)}; ${adviceFor(search.view, records)}` };
+  return { ...binding, reason: loss ?? waitWithAdvice(binding, adviceFor(search.view, records)) };
 }
 
-/** Giving the data up comes last. */
-function adviceFor(view: StateView, records: readonly VolumeLocation[]): string {
+function waitWithAdvice(binding: VolumeBinding, advice: string): string {
+  return [describeWait(binding), ...binding.holders.flatMap(returnAdvice).slice(0, 1), advice].join('; ');
+}
+
+/** How to make a node take tasks again; nothing if it does. */
+function returnAdvice({ node }: NodeInfo): string[] {
+  const { hostname } = node.description;
+  if (!isNodeUp(node)) return [`to keep all the data, bring ${hostname} back online`];
+  if (node.spec.availability === 'active') return [];
+  return [`to use ${hostname} again, run "swarmd node update --availability active ${hostname}"`];
+}
+
+/**
+ * The remedies without the data's node. Giving the data up comes last.
+ * @param isLost no node has the data, so it cannot move.
+ */
+function adviceFor(view: StateView, records: readonly VolumeLocation[], isLost = false): string {
   const [better = ''] = records.flatMap((record) => {
     // These commands take the full name of an anonymous volume.
     const name = liveVolumesOn(view, volumeName(record), record.nodeId)[0]?.name ?? volumeName(record);
     const node = holderOf(view, record);
     const comeback = comebackOf(view, name, record.nodeId);
-    if (comeback === undefined) return [];
-    return node !== undefined && isNodeUp(node)
-      ? `to take the data along, run "swarmd volume move ${name} NODE${nodeFlag(view, { name, nodeId: node.id })}"; `
-      : `to go on from a ${comeback.from}, run "${comeback.command}"; `;
+    if (isLost || node === undefined || !isNodeUp(node))
+      return comeback === undefined ? [] : `${fallbackAdvice(comeback.from, comeback.command)}; `;
+    if (comeback === undefined && isAnonymousRecord(record)) return [];
+    return `to move the data to another node, run "swarmd volume move ${name} NODE${nodeFlag(view, { name, nodeId: node.id })}"; `;
   });
   const places = records.map((one) => ({
     name: volumeName(one),
@@ -304,11 +321,11 @@ function describeLoss(view: StateView, { name, record, place }: RecordedData): s
       );
     case 'rejoined-without': {
       const lead = `waiting for volume ${name}, without which node ${loss.node.description.hostname} has rejoined`;
-      return `${lead}: restore it there or, ${adviceFor(view, [record])}`;
+      return `${lead}; to keep all the data, put the volume back on that node; ${adviceFor(view, [record], true)}`;
     }
     case 'node-removed': {
       const lead = `waiting for node ${record.removedFrom ?? record.nodeId}, which has volume ${name}`;
-      return `${lead} and was removed: join it again or, ${adviceFor(view, [record])}`;
+      return `${lead} and was removed; to keep all the data, join that machine again; ${adviceFor(view, [record])}`;
     }
     default:
       return assertNever(loss);
@@ -418,7 +435,7 @@ function bindToAnonymous(search: Search, data: readonly TaskData[]): VolumeBindi
       return binding;
     return {
       ...binding,
-      reason: `${describeWait(binding)}; ${LEAVE_ANONYMOUS_ADVICE}`,
+      reason: waitWithAdvice(binding, LEAVE_ANONYMOUS_ADVICE),
     };
   }
   // A report takes seconds, and omits the volumes of a task from before the project's label or the node's upgrade.

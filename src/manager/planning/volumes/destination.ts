@@ -69,7 +69,7 @@ function pathTieOf(view: StateView, { nodeId, names }: VolumeGroup): string | nu
   for (const name of names) {
     const known = [...liveVolumes(view, name), ...view.derived(volumeIndex).records(name)];
     if (isHostPathOn(view, name, nodeId))
-      return `${name} is a path of its node, which no task would follow: only the directories that "swarmd up" has named can move. A backup can be restored with --as`;
+      return `${name} is a path of its node, and cannot move; to get its data onto another node, restore a backup with --as`;
     const directory = known.find((one) => one.nodeId === nodeId)?.directory;
     const [other] = isLost(source) ? [] : stayingBinds(view, directory, nodeId);
     if (other !== undefined)
@@ -231,7 +231,8 @@ export function destinationRefusal(
     (isInPlace ? null : nameTieOf(view, group, node));
   if (tie !== null) return tie;
   if (node.status.state !== 'ready') return `${subject} is ${node.status.state}`;
-  if (!info.takesTasks && !isInPlace) return `${subject} has the availability ${node.spec.availability}`;
+  if (!info.takesTasks && !isInPlace)
+    return `${subject} has the availability ${node.spec.availability}, so it takes no tasks`;
   if (reportedLevel(node) < LEVEL_0_3) return tooOld(node);
   const newer = isInPlace ? null : newerCopyOn(view, group, node);
   if (newer !== null) return newer;

@@ -300,7 +300,9 @@ describe('node commands', () => {
     );
     assert.equal(await output('ls', '--format', '{{.Disk}}'), '-\n-\n95%\n');
     cli.isTty = true;
-    assert.equal(await output('ls'), await output('ls', '--usage'));
+    assert.equal(await output('ls', '--format', 'table'), await output('ls', '--usage', '--format', 'table'));
+    assert.match(await output('ls'), /^gamma .* 75% +25% +95% +3% +DiskPressure$/m);
+    assert.match(await output('ls', '--usage'), /^gamma .* 75% +25% +95% +3% +- +DiskPressure$/m);
     cli.isTty = false;
     assert.equal(await output('inspect', '-f', '{{.HostUsage.Load}}', 'gamma'), '17\n');
     assert.match(

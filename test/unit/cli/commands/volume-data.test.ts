@@ -338,7 +338,7 @@ test('rm ends a scheduled backup, unless it is refused', async (t) => {
   assert.equal(store.get('volumeOperation', id).phase, 'working');
   await run(0, 'service rm shop_db');
   await run(0, 'volume rm shop_data');
-  assert.match(store.get('volumeOperation', id).error, /gave way to the removal/);
+  assert.match(store.get('volumeOperation', id).error, /cancelled by the removal/);
   assert.equal(existsSync(pathOf('shop_data')), false);
 });
 
@@ -414,7 +414,7 @@ test('what abandoned data leaves is listed, and goes without touching its succes
   const live = store.get('managedVolume', 'shop');
   assert.match(
     await run(0, `${remove} backups`),
-    /Forgot the backups in p at offsite; .* unless another cluster/,
+    /Forgot the backups in p at offsite; .* no other cluster uses it/,
   );
   assert.deepEqual(
     store

@@ -27,7 +27,7 @@ export function findUnconfirmed(view: StateView, choice: VolumeChoice): ManagedV
   if (volume === undefined || chosenRival(view, choice) === undefined) return undefined;
   if (other === undefined) return volume;
   throw failedPrecondition(
-    `several nodes had a volume ${choice.name}; first accept it on each from which it did not move`,
+    `several nodes had a volume ${choice.name}; first accept it with --node on each node that kept its own data`,
   );
 }
 
@@ -52,7 +52,7 @@ export function draftConfirmation(
   if (node === undefined && doubt !== null) throw failedPrecondition(doubtText(doubt));
   const { names } = volumeGroup(view, [own], nodeId);
   const notes = [
-    `tasks go on with what node ${rival?.description.hostname ?? hostname} has; no data is copied`,
+    `tasks use the data on node ${rival?.description.hostname ?? hostname}; no data is copied`,
     CHOICE_NOTE,
   ];
   if (rival === undefined) {

@@ -62,7 +62,7 @@ export function refillNotes(view: StateView, volume: ManagedVolume, backup: Volu
   const kept = view.get('volumeBackup', volume.keptBackup ?? '');
   if (!hasBackupsAfterLoss(volume) || (kept && backup.at <= kept.at)) return [];
   const advice = kept
-    ? `; for those, run "swarmd volume restore ${volumeArgument(view, volume)} --backup ${kept.id}"`
+    ? `; to get the earlier files back and lose newer writes, run "swarmd volume restore ${volumeArgument(view, volume)} --backup ${kept.id}"`
     : '';
   return [
     `volume ${volume.name} was found with none of its earlier files, and the restored backup may lack them too${advice}`,

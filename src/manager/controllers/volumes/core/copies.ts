@@ -60,9 +60,9 @@ export function copiesGivenUp(view: StateView, nodeId: NodeId, isForced: boolean
     const isNeeded = !removed && (isLost(view.get('node', volume.nodeId)) || content?.loss !== undefined);
     if (isNeeded && !isForced && copies.every((one) => one === held || one.at < held.at))
       return refuse(
-        `node ${hostname} has the newest standby copy of lost volume ${name}; bring it back and run "swarmd volume failover ${volumeArgument(view, volume)}", or give the copy up with --force`,
+        `node ${hostname} has the newest standby copy of lost volume ${name}; bring it back and run "swarmd volume failover ${volumeArgument(view, volume)}", or add --force to remove the node and lose that copy`,
       );
-    warnings.push(`the standby copy of volume ${name} on ${hostname} is given up`);
+    warnings.push(`the standby copy of volume ${name} on ${hostname} is lost`);
   }
   return ok(warnings.sort());
 }

@@ -2,6 +2,7 @@
  * What a move, restore or failover takes along, and where to. These throw what requests.ts returns as a refusal.
  * Invariant: volumes that are replaced together get their data from one capture.
  */
+import { abandonAdvice, fallbackAdvice } from '../../../../model/placement/local-volumes.ts';
 import { failedPrecondition, SwarmdError } from '../../../../base/errors.ts';
 import type { Random } from '../../../../base/random.ts';
 import { utcText } from '../../../../model/cron.ts';
@@ -121,7 +122,7 @@ export function requireData({ view, volume }: Drafting): void {
   if (volume.directory?.path === '/')
     reject(`${volume.name} is the whole file system of its node; bind only the data`);
   if (volume.removed === true || isSuperseded(view, volume))
-    reject(`the data of volume ${volume.name} on node ${volume.hostname} was removed or given up`);
+    reject(`the data of volume ${volume.name} on node ${volume.hostname} was removed or abandoned`);
   reject(nodeRefusal(view, volume.nodeId, volume.hostname));
 }
 
@@ -187,7 +188,9 @@ function unreportedNotes({ view, volume, cause }: Drafting): string[] {
     if (isNamed || !anonymous.some((data) => homeOf(data)?.id === volume.nodeId)) return [];
     const lead = `the anonymous volumes of ${service.spec.name} on node ${volume.hostname} have no copy or backup`;
     if (cause === 'policy')
-      reject(`${lead}; to start without them, run "swarmd volume failover ${volumeArgument(view, volume)}"`);
+      reject(
+        `${lead}; to start them empty and lose their data, run "swarmd volume failover ${volumeArgument(view, volume)}"`,
+      );
     return `${lead}, and start empty; their data stays there`;
   });
 }
@@ -197,9 +200,9 @@ function leftOutAdvice({ view, volume }: Drafting, name: string): string {
   if (managedVolume(view, name, volume.nodeId)?.awaitsRecovery) return ', and is restored next';
   const { recovery } = recoveryOf(view, name, volume.nodeId);
   if (recovery === 'restore')
-    return `; to bring it back too, run "${comebackOf(view, name, volume.nodeId)?.command}"`;
+    return `; to restore its backup too and lose newer writes, run "${comebackOf(view, name, volume.nodeId)?.command}"`;
   return parseAnonymous(name) === null
-    ? `; to start without it, run "swarmd volume abandon ${volumeArgument(view, { ...volume, name })}"`
+    ? `; ${abandonAdvice([volumeArgument(view, { ...volume, name })])}`
     : `, and starts empty; its data stays on node ${volume.hostname}`;
 }
 
@@ -224,7 +227,7 @@ function isIntact(view: StateView, volume: ManagedVolume): boolean {
 
 /** Why a failover would lose data for nothing. */
 export function intactText({ name, hostname }: ManagedVolume): string {
-  return `node ${hostname} is up and has volume ${name}; "swarmd volume move" loses no writes`;
+  return `node ${hostname} is up and has volume ${name}; to change its node without losing writes, run "swarmd volume move ${name} NODE"`;
 }
 
 export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice): Draft {
@@ -239,7 +242,7 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
   const reachable = usableCopies(view, volume).filter(({ nodeId }) => nodeId === (to ?? nodeId));
   if (reachable.length === 0)
     reject(
-      `volume ${name} has no standby copy on ${to ? `node ${hostnameOf(view, to)}` : 'a node that is up'}; "swarmd volume restore" reads a backup`,
+      `volume ${name} has no standby copy on ${to ? `node ${hostnameOf(view, to)}` : 'a node that is up'}; ${fallbackAdvice('backup', `swarmd volume restore ${volumeArgument(view, volume)}`)}`,
     );
   const whole = reachable.filter(({ nodeId, operationId }) =>
     volumes.every((one) =>
@@ -253,7 +256,7 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
   const copies = whole.filter(({ at }) => within === undefined || (at >= within.fromMs && at <= within.toMs));
   if (copies.length === 0)
     reject(
-      `no copy of volume ${name} is within max_loss; to accept the loss, run "swarmd volume failover ${volumeArgument(view, volume)}"`,
+      `no copy of volume ${name} is within max_loss; to use an older copy and lose newer writes, run "swarmd volume failover ${volumeArgument(view, volume)}"`,
     );
   const toNode = destination(
     drafting,
@@ -270,12 +273,12 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
   const [newest] = copiesOf(view, volume);
   if (newest !== undefined && copies.some(({ nodeId, at }) => nodeId === toNode && at < newest.at))
     notes.push(
-      `the copy on node ${hostnameOf(view, newest.nodeId)} is newer, from ${timeText(newest.at, nowMs)}, and this gives it up`,
+      `the copy on node ${hostnameOf(view, newest.nodeId)} is newer, from ${timeText(newest.at, nowMs)}, and its newer writes are lost`,
     );
   const backup = lastGoodBackup(view, volume.id);
   if (backup !== undefined && copies.some(({ nodeId, at }) => nodeId === toNode && at < backup.at))
     notes.push(
-      `a backup is newer, from ${timeText(backup.at, nowMs)}; to go on from that, run "swarmd volume restore ${name}${nodeFlag(view, volume) && ` --node ${toNode}`} --backup ${backup.id}" afterwards`,
+      `a backup is newer, from ${timeText(backup.at, nowMs)}; to lose fewer writes, run "swarmd volume restore ${name}${nodeFlag(view, volume) && ` --node ${toNode}`} --backup ${backup.id}" afterwards`,
     );
   notes.push(...unreportedNotes(drafting));
   for (const other of leftOut(drafting, volumes))

@@ -54,7 +54,7 @@ export function ended(operation: VolumeOperation, error: string, nowMs: number):
 }
 
 export const STALE_TEXT =
-  'the cluster was recovered from a state in which this had not ended; "swarmd volume ls" shows where the data is';
+  'it was interrupted when the cluster was recovered; "swarmd volume ls" shows where the data is';
 
 /** One in doubt outlasts nodes that are down. It ends only if nobody can answer, or the owner can no longer change. */
 function staleObstacle(view: StateView, operation: VolumeOperation): string | null {
@@ -107,7 +107,7 @@ export function obstacle(view: StateView, operation: VolumeOperation): string | 
   for (const { id, name } of operation.volumes) {
     const volume = view.get('managedVolume', id);
     if (volume?.nodeId !== fromNode || (captures && (volume.removed === true || isSuperseded(view, volume))))
-      return `volume ${name} was removed or given up`;
+      return `volume ${name} was removed or abandoned`;
     if (kind === 'failover' && rejoinedOwner(view, volume) !== undefined)
       return `node ${volume.hostname} has joined again with volume ${name}`;
   }

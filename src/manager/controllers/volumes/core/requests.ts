@@ -123,7 +123,7 @@ export function planDraft(
   const actions = [
     put('volumeOperation', operation),
     ...yielding(drafting, volumes).map((one) =>
-      put('volumeOperation', ended(one, `it gave way to a ${kind}, and will be repeated`, nowMs)),
+      put('volumeOperation', ended(one, `a ${kind} interrupted it, and it will be repeated`, nowMs)),
     ),
     ...volumes
       .map((one) => withCause(one, isByDefault(view, operation)))
@@ -174,7 +174,7 @@ function cancel({ view, volume, nowMs }: Drafting): PlannedRequest {
   if (open === undefined) throw failedPrecondition(`volume ${volume.name} has no operation in progress`);
   if (open.phase === 'switching')
     throw failedPrecondition(
-      `node ${volume.hostname} is replacing the data of volume ${volume.name}, which cannot be cancelled; if that machine is gone for good, run "swarmd node rm ${volume.nodeId}"`,
+      `node ${volume.hostname} is replacing the data of volume ${volume.name}, which cannot be cancelled; wait for it, or bring the node back if it is down; if the machine and its data are lost, run "swarmd node rm ${volume.nodeId}"`,
     );
   const message = 'it was cancelled';
   return {
@@ -198,7 +198,9 @@ function draft(drafting: Drafting, request: VolumeRequest): Draft {
   if (request.kind === 'accept') return draftAcceptance(drafting);
   if (request.kind === 'backup') return draftBackup(drafting, request.target);
   if (policyOf(view, volume)?.copies === undefined)
-    throw failedPrecondition(`volume ${volume.name} has no x-copies`);
+    throw failedPrecondition(
+      `volume ${volume.name} has no x-copies; set "x-copies: { count: 1, every: 5m }" on the volume, and deploy`,
+    );
   // A task can fail over only with all of its volumes.
   return { volumes: groupOf(drafting) };
 }

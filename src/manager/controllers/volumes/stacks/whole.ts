@@ -70,7 +70,9 @@ export function planStackCancel(view: StateView, stack: string, nowMs: number): 
   if (hasEnded(operation)) return { operation, parts, actions: releaseMixed(view, stack) };
   if (operation.phase === 'switching') {
     const awaited = parts.find((one) => !hasEnded(one))?.toNode;
-    const advice = awaited ? `; if its node is gone for good, run "swarmd node rm ${awaited}"` : '';
+    const advice = awaited
+      ? `; bring its node back if it is down; if the machine and its data are lost, run "swarmd node rm ${awaited}"`
+      : '';
     throw failedPrecondition(
       `the data of stack ${stack} is being replaced, which cannot be cancelled${advice}`,
     );

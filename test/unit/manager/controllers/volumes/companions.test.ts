@@ -138,7 +138,10 @@ test('a recovery names the backups that the target lacks, and the way to go on w
 test('a lost volume without a backup or a copy names "volume abandon"', async () => {
   const rig = await VolumeRig.start({ backup });
   await recover(rig);
-  assert.match(hintOf(rig), /^bring the machine back; .*"swarmd volume abandon data"$/);
+  assert.match(
+    hintOf(rig),
+    /^to keep all the data, (bring \S+ back online|join that machine again); .*"swarmd volume abandon data"$/,
+  );
 });
 
 async function removeService(rig: VolumeRig): Promise<void> {

@@ -232,7 +232,10 @@ test('whatif names what would be left, and so does the alert of a loss, until th
   put('node', N1, { status: { ...aNode(N1).status, state: 'down' } });
   await pass(200);
   assert.deepEqual([await conditions(), alerts()], [['VolumeLost NodeDown'], ['lost']]);
-  assert.match(events.at(-1)?.message ?? '', /failover shop_data" for a copy that is 4 min old/);
+  assert.match(
+    events.at(-1)?.message ?? '',
+    /copy that is 4 min old and lose newer writes, run "swarmd volume failover shop_data"/,
+  );
   await cluster.call('volume.abandon', { name: 'shop_data', node: null });
   assert.deepEqual(await conditions(), []);
 });
@@ -245,7 +248,7 @@ for (const isLost of [false, true])
       put('node', id, { status: { ...aNode(id).status, state: 'down' } });
     const remove = (force: boolean) => cluster.call('node.remove', { ref: N2, force });
     if (isLost) await assert.rejects(remove(false), /newest standby copy of lost volume shop_data/);
-    assert.match(String((await remove(isLost))?.warnings), /standby copy of volume shop_data .* is given up/);
+    assert.match(String((await remove(isLost))?.warnings), /standby copy of volume shop_data .* is lost/);
   });
 
 test('operations are events without their errors, and an automatic failover is an alert', async (t) => {

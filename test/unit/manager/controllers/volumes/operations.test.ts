@@ -287,7 +287,10 @@ test("a project's service follows a restore, and is told of the anonymous volume
   assert.match(rig.refusal({ kind: 'restore', name, to: N3 }), /anonymous.*then move/);
   rig.setState(N2, 'down');
   await rig.pass(60_000);
-  assert.match(JSON.stringify(current(rig.cluster).status), /volume restore data.*volume abandon data/);
+  assert.match(
+    JSON.stringify(current(rig.cluster).status),
+    /to keep all the data, .*lose newer writes.*volume restore data.*lose all the data.*volume abandon data/,
+  );
   assert.match((await rig.run({ kind: 'restore', name, to: N3 })).notes.join(), /anonymous.*starts empty/);
   assert.equal(rig.seen(), 'n3 one');
 });

@@ -331,7 +331,7 @@ function withoutNode() {
   assert.deepEqual(places(cluster), []);
   assert.match(
     current(cluster).status.error,
-    /was removed: join it again or, .* abandon swarmd-anonymous-svc-1"/,
+    /was removed; to keep all the data, join that machine again; .* abandon swarmd-anonymous-svc-1"/,
   );
   assert.match(
     explainService(cluster.store, cluster.service(), cluster.nowMs).tasks[0].reason,

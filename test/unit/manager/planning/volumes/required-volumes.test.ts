@@ -317,10 +317,13 @@ it('a machine that has rejoined without the volume is not asked to join again', 
   const cluster = database(required);
   removeNode(cluster, 'n3');
   cluster.advance(60_000);
-  assert.match(current(cluster).status.error, /join it again/);
+  assert.match(current(cluster).status.error, /join that machine again/);
   cluster.addNode('n4', { description: { hostname: 'host-n3', volumes: listing([]) } });
   cluster.advance(60_000);
-  assert.match(current(cluster).status.error, /without which node host-n3 has rejoined: restore it/);
+  assert.match(
+    current(cluster).status.error,
+    /without which node host-n3 has rejoined; .* put the volume back/,
+  );
 });
 
 it('a required volume of a global service is protected on each node that has had it', () => {

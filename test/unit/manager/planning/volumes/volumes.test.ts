@@ -62,7 +62,7 @@ test('a slot returns to its data, and waits with the reason while the node is aw
   assert.equal(nodeOf(store, 'again'), '');
   assert.equal(
     store.get('task', 'again')?.status.error,
-    'no suitable node (waiting for node host-a, which has volume data-1; to start without the data, run "swarmd volume abandon data-1"; no data of volume data-1 on 2 nodes; 1 node not available for new tasks)',
+    'no suitable node (waiting for node host-a, which has volume data-1; to keep all the data, bring host-a back online; to start empty and lose all the data, run "swarmd volume abandon data-1"; no data of volume data-1 on 2 nodes; 1 node not available for new tasks)',
   );
   down('ready');
   schedule(store);
