@@ -90,7 +90,7 @@ describe('the majority of the managers is permanently lost', () => {
     assert.match(
       inUse.stderr,
       /in use by another swarmd daemon|already running/,
-      'not while its daemon runs',
+      'a running daemon cannot take startup options',
     );
     const wrong = await worker.attempt('init', '--force-new-cluster', '--engine-host', 'none');
     assert.equal(wrong.code, 1);

@@ -1,7 +1,7 @@
-/** Lets `init` and `join` reuse a running daemon that is not part of a cluster, instead of starting another. */
+/** Lets `init` and `join` reuse a running daemon, such as the systemd service, instead of starting another. */
 import { join } from 'node:path';
 import { sleep } from '../../base/clock.ts';
-import { SwarmdError } from '../../base/errors.ts';
+import { hasCode, SwarmdError } from '../../base/errors.ts';
 import type { EnterParams, InfoView } from '../../model/api.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import { liveOwner } from '../../daemon/data-dir/lock.ts';
@@ -47,6 +47,22 @@ export async function findIdleDaemon(
   }
 }
 
+/**
+ * The socket of a running manager that finds no leader, or null. Forcing a manager that has a leader would
+ * split a working cluster. The read waits for an election, so a change of leader does not count.
+ */
+export async function findLeaderlessManager(cli: CliEnv, command: SwarmdCommand): Promise<string | null> {
+  const socket = localSocketOf(command, cli);
+  if ((await infoAt(cli, socket))?.role !== 'manager') return null;
+  try {
+    await withLocalApi(cli, socket, (api) => api.call('cluster.inspect', {}));
+    return null;
+  } catch (error) {
+    if (hasCode(error, 'NO_LEADER')) return socket;
+    throw error;
+  }
+}
+
 async function infoAt(cli: CliEnv, socket: string): Promise<InfoView | null> {
   try {
     return await withLocalApi(cli, socket, (api) => api.call('info', {}));
@@ -56,12 +72,12 @@ async function infoAt(cli: CliEnv, socket: string): Promise<InfoView | null> {
   }
 }
 
-/** Makes the idle daemon at `api` create or join a cluster. Throws UsageError for flags that need a daemon restart. */
+/** Makes the daemon at `api` create, force or join a cluster. Throws UsageError for flags that need a daemon restart. */
 export async function startMembership(
   api: ApiConnection,
   command: SwarmdCommand,
   options: NodeOptions,
-  mode: Extract<StartMode, { readonly kind: 'init' | 'join' | 'from-backup' }>,
+  mode: Exclude<StartMode, { readonly kind: 'resume' }>,
   cli: CliEnv,
 ): Promise<InfoView> {
   const isGiven = (name: string): boolean => {
@@ -85,6 +101,8 @@ export async function startMembership(
     dataPath: dataPathAddress === '' ? null : dataPathAddress,
     availability: flags.has('availability') ? availability : null,
   };
+  if (mode.kind === 'force-new-cluster')
+    return await api.call('node.init', { ...params, force: true, spec: null });
   if (mode.kind === 'init') {
     const { clusterSpec, labels } = options;
     const spec = clusterSpec === undefined ? null : { ...defaultClusterSpec, ...clusterSpec };

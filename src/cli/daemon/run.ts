@@ -46,14 +46,17 @@ export async function runDaemon(
   const { checkConfigFile } = await import('./config-file-check.ts');
   checkConfigFile(command, cli);
   const options = nodeOptionsOf(command, cli);
-  const launch = { cli, command, options, mode, announce };
+  const isForced = mode.kind === 'force-new-cluster';
+  const moved = (mode.kind === 'resume' || isForced) && { move: addressChangeOf(command, cli) };
+  const launch = { cli, command, options: { ...options, ...moved }, mode, announce };
   const isDetached = command.opts<{ detach?: boolean }>().detach === true;
   const start = isDetached ? runInBackground : runInForeground;
-  if (mode.kind === 'resume' || mode.kind === 'force-new-cluster')
-    return await start({ ...launch, options: { ...options, move: addressChangeOf(command, cli) } });
-  const { startMembership, findIdleDaemon } = await import('./idle.ts');
-  const reuseIdleDaemon = async (): Promise<boolean> => {
-    const socketPath = await findIdleDaemon(cli, command, options);
+  if (mode.kind === 'resume') return await start(launch);
+  const { startMembership, findIdleDaemon, findLeaderlessManager } = await import('./idle.ts');
+  const reuseDaemon = async (): Promise<boolean> => {
+    const socketPath = await (isForced
+      ? findLeaderlessManager(cli, command)
+      : findIdleDaemon(cli, command, options));
     if (socketPath === null) return false;
     await withLocalApi(cli, socketPath, async (api) => {
       const info = await startMembership(api, command, options, mode, cli);
@@ -61,21 +64,28 @@ export async function runDaemon(
     });
     return true;
   };
-  if (await reuseIdleDaemon()) return 0;
+  if (await reuseDaemon()) return 0;
   try {
     return await start(launch);
   } catch (error) {
     const isLocked = error instanceof SwarmdError && error.code === 'LOCKED';
     // A daemon that started at the same moment may have taken the lock first.
-    if ((isLocked || isDetached) && (await reuseIdleDaemon())) return 0;
+    if ((isLocked || isDetached) && (await reuseDaemon())) return 0;
     throw isLocked ? await memberError(launch, error) : error;
   }
 }
 
 /** Replaces the data directory's lock error with a clearer one if the daemon that holds it is a cluster member. */
-async function memberError({ cli, options }: Launch, error: SwarmdError): Promise<SwarmdError> {
+async function memberError({ cli, options, mode }: Launch, error: SwarmdError): Promise<SwarmdError> {
   const info = await withLocalApi(cli, options.socketPath, (api) => api.call('info', {}).catch(() => null));
   if (info === null || info.role === 'none') return error;
+  if (mode.kind === 'force-new-cluster') {
+    const reason =
+      info.role === 'worker'
+        ? 'this node is a worker; run the command on a manager'
+        : 'the cluster has a leader, so it needs no recovery; see "swarmd node ls"';
+    return new SwarmdError('LOCKED', reason, { cause: error });
+  }
   const advice = 'run "swarmd leave" first, or use another --data-dir for a second node on this machine';
   const message = `This node is already part of a swarm, as ${info.role}; ${advice}`;
   return new SwarmdError('LOCKED', message, { cause: error });

@@ -141,6 +141,24 @@ describe('init, join and daemon', () => {
     assert.equal(started[1]?.options.move, undefined);
   });
 
+  it('force a new cluster in a running daemon only if that finds no leader', async () => {
+    const cli = new TestCli();
+    cli.startNode = () => Promise.reject(new SwarmdError('LOCKED', 'in use'));
+    const forced = () =>
+      cli.api.calls.filter(({ method }) => method === 'node.init').map((one) => one.params);
+    const refused = await cli.run('init', '--force-new-cluster');
+    assert.equal(refused.exitCode, 1);
+    assert.match(refused.stderr, /the cluster has a leader/);
+    cli.api.failures.set('cluster.inspect', new SwarmdError('TIMEOUT', 'slow'));
+    assert.equal((await cli.run('init', '--force-new-cluster')).exitCode, 1);
+    assert.deepEqual(forced(), []);
+
+    cli.api.failures.set('cluster.inspect', new SwarmdError('NO_LEADER', 'no leader'));
+    assert.match((await cli.run('init', '--force-new-cluster')).stdout, /Cluster forced/);
+    const unchanged = { listen: null, advertise: null, dataPath: null, availability: null };
+    assert.deepEqual(forced(), [{ ...unchanged, force: true, spec: null }]);
+  });
+
   it('move a member to another address and keep the addresses that are not set', async () => {
     const { cli, started } = withDaemon(true);
     const flags = [
