@@ -6,7 +6,6 @@ const COMMANDS: Readonly<Record<string, string>> = {
   inspect: 'service inspect',
   logs: 'service logs SERVICE',
   ls: 'service ls',
-  ps: 'stack ps NAME" or "swarmd service ps SERVICE',
   restart: 'service update --force SERVICE',
   rm: 'service rm',
   rollback: 'service rollback SERVICE',

@@ -94,4 +94,5 @@ function printReport(cli: CliEnv, { host, findings }: Report): void {
     cli,
     `\n${counted(count('fault'), 'fault')}, ${counted(count('warning'), 'warning')}, ${count('skipped')} skipped`,
   );
+  printLine(cli, 'These checks do not cover your services. To check them, run "swarmd status".');
 }

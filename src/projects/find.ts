@@ -49,6 +49,7 @@ export async function readProject(
     throw new SwarmdError(
       'COMPOSE',
       `no compose.yaml or docker-compose.yml in ${workspace.cwd} or above; name the file with -f`,
+      { details: { hasFiles: false } },
     );
   const files = {
     composeFile,

@@ -334,7 +334,7 @@ export const importRules: readonly ImportRule[] = [
       'http/client*.ts',
       'http/docker/{convert/*,errors,exact-json,go-json,schema}.ts',
       'presentation/**',
-      'dashboard/server/server.ts',
+      'dashboard/{views.ts,server/server.ts,shared/**}',
       'compat/dashboard/summary-fallback.ts',
     ],
   },

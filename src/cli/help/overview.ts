@@ -1,14 +1,39 @@
 /** The help of the program itself: the daily commands on one screen, and all of them in `swarmd help all`. */
 import type { Command, Help } from 'commander';
 
-const DAILY = ['up', 'down', 'service', 'stack', 'node', 'route', 'secret', 'exec', 'dashboard', 'doctor'];
+const DAILY = [
+  'up',
+  'status',
+  'ps',
+  'logs',
+  'exec',
+  'down',
+  'service',
+  'stack',
+  'node',
+  'route',
+  'secret',
+  'dashboard',
+  'doctor',
+];
 
 /** Every visible command is in one group; a test checks that. */
 const commandGroups: Readonly<Record<string, readonly string[]>> = {
   Applications: ['up', 'down', 'compose', 'service', 'stack', 'package', 'image', 'framework'],
   Resources: ['route', 'network', 'volume', 'backup-target', 'secret', 'config'],
-  Tasks: ['exec', 'logs', 'attach', 'cp', 'stats', 'port-forward', 'task'],
-  Cluster: ['node', 'dashboard', 'doctor', 'info', 'swarm', 'join-token', 'whatif', 'snapshot', 'log'],
+  Tasks: ['ps', 'exec', 'logs', 'attach', 'cp', 'stats', 'port-forward', 'task'],
+  Cluster: [
+    'status',
+    'node',
+    'dashboard',
+    'doctor',
+    'info',
+    'swarm',
+    'join-token',
+    'whatif',
+    'snapshot',
+    'log',
+  ],
   Access: [
     'context',
     'login',

@@ -34,6 +34,12 @@ export function findingOf(subject: Subject, { taskId, ...problem }: Problem): Fi
   return { ...problem, subjects: [subject], ...failed };
 }
 
+/** Where to look next for a finding about a service. `reason` is from the service's summary. */
+export function evidenceOf({ failedTasks }: Finding, reason: string): 'placement' | 'logs' | 'tasks' {
+  if (reason === 'Unschedulable') return 'placement';
+  return failedTasks !== undefined || reason === 'Unhealthy' || reason === 'LastRunFailed' ? 'logs' : 'tasks';
+}
+
 /** Merges findings that read the same, and puts the worst first. */
 export function grouped(findings: readonly Finding[]): Finding[] {
   return merged(findings).toSorted(
@@ -64,12 +70,14 @@ function merged(findings: readonly Finding[]): Finding[] {
   });
 }
 
+const WITHOUT_QUORUM =
+  'without a majority of managers, you cannot deploy and swarmd cannot replace failed tasks';
+
 /** Reports if losing one more manager would lose the quorum. `nodes` has an entry for each node, undefined for a worker. */
 export function managerFindings(nodes: readonly NodeSummary['manager'][]): Finding[] {
   const managers = nodes.filter((node) => node !== undefined);
   const reachable = managers.filter((node) => node.reachable).length;
   const needed = Math.floor(managers.length / 2) + 1;
-  const lack = 'without a majority of managers tasks keep running, but nothing can be changed or replaced';
   if (managers.length > 1 && reachable <= needed) {
     const isSmall = reachable === managers.length;
     return [
@@ -77,13 +85,23 @@ export function managerFindings(nodes: readonly NodeSummary['manager'][]): Findi
         severity: isSmall ? 'notice' : 'troubled',
         subjects: [],
         what: `No manager may fail now: ${reachable} of ${managers.length} are reachable, and ${needed} are needed`,
-        why: lack,
-        help: isSmall ? 'make another node a manager' : 'bring the others back, or replace them',
+        why: WITHOUT_QUORUM,
+        help: isSmall
+          ? 'add a third manager with "swarmd node promote NODE"'
+          : 'start the managers that are down, or replace them',
       },
     ];
   }
   // A cluster of one or two nodes cannot have three managers.
   if (managers.length !== 1 || nodes.length < 3) return [];
   const what = 'There is one manager only';
-  return [{ severity: 'notice', subjects: [], what, why: lack, help: 'make two more nodes managers' }];
+  return [
+    {
+      severity: 'notice',
+      subjects: [],
+      what,
+      why: WITHOUT_QUORUM,
+      help: 'add two managers with "swarmd node promote NODE NODE"',
+    },
+  ];
 }

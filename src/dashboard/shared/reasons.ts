@@ -5,6 +5,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ApiClient } from '../../model/api.ts';
 import { plainLogText } from '../../model/log-filter.ts';
+import { DATA_AT_RISK } from '../../model/summary/service.ts';
 import type { LogBatch } from '../../model/task-io.ts';
 import { grouped } from './findings.ts';
 import { placementHelp } from './placement-help.ts';
@@ -96,9 +97,13 @@ export class Reasons {
 export function withReasons(findings: readonly Finding[], { advice, output }: Found): Finding[] {
   const enriched = findings.flatMap(bySubject).map((finding): Finding => {
     const service = finding.subjects[0]?.id ?? '';
-    const help = advice.get(service);
+    // Advice on placement must not replace the commands that bring data back.
+    const help = finding.what === DATA_AT_RISK ? undefined : advice.get(service);
     if (help !== undefined)
-      return { ...finding, help: help || finding.help || 'the page of each service has its reason' };
+      return {
+        ...finding,
+        help: help || finding.help || 'run "swarmd service explain SERVICE" for the reason',
+      };
     const last = finding.failedTasks?.[service] === undefined ? '' : (output.get(service) ?? '');
     return last === '' ? finding : { ...finding, why: `${finding.why}${LAST_OUTPUT}${last}` };
   });

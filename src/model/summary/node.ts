@@ -58,7 +58,7 @@ export function nodeProblems({ status, spec, description }: NodeView, hasTasks =
       severity: spec.availability === 'drain' ? 'notice' : status.state === 'down' ? 'broken' : 'troubled',
       what: status.state === 'down' ? 'is down' : 'is not responding',
       why: status.message,
-      help: 'start the machine or its swarmd; remove the node if it is gone for good',
+      help: 'start the machine, or run "sudo swarmd doctor" on it to see why it does not connect',
     });
   } else if (spec.availability === 'drain' && hasTasks) {
     found.push({ severity: 'notice', what: 'is draining: some tasks have yet to leave', why: '', help: '' });
@@ -68,7 +68,7 @@ export function nodeProblems({ status, spec, description }: NodeView, hasTasks =
       what:
         spec.availability === 'drain' ? 'is drained: it runs no tasks' : 'is paused: it takes no new tasks',
       why: '',
-      help: 'activate it when it may work again',
+      help: 'to give it tasks again, run "swarmd node update --availability active NODE"',
     });
   }
   return found;

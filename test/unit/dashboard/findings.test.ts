@@ -207,7 +207,7 @@ describe('what is wrong with a cluster', () => {
       'broken x+y: runs 0 of 1 task | no suitable node',
       'broken c: is down | no heartbeat',
       'broken z: runs 0 of 2 tasks | no suitable node',
-      'troubled : No manager may fail now: 2 of 3 are reachable, and 2 are needed | without a majority of managers tasks keep running, but nothing can be changed or replaced',
+      'troubled : No manager may fail now: 2 of 3 are reachable, and 2 are needed | without a majority of managers, you cannot deploy and swarmd cannot replace failed tasks',
       'notice d: is drained: it runs no tasks | ',
     ]);
   });

@@ -42,14 +42,14 @@ export async function findDeployed(
   return narrowed(project, ({ spec }) => wanted.includes(spec.name));
 }
 
-/** The whole project, with the tasks of services that have just been removed. */
-export async function readDeployed(api: ApiConnection, stack: string): Promise<DeployedProject> {
+/** The whole project, with the tasks of services that have just been removed. Null reads the whole cluster. */
+export async function readDeployed(api: ApiConnection, stack: string | null): Promise<DeployedProject> {
   const [all, tasks] = await Promise.all([
     api.call('service.list', { stack }),
     api.call('task.list', { service: null, node: null, stack }),
   ]);
   return {
-    stack,
+    stack: stack ?? '',
     all,
     services: all.toSorted((a, b) => naturalCompare(a.spec.name, b.spec.name)),
     tasks: tasks.toSorted((a, b) => a.slot - b.slot || b.meta.createdAt - a.meta.createdAt),

@@ -5,9 +5,9 @@ import type { SwarmdCommand } from '../../command.ts';
 import type { Workspace } from '../../../projects/ports.ts';
 import { workspaceOf } from '../stack/compose-files.ts';
 
-export function withProjectFlags(command: SwarmdCommand): SwarmdCommand {
+export function withProjectFlags(command: SwarmdCommand, fileFlag = '-f, --file <file>'): SwarmdCommand {
   return command
-    .list('-f, --file <file>', 'compose file; several are merged (default: compose.yaml and its override)')
+    .list(fileFlag, 'compose file; several are merged (default: compose.yaml and its override)')
     .value('-p, --project-name <name>', "name of the stack (default: the file's `name`, or its directory's)")
     .list('--env-file <file>', 'file of variables for the compose files (default: .env)');
 }

@@ -36,7 +36,7 @@ export function registerProjectLogs(compose: SwarmdCommand, run: Run): void {
     .value(...INDEX_FLAG)
     .flag('--no-log-prefix', 'the lines only')
     .flag('--no-color', 'has no effect: prefixes have no color');
-  runWithApi(command, run, (api, cli, keys) => logs(cli, api, command, keys));
+  runWithApi(command, run, (api, cli, keys) => printProjectLogs(cli, api, command, keys));
 }
 
 /** The ids of the services and tasks to read, each with its service. Throws NOT_FOUND. */
@@ -54,13 +54,13 @@ function sourcesOf(project: DeployedProject, keys: readonly string[]): Map<strin
   return sources;
 }
 
-async function logs(
+export async function printProjectLogs(
   cli: CliEnv,
   api: ApiConnection,
   command: SwarmdCommand,
   keys: readonly string[],
 ): Promise<number> {
-  const { logPrefix, until, ...flags } = command.opts<LogFlags & { logPrefix: boolean; until?: string }>();
+  const { logPrefix, until, ...flags } = command.opts<LogFlags & { logPrefix?: boolean; until?: string }>();
   const selection = logSelectionOf(cli, command);
   const untilMs = until === undefined ? Infinity : parseTime(command, '--until', until, cli.clock.nowMs());
   const index = indexOf(command);
@@ -95,7 +95,12 @@ async function logs(
           .filter(({ atMs }) => atMs < untilMs)
           .map((one) => ({ ...one, stream: 'stdout' as const }));
         const label = `${labelOf(service, batch).padEnd(width)} `;
-        printBatch(cli, { ...batch, records }, { ...flags, raw: !logPrefix }, () => label);
+        printBatch(
+          cli,
+          { ...batch, records },
+          { ...flags, raw: flags.raw === true || logPrefix === false },
+          () => label,
+        );
       }
     }
   };

@@ -1,6 +1,6 @@
 /** `compose ps`: a row for each replica, with Compose's names for states. */
 import type { ServiceView } from '../../../model/api.ts';
-import { type ClusterNode, type Task, STACK_IMAGE_LABEL } from '../../../model/objects.ts';
+import { type ClusterNode, type Task, STACK_IMAGE_LABEL, STACK_LABEL } from '../../../model/objects.ts';
 import { hasEnded, hasRun, isUp } from '../../../model/task-state.ts';
 import { capitalized, humanDuration, shortId } from '../../../presentation/format.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
@@ -38,7 +38,11 @@ interface PsFlags extends ListOptions {
 
 const COLUMNS = columnsOf('Name', 'Image', 'Service', 'Node', 'Status', 'Ports');
 
-export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
+export function registerProjectPs(
+  compose: SwarmdCommand,
+  run: Run,
+  select?: typeof findDeployed,
+): SwarmdCommand {
   const command = compose
     .sub('ps', 'list the replicas of services')
     .argument(...SERVICES_ARGUMENT)
@@ -55,7 +59,7 @@ export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
     const terms = [...flags.filter, ...flags.status.map((state) => `status=${state}`)];
     const filters = parseFilters(terms, ['status']);
     // Without names, it also lists the services that the files lack.
-    const find = keys.length === 0 ? findDeployed : findDeclared;
+    const find = select ?? (keys.length === 0 ? findDeployed : findDeclared);
     const { stack, services, tasks } = await find(cli, api, command, keys);
     const listing = {
       stack,
@@ -85,6 +89,7 @@ export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
         optional: ['SERVICE', 'IMAGE'],
       });
   });
+  return command;
 }
 
 interface Listing {
@@ -106,7 +111,12 @@ function replicaRows(service: ServiceView, listing: Listing): NestedRow[] {
   const Image = String(image).startsWith(CLUSTER_IMAGE_PREFIX)
     ? (service.spec.labels[STACK_IMAGE_LABEL] ?? image)
     : image;
-  const common = { Project: stack, Service: keyOf(stack, service.spec.name), Image, ...portFields(service) };
+  const common = {
+    Project: service.spec.labels[STACK_LABEL] ?? stack,
+    Service: keyOf(stack, service.spec.name),
+    Image,
+    ...portFields(service),
+  };
   const slots = Map.groupBy(
     tasks.filter(({ serviceId }) => serviceId === service.id),
     taskName,

@@ -3,7 +3,7 @@ import { escapeValue } from '../../../base/control-characters.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../model/api.ts';
 import type { LogRecord } from '../../../model/task-io.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
-import type { CliEnv } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { parseTime, timeOf } from '../../flags/time.ts';
 import { printRaw } from '../../output/format.ts';
@@ -27,7 +27,15 @@ export interface LogFlags {
 export function registerServiceLogs(parent: SwarmdCommand, run: Run): void {
   const command = parent
     .sub('logs', 'show the output of a service or task')
-    .argument('<service|task>', "name or id, also of a project's container")
+    .argument('<service|task>', "name or id, also of a project's container");
+  withLogFlags(command).run(run, ([ref = '']) => {
+    const params = { ref, ...logSelectionOf(run.cli, command) };
+    return withApi(command, run.cli, (api) => printLogs(run.cli, api, params, command.opts<LogFlags>()));
+  });
+}
+
+export function withLogFlags(command: SwarmdCommand): SwarmdCommand {
+  command
     .flag('-f, --follow', 'keep showing new lines')
     .value('-n, --tail <lines>', 'last lines of each task only', 'all')
     .flag('-t, --timestamps', 'with the time of each line')
@@ -39,7 +47,7 @@ export function registerServiceLogs(parent: SwarmdCommand, run: Run): void {
     .flag('--no-trunc', 'full ids')
     .flag('--no-resolve', 'ids instead of names')
     .flag('--no-task-ids', 'without task ids');
-  withConnectionFlags(command).run(run, (args, self) => logs(run.cli, self, args[0] ?? ''));
+  return withConnectionFlags(command);
 }
 
 /** The lines that the command's flags select. Throws UsageError. */
@@ -54,22 +62,24 @@ export function logSelectionOf(cli: CliEnv, command: SwarmdCommand): Omit<Servic
   };
 }
 
-async function logs(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
-  const flags = command.opts<LogFlags>();
-  const params = { ref, ...logSelectionOf(cli, command) };
-  return withApi(command, cli, async (api) => {
-    let exitCode = 0;
-    try {
-      for await (const batch of api.serviceLogs(params, { signal: cli.interrupt })) {
-        if (batch.kind === 'notice') exitCode = 1;
-        printBatch(cli, batch, flags);
-      }
-    } catch (error) {
-      // Ctrl-C is the normal way to stop following.
-      if (!cli.interrupt.aborted) throw await withNearestService(api, error, ref);
+/** Returns the exit code. */
+export async function printLogs(
+  cli: CliEnv,
+  api: ApiConnection,
+  params: ServiceLogsParams,
+  flags: LogFlags,
+): Promise<number> {
+  let exitCode = 0;
+  try {
+    for await (const batch of api.serviceLogs(params, { signal: cli.interrupt })) {
+      if (batch.kind === 'notice') exitCode = 1;
+      printBatch(cli, batch, flags);
     }
-    return exitCode;
-  });
+  } catch (error) {
+    // Ctrl-C is the normal way to stop following.
+    if (!cli.interrupt.aborted) throw await withNearestService(api, error, params.ref);
+  }
+  return exitCode;
 }
 
 /** Prints a batch in as few writes as its changes between stdout and stderr allow. */

@@ -463,7 +463,7 @@ describe('the program', () => {
   });
 
   it('suggests the equivalent of a docker or docker compose command', async () => {
-    for (const [word, here] of [['ps', 'stack ps NAME" or "swarmd service ps SERVICE']] as const) {
+    for (const [word, here] of [['scale', 'service scale SERVICE=REPLICAS']] as const) {
       const { exitCode, stderr } = await new TestCli().run(word, 'web');
       assert.equal(exitCode, 1);
       assert.equal(stderr.split('\n')[0], `Error: unknown command '${word}'. Use "swarmd ${here}"`);

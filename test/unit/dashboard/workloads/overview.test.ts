@@ -1,12 +1,8 @@
 /** What the overview says of a cluster, from summaries alone. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  errorText,
-  headline,
-  nextSteps,
-  totalsOf,
-} from '../../../../src/dashboard/browser/pages/overview/summary.ts';
+import { errorText, headline } from '../../../../src/dashboard/shared/headline.ts';
+import { nextSteps, totalsOf } from '../../../../src/dashboard/browser/pages/overview/summary.ts';
 import { findRow } from '../../../../src/dashboard/browser/pages/services/find.ts';
 import { sentence } from '../../../../src/dashboard/browser/ui/format.ts';
 import { summaryFindings } from '../../../../src/dashboard/shared/findings.ts';

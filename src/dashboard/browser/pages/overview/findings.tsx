@@ -16,7 +16,8 @@ import { useMayChange } from '../../ui/dialog.tsx';
 import { sentence } from '../../ui/format.ts';
 import { Link } from '../../ui/links.tsx';
 import { SeverityIcon } from '../../ui/states.tsx';
-import { errorText, type NextStep, nextSteps } from './summary.ts';
+import { errorText } from '../../../shared/headline.ts';
+import { type NextStep, nextSteps } from './summary.ts';
 
 const LABELS = { broken: 'Broken', troubled: 'Degraded', notice: 'Note' } as const;
 /** Findings, and subjects of one finding, that are shown before "more". */

@@ -21,7 +21,8 @@ import { useHostUsages } from '../nodes/host-usage.tsx';
 import { Updates } from '../services/updates.tsx';
 import { type StackRow, stackRows } from '../stacks/stack-rows.ts';
 import { Findings } from './findings.tsx';
-import { headline, type Totals, totalsOf } from './summary.ts';
+import { headline } from '../../../shared/headline.ts';
+import { type Totals, totalsOf } from './summary.ts';
 
 const STACKS_SHOWN = 8;
 

@@ -14,7 +14,7 @@ import { Empty, Loaded, Notice } from '../../ui/states.tsx';
 import { Age } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { toast } from '../../ui/toast.tsx';
-import { certificatesOf, expiryOf, type HostCertificate, ISSUERS } from './health.ts';
+import { certificatesOf, expiryOf, type HostCertificate, ISSUERS } from '../../../shared/route-health.ts';
 import { HealthCell } from './route-table.tsx';
 import { useRoutes } from './use-routes.ts';
 

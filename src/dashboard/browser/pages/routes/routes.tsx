@@ -12,7 +12,14 @@ import { Loaded, NotFound, Notice } from '../../ui/states.tsx';
 import { Age, Badge } from '../../ui/status.tsx';
 import { TrafficCharts } from '../charts/traffic.tsx';
 import { RetryButton } from './certificates.tsx';
-import { certificateHealth, expiryOf, ISSUERS, routeHealth, routeProblems, siteOf } from './health.ts';
+import {
+  certificateHealth,
+  expiryOf,
+  ISSUERS,
+  routeHealth,
+  routeProblems,
+  siteOf,
+} from '../../../shared/route-health.ts';
 import { RouteTable } from './route-table.tsx';
 import { useRouteErrors, useRoutes } from './use-routes.ts';
 import { errorExplanation } from '../../../../presentation/route-errors.ts';

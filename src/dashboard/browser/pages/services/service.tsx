@@ -25,7 +25,7 @@ import { Runs } from '../jobs/runs.tsx';
 import { LogView } from '../logs/log-view.tsx';
 import { TaskMap } from '../nodes/map.tsx';
 import { Findings } from '../overview/findings.tsx';
-import { errorText } from '../overview/summary.ts';
+import { errorText } from '../../../shared/headline.ts';
 import { RouteTable } from '../routes/route-table.tsx';
 import { type TaskRow, taskRows } from '../tasks/task-rows.ts';
 import { WatchedTaskTable } from '../tasks/task-table.tsx';
@@ -34,7 +34,7 @@ import { Configuration } from './configuration.tsx';
 import { findRow } from './find.ts';
 import { Placement } from './placement.tsx';
 import { RolloutBar } from './rollout-bar.tsx';
-import { isJob, shownSeverity } from './service-state.ts';
+import { isJob, shownSeverity } from '../../../shared/service-state.ts';
 
 const FAILURES_SHOWN = 5;
 const NO_NODES = [] as const;

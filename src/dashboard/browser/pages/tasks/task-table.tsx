@@ -7,7 +7,7 @@ import { Link } from '../../ui/links.tsx';
 import { Loaded } from '../../ui/states.tsx';
 import { Age, Badge, CanaryBadge, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
-import { errorText } from '../overview/summary.ts';
+import { errorText } from '../../../shared/headline.ts';
 import { hasEnded, type Phase, type TaskRow, taskRows } from './task-rows.ts';
 import { shortId } from '../../../../presentation/format.ts';
 

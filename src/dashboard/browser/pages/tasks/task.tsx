@@ -19,7 +19,7 @@ import { Age, Badge, CanaryBadge } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { UsageCharts } from '../charts/usage.tsx';
 import { LogView } from '../logs/log-view.tsx';
-import { errorText } from '../overview/summary.ts';
+import { errorText } from '../../../shared/headline.ts';
 import { Placement } from '../services/placement.tsx';
 import { TerminalButton } from '../terminal/button.tsx';
 import { taskName } from './task-rows.ts';

@@ -1,8 +1,8 @@
 /** What is wrong with routes and their certificates. */
-import type { RouteCertificateView, RouteError, RouteView } from '../../../../model/routes/api.ts';
-import type { Severity } from '../../../../model/summary/api.ts';
-import { compareSeverities } from '../../../../model/summary/severity.ts';
-import { errorExplanation } from '../../../../presentation/route-errors.ts';
+import type { RouteCertificateView, RouteError, RouteView } from '../../model/routes/api.ts';
+import type { Severity } from '../../model/summary/api.ts';
+import { compareSeverities } from '../../model/summary/severity.ts';
+import { errorExplanation } from '../../presentation/route-errors.ts';
 
 /** Webhooks alert this long before an expiry too. */
 const EXPIRING_MS = 14 * 86_400_000;

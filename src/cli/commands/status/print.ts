@@ -1,0 +1,107 @@
+/** Prints the report of `status` on one screen. */
+import { escapeValue } from '../../../base/control-characters.ts';
+import { counted } from '../../../base/counted.ts';
+import type { CliEnv } from '../../context.ts';
+import { printRaw, styled } from '../../output/format.ts';
+import type { Entry, Report } from './report.ts';
+
+/** With the summary and the last line, the findings fill at most 40 rows. */
+const ROWS_MAX = 34;
+const NAMES_MAX = 3;
+/** Errors and output can have any length. Advice is never cut, because its end may be a warning. */
+const TEXT_LENGTH_MAX = 300;
+const INDENT = 10;
+
+const LABELS = {
+  broken: ['Broken', 'red'],
+  degraded: ['Degraded', 'yellow'],
+  progress: ['In progress', 'bold'],
+  unprotected: ['Unprotected', 'yellow'],
+  note: ['Note', 'bold'],
+  unchecked: ['Not checked', 'bold'],
+} as const;
+
+/** The lines of a finding. */
+interface Block {
+  readonly level: Entry['level'];
+  readonly title: readonly string[];
+  readonly details: readonly string[];
+}
+
+export function printStatus(cli: CliEnv, { summary, counts, findings }: Report, showsAll: boolean): void {
+  const width = cli.terminal.isTty ? cli.terminal.columns : Infinity;
+  const blocks = findings.map((one) => blockOf(one, width, showsAll));
+  const shown = showsAll ? blocks : fitted(blocks);
+  const lines = [styled(cli, 'bold', `${summary}.`)];
+  if (counts !== null)
+    lines.push(
+      `${counts.readyNodes} of ${counted(counts.nodes, 'node')} ready, ${counted(counts.services, 'service')}, ${counts.runningTasks} of ${counted(counts.desiredTasks, 'task')} running`,
+    );
+  for (const { level, title, details } of shown) {
+    const [label, style] = LABELS[level];
+    lines.push('', title.join('\n').replace(label, styled(cli, style, label)), ...details);
+  }
+  const omitted = blocks.length - shown.length;
+  if (blocks.some((block, at) => block !== shown[at]))
+    lines.push(
+      '',
+      `Run "swarmd status --all" for ${omitted > 0 ? counted(omitted, 'more finding') : 'all details'}.`,
+    );
+  printRaw(cli, `${lines.join('\n')}\n`);
+}
+
+/** Each level keeps its first title, so that many crashes cannot hide unprotected data. The worst get the other rows. */
+function fitted(blocks: readonly Block[]): Block[] {
+  const firsts = new Set(blocks.filter(({ level }, at) => level !== blocks[at - 1]?.level));
+  let rows = [...firsts].reduce((left, { title }) => left - 1 - title.length, ROWS_MAX);
+  return blocks.flatMap((block, at) => {
+    rows -= block.details.length + (firsts.has(block) ? 0 : 1 + block.title.length);
+    if (rows >= 0 || at === 0) return block;
+    return firsts.has(block) ? { ...block, details: [] } : [];
+  });
+}
+
+function blockOf(
+  { level, kind, names, what, why, output, fix, next }: Entry,
+  width: number,
+  isFull: boolean,
+): Block {
+  const cut = (text: string): string =>
+    isFull || text.length <= TEXT_LENGTH_MAX
+      ? text
+      : `${text.slice(0, TEXT_LENGTH_MAX)}… (--all shows the rest)`;
+  const named = isFull ? names : names.slice(0, NAMES_MAX);
+  const more = named.length < names.length ? ` and ${names.length - named.length} more` : '';
+  const subject =
+    names.length > 1
+      ? `${kind}s ${named.join(', ')}${more}: each `
+      : names.map((name) => `${kind} ${name} `).join('');
+  const field = (label: string, text: string, columns = width): string[] =>
+    text === '' ? [] : wrapped(`  ${label}:`.padEnd(INDENT), text, columns);
+  return {
+    level,
+    title: wrapped(`${LABELS[level][0]}: `, subject + cut(what), width),
+    details: [
+      ...field('Why', cut(why)),
+      ...field('Output', cut(output)),
+      ...field('Fix', fix),
+      ...field('Next', next, Infinity),
+    ],
+  };
+}
+
+/** Breaks between words, but not within a quoted command, which people copy. */
+function wrapped(prefix: string, text: string, width: number): string[] {
+  const [first = '', ...words] =
+    escapeValue(text.replaceAll('\n', ' ')).match(/"(?:sudo )?swarmd [^"]*"\S*|\S+/g) ?? [];
+  const lines: string[] = [];
+  let line = prefix + first;
+  for (const word of words) {
+    if (line.length + 1 + word.length <= width) line += ` ${word}`;
+    else {
+      lines.push(line);
+      line = ' '.repeat(prefix.length) + word;
+    }
+  }
+  return [...lines, line];
+}

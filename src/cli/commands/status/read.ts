@@ -1,0 +1,143 @@
+/** Reads what `status` reports on. Whatever cannot be read becomes a part of the report. */
+import { errorMessage, hasCode, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { withSummaries } from '../../../compat/dashboard/summary-fallback.ts';
+import { summaryFindings } from '../../../dashboard/shared/findings.ts';
+import { Reasons } from '../../../dashboard/shared/reasons.ts';
+import { isAuthenticationError } from '../../../model/access/token.ts';
+import type { InfoView } from '../../../model/api.ts';
+import { isTooOld } from '../../../model/unsupported.ts';
+import type { SwarmdCommand } from '../../command.ts';
+import { endpointOf, isRemote, withEndpoint, withSignal } from '../../connection/host.ts';
+import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
+import { entry, type Entry, type Observed, type Report, reportOf } from './report.ts';
+
+/** A daemon that hangs must not hang the monitoring too. */
+const TIMEOUT_MS = 20_000;
+
+export async function readStatus(cli: CliEnv, command: SwarmdCommand): Promise<Report> {
+  let endpoint: Endpoint | undefined;
+  let info: InfoView | undefined;
+  let timeout: AbortSignal | undefined;
+  try {
+    endpoint = endpointOf(command, cli);
+    return await withEndpoint(cli, endpoint, async (connection) => {
+      timeout = AbortSignal.timeout(TIMEOUT_MS);
+      const signal = AbortSignal.any([cli.interrupt, timeout]);
+      const api = withSignal(withSummaries(connection, cli.clock, signal), signal);
+      info = await api.call('info', {});
+      return reportOf(await observe(cli, api, info));
+    });
+  } catch (error) {
+    cli.interrupt.throwIfAborted();
+    if (timeout?.aborted)
+      return blindReport(
+        new SwarmdError('TIMEOUT', `the daemon did not answer within ${TIMEOUT_MS / 1_000} seconds`),
+        endpoint,
+        info,
+      );
+    if (!(error instanceof SwarmdError)) throw error;
+    return blindReport(error, endpoint, info);
+  }
+}
+
+async function observe(cli: CliEnv, api: ApiConnection, info: InfoView): Promise<Observed> {
+  const { nodes, services } = await api.call('cluster.summary', { nodes: true, services: true, tasks: null });
+  const gaps: Entry[] = [];
+  let hasFailedRead = false;
+  const tooOld = `the manager's version, ${info.version}, is too old for this check`;
+  const skip = (what: string, why: string): void => void gaps.push(entry('unchecked', what, { why }));
+  const optional = <T>(what: string, read: Promise<T>): Promise<T | undefined> =>
+    read.catch((error: unknown) => {
+      if (cli.interrupt.aborted || hasCode(error, 'NO_LEADER')) throw error;
+      hasFailedRead ||= !isTooOld(error) && !hasCode(error, 'PERMISSION_DENIED');
+      skip(what, isTooOld(error) ? tooOld : errorMessage(error));
+      return undefined;
+    });
+  const unschedulable = services.filter(({ reason }) => reason === 'Unschedulable').map(({ id }) => id);
+  const [caller, stacks = [], routes = [], data, targets = [], reasons] = await Promise.all([
+    api.call('whoami', {}),
+    optional('deployments from git', api.call('stack.list', {})),
+    optional('routes and certificates', api.call('route.list', { stack: null, service: null })),
+    optional('volumes', api.call('volume.list', { name: null, allNodes: true })),
+    optional("the cluster's own backups", api.call('backup-target.list', {})),
+    new Reasons(api, cli.clock, cli.interrupt).find(summaryFindings([], services), new Set(unschedulable)),
+  ]);
+  const { volumes = [], total = 0, transient = [] } = data ?? {};
+  if (caller.stacks !== null) skip('other stacks', `your access is limited to ${caller.stacks.join(', ')}`);
+  if (volumes.length > 0 && (info.featureLevel?.supported ?? 0) < LEVEL_0_4)
+    skip('whether every volume has a backup', tooOld);
+  if (total > volumes.length)
+    skip(`${total - volumes.length} of ${total} volumes`, 'the manager lists no more');
+  return {
+    nodes,
+    services,
+    stacks,
+    routes,
+    volumes,
+    transient,
+    targets,
+    reasons,
+    gaps,
+    hasFailedRead,
+    nowMs: cli.clock.nowMs(),
+  };
+}
+
+/** The report when the cluster's state cannot be read at all. `info` is there if the daemon answered. */
+function blindReport(error: SwarmdError, endpoint?: Endpoint, info?: InfoView): Report {
+  const everything = 'nodes, services and data';
+  const managers = info?.managers.map(({ address }) => address) ?? [];
+  const known = managers.length === 0 ? '' : ` (the managers are ${managers.join(', ')})`;
+  if (error.code === 'NO_LEADER') {
+    const { needed, voters } = error.details;
+    const lost = entry('broken', 'you cannot deploy, and swarmd cannot replace failed tasks', {
+      why:
+        needed === undefined
+          ? error.message
+          : `${needed} of ${voters} managers must be up and reach one another${known}`,
+      fix: 'start the managers that are down, or repair the network between them',
+      next: 'swarmd doctor',
+    });
+    const unstarted = (info?.unstartedTasks ?? []).map(({ name, reason }) =>
+      entry('broken', `task ${name} is not started`, { why: reason }),
+    );
+    return {
+      status: 'broken',
+      summary: 'The cluster has no leader',
+      counts: null,
+      findings: [lost, ...unstarted, entry('unchecked', everything)],
+    };
+  }
+  const unknown = (cause: string, details: Partial<Entry>): Report => ({
+    status: 'unknown',
+    summary: `The status is unknown: ${cause}`,
+    counts: null,
+    findings: [entry('unchecked', everything, { why: error.message, ...details })],
+  });
+  if (info?.isLocked) return unknown('this manager is locked', { next: 'swarmd swarm unlock' });
+  if (info?.role === 'none') return unknown('this node is in no cluster', {});
+  if (info?.role === 'worker')
+    return unknown('this node is a worker', {
+      why: `only a manager knows the state of the cluster${known}`,
+      fix: 'run "swarmd status" on a manager. To check this worker, run "sudo swarmd doctor"',
+      next:
+        managers[0] === undefined ? '' : `swarmd -H ssh://root@${managers[0].replace(/:\d+$/, '')} status`,
+    });
+  if (isAuthenticationError(error))
+    return unknown('your credentials were refused', {
+      fix: 'run "swarmd login", or ask an admin for a new token',
+    });
+  if (endpoint === undefined || !hasCode(error, 'UNAVAILABLE', 'TIMEOUT'))
+    return unknown('the cluster could not be read', {});
+  const fix = 'ask another manager with "swarmd -H ssh://USER@HOST status"';
+  return unknown(
+    'the daemon cannot be reached',
+    isRemote(endpoint)
+      ? { fix: `run "sudo swarmd doctor" on that machine, or ${fix}` }
+      : {
+          fix: 'if your cluster has a manager on another machine, run "swarmd -H ssh://USER@HOST status"',
+          next: 'swarmd doctor',
+        },
+  );
+}

@@ -1,0 +1,226 @@
+/** `swarmd status`, and the shortcuts `ps` and `logs`. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { SwarmdError } from '../../../../src/base/errors.ts';
+import { LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
+import type { Report } from '../../../../src/cli/commands/status/report.ts';
+import type { ApiMethod } from '../../../../src/model/api.ts';
+import { STACK_LABEL } from '../../../../src/model/objects.ts';
+import type { Problem, ServiceSummary } from '../../../../src/model/summary/api.ts';
+import { nodeSummary } from '../../../../src/model/summary/node.ts';
+import { DATA_AT_RISK, serviceSummary } from '../../../../src/model/summary/service.ts';
+import { TestCli } from '../../../support/cli.ts';
+import { aNode, aService } from '../../../support/fixtures/builders.ts';
+
+type Responses = Partial<Record<ApiMethod, unknown>>;
+
+const INFO = {
+  role: 'manager',
+  managers: [{ address: '10.0.0.1:2377' }],
+  featureLevel: { supported: LEVEL_0_4 },
+};
+const CRASH: Problem = {
+  severity: 'broken',
+  what: 'keeps failing',
+  why: 'task: non-zero exit (3)',
+  help: '',
+  taskId: 't',
+};
+const UNPROTECTED = { unprotected: [{ nodeId: 'n', reason: 'NoDefault', remedy: 'add a target' }] };
+
+function service(name: string, reason = 'Running', ...problems: Problem[]): ServiceSummary {
+  const taskCounts = { running: 1, desired: 1, completed: 0 };
+  const summary = serviceSummary({ ...aService(name), taskCounts }, [], [], 0);
+  return {
+    ...summary,
+    name,
+    reason,
+    state: reason.toLowerCase(),
+    problems,
+    severity: problems[0]?.severity ?? 'fine',
+  };
+}
+
+function volume(fields: object): Responses {
+  return { 'volume.list': { total: 1, volumes: [{ name: 'data', nodeIds: ['n'], nodes: 1, ...fields }] } };
+}
+
+function cluster(responses: Responses = {}, services = [service('web')]): TestCli {
+  const all: Responses = {
+    info: INFO,
+    whoami: { stacks: null },
+    'cluster.summary': { nodes: [nodeSummary(aNode('n'), [])], services },
+    'volume.list': { volumes: [], total: 0 },
+    ...responses,
+  };
+  const cli = new TestCli();
+  cli.api.call = (method) => {
+    const response = all[method] ?? [];
+    return response instanceof Error ? Promise.reject(response) : Promise.resolve(response as never);
+  };
+  return cli;
+}
+
+async function expectStatus(cli: TestCli, exitCode: number, text: RegExp): Promise<void> {
+  const result = await cli.run('status');
+  assert.match(result.stdout + result.stderr, text);
+  assert.equal(result.exitCode, exitCode);
+}
+
+it('a healthy cluster takes two lines, and updates and unprotected data are no alarm', async () => {
+  await expectStatus(
+    cluster(),
+    0,
+    /^Nothing is wrong\.\n1 of 1 node ready, 1 service, 1 of 1 task running\n$/,
+  );
+  await expectStatus(
+    cluster(volume(UNPROTECTED), [service('web', 'Updating')]),
+    0,
+    /In progress: service web is updating.*Unprotected: volume data .*add a target/s,
+  );
+});
+
+it('a crash loop has its cause, its last output and a command', async () => {
+  const cli = cluster({}, [service('web', 'CrashLoop', CRASH)]);
+  cli.api.logBatches = [{ kind: 'lines', records: [{ stream: 'stderr', line: 'no key' }] } as never];
+  const { exitCode, stdout } = await cli.run('status', '--format', 'json');
+  const { status, findings } = JSON.parse(stdout) as Report;
+  assert.deepEqual([exitCode, status], [1, 'broken']);
+  assert.deepEqual(findings, [
+    {
+      level: 'broken',
+      kind: 'service',
+      names: ['web'],
+      what: 'keeps failing',
+      why: 'exited with code 3',
+      output: 'no key',
+      fix: '',
+      next: 'swarmd logs --tail 20 web',
+    },
+  ]);
+});
+
+it('hundreds of problems fit a screen, stay text, and do not hide unprotected data', async () => {
+  const services = Array.from({ length: 300 }, (_, at) =>
+    service(`s${at}`, 'CrashLoop', { ...CRASH, why: `\x1b[2J${at}${' word\n'.repeat(90)}` }),
+  );
+  const cli = cluster(volume(UNPROTECTED), services);
+  cli.isTty = true;
+  const { stdout } = await cli.run('status');
+  const lines = stdout.split('\n');
+  assert.ok(
+    lines.length <= 40 && lines.every(({ length }) => length <= 100) && !stdout.includes('\x1b'),
+    stdout,
+  );
+  assert.match(stdout, /^300 services are down.*Unprotected: .*--all" for 29\d more findings/s);
+  assert.equal((await cli.run('status', '--all')).stdout.match(/^Broken/gm)?.length, 300);
+});
+
+it('advice on placement does not replace the way to get data back', async () => {
+  const risk: Problem = { severity: 'troubled', what: DATA_AT_RISK, why: 'lost', help: 'restore it' };
+  const nodes = [{ hostname: 'n', refusals: [{ reason: 'full', help: 'make room' }] }];
+  await expectStatus(
+    cluster({ 'service.explain': { nodes } }, [service('db', 'Unschedulable', CRASH, risk)]),
+    1,
+    /make room.*restore it/s,
+  );
+});
+
+it('a failed backup, commit or certificate is an alarm', async () => {
+  const failure = { kind: 'backup', message: 'disk full' };
+  const managed = {
+    nodeId: 'n',
+    conditions: [],
+    operations: [],
+    failures: [failure],
+    policy: { backup: { schedule: '@daily' } },
+  };
+  const cases: [Responses, RegExp][] = [
+    [volume({ managed: [managed] }), /^1 volume needs attention.*disk full.*swarmd volume backup data/s],
+    [
+      { 'backup-target.list': [{ id: 's3', clusterFailure: failure }] },
+      /^The cluster's backup.*disk full.*save s3/s,
+    ],
+    [
+      { 'stack.list': [{ id: 'shop', source: { problem: { commit: 'abc', message: 'no build' } } }] },
+      /^1 stack is not up to date.*no build.*stack commits shop/s,
+    ],
+    [
+      { 'route.list': [{ key: 'a.example', nodeProblems: [], tls: { source: 'acme', error: 'no DNS' } }] },
+      /^1 route needs attention.*not issued.*no DNS/s,
+    ],
+  ];
+  for (const [responses, text] of cases) await expectStatus(cluster(responses), 1, text);
+});
+
+it('what it could not see is never called all right', async () => {
+  const cases: [Responses, number, RegExp][] = [
+    [
+      { info: new SwarmdError('UNAVAILABLE', 'refused') },
+      2,
+      /^The status is unknown: the daemon cannot be reached/,
+    ],
+    [
+      { info: { ...INFO, role: 'worker' }, 'cluster.summary': new SwarmdError('NOT_A_MANAGER', '') },
+      2,
+      /is a worker.*ssh:\/\/root@10\.0\.0\.1 status/s,
+    ],
+    [
+      { 'cluster.summary': new SwarmdError('NO_LEADER', '') },
+      1,
+      /^The cluster has no leader.*Not checked: nodes/s,
+    ],
+    [
+      { 'volume.list': new SwarmdError('TIMEOUT', 'slow') },
+      2,
+      /^The status is unknown.*Not checked: volumes/s,
+    ],
+    [
+      { 'backup-target.list': new SwarmdError('PERMISSION_DENIED', '') },
+      0,
+      /not everything was checked.*own backups/s,
+    ],
+    [{ whoami: { stacks: ['shop'] } }, 0, /not everything was checked.*limited to shop/s],
+    [
+      { ...volume({}), info: { ...INFO, featureLevel: { supported: 8 } } },
+      0,
+      /not everything was checked.*too old/s,
+    ],
+  ];
+  for (const [responses, exitCode, text] of cases) await expectStatus(cluster(responses), exitCode, text);
+});
+
+/** Two projects. `logs` returns the services and containers that were read, or else the error. */
+function projects(): { cli: TestCli; logs: (...args: string[]) => Promise<string> } {
+  const cli = new TestCli();
+  for (const name of ['shop_web', 'shop_db', 'blog_web'])
+    cli.api.addService({ ...aService(name).spec, name, labels: { [STACK_LABEL]: name.slice(0, 4) } });
+  const read: string[] = [];
+  cli.api.serviceLogs = async function* ({ ref } = { ref: '' }) {
+    read.push(ref === 'container' ? ref : cli.api.service(ref).spec.name);
+    yield* [];
+  };
+  return { cli, logs: async (...args) => (await cli.run('logs', ...args)).stderr + read.splice(0).join(' ') };
+}
+
+it("in a project, ps and logs take the project's names, and logs still takes any other", async () => {
+  const { cli, logs } = projects();
+  cli.env['COMPOSE_PROJECT_NAME'] = 'shop';
+  assert.deepEqual(await cli.run('ps'), await cli.run('compose', 'ps'));
+  assert.equal(await logs(), 'shop_db shop_web');
+  assert.equal(await logs('web'), 'shop_web');
+  assert.equal(await logs('blog_web'), 'blog_web');
+  assert.equal(await logs('container'), 'container');
+  assert.match(await logs('wbe'), /no such service: wbe \(project shop\)/);
+  assert.match(await logs('-p', 'wiki'), /project wiki is not deployed/);
+});
+
+it('outside a project, ps lists every service, and logs does not guess between projects', async () => {
+  const { cli, logs } = projects();
+  assert.equal((await cli.run('ps', '--services')).stdout, 'blog_web\nshop_db\nshop_web\n');
+  assert.equal((await cli.run('ps', '--format', '{{.Project}}', 'db')).stdout, 'shop\n');
+  assert.equal(await logs('db'), 'shop_db');
+  assert.equal(await logs('-p', 'blog'), 'blog_web');
+  assert.match(await logs('web'), /such as blog_web or shop_web/);
+  assert.match(await logs(), /name a project with -p/);
+});
