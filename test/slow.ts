@@ -34,7 +34,7 @@ export const slowSuites: ProgramTable = {
     guides: [
       'programs/guides/run',
       'the commands of the guides, and their output',
-      'root, engine, sshd, PostgreSQL, the programs in each guide',
+      'root, engine, sshd, PostgreSQL, docker-registry, pebble, the programs in each guide',
     ],
     mutants: ['raft/regressions/mutants', 'each regression test of Raft can fail', 'only Node'],
     'one-writer': [

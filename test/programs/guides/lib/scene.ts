@@ -8,6 +8,7 @@ import type { Host, TestBed } from '../../../e2e/lib/hosts.ts';
 import type { ExecResult } from '../../../e2e/lib/processes.ts';
 import { setUpSsh } from '../../../e2e/lib/ssh-hosts.ts';
 import { builtBinary } from '../../../support/swarmd-command.ts';
+import { REGISTRY_FLAGS } from './registry.ts';
 
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
@@ -21,7 +22,7 @@ export class Machine {
   constructor(name: string, host: Host) {
     this.name = name;
     this.host = host;
-    this.engine = new Engine(host);
+    this.engine = new Engine(host, REGISTRY_FLAGS);
     this.home = join(host.directory, 'home/root');
   }
 

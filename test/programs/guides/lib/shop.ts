@@ -1,6 +1,7 @@
 /** The running example of the guides, with stand-ins for its images. PostgreSQL is the real program. */
 import { busyboxEntries, importImage, rootEntries } from '../../../../examples/voting/lib/node-image.ts';
 import { makePostgresImage } from '../../../support/postgres-image.ts';
+import { publishImages } from './registry.ts';
 import type { Machine, Scene } from './scene.ts';
 
 export const SHOP_FILE = `name: shop
@@ -67,8 +68,9 @@ export async function makeShopImages(machine: Machine): Promise<void> {
   ]);
 }
 
-/** Makes the images on every server, and the project's files in server1's ~/shop, where commands then run. */
+/** Publishes the images, and writes the project's files in server1's ~/shop, where commands then run. */
 export async function prepareShop(scene: Scene, file = SHOP_FILE): Promise<void> {
-  await Promise.all(scene.servers.map(makeShopImages));
+  await makeShopImages(scene.on('server1'));
+  await publishImages(scene);
   await scene.sh('mkdir ~/shop; cd ~/shop; echo DB_PASSWORD=example >.env; cat >compose.yaml', file);
 }
