@@ -4,6 +4,7 @@ import { routeText } from '../stacks/compose/export/routes.ts';
 import { composeKeyAt, keyOf } from '../stacks/compose/field-names.ts';
 import type { Forecast } from '../model/forecast.ts';
 import type { ChangedTasks } from '../model/history/past.ts';
+import { CLUSTER_IMAGE_PREFIX } from '../model/images/reference.ts';
 import type { ObjectName } from '../model/kubernetes/objects.ts';
 import { hostAndPort } from '../model/network/port-addresses.ts';
 import type { Platform } from '../model/objects.ts';
@@ -11,14 +12,7 @@ import { formatBytes, formatDuration } from '../model/quantities.ts';
 import type { RouteConfig } from '../model/routes/route.ts';
 import type { Mount, NetworkAttachmentConfig, PortConfig } from '../model/spec.ts';
 import type { FieldChange, ObjectChange, StackChanges } from '../model/stack/api.ts';
-import { NO_START_LABEL, NOWHERE, STOP_LABELS, STOPPED_LABEL } from '../model/stack/stopped.ts';
-import { deepEqual } from '../base/deep-equal.ts';
-import { VIRTUAL_IP_LABEL } from '../model/network/lasting-addresses.ts';
-import { CONTAINER_NAME_LABEL } from '../model/stack/compose-names.ts';
-import { DEFAULT_RESTART_LABEL } from '../model/workload/one-shot.ts';
-import { HOME_LABEL, SENT_OWNER_LABEL } from '../model/stack/project.ts';
-import { BLANK_LABEL, INHERITED_LABEL } from '../model/stack/sent-files.ts';
-import { PAUSE_LABEL } from '../model/workload/safe-update.ts';
+import { NO_START_LABEL, STOPPED_LABEL } from '../model/stack/stopped.ts';
 
 /** Tasks named for one service; the rest are counted. */
 const RESTARTS_SHOWN_MAX = 8;
@@ -149,7 +143,9 @@ function valueText(path: readonly string[], value: unknown, isShort: boolean): s
   if (value === undefined) return '(not set)';
   if (isShort && isRoute(path)) return routeText(value as RouteConfig);
   if (isShort && field === 'image' && typeof value === 'string' && !USER_KEYED.has(path.at(-2) ?? ''))
-    return value.replace(/(@sha256:[0-9a-f]{12})[0-9a-f]{52}$/, '$1');
+    return value
+      .slice(value.startsWith(CLUSTER_IMAGE_PREFIX) ? CLUSTER_IMAGE_PREFIX.length : 0)
+      .replace(/(@sha256:[0-9a-f]{12})[0-9a-f]{52}$/, '$1');
   if (typeof value === 'string') return /^[^\s"(]\S*$/.test(value) ? value : JSON.stringify(value);
   if (typeof value === 'number' && !USER_KEYED.has(path.at(-2) ?? '')) {
     if (field.endsWith('Ms')) return formatDuration(value);
@@ -183,7 +179,7 @@ export function keyText(kind: string, { path }: FieldChange): string {
   return kind === 'service' ? composePath(path) : path.join('.');
 }
 
-function isOfCopies({ path }: FieldChange): boolean {
+export function isOfCopies({ path }: FieldChange): boolean {
   return path.join('.') === 'task.placement.copies';
 }
 
@@ -191,36 +187,6 @@ function isOfCopies({ path }: FieldChange): boolean {
 export function changesService({ kind, action, fields, restarts = [] }: ObjectChange): boolean {
   const onlyStores = fields.length > 0 && fields.every(isOfCopies) && restarts.length === 0;
   return kind === 'service' && action !== 'keep' && !onlyStores;
-}
-
-/** Labels that record a command or a default. No file has them. */
-const INTERNAL_LABELS = [
-  ...STOP_LABELS,
-  DEFAULT_RESTART_LABEL,
-  PAUSE_LABEL,
-  HOME_LABEL,
-  SENT_OWNER_LABEL,
-  BLANK_LABEL,
-  INHERITED_LABEL,
-];
-
-/** The change in the file's terms: a label that stands for a key becomes that key, and internal labels go. */
-export function withoutInternalLabels(change: ObjectChange): ObjectChange {
-  const fields = change.fields.flatMap((field): FieldChange[] => {
-    const [section, label = ''] = field.path;
-    if (field.path.at(-1) === 'constraints' && Array.isArray(field.old)) {
-      const old = field.old.filter((one) => one !== NOWHERE);
-      return deepEqual(old, field.new) ? [] : [{ ...field, old }];
-    }
-    // The new version of a secret shows an edit.
-    if (isOfCopies(field)) return [];
-    if (section !== 'labels') return [field];
-    if (label === CONTAINER_NAME_LABEL) return [{ ...field, path: ['containerName'] }];
-    if (label === VIRTUAL_IP_LABEL)
-      return [{ path: ['endpoint', 'mode'], [field.new === undefined ? 'old' : 'new']: 'vip' }];
-    return INTERNAL_LABELS.includes(label) ? [] : [field];
-  });
-  return { ...change, fields };
 }
 
 function endsStop(fields: readonly FieldChange[]): boolean {

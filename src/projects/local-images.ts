@@ -129,7 +129,7 @@ async function share(
   if (readOnly) return known;
   // Another node must not pass off its own image as a registry's.
   if (nodeId !== facts.here && (await resolves(cluster.api, name))) return undefined;
-  cluster.report('note', `${isDryRun ? 'would share' : 'sharing'} the image ${name} of node ${hostname}`);
+  cluster.report('progress', `${isDryRun ? 'would share' : 'Sharing'} the image ${name} of node ${hostname}`);
   if (isDryRun) return { id: `sha256:${'0'.repeat(64)}`, platform: { os: 'linux', architecture } };
   try {
     return await cluster.api.call('image.share', { image: name, node: nodeId });

@@ -63,6 +63,8 @@ export async function keepWithData(
 ): Promise<PlacedPlan> {
   const { api, files, registries = registriesThrough(api) } = planner;
   const isRemote = planner.onNode === undefined;
+  // Only a preview describes the decisions that ask nothing of the user.
+  const explains = dryRun || readOnly;
   const { name: stack, inactive } = loaded;
   const level = await clusterLevel(api);
   const [connected, nodes, deployed, tasks, networks, pushed, taken] = await Promise.all([
@@ -88,6 +90,7 @@ export async function keepWithData(
     deployed: specs,
     level,
     commit: planner.commit,
+    explains,
   });
   const { plan: replaced, lines, roots, inventory: found } = resolved;
   const own = nodes.find(
@@ -132,11 +135,7 @@ export async function keepWithData(
   if (!dryRun && errors.length > 0) throw failedPrecondition(errors.map(escapeValue).join('\n'));
   warnOf(planner, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
   reportLines(planner, [...lines, ...newVolumeLines(roots, services, found)]);
-  for (const [service, binds] of Map.groupBy(relativeBinds, (bind) => bind.service)) {
-    const sources = [...new Set(binds.map(({ source }) => source))].join(', ');
-    planner.report('note', `${service} mounts ${sources}, so it stays on this node`);
-  }
-  for (const note of notes) planner.report('note', note);
+  if (explains) for (const note of [...bindNotes(plan), ...notes]) planner.report('note', note);
   await forgetDeleted(planner, found, dryRun, readOnly);
   const all = plan.external.networks.length > 0 ? await api.call('network.list', { stack: null }) : networks;
   const reachable = fitReachability({ ...plan, services }, facts, all);
@@ -148,6 +147,16 @@ export async function keepWithData(
   });
   const described = level < LEVEL_0_4 ? exact : withDirectories({ ...plan, services: exact }, paths);
   return { ...fitted.plan, services: described, outdated: outdatedServices(known) };
+}
+
+function bindNotes({ relativeBinds }: StackPlan): string[] {
+  return Array.from(
+    Map.groupBy(relativeBinds, ({ service }) => service),
+    ([service, binds]) => {
+      const sources = [...new Set(binds.map(({ source }) => source))].join(', ');
+      return `${service} mounts ${sources}, so it stays on this node`;
+    },
+  );
 }
 
 const isManager = ({ managerStatus }: NodeView): boolean => managerStatus !== undefined;

@@ -5,8 +5,10 @@ export function warnOf(reporter: Reporter, warnings: Iterable<string> = []): voi
   for (const warning of warnings) reporter.report('warning', warning);
 }
 
-/** For lines that begin with `warning: ` or `note: `. */
+/** A line that begins with neither `warning: ` nor `note: ` is progress. */
 export function reportLines(reporter: Reporter, lines: readonly string[]): void {
-  for (const line of lines)
-    reporter.report(line.startsWith('warning: ') ? 'warning' : 'note', line.slice(line.indexOf(' ') + 1));
+  for (const line of lines) {
+    const kind = (['warning', 'note'] as const).find((one) => line.startsWith(`${one}: `));
+    reporter.report(kind ?? 'progress', kind === undefined ? line : line.slice(`${kind}: `.length));
+  }
 }

@@ -5,7 +5,6 @@ import type { ServiceSpec } from '../model/spec.ts';
 import type { StackTarget } from '../model/stack/api.ts';
 import type { StackPackage } from '../model/stack/definition.ts';
 import { withChoices } from '../model/stack/manifests.ts';
-import { hasDefaultRestart } from '../model/workload/one-shot.ts';
 import { toDefinition } from '../stacks/compose/definition.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
 import { clusterLevel } from './level.ts';
@@ -51,7 +50,7 @@ export async function targetOf(
 ): Promise<StackTarget> {
   const { prune, package: from, retry, skipDependencies, skipDependants } = options;
   const services = await finalServices(cluster, plan, existing, options.withImages);
-  const retries = retry === true && (await prepareRetry(cluster, services, existing));
+  const retries = retry === true && (await canRetry(cluster, existing));
   const target = {
     stack: plan.name,
     revision: null,
@@ -83,21 +82,8 @@ export async function warnOfDisabled(cluster: Cluster, plan: StackPlan): Promise
       );
 }
 
-/** Prints what differs from Compose. Resolves to whether the managers can retry a stack. */
-async function prepareRetry(
-  cluster: Cluster,
-  services: readonly ServiceSpec[],
-  existing: readonly Service[],
-): Promise<boolean> {
-  const known = new Set(existing.flatMap(({ spec }) => (hasDefaultRestart(spec) ? spec.name : [])));
-  const added = services.flatMap((spec) =>
-    hasDefaultRestart(spec) && !known.has(spec.name) ? spec.name : [],
-  );
-  if (added.length > 0)
-    cluster.report(
-      'note',
-      `done at exit code 0, but restarted after a failure or a reboot, unless it fails as a one-shot: ${added.join(', ')}`,
-    );
+/** Whether the managers can retry a stack. Warns if they cannot. */
+async function canRetry(cluster: Cluster, existing: readonly Service[]): Promise<boolean> {
   const level = await clusterLevel(cluster.api);
   if (level < LEVEL_0_3 && existing.length > 0)
     cluster.report(

@@ -3,14 +3,12 @@ import { escapeValue } from '../../base/control-characters.ts';
 import type { CliEnv } from '../context.ts';
 import { printRaw, styled } from './format.ts';
 import type { StackChanges } from '../../model/stack/api.ts';
+import { diffEntries } from '../../presentation/diff-entries.ts';
 import {
   hasChanges,
   manifestChanges,
   type ShownChange,
-  restartsText,
   fieldLines,
-  shownChanges,
-  withoutInternalLabels,
 } from '../../presentation/stack-changes.ts';
 
 const MARKS = {
@@ -42,8 +40,7 @@ export function printDiff(cli: CliEnv, plan: StackChanges): void {
     lines.push(...changeLines(cli, change, note));
   };
   for (const change of manifestChanges(plan)) add(change);
-  for (const change of shownChanges(plan.changes))
-    add(withoutInternalLabels(change), change.kind === 'service' ? restartsText(change) : '');
+  for (const entry of diffEntries(plan.changes)) add(entry, entry.effect);
   lines.push(
     hasChanges(plan)
       ? `${counts.create} to create, ${counts.update} to update, ${counts.remove} to remove`

@@ -21,6 +21,14 @@ export const INHERITED_LABEL = 'swarmd.inherited-volumes';
 /** Of all earlier revisions of a stack. Any two fit. */
 export const SENT_HISTORY_BYTES_MAX = 2 * SENT_PACKED_BYTES_MAX;
 
+/** Stands for the file's name in the secrets that copy a read-only bind to other nodes. */
+export const COPY_HINT = 'copy';
+
+/** For display: `nginx.conf` of the secret `shop_0123456789ab-nginx.conf.v2`; null if the name has another form. */
+export function sentFileHint(secretName: string): string | null {
+  return /_[0-9a-f]{12}-(.+?)(?:\.v\d+)?$/.exec(secretName)?.[1] ?? null;
+}
+
 export function isSentTo(stack: string, { labels }: Secret['spec']): boolean {
   return labels[STACK_LABEL] === stack && Object.hasOwn(labels, SENT_LABEL);
 }

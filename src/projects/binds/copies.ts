@@ -15,7 +15,7 @@ import {
   fileCopiesOf,
   COPY_LABEL,
 } from '../../model/stack/file-copies.ts';
-import { SENT_LABEL } from '../../model/stack/sent-files.ts';
+import { COPY_HINT, SENT_LABEL } from '../../model/stack/sent-files.ts';
 import {
   directoryAt,
   type Home,
@@ -50,7 +50,7 @@ interface Budget {
 }
 
 /** The fastest level, since every `up` pays for it. Viewers see the names, and perhaps not the path. */
-const PACKING = { level: 1, hint: 'copy' };
+const PACKING = { level: 1, hint: COPY_HINT };
 
 /** The copied binds leave the plan's lists of binds. `lines` say why others got no copy. */
 export function withCopies(

@@ -27,6 +27,7 @@ export function newVolumeLines(
   );
   if (starts.length === 0) return [];
   const silent = nodes.flatMap(({ isCurrent, hostname }) => (isCurrent ? [] : hostname));
+  if (silent.length === 0 && roots.every(({ isNew, isSent }) => !isNew || isSent)) return starts;
   const sentences = [
     starts.join('; '),
     ...(silent.length > 0 ? [`Could not ask ${silent.join(', ')} for earlier data`] : []),

@@ -67,7 +67,10 @@ interface Treatment {
   readonly isWarning: boolean;
 }
 
-/** `lines` tell the user how the binds are treated, one for each way. Throws for one that cannot be replaced safely. */
+/**
+ * `lines` warn of the binds that may surprise the user; with `explains`, they describe all binds.
+ * Throws for a bind that cannot be replaced safely.
+ */
 export function replaceBinds(
   plan: StackPlan,
   facts: BindFacts,
@@ -77,12 +80,15 @@ export function replaceBinds(
   const scene: Scene = { ...facts, plan, uses, roots: chooseRoots(plan, uses, facts), bundles: new Map() };
   const treatments = uses.flatMap((use) => treat(scene, use) ?? []);
   const lines = Array.from(
-    Map.groupBy(treatments, ({ text }) => text),
+    Map.groupBy(
+      treatments.filter(({ isWarning }) => isWarning || facts.explains),
+      ({ text }) => text,
+    ),
     ([text, same]) =>
       `${same.some(({ isWarning }) => isWarning) ? 'warning' : 'note'}: ${listed(same.map(({ use }) => shownPath(use)))}: ${text}`,
   );
   const absolute = [...absoluteSources(plan)];
-  if (facts.isRemote && absolute.length > 0)
+  if (facts.explains && facts.isRemote && absolute.length > 0)
     lines.push(`note: ${listed(absolute)}: on the node; nothing is sent`);
   return { plan: treatments.length === 0 ? plan : treated(scene, treatments), lines, roots: scene.roots };
 }

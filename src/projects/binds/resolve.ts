@@ -23,6 +23,7 @@ interface ResolveFacts extends DirectoryFacts {
   readonly deployed: readonly ServiceSpec[];
   readonly level: number;
   readonly commit?: CommitFacts | undefined;
+  readonly explains?: boolean;
 }
 
 interface ResolvedBinds extends ReturnType<typeof replaceBinds> {
@@ -52,6 +53,7 @@ export async function resolveBinds(
     filesRoot: files.root,
     safePaths: [...redirected, ...unwritten].map(({ path }) => path),
     isRemote,
+    explains: facts.explains === true,
     commit: level >= LEVEL_0_4 ? facts.commit : undefined,
     marksBlank: level >= LEVEL_0_4,
     hasBundles:

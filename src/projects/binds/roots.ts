@@ -22,6 +22,8 @@ export interface BindFacts {
   readonly safePaths: readonly string[];
   /** On the daemon's machine, only paths that already have a volume are replaced. */
   readonly isRemote: boolean;
+  /** Also describes the binds that need no attention. */
+  readonly explains: boolean;
   /** False during an upgrade. */
   readonly hasBundles: boolean;
   /** Whether the cluster's level allows `BLANK_LABEL`. A worker before 0.4.0 ignores it, and keeps the files. */

@@ -102,18 +102,30 @@ async function project(t: TestContext, initial: Record<string, string> = {}, fea
     );
     return readBundle(parts.map(({ id }) => Buffer.from(store.get('secret', id)?.spec.data ?? '', 'base64')));
   };
-  return { cli, store, bundle, at, write, spec, seen, up: upWith('-H', 'ssh://server'), upLocally: upWith() };
+  return {
+    cli,
+    store,
+    bundle,
+    at,
+    write,
+    spec,
+    seen,
+    up: upWith('-H', 'ssh://server'),
+    upLocally: upWith(),
+    preview: upWith('-H', 'ssh://server', '--dry-run'),
+    previewLocally: upWith('--dry-run'),
+  };
 }
 
 test('files travel as secrets, follow edits and roll back', async (t) => {
-  const { cli, store, at, write, spec, seen, up } = await project(t, {
+  const { cli, store, at, write, spec, seen, up, preview } = await project(t, {
     'run.sh': 'hunter2',
     'html/a b/ü.html': 'one',
     'html/empty': '',
   });
   chmodSync(at('run.sh'), 0o700);
   const binds = { web: ['./html:/www/:ro', './run.sh:/run.sh:ro'], other: ['./run.sh:/x:ro'] };
-  const output = await up(binds);
+  const output = (await preview(binds)) + (await up(binds));
   assert.match(output, /note: \.\/\S+, \.\/\S+: sent as a read-only copy\n/);
   assert.doesNotMatch(output, /hunter2/);
   const first = { '/www/a b/ü.html': 'one', '/www/empty': '', '/run.sh': 'hunter2' };
@@ -365,10 +377,11 @@ test('up ends by naming the replaced files that a service wrote', async (t) => {
 });
 
 test('an empty directory becomes one volume, and stays it when it fills or up runs on the node', async (t) => {
-  const { cli, at, write, spec, seen, up, upLocally } = await project(t, { 'out/.gitkeep': '' });
+  const { cli, at, write, spec, seen, up, upLocally, preview } = await project(t, { 'out/.gitkeep': '' });
   const binds = { db: { user: '70', volumes: ['./data:/d', './out:/o'] }, web: ['./data/pub:/p:ro'] };
   const expected = [{ '/d': 'shop_bind.data', '/o': 'shop_bind.out' }, { '/p': 'shop_bind.data/pub' }];
-  assert.match(await up(binds), /\.\/data, .*: empty or missing here, so kept on the node/);
+  assert.match(await preview(binds), /\.\/data, .*: empty or missing here, so kept on the node/);
+  await up(binds);
   assert.equal(existsSync(at('data')), false);
   assert.deepEqual([seen('db'), seen('web')], expected);
   assert.deepEqual([spec('db'), spec('web')].flatMap(pinsOf), [cli.node.nodeId, cli.node.nodeId]);
@@ -634,7 +647,7 @@ async function localProject(t: TestContext, files: Record<string, string>) {
 }
 
 test('a local up keeps read-only binds, and stores copies that follow edits and roll back', async (t) => {
-  const { cli, store, at, write, spec, seen, copied, upLocally } = await localProject(t, {
+  const { cli, store, at, write, spec, seen, copied, upLocally, previewLocally } = await localProject(t, {
     'conf/a': 'one',
     'init.sql': 'sql',
   });
@@ -643,7 +656,8 @@ test('a local up keeps read-only binds, and stores copies that follow edits and 
     other: ['./conf:/etc/x:ro'],
     db: ['./init.sql:/docker-entrypoint-initdb.d/1.sql'],
   };
-  assert.doesNotMatch(await upLocally(binds), /stays on this node/);
+  assert.doesNotMatch(await previewLocally(binds), /stays on this node/);
+  await upLocally(binds);
   assert.deepEqual(seen('web'), { '/conf': at('conf') });
   assert.equal(store.count('secret'), 2);
   for (const one of Object.keys(binds).map(spec))

@@ -411,7 +411,7 @@ test("another manager's later build replaces this node's, unless a registry has 
   cli.askEngine = () => ({ status: 404, body: {} });
   for (const digit of ['b', 'c']) {
     far.build('x', digit, ++cli.node.log.nowMs);
-    assert.match(await up(), /sharing the image x of node far/);
+    assert.match(await up(), /Sharing the image x of node far/);
     markShared(far, digit);
     assert.doesNotMatch(await up(), /^[~+-] /m);
     assert.equal(running(), digit);
@@ -427,7 +427,7 @@ test('a service can keep its image out of the store, and then stays on the node 
   const placed = Array.from(store.all('task'), ({ nodeId, spec }) => `${spec.container.image} on ${nodeId}`);
   assert.deepEqual(placed, ['x on far', 'x on far']);
   write({ a: {} });
-  assert.match(await up(), /sharing the image x of node far/);
+  assert.match(await up(), /Sharing the image x of node far/);
 });
 
 for (const role of ['admin', 'deployer'] as const)

@@ -97,9 +97,9 @@ volumes: {data: {}}`;
 
 test('services stay with their volumes and relative binds', async (t) => {
   const { cli, root, up } = await project(t, { 'compose.yaml': WITH_DATA });
-  await up('--dry-run');
+  assert.match(await up('--dry-run'), /^note: myappv2_web mounts .*site\/public, so it stays on this node$/m);
   assert.equal(existsSync(join(root, 'site')), false);
-  assert.match(await up(), /^note: myappv2_web mounts .*site\/public, so it stays on this node$/m);
+  await up();
   assert.ok(existsSync(join(root, 'site/public')));
   const api = cli.cliEnv().connect('');
   const call = { signal: cli.interrupt.signal };

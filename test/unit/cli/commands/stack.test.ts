@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import { composePath, withoutInternalLabels } from '../../../../src/presentation/stack-changes.ts';
+import { withoutInternalLabels } from '../../../../src/presentation/diff-entries.ts';
+import { composePath } from '../../../../src/presentation/stack-changes.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 

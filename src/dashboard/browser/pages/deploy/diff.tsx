@@ -1,13 +1,8 @@
 /** What a deployment changes, by object and field. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import {
-  fieldValues,
-  keyText,
-  restartsText,
-  type ShownChange,
-  shownChanges,
-} from '../../../../presentation/stack-changes.ts';
+import { type DiffEntry, diffEntries } from '../../../../presentation/diff-entries.ts';
+import { fieldValues, keyText, type ShownChange } from '../../../../presentation/stack-changes.ts';
 import type { FieldChange, ObjectChange } from '../../../../model/stack/api.ts';
 import { call } from '../../api/client.ts';
 import { useRead } from '../../api/query.ts';
@@ -34,7 +29,7 @@ interface ChangeListProps {
 export function ChangeList({ changes, objects = [] }: ChangeListProps): JSX.Element {
   const [isRevealed, setRevealed] = useState(false);
   const [limit, setLimit] = useState(OBJECTS_SHOWN);
-  const shown: readonly (ShownChange | ObjectChange)[] = [...objects, ...shownChanges(changes)];
+  const shown: readonly DiffEntry[] = [...objects, ...diffEntries(changes)];
   if (shown.length === 0) return <Empty title="No changes" />;
   const hasVariables = shown.some(({ fields }) => fields.some((one) => isVariable(one) && !one.masked));
   return (
@@ -45,7 +40,7 @@ export function ChangeList({ changes, objects = [] }: ChangeListProps): JSX.Elem
             {ACTIONS[change.action]}
             <span class="soft">{change.kind}</span>
             <strong class="spacer">{change.name}</strong>
-            {'restarts' in change && <span class="soft small">{restartsText(change)}</span>}
+            {change.effect && <span class="soft small">{change.effect}</span>}
           </div>
           {change.fields.length > 0 && (
             <dl>
