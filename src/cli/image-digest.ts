@@ -36,7 +36,7 @@ export async function resolveImage(
   if (found !== null) return found;
   printError(
     cli,
-    `warning: cannot resolve the digest of ${image}; nodes pull it by its tag and may get different versions`,
+    `warning: cannot resolve the digest of ${image}; nodes pull it by its tag and may get different versions. Check the image's name and your access to its registry`,
   );
   return { image };
 }

@@ -38,10 +38,9 @@ export async function pinStack(
     const found = await registries.resolve(image);
     if (found !== null) return found;
     unresolved.push(image);
-    const others = 'others pull it by its tag and may get different ones';
     cluster.report(
       'warning',
-      `cannot resolve the digest of ${image}: services that run it keep their version, ${others}`,
+      `cannot resolve the digest of ${image}: services that run it keep their version, but new services may get a different version on each node. Check the image's name and your access to its registry`,
     );
     return { image };
   };

@@ -136,7 +136,10 @@ async function share(
   } catch (error) {
     // With a known image, the services would go on with that older one.
     if (known !== undefined || !hasCode(error, 'FAILED_PRECONDITION')) throw error;
-    cluster.report('warning', `cannot share ${name}, so each node has only its own: ${errorMessage(error)}`);
+    cluster.report(
+      'warning',
+      `cannot share ${name}, so other nodes may lack the image or run another version: ${errorMessage(error)}`,
+    );
     return undefined;
   }
 }

@@ -45,7 +45,7 @@ export function watchingTags(
     if (unknown.length > 0)
       reporter.report(
         'warning',
-        `cannot tell which version of ${unknown.join(', ')} last ran on the existing volumes or binds; taking the registry's, which may be newer`,
+        `cannot tell which version of ${unknown.join(', ')} last ran on the existing volumes or binds; the registry's version may be newer. To choose the version, write an exact tag in the compose file`,
       );
     if (!keeps) return services;
     const held = written.flatMap((spec) => {
@@ -71,12 +71,19 @@ function announce(reporter: Reporter, moved: readonly Earlier[], keeps: boolean)
     else if (state === 'gone')
       reporter.report(
         'warning',
-        `${upgrading}; the project last ran ${images.join(', ')}, which its node no longer has`,
+        `${upgrading}; the project last ran ${images.join(', ')}, which its node no longer has. To keep that version, write it as the image in the compose file`,
       );
-    else if (!keeps) reporter.report('warning', `${upgrading}; "swarmd compose up" would not`);
+    else if (!keeps)
+      reporter.report(
+        'warning',
+        `${upgrading}; to keep the current version, deploy with "swarmd compose up"`,
+      );
     else {
       const whose = state === 'held' ? "nodes'" : state;
-      reporter.report('note', `keeping the ${whose} ${tags}; "up --pull always" upgrades to the registry's`);
+      reporter.report(
+        'note',
+        `keeping the ${whose} ${tags}; "up --pull always" upgrades to the registry's newer image`,
+      );
     }
   }
 }

@@ -105,12 +105,16 @@ export async function keepWithData(
   const isFull =
     found.isShortOfRoom === true && copied.plan !== replaced && !(await hasRoomForFiles(api, copied.plan));
   const plan = isFull ? replaced : copied.plan;
-  // These may explain a refusal below.
-  reportLines(planner, isFull ? [NO_ROOM] : copied.lines);
+  if (isFull || explains) reportLines(planner, isFull ? [NO_ROOM] : copied.lines);
+  const refuse = (error: SwarmdError): never => {
+    // A bind without a copy may be the cause.
+    if (!isFull && !explains) reportLines(planner, copied.lines);
+    throw error;
+  };
   if (!isRemote) warnOf(planner, outdatedPathWarnings(files, plan.services));
   const { relativeBinds } = plan;
   const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));
-  if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
+  if (conflicts.length > 0) refuse(new SwarmdError('COMPOSE', conflicts.join('\n')));
   const built = plan.builds.map(({ image }) => image);
   const named = withoutImages(withoutStaleRecords(found), builds ? built : []);
   // A worker's image must not pass for the user's own.
@@ -132,7 +136,7 @@ export async function keepWithData(
     (await planner.isRunByCompose?.(stack))
   )
     throw failedPrecondition(composeRunsText(stack, 'this node'));
-  if (!dryRun && errors.length > 0) throw failedPrecondition(errors.map(escapeValue).join('\n'));
+  if (!dryRun && errors.length > 0) refuse(failedPrecondition(errors.map(escapeValue).join('\n')));
   warnOf(planner, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
   reportLines(planner, [...lines, ...newVolumeLines(roots, services, found)]);
   if (explains) for (const note of [...bindNotes(plan), ...notes]) planner.report('note', note);

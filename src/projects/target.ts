@@ -88,7 +88,7 @@ async function canRetry(cluster: Cluster, existing: readonly Service[]): Promise
   if (level < LEVEL_0_3 && existing.length > 0)
     cluster.report(
       'warning',
-      'until all managers are upgraded, unchanged services that have ended or are paused stay so; use "swarmd service update --force SERVICE"',
+      'until all managers are upgraded, "up" does not restart an unchanged service that has ended or is paused. To restart it, run "swarmd service update --force SERVICE"',
     );
   return level >= LEVEL_0_3;
 }

@@ -227,5 +227,5 @@ export function volumeAffinityWarning(
     return added.length === 0 ? [] : [`${spec.name} (${added.join(', ')})`];
   });
   if (uses.length === 0) return null;
-  return `the data of a local volume stays on one node: ${uses.join(', ')}. If that node is unavailable for ${VOLUME_WAIT_MS / 60_000} minutes, the task starts on another node with an empty volume. To wait without limit, set ${setting}`;
+  return `the data of a local volume stays on one node: ${uses.join(', ')}. If that node is unavailable for ${VOLUME_WAIT_MS / 60_000} minutes, the task starts on another node with an empty volume. To make the task wait for its data, set ${setting}`;
 }

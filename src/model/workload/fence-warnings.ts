@@ -17,7 +17,7 @@ export function outlastsRestarts(
 
 /** The warning that `restart` leaves no quorum, for the fenced services with these names. */
 export function leaderlessWarning(restart: string, names: readonly string[]): string {
-  return `${restart} leaves the cluster without a leader. If that lasts ${PARTITIONED_HEARTBEATS} heartbeats, the other nodes stop their tasks of ${names.toSorted().join(', ')} (when-cut-off: stop) until it has one again. Three healthy managers avoid this`;
+  return `${restart} leaves the cluster without a leader. If that lasts ${PARTITIONED_HEARTBEATS} heartbeats, the other nodes stop their tasks of ${names.toSorted().join(', ')} (when-cut-off: stop) until a leader is back. To avoid this, run three managers`;
 }
 
 /** What the operator must ensure after a recovery. `state` names what the cluster continues from. */
@@ -30,7 +30,8 @@ export function recoveryWarnings(
     .map(({ spec }) => spec.name);
   const exclusive = names.length === 0 ? 'a service that you create again' : names.sort().join(', ');
   return [
-    `tasks that started after ${state} are unknown, so ${exclusive} could run twice. Make sure that no former manager runs, and turn off the nodes that cannot reconnect. Their new tasks wait until the former leases have ended, and some until those nodes are removed`,
-    `required volumes that were created after ${state} are unknown, so their tasks can start empty on another node. Constrain those services to the nodes with their data before you deploy or scale them again. If a volume has gone to another node since, and its former node has not been connected after that, leave that node off until you have run "swarmd volume accept NAME --node NODE"`,
+    `tasks that started after ${state} are unknown, so ${exclusive} could run twice. Turn off the former managers and every node that cannot reconnect`,
+    `required volumes that were created after ${state} are unknown, so their services can start empty. Before you deploy or scale such a service, constrain it to the node with its data`,
+    `a volume that moved after ${state} can return to its old data. Leave its former node off until you have run "swarmd volume accept VOLUME --node NEW_NODE"`,
   ];
 }

@@ -21,7 +21,7 @@ function contradictions(spec: ServiceSpec): string[] {
   if (isOverlapAsked && obstacle !== null) {
     const why = obstacle === 'fence' ? 'must never run twice (when-cut-off: stop)' : 'has a static address';
     warnings.push(
-      `${name} ${why}, so it is updated stop-first: start-first, a surge and canaries have no effect`,
+      `${name} ${why}, so it is updated stop-first: start-first, a surge and canaries have no effect. Remove those settings`,
     );
   }
   if (
@@ -44,7 +44,7 @@ function contradictions(spec: ServiceSpec): string[] {
       );
     if (sources.length === 0 && shared.length === 0 && spec.volumePolicies === undefined)
       warnings.push(
-        `the volume affinity of ${name} has no effect: it protects only named local volumes whose names contain neither the node nor the task's id`,
+        `the volume affinity of ${name} has no effect: it protects only named local volumes. Mount a volume whose name depends on neither the node nor the task's id`,
       );
   }
   if (obstacle !== null) return warnings;

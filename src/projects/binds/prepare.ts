@@ -27,7 +27,10 @@ export async function prepareBinds(
   const warn = ({ origin }: StackBind, text: string): void => planner.report('warning', `${origin}: ${text}`);
   if (onNode === undefined) {
     for (const bind of checked.filter(({ isRelative }) => isRelative))
-      warn(bind, `${bind.source} is a path of this machine, and must exist on the node that runs the task`);
+      warn(
+        bind,
+        `${bind.source} is a path of this machine, and must exist on the node that runs the task. To send the files, deploy with "swarmd up"`,
+      );
     return;
   }
   const nodes = (await api.call('node.list', {})).length;
@@ -44,7 +47,7 @@ export async function prepareBinds(
     if (isRelative && nodes > 1 && !onOneNode.has(bind.service))
       warn(
         bind,
-        `${source} is a path of this machine, but the cluster has ${nodes} nodes; keep the service here with a constraint on node.hostname, or use a volume or config`,
+        `${source} is a path of this machine, but the cluster has ${nodes} nodes; keep the service here with a constraint on node.hostname`,
       );
     if (!isMissing(files, source)) continue;
     // A directory in the place of a socket would keep its program from starting.
@@ -55,7 +58,7 @@ export async function prepareBinds(
     } else if ((isHere || nodes === 1) && !bind.isCreatedByNode)
       warn(
         bind,
-        `${source} does not exist, so the task will be rejected; create it, or set \`bind.create_host_path\``,
+        `${source} does not exist, so the task will be rejected; ${source.endsWith('.sock') ? 'start the program that listens there' : 'create it'}`,
       );
   }
 }

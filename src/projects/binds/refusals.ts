@@ -70,7 +70,7 @@ export function requireDispensable(use: BindUse, deployed: readonly ServiceSpec[
     throw bindError(
       use,
       'does not exist here, but the deployed service has files there',
-      'Restore it, or create an empty directory to do without them',
+      'Restore it. If you create an empty directory instead, the service loses those files',
     );
 }
 
@@ -93,7 +93,7 @@ export function requireNoEarlierData(
       throw bindError(
         use,
         `would start without the files in ${earlier} on node ${hostname}, where the project ran before`,
-        'To keep them, write that path in the compose file, or run "swarmd up" there. To do without them, rename it on the node, or add ":ro" if it is only read',
+        'To keep them, write that path in the compose file, or run "swarmd up" there. If the service only reads there, add ":ro". To start without that data, rename the path on the node',
       );
   }
 }

@@ -121,7 +121,7 @@ function treat(scene: Scene, use: BindUse): Treatment | null {
       return (root.isSent ? asSentVolume : asVolume)(scene, use, root, inner);
     if (!isRemote) return null;
   } else if (!isRemote) {
-    const text = `contains ${inner.map(({ source }) => `volume ${source}`).join(', ')} of a remote "up"`;
+    const text = `contains ${inner.map(({ source }) => `volume ${source}`).join(', ')} of a remote "up", so the service does not see this machine's files there. To add files, run "swarmd compose cp"`;
     return { use, mounts: [use.mount, ...inner], secrets: [], text, isWarning: true };
   } else if (onNode === undefined || (use.mount.readOnly && !isBlank(reader.kindOf(use))))
     return asCopy(scene, use, inner, onNode);
@@ -177,7 +177,7 @@ function asVolume(scene: Scene, use: BindUse, root: Root, inner: readonly Mount[
     return { ...base, text, isWarning: false };
   }
   if (isBlank(kind)) return { ...base, text: KEPT, isWarning: false };
-  const text = `kept on the node, in volume ${root.volume}; the files here are not used. To add them, run "swarmd compose cp". To use them instead of what the service wrote, rename the directory, or delete the volume after "swarmd down"`;
+  const text = `kept on the node, in volume ${root.volume}; the files here are not used. To add them, run "swarmd compose cp"`;
   return { ...base, text, isWarning: true };
 }
 
@@ -268,7 +268,7 @@ function withBundle(scene: Scene, use: BindUse, root: Root, mounts: readonly Mou
   }
   if (isBlank(scene.reader.kindOf(use))) return { ...base, text: KEPT, isWarning: false };
   if (seeds.some((seed) => pathInside(seed, use.path) !== null)) {
-    const text = `taken for data and ${KEPT}. Only the first "up" copies the files; later edits here are not used (add ":ro" if they are only read)`;
+    const text = `treated as data and ${KEPT}. Only the first "up" copies the files; later edits here are not used. If the service only reads them, add ":ro"`;
     return { ...base, text, isWarning: true };
   }
   const below = (paths: readonly string[]): string =>
@@ -278,8 +278,10 @@ function withBundle(scene: Scene, use: BindUse, root: Root, mounts: readonly Mou
     below(omitted) && `it lacks ${below(omitted)}`,
   ].filter((text) => text !== '');
   const text = [
-    'sent into a volume on the node; what a service writes stays there, and is never overwritten',
-    ...differences,
+    'sent into a volume on the node',
+    ...(differences.length > 0
+      ? differences
+      : ['what a service writes stays there, and is never overwritten']),
   ].join('; ');
   return { ...base, text, isWarning: differences.length > 0 };
 }
@@ -290,7 +292,7 @@ function asCopy(scene: Scene, use: BindUse, inner: readonly Mount[], onNode: str
   if (isLent(use, plan.services))
     throw bindError(use, 'cannot be passed on to another container as a copy', 'Give each its own bind');
   if (isBlank(reader.kindOf(use))) {
-    const text = 'no files here, so the service gets an empty directory';
+    const text = 'no files here, so the service gets an empty directory. Check the path';
     return {
       use,
       mounts: [{ type: 'tmpfs', target: use.target, readOnly: true }],

@@ -24,6 +24,6 @@ export async function warnOfUnshared(cluster: Cluster, whole: StackPlan, part: S
   if (gaps.length > 0)
     cluster.report(
       'warning',
-      `until the next "swarmd compose up", ${[...new Set(gaps)].join(', ')} will not see what other services write there`,
+      `${[...new Set(gaps)].join(', ')} will not see what other services write there. Run "swarmd compose up" for the whole project`,
     );
 }

@@ -85,11 +85,11 @@ export function planPrerequisites(definition: StackDefinition, existing: Existin
     } else if (!sameNetwork(found.spec, spec)) {
       const address = isOfProject(spec) ? addressOutside(found, definition.services) : undefined;
       if (address !== undefined) {
-        const problem = `network ${spec.name} exists with a subnet that lacks the fixed address ${address}, and cannot be changed; give it another name, or run "swarmd down" first, after which anonymous volumes start empty`;
+        const problem = `network ${spec.name} exists with a subnet that lacks the fixed address ${address}, and cannot be changed; give it another name. Running "swarmd down" first also works, but anonymous volumes then start empty`;
         problems.push(located(definition, 'network', spec.name, problem));
       }
       notes.push(
-        `network ${spec.name} has different options than in the file; remove the stack and deploy it again to change them`,
+        `network ${spec.name} has different options than in the file; to apply them, give it another name${spec.subnet ? ' and subnet' : ''} in the file`,
       );
     }
     return false;

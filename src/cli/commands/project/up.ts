@@ -154,7 +154,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   if (flags.pull === 'never')
     printError(
       cli,
-      'warning: a node still pulls an image that it lacks, unless the service has "pull_policy: never"',
+      'warning: a node still pulls an image that it lacks. To prevent that, set "pull_policy: never" on the service',
     );
   const attachment = attaches(command) ? await attachmentOf(command, selection) : null;
   const loaded = flags.scale.reduce((plan, text) => scaled(command, plan, text), written);

@@ -49,14 +49,14 @@ export async function reportTaskWarnings(
   if (deployed.some(({ spec }) => pending.has(spec.name) && sharedBundles(spec.task).size > 0))
     printError(
       cli,
-      `note: a node updates no sent file if a service has changed one of the edited files. To check: swarmd stack ps --no-trunc ${stack}`,
+      `note: your edits are not applied if a service has changed one of the same files. To check: swarmd stack ps --no-trunc ${stack}`,
     );
   printWarnings(
     cli,
     Array.from(
       onUndoneFiles(deployed, all),
       (name) =>
-        `${name} kept running, so it may still have the files of the deployment that was undone. To restore its own: swarmd service update --force ${name}`,
+        `${name} kept running, so it may still have the files of the deployment that was undone. To restore the earlier files: swarmd service update --force ${name}`,
     ),
   );
 }

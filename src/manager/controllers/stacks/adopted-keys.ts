@@ -64,7 +64,9 @@ export function adoptionWarnings(view: StateView, written: Iterable<Service>): s
         `${name} gets its domainname with its next container, for example with "up --force-recreate"`,
       );
     if (!hasHookCommands(former) && hasHookCommands(task.container))
-      warnings.push(`${name} runs its hooks from its next stop or start on`);
+      warnings.push(
+        `${name} runs its hooks only from its next stop or start. To run them now, use "up --force-recreate"`,
+      );
     return warnings;
   });
 }

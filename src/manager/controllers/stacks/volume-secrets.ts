@@ -150,7 +150,7 @@ export function secretWarnings(
     if (earlier === undefined) {
       const [volumes, names] = [findData(spec), ownNames(stack, secrets)];
       if (volumes.length === 0 || names === '') return [];
-      return `${spec.name} gets the data that is left in ${shown(volumes)}, and the former values of ${names} are not known. If a chart has drawn a password anew, the data still has the old one: give that to the chart and deploy with --change-secret, or delete the data (swarmd volume rm)`;
+      return `${spec.name} gets the data that is left in ${shown(volumes)}, and the former values of ${names} are not known. If the chart has generated a new password, give the chart the old password and deploy with --change-secret`;
     }
     const changed = [...secrets].flatMap(([place, { name, data }]) => {
       const before = earlier.secrets.get(place);
@@ -158,7 +158,7 @@ export function secretWarnings(
       return stemOf(before.name) === stemOf(name) && isKnown(earlier) ? [] : place.trim();
     });
     if (changed.length === 0) return [];
-    return `${spec.name} gets another value for ${changed.join(', ')}, but may have the old one in ${shown(storageOf(spec))}; change it there too, or return to it: swarmd stack rollback ${stack}, or for a release of Helm, set it in the values`;
+    return `${spec.name} gets another value for ${changed.join(', ')}, but may have the old one in ${shown(storageOf(spec))}; change it there too, or go back with: swarmd stack rollback ${stack} (with Helm, set the old value)`;
   });
   return [...own, ...borrowerWarnings(view, restoredObjects(view, request), 'changes')];
 }
@@ -177,7 +177,7 @@ export function lostSecretNotes(view: StateView, stack: string): string[] {
   const own = holdersOf(view, stack).flatMap(({ spec, secrets }) => {
     const [storage, names] = [storageWithData(spec, findData), ownNames(stack, secrets)];
     if (storage.length === 0 || names === '') return [];
-    return `the data of ${spec.name} in ${shown(storage)} is kept, but its secrets go: ${names}. You need the same values to use that data again; a chart may draw new passwords unless it is given the old ones`;
+    return `the data of ${spec.name} in ${shown(storage)} is kept, but its secrets go: ${names}. You need the same values to use that data again; a chart may generate new passwords unless it is given the old ones`;
   });
   return [...own, ...borrowerWarnings(view, view.derived(kubernetesIndex).ofStack(stack), 'goes')];
 }

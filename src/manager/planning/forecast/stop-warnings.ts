@@ -113,7 +113,9 @@ function noNodeWarnings(view: StateView, next: Service): string[] {
     return [];
   const serves = [...view.tasksOfService(next.id)].some((one) => isAvailable(view, one));
   return serves && !isStoppedService(next.spec) && suitsNoNode(view, next)
-    ? [`no available node matches the placement of global service ${name}, so all its tasks stop`]
+    ? [
+        `no available node matches the placement of global service ${name}, so all its tasks stop. Check its constraints`,
+      ]
     : [];
 }
 
@@ -207,6 +209,6 @@ function anonymousVolumeWarnings(view: StateView, services: readonly Service[]):
     .filter(({ id }) => owners.has(id))
     .map(
       ({ spec }) =>
-        `service ${spec.name} is no longer part of a Compose project, so each new task starts with empty anonymous volumes; "swarmd up" brings the present ones back`,
+        `service ${spec.name} is no longer part of a Compose project, so each new task starts with empty anonymous volumes; to get their data back, deploy with "swarmd up"`,
     );
 }

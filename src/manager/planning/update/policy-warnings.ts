@@ -39,7 +39,7 @@ function weakenings(before: VolumePolicy, after: VolumePolicy): string[] {
     if (lowered !== null) texts.push(lowered);
   }
   if (after.capture?.mode === 'live' && before.capture?.mode !== 'live')
-    texts.push('is now captured while its writers run, so its files may disagree');
+    texts.push('is now captured while its writers run, so its backups and copies may be inconsistent');
   return texts;
 }
 
@@ -60,7 +60,7 @@ function surplusOf(view: StateView, names: Iterable<string>, backup: BackupPolic
     const backups = backupsOf(view, id).filter(({ target }) => target === to);
     const { size } = new Set([...retained(backups, keep), ...retainedManual(backups, keep)]);
     if (size === backups.length) return [];
-    return `volume ${name} has ${backups.length} backups at ${to}, and "keep" covers ${size}; its next backup deletes the others`;
+    return `volume ${name} has ${backups.length} backups at ${to}, and "keep" covers ${size}; its next backup deletes the others. To keep them, raise "keep"`;
   });
 }
 

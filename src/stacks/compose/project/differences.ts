@@ -24,7 +24,7 @@ export function noteFileMode(
       ? (source & 0o004) === 0 &&
         'the file is private, but unlike under Compose every user in the container can read it; set `mode` and `uid` to restrict it'
       : (source & ~written & 0o005) !== 0 &&
-        '`mode` restricts who can use the file, although Compose ignores it';
+        '`mode` restricts who can use the file, although Compose ignores it; remove `mode` if the program cannot read the file';
   if (message !== false) note(warnings, mark, path, message);
 }
 

@@ -144,14 +144,15 @@ function warnOfConditions(
           context.warnings,
           mark,
           path,
-          `"${service}" has no health check, so it counts as healthy once it runs`,
+          `"${service}" has no health check, so it counts as healthy once it runs; give it a \`healthcheck\``,
         );
     }
   }
   for (const [key, { node }] of services) {
     const restart = awaited.has(key) ? get(node, 'restart') : undefined;
     if (restart?.kind !== 'scalar' || !['always', 'unless-stopped'].includes(restart.text)) continue;
-    const message = 'another service waits for this one to complete, so it is restarted only if it fails';
+    const message =
+      'another service waits for this one to complete, so it is restarted only if it fails; write `restart: on-failure`';
     warn(context.warnings, restart.mark, `services.${key}.restart`, message);
   }
 }

@@ -97,11 +97,14 @@ function impliedPort(target: Labelled, label: string, remarks: Remark[]): Result
   if (port === undefined) return refuse(`the port of "${target.owner}" is not known; add the label ${label}`);
   if (others.length > 0)
     remarks.push(
-      warning(target, `port ${port} is taken, the lowest of several; choose one with the label ${label}`),
+      warning(
+        target,
+        `the route uses port ${port}, the lowest of several; choose one with the label ${label}`,
+      ),
     );
   else if (listed.length === 0)
     remarks.push(
-      note(target, `port ${port} is taken, which its image exposes; the label ${label} names another`),
+      note(target, `the route uses port ${port}, which its image exposes; the label ${label} names another`),
     );
   return ok(port);
 }
@@ -130,7 +133,7 @@ function balancing(section: Section): { options: WrittenOption[]; remarks: Remar
   for (const [field, { key, value }] of section.fields) {
     const isDefault = field === 'loadbalancer.passhostheader' && isTrue(value);
     if (!TRANSLATED.test(field) && !isDefault && !field.startsWith('loadbalancer.healthcheck'))
-      remarks.push(warning(section, `${about}: routes have nothing for ${key}, so it is left out`));
+      remarks.push(warning(section, `${about}: routes do not support ${key}, so it is left out`));
   }
   return { options, remarks };
 }

@@ -76,7 +76,7 @@ export function headerOptions(section: Section): { options: WrittenOption[]; rem
       ? '; the service must answer CORS requests itself'
       : '';
     remarks.push(
-      warning(section, `middleware "${section.name}": routes have nothing for ${ignored.join(', ')}${cors}`),
+      warning(section, `middleware "${section.name}": routes do not support ${ignored.join(', ')}${cors}`),
     );
   }
   return { options, remarks };

@@ -154,10 +154,10 @@ function stepsOfType(type: string, section: Section, context: GuardContext): rea
     case 'contenttype':
       return only(note, 'the router never guesses a Content-Type');
     case 'errors':
-      return only(warning, `routes have nothing for errors, so it is left out${signInAdvice(section)}`);
+      return only(warning, `routes do not support errors, so it is left out${signInAdvice(section)}`);
     case 'circuitbreaker':
     case 'grpcweb':
-      return only(warning, `routes have nothing for ${type}, so it is left out`);
+      return only(warning, `routes do not support ${type}, so it is left out`);
     default:
       return `is of the type ${type}, which routes do not have; remove it, or write the route with its guards in x-routes`;
   }

@@ -76,7 +76,8 @@ export function checkKeys(mapping: MappingNode, path: string, table: KeyTable, w
     if (refusal !== undefined) throw composeError(entry.mark, `${full} is not supported: ${refusal}`);
     const reason = own(table.ignored, key);
     if (reason !== undefined) {
-      if (!isNull(entry.value) && !isFalse(entry.value)) warn(warnings, entry.mark, full, reason);
+      if (!isNull(entry.value) && !isFalse(entry.value))
+        warn(warnings, entry.mark, full, `ignored: ${reason}`);
       continue;
     }
     const all = [...table.known, ...Object.keys(table.ignored ?? {})];

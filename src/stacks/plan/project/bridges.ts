@@ -23,7 +23,9 @@ export function replaceBridges<T extends Project>(
   const defined = new Set(requested.services.map(({ name }) => name));
   const warnings = (requested.services.some(isOfProject) ? requested.external.networks : [])
     .filter((name) => byName.get(name)?.spec.driver === 'bridge')
-    .map((name) => `the external network ${name} ${ONE_NODE}`);
+    .map(
+      (name) => `the external network ${name} ${ONE_NODE}; to connect several nodes, use an overlay network`,
+    );
   let { services } = requested;
   const networks = requested.networks.flatMap((spec): NetworkSpec[] => {
     if (spec.driver !== 'overlay' || !isOfProject(spec)) return [spec];

@@ -46,7 +46,7 @@ export function hostsOf({ nodes }: Pick<ProjectFacts, 'nodes'>, ids: readonly st
 }
 
 export function composeRunsText(stack: string, place: string): string {
-  return `Docker Compose runs the project ${stack} on ${place}, with the volumes and ports that the stack would use. Stop it first with "docker compose down", which keeps the named volumes. Anonymous ones start empty, so save their data before`;
+  return `Docker Compose runs the project ${stack} on ${place}, with the volumes and ports that the stack would use. Save any data in anonymous volumes, because they will start empty. Then run "docker compose down", which keeps the named volumes`;
 }
 
 export function dataFindings(stack: string, services: readonly ServiceSpec[], facts: ProjectFacts): Findings {
@@ -67,7 +67,7 @@ function externalFindings(services: readonly ServiceSpec[], facts: ProjectFacts)
     const holders = holdersOf(inventory, name);
     if (!inventory.searched.includes(name))
       found.warnings.push(
-        `cannot check that the external volume ${name} exists; a node that lacks it creates an empty one`,
+        `cannot check that the external volume ${name} exists; a node that lacks it creates an empty one. Look for it in "swarmd volume ls"`,
       );
     else if (holders.length === 0)
       found.errors.push(
@@ -75,7 +75,7 @@ function externalFindings(services: readonly ServiceSpec[], facts: ProjectFacts)
       );
     else if (roaming.has(name) && holders.length < inventory.nodes.length)
       found.warnings.push(
-        `the external volume ${name} is only on ${hostsOf(facts, holders)}; a task on another node gets an empty one`,
+        `the external volume ${name} is only on ${hostsOf(facts, holders)}; a task on another node gets an empty one. Constrain its services to a node that has it`,
       );
   }
   return found;
@@ -101,7 +101,7 @@ function writerFindings(stack: string, services: readonly ServiceSpec[], facts: 
   const silent = nodesWith(inventory, ({ isCurrent, volumes }) => !isCurrent && volumes.length > 0);
   if (silent.length > 0)
     found.warnings.push(
-      `cannot look for other writers of the project's volumes on ${hostsOf(facts, silent)}, which must be up and of this version for that`,
+      `cannot look for other writers of the project's volumes on ${hostsOf(facts, silent)}, which is down or runs an older swarmd. Make sure that no other container there uses them`,
     );
   return found;
 }
@@ -137,13 +137,19 @@ function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts
         ]),
     ...line(
       unadopted,
-      'stopping the service deletes its anonymous volumes, until an update or "swarmd service update --force" has replaced its task once',
+      'stopping the service deletes its anonymous volumes. To keep their data, first run "swarmd service update --force SERVICE"',
     ),
     ...line(
       services.filter(({ task }) => task.runtime === 'docker' && isPod(task)),
-      'the anonymous volumes of a pod, if its images or the file declare any, are emptied whenever its task is replaced; name them to keep their files',
+      'any anonymous volumes of a pod are emptied whenever its task is replaced. To keep their files, use named volumes',
     ),
-    ...line(known, 'updates are stop-first, so that two tasks never write the same anonymous volumes'),
-    ...line(unknown, 'during the next start-first update, two tasks use the same anonymous volumes'),
+    ...line(
+      known,
+      'updates are stop-first, so that two tasks never write the same anonymous volumes. Remove "order: start-first"',
+    ),
+    ...line(
+      unknown,
+      'during the next start-first update, two tasks use the same anonymous volumes, which can damage their data. Set "order: stop-first"',
+    ),
   ];
 }

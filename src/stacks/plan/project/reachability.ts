@@ -53,11 +53,11 @@ export function fitReachability(
     ),
     ...about(
       services.filter((spec) => isOnlyOn(names, spec) && spec.endpoint.ports.length > 0),
-      'unlike under Compose, ports stay published from internal networks, which opens a way in and out; to close it, remove the ports',
+      'unlike under Compose, ports stay published from internal networks, so the service is not isolated; to isolate it, remove the ports',
     ),
     ...about(
       services.filter(hasUnpairedPorts),
-      'a published port of UDP, or of a pod, answers only if the program listens on all addresses',
+      'a published UDP port, or a port of a pod, answers only if the program listens on all addresses (0.0.0.0)',
     ),
     ...(facts.nodes.length > 1 ? hostWarnings(services, facts.here) : []),
   ];
@@ -83,7 +83,7 @@ function hostWarnings(services: readonly ServiceSpec[], here: string): string[] 
     ),
     ...about(
       (away.some(usesHostNetwork) ? services : away).filter(usesHostGateway),
-      "host-gateway is the node of the task, which may not be this one or that of a service on the host's network",
+      'host-gateway is the node of the task, which may not be the node that you mean. Choose the node with a constraint on node.hostname',
     ),
   ];
 }

@@ -31,7 +31,8 @@ export interface PlacedProject extends Findings {
   readonly notes: readonly string[];
 }
 
-const START_EMPTY = 'to start on an empty volume, set "x-volume-affinity: preferred" under deploy.placement';
+const START_EMPTY =
+  'to leave the data behind and start on an empty volume, set "x-volume-affinity: preferred" under deploy.placement';
 
 type Homes = ReadonlyMap<Member, string>;
 
@@ -233,7 +234,9 @@ function moveWarnings(
   );
   return [
     ...(facts.bound.has(spec.name) && pins.some((id) => id !== home)
-      ? [`${spec.name} moves here from another node; the files in its relative binds do not move with it`]
+      ? [
+          `${spec.name} moves here from another node; the files in its relative binds do not move with it. To keep using those files, run "swarmd up" on that node`,
+        ]
       : []),
     ...left.map(({ what, nodeIds }) => {
       const hosts = nodeIds.map((id) => hostsOf(facts, [id]));
@@ -242,7 +245,7 @@ function moveWarnings(
     }),
     ...ambiguous.map(
       (name) =>
-        `volume ${name} exists on ${hostsOf(facts, holdersOf(facts.inventory, name))}; ${spec.name} uses the one on ${host}`,
+        `volume ${name} exists on ${hostsOf(facts, holdersOf(facts.inventory, name))}; ${spec.name} uses the one on ${host}. If your data is on another node, add a constraint on node.hostname`,
     ),
   ];
 }
@@ -258,7 +261,7 @@ function splitWarnings(facts: ProjectFacts, members: readonly Member[], homes: H
       const home = homes.get(member);
       return `${member.spec.name} (${hostsOf(facts, home === undefined ? member.current : [home]) || 'any node'})`;
     });
-    return `${what} is not shared between nodes, so the tasks of ${places.join(', ')} may see different files. To unite them, run "swarmd down", keep the data on one node only, and allow them all to run there`;
+    return `${what} is not shared between nodes, so the tasks of ${places.join(', ')} may see different files. To share the files, first save every copy. Then run "swarmd down", keep the data on one node only, and let all of them run there`;
   });
 }
 
@@ -269,7 +272,7 @@ function homeNotes(facts: ProjectFacts, homes: Homes): string[] {
     Map.groupBy(unbound, (member) => homes.get(member) ?? ''),
     ([home, members]) => {
       const reasons = members.map(
-        (one) => `${one.spec.name} (${tiesOf(one).join(', ') || 'shares with another'})`,
+        (one) => `${one.spec.name} (${tiesOf(one).join(', ') || 'shares with another service'})`,
       );
       return `kept on node ${hostsOf(facts, [home])}: ${reasons.join(', ')}`;
     },

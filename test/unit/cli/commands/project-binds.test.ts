@@ -294,7 +294,7 @@ test('data is marked to be copied once', async (t) => {
     state: 'SQLite format 3\0',
   });
   const output = await up({ app: ['.:/app'], db: ['./data:/d'] });
-  assert.match(output, /warning: \.\/data: taken for data/);
+  assert.match(output, /warning: \.\/data: treated as data/);
   assert.match(output, /only the first "up" copies the data in data, pg, state/);
   const updated = (await bundle('app', '/app')).flatMap(({ name, isSeed }) => (isSeed ? [] : name));
   assert.deepEqual(updated, ['', 'compose.yaml', 'main']);
@@ -684,21 +684,22 @@ test('a bind that cannot travel fails no local up, keeps its node and is listed'
     'empty/.keep',
     'parent/in/a',
   ];
-  const { at, spec, upLocally } = await localProject(
+  const { at, spec, upLocally, previewLocally } = await localProject(
     t,
     Object.fromEntries([...files, 'redis.conf', 'small'].map((one) => [one, 'x'])),
   );
   truncateSync(at('big/a'), COPIED_BYTES_MAX);
   symlinkSync('../redis.conf', at('link/out'));
   const tied = [...files.map((one) => one.replace(/\/.*/, '')), 'missing'];
-  const output = await upLocally({
+  const binds = {
     ...Object.fromEntries(tied.map((name) => [name, [`./${name}:/x:ro`]])),
     whole: ['.:/x:ro'],
     writer: ['./parent/in:/x', './redis.conf:/etc/redis.conf'],
     small: ['./small:/x:ro'],
     proxy: { volumes: ['./small:/x:ro'], ports: [{ target: 80, published: 80, mode: 'host' }] },
-  });
-  assert.match(output, /no copy of \.\/big, which exceeds/);
+  };
+  assert.match(await previewLocally(binds), /no copy of \.\/big, which exceeds/);
+  assert.doesNotMatch(await upLocally(binds), /^note:/m);
   for (const one of [...tied, 'whole'].map(spec))
     assert.deepEqual(
       [fileCopiesOf(one.task), pinsOf(one).length, hostData(one, one.task).length],

@@ -983,7 +983,10 @@ test('after down, a tag means the image that the nodes hold', async (t) => {
   await runs('2', 'compose', 'up');
   await runs('2', 'compose', 'up', '--pull', 'missing');
   await runs('3', 'compose', 'up', '--pull', 'always');
-  assert.match(await runs('3', 'up'), /warning: upgrading .* x; "swarmd compose up" would not/);
+  assert.match(
+    await runs('3', 'up'),
+    /warning: upgrading .* x; to keep the current version, deploy with "swarmd compose up"/,
+  );
   vm.images.set(imageOf('3'), {});
   assert.match(await runs('3', 'compose', 'up'), /which a node has pulled/);
   cli.askEngine = (path) => ({ status: path.startsWith('/distribution/') ? 500 : 404, body: null });
@@ -1010,7 +1013,7 @@ test('ports are not published from internal networks, unless they were deployed 
 test('up names the services that must listen on all addresses', async (t) => {
   const { write, up } = await site(t);
   write({ web: { ports: ['80:80'] }, dns: { ports: ['53:53/udp'] } });
-  assert.match(await up(), /warning: shop_dns: a published port of UDP/);
+  assert.match(await up(), /warning: shop_dns: a published UDP port/);
 });
 
 test('host-gateway keeps a service on this node, and up names what may be on another', async (t) => {

@@ -197,7 +197,7 @@ test('a users file is found among the mounts of Traefik', () => {
 });
 
 for (const [labels, message] of [
-  [['m.errors.status=500'], /nothing for errors/],
+  [['m.errors.status=500'], /do not support errors/],
   [['m.errors.query=/oauth2/sign_in?rd={url}'], /--upstream=static:\/\/202.*http:\/\/oauth2-proxy:4180\//],
   [['m.headers.accesscontrolallowmethods=GET'], /must answer CORS requests itself/],
   [['m.headers.customresponseheaders.A=1\r\nB: 2'], /has a line break/],

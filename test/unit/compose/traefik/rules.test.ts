@@ -252,7 +252,7 @@ test('the port is that of the label, the only one in the file, or missing', () =
     'web https://a.test=8443,protocol=https,sticky',
   ]);
   assert.deepEqual(of({ expose: [], ports: ['81:3000', '53/udp'] }).routes, ['web https://a.test=3000']);
-  assert.match(of({ expose: [90, 81] }).warnings, /port 81 is taken, the lowest of several/);
+  assert.match(of({ expose: [90, 81] }).warnings, /the route uses port 81, the lowest of several/);
   const unknown = of({ expose: [] });
   assert.deepEqual(unknown.routes, [`web https://a.test,redirect=https://closed.invalid,${CLOSED}`]);
   assert.match(unknown.warnings, /add the label traefik\.http\.services\.r\.loadbalancer\.server\.port/);

@@ -50,7 +50,7 @@ test('a change that will delete backups, or end their consistency, says so', asy
     'volume shop_data keeps fewer backups (daily from 30 to 7, yearly from 5 to 0); its next backup deletes the others',
   ]);
   assert.deepEqual((await cluster.apply(withVolume(`${BACKUP}, x-capture: { mode: live }`))).warnings, [
-    'volume shop_data is now captured while its writers run, so its files may disagree',
+    'volume shop_data is now captured while its writers run, so its backups and copies may be inconsistent',
   ]);
 });
 

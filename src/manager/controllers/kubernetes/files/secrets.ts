@@ -139,7 +139,7 @@ export function keepSecrets(
     const user = change.stack === stack ? change.service : `a workload of stack ${change.stack}`;
     const subject = `${placeOf(secret)}: the key "${key}"`;
     if (kept.includes(change))
-      return `${subject} keeps its deployed value, because ${user} may have it in its volume and Helm may have drawn the new one at random; to change it: swarmd stack deploy --change-secret ${secret.name}`;
+      return `${subject} keeps its deployed value, because ${user} may have it in its volume and Helm may have generated the new one at random; to change it: swarmd stack deploy --change-secret ${secret.name}`;
     if (keeps(secret) && valueOf(secret, key, given) === value) return [];
     return `${subject} changes, but ${user} may have the old value in its volume; change it there too, or return to it: swarmd stack rollback ${stack}`;
   });

@@ -87,7 +87,7 @@ test('a new policy says that it will delete backups from before it', async () =>
   };
   assert.deepEqual(await warningsOf('last: 4'), []);
   assert.deepEqual(await warningsOf('last: 1'), [
-    'volume shop_data has 3 backups at offsite, and "keep" covers 1; its next backup deletes the others',
+    'volume shop_data has 3 backups at offsite, and "keep" covers 1; its next backup deletes the others. To keep them, raise "keep"',
   ]);
 });
 

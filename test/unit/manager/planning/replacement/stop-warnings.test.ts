@@ -21,7 +21,7 @@ test('a constraint that turns a global service off warns once, in a deploy and i
     await cluster.run(2);
     return warnings.join();
   };
-  const warning = /global service shop_agent, so all its tasks stop$/;
+  const warning = /global service shop_agent, so all its tasks stop\. Check its constraints$/;
   await deploy('!=a');
   assert.equal(await deploy('!=b'), '');
   assert.match(await deploy('==a'), warning);
