@@ -1,5 +1,5 @@
 /** What only the nodes can tell of a stack, such as files that they did not update and ports that they cannot open. */
-import type { Task } from '../../../model/objects.ts';
+import type { Service, Task } from '../../../model/objects.ts';
 import { hasRun } from '../../../model/task-state.ts';
 import { onUndoneFiles, sharedBundles } from '../../../model/stack/sent-files.ts';
 import { mayCall } from '../../../projects/permitted.ts';
@@ -46,7 +46,7 @@ export async function reportTaskWarnings(
   if (blocked.length > 0)
     printWarnings(cli, [[...new Set(blocked.map(({ message }) => message))].join('. ')]);
   if (deployed.some(({ spec }) => sharedBundles(spec.task).size > 0)) await reportLateWrites(cli, api, stack);
-  if (deployed.some(({ spec }) => pending.has(spec.name) && sharedBundles(spec.task).size > 0))
+  if (deployed.some((service) => pending.has(service.spec.name) && hasEditedFiles(service)))
     printError(
       cli,
       `note: your edits are not applied if a service has changed one of the same files. To check: swarmd stack ps --no-trunc ${stack}`,
@@ -59,6 +59,13 @@ export async function reportTaskWarnings(
         `${name} kept running, so it may still have the files of the deployment that was undone. To restore the earlier files: swarmd service update --force ${name}`,
     ),
   );
+}
+
+function hasEditedFiles({ spec, previousSpec }: Pick<Service, 'spec' | 'previousSpec'>): boolean {
+  const before = sharedBundles((previousSpec ?? spec).task);
+  return sharedBundles(spec.task)
+    .entries()
+    .some(([volume, version]) => before.get(volume) !== version);
 }
 
 async function reportLateWrites(cli: CliEnv, api: ApiConnection, stack: string): Promise<void> {

@@ -447,7 +447,7 @@ configs: {run: {file: run}}`,
   const { stderr } = await cli.run('up', '-f', 'app.yml', '-p', 'app', '--no-wait', '--strict');
   assert.equal(await modes(), '444,400,555,444');
   assert.match(stderr, /a.secrets\[0\]: the file is private, .* restrict it\n/);
-  assert.match(stderr, /a.configs\[1\]: `mode` restricts .* ignores it\n/);
+  assert.match(stderr, /a.configs\[1\]: `mode` restricts .* ignores it; remove `mode` [^(]*?\n/);
   assert.match(stderr, /a.environment.A: .* as a template.*\(also: services.a.hostname\)\n/);
   assert.doesNotMatch(stderr, /hunter2/);
   assert.doesNotMatch((await cli.run('stack', 'deploy', '-c', 'app.yml', 'app')).stderr, /note: app.yml/);

@@ -252,7 +252,7 @@ test('files that only a service of an inactive profile writes are in a volume fr
 });
 
 test('what may be written is sent into one volume, wherever up runs, and rolls back', async (t) => {
-  const { cli, write, spec, seen, bundle, up, upLocally } = await project(t, {
+  const { cli, write, spec, seen, bundle, up, upLocally, preview } = await project(t, {
     'app/main': 'one',
     'app/pub/a': 'a',
     'app/node_modules/x': 'x',
@@ -266,7 +266,8 @@ test('what may be written is sent into one volume, wherever up runs, and rolls b
     (await bundle('app', '/app')).map(({ name, data, uid }) =>
       name === 'main' ? `${data} of ${uid}` : name,
     );
-  assert.match(await up(binds), /note: \.\/app, .*: sent into a volume on the node/);
+  assert.match(await preview(binds), /note: \.\/app, .*: sent into a volume on the node/);
+  await up(binds);
   assert.deepEqual(seen('web'), {
     '/www': 'shop_files.app/files/pub',
     '/acme.json': 'shop_files.acme_2e_json/files',
