@@ -8,7 +8,7 @@ const GAP = 3;
 const NARROW_GAP = 2;
 /** A reason up to this width stays in its cell. */
 const REASON_WIDTH_MAX = 24;
-const REASON_HEADER = /\b(?:ERROR|REASON|VERDICT|NOTE)$/;
+const REASON_HEADER = /\b(?:ERROR|REASON|VERDICT|NOTE|DETAILS)$/;
 /** These cells may have a reason after their state, as in `Exited: no such image`. */
 const STATE_HEADER = /\b(?:STATUS|STATE|RESULT|OUTCOME)$/;
 

@@ -14,7 +14,7 @@ import { nextPage } from '../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { localTimeText } from '../../flags/time.ts';
 import { FlagReader } from '../../flags/values.ts';
-import { printLine } from '../../output/format.ts';
+import { formatTable, isFitted, printLine } from '../../output/format.ts';
 import { rangeOf } from '../history/range.ts';
 
 const HEADERS = ['TIME', 'USER', 'FROM', 'OPERATION', 'OBJECT', 'OUTCOME', 'DETAILS'];
@@ -59,7 +59,17 @@ function audit(cli: CliEnv, command: SwarmdCommand): Promise<number> {
     flags.text('format') === 'json' ? jsonPrinter(cli) : tablePrinter(cli, flags.bool('trunc') === false);
   return withApi(command, cli, async (api) => {
     const { records, end } = await lastRecords(api, filter, tail ?? Infinity);
-    print(records);
+    // A table that keeps growing cannot have anything below it.
+    if (flags.bool('follow') !== true && isFitted(cli, command.opts()))
+      cli.terminal.stdout.write(
+        formatTable(
+          cli,
+          HEADERS,
+          records.map((record) => cellsOf(record, false)),
+          { optional: ['FROM'] },
+        ),
+      );
+    else print(records);
     if (flags.bool('follow') === true) await follow(cli, api, { ...filter, after: end }, print);
     return 0;
   });

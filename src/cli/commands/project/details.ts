@@ -118,7 +118,10 @@ function registerImages(compose: SwarmdCommand, run: Run): void {
     const headers = ['CONTAINER', 'REPOSITORY', 'TAG', 'PLATFORM', 'IMAGE ID', 'SIZE', 'CREATED'];
     if (quiet === true) for (const id of new Set(rows.map(({ ID }) => ID))) printLine(cli, hexOf(id));
     else if (format === 'json') printLine(cli, JSON.stringify(rows));
-    else cli.terminal.stdout.write(formatTable(cli, headers, cells));
+    else
+      cli.terminal.stdout.write(
+        formatTable(cli, headers, cells, { format, optional: ['CREATED', 'PLATFORM'] }),
+      );
     return exitCode;
   });
 }

@@ -40,7 +40,14 @@ export function registerProjectList(compose: SwarmdCommand, run: Run): void {
         : [];
     });
     if (format === 'json' && quiet !== true) printLine(cli, JSON.stringify(rows));
-    else printList(cli, rows, columnsOf('Name', 'Status', 'ConfigFiles'), { quiet }, 'Name');
+    else
+      printList(
+        cli,
+        rows,
+        columnsOf('Name', 'Status', 'ConfigFiles'),
+        { quiet, format: format === undefined ? undefined : 'table' },
+        'Name',
+      );
   });
 }
 

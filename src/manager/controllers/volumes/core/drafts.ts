@@ -24,7 +24,13 @@ import {
   managedVolumesOn,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { copiesOf, recoveryOf, usableCopies, comebackOf } from '../../../state/volume-conditions.ts';
+import {
+  copiesOf,
+  recoveryOf,
+  usableCopies,
+  comebackOf,
+  volumeConditions,
+} from '../../../state/volume-conditions.ts';
 import { isContested } from '../../../state/volume-doubts.ts';
 import { offersVolume } from '../../../state/volume-index.ts';
 import {
@@ -116,14 +122,25 @@ export function groupOf(drafting: Drafting, fixed?: readonly string[]): ManagedV
   });
 }
 
+/** For a refusal: what a person can do instead about a volume that is lost. */
+function alternatives({ view, volume, cause, nowMs }: Drafting): string {
+  if (cause !== 'user') return '';
+  const loss = volumeConditions(view, volume, nowMs).find(({ type }) => type === 'VolumeLost');
+  if (loss !== undefined) return `; ${loss.hint}`;
+  const comeback = isIntact(view, volume) ? undefined : comebackOf(view, volume.name, volume.nodeId);
+  return comeback === undefined ? '' : `; ${fallbackAdvice(comeback.from, comeback.command)}`;
+}
+
 /** Refuses unless the owner can read the volume's data. */
-export function requireData({ view, volume }: Drafting): void {
+export function requireData(drafting: Drafting): void {
+  const { view, volume } = drafting;
   if (volume.isHostPath) requireLevel(view, LEVEL_0_4, 'a backup of a host path');
   if (volume.directory?.path === '/')
     reject(`${volume.name} is the whole file system of its node; bind only the data`);
   if (volume.removed === true || isSuperseded(view, volume))
     reject(`the data of volume ${volume.name} on node ${volume.hostname} was removed or abandoned`);
-  reject(nodeRefusal(view, volume.nodeId, volume.hostname));
+  const refusal = nodeRefusal(view, volume.nodeId, volume.hostname);
+  reject(refusal && refusal + alternatives(drafting));
 }
 
 /** `to` if it can take the volumes, or else the best node that can. */
@@ -242,7 +259,7 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
   const reachable = usableCopies(view, volume).filter(({ nodeId }) => nodeId === (to ?? nodeId));
   if (reachable.length === 0)
     reject(
-      `volume ${name} has no standby copy on ${to ? `node ${hostnameOf(view, to)}` : 'a node that is up'}; ${fallbackAdvice('backup', `swarmd volume restore ${volumeArgument(view, volume)}`)}`,
+      `volume ${name} has no standby copy on ${to ? `node ${hostnameOf(view, to)}` : 'a node that is up'}${alternatives(drafting)}`,
     );
   const whole = reachable.filter(({ nodeId, operationId }) =>
     volumes.every((one) =>

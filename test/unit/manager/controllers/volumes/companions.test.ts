@@ -142,6 +142,8 @@ test('a lost volume without a backup or a copy names "volume abandon"', async ()
     hintOf(rig),
     /^to keep all the data, (bring \S+ back online|join that machine again); .*"swarmd volume abandon data"$/,
   );
+  for (const kind of ['failover', 'backup'] as const)
+    assert.ok(rig.refusal({ kind, name: 'data' }).endsWith(`; ${hintOf(rig)}`), kind);
 });
 
 async function removeService(rig: VolumeRig): Promise<void> {
