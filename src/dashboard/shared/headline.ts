@@ -1,7 +1,7 @@
 /** The sentences that the overview and `swarmd status` share. */
 import { counted } from '../../base/counted.ts';
 import type { StackView } from '../../model/stack/api.ts';
-import { exitIn } from '../../model/status/texts.ts';
+import { exitIn, plainReason } from '../../model/status/texts.ts';
 import type { NodeSummary, ServiceSummary, Severity } from '../../model/summary/api.ts';
 import { capitalized } from '../../presentation/format.ts';
 import { managerFindings, sourceFindings } from './findings.ts';
@@ -10,7 +10,7 @@ import { isRollingOut, type Rated } from './service-state.ts';
 /** A task's error for people: `exited with code 137: out of memory`. */
 export function errorText(error: string): string {
   const exit = exitIn(error);
-  if (exit === null) return error;
+  if (exit === null) return plainReason(error);
   return `exited with code ${exit.code}${exit.reason === '' ? '' : `: ${exit.reason}`}`;
 }
 

@@ -3,6 +3,7 @@ import { escapeValue } from '../../../base/control-characters.ts';
 import { counted } from '../../../base/counted.ts';
 import type { CliEnv } from '../../context.ts';
 import { printRaw, styled } from '../../output/format.ts';
+import { wrapText } from '../../output/text-width.ts';
 import type { Entry, Report } from './report.ts';
 
 /** With the summary and the last line, the findings fill at most 40 rows. */
@@ -67,7 +68,7 @@ function blockOf(
   isFull: boolean,
 ): Block {
   const cut = (text: string): string =>
-    isFull || text.length <= TEXT_LENGTH_MAX
+    isFull || text.includes('"swarmd volume ') || text.length <= TEXT_LENGTH_MAX
       ? text
       : `${text.slice(0, TEXT_LENGTH_MAX)}… (--all shows the rest)`;
   const named = isFull ? names : names.slice(0, NAMES_MAX);
@@ -90,18 +91,7 @@ function blockOf(
   };
 }
 
-/** Breaks between words, but not within a quoted command, which people copy. */
 function wrapped(prefix: string, text: string, width: number): string[] {
-  const [first = '', ...words] =
-    escapeValue(text.replaceAll('\n', ' ')).match(/"(?:sudo )?swarmd [^"]*"\S*|\S+/g) ?? [];
-  const lines: string[] = [];
-  let line = prefix + first;
-  for (const word of words) {
-    if (line.length + 1 + word.length <= width) line += ` ${word}`;
-    else {
-      lines.push(line);
-      line = ' '.repeat(prefix.length) + word;
-    }
-  }
-  return [...lines, line];
+  const lines = wrapText(escapeValue(text.replaceAll('\n', ' ')), width - prefix.length);
+  return lines.map((line, at) => (at === 0 ? prefix : ' '.repeat(prefix.length)) + line);
 }

@@ -96,7 +96,7 @@ function blindReport(error: SwarmdError, endpoint?: Endpoint, info?: InfoView): 
         needed === undefined
           ? error.message
           : `${needed} of ${voters} managers must be up and reach one another${known}`,
-      fix: 'start the managers that are down, or repair the network between them',
+      fix: 'start the managers that are down, or repair the network between them. If they will never return, follow docs/essentials/server-died.md',
       next: 'swarmd doctor',
     });
     const unstarted = (info?.unstartedTasks ?? []).map(({ name, reason }) =>
