@@ -20,7 +20,7 @@ const HARMLESS = [
   // What `volume rm` has left.
   /until "swarmd volume rm|\$\{until\('backups'\)\}/,
   // These prevent a loss.
-  /leave that node off until|: 'bring that node back'\} first/,
+  /Leave its former node off until|: 'bring that node back'\} first/,
 ];
 
 function silentLosses(text: string): string[] {
