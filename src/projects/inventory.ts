@@ -61,7 +61,7 @@ export async function forgetDeleted(
     if (mayAbandon && !isDryRun) await cluster.api.call('volume.abandon', { name, node: nodeId });
     const result = mayAbandon
       ? 'the project starts without that copy'
-      : `its services wait; to start empty and lose all the data, an operator runs "swarmd volume abandon ${name} --node ${nodeId}"`;
+      : `its services wait. If it has a backup, run "swarmd volume restore ${name}"; to start empty and lose all the data, an operator runs "swarmd volume abandon ${name} --node ${nodeId}"`;
     cluster.report('warning', `volume ${name} was deleted from node ${hostname}; ${result}`);
   }
 }
