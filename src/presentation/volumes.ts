@@ -154,7 +154,8 @@ export function activityText({ phase, progress }: VolumeOperationView): string {
 /** The activity, and how far it is. Some steps only estimate their bytes, so this gives a share. */
 export function progressText(operation: VolumeOperationView): string {
   const { doneBytes = 0, totalBytes } = operation.progress ?? {};
-  return activityText(operation) + (totalBytes ? `: ${Math.floor((100 * doneBytes) / totalBytes)}%` : '');
+  if (!totalBytes) return activityText(operation);
+  return `${activityText(operation)}: ${Math.min(100, Math.floor((100 * doneBytes) / totalBytes))}%`;
 }
 
 /** What outlasts a volume's removal, and how to get rid of it. */

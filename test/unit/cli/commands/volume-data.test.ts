@@ -162,6 +162,7 @@ test("progress is a share, and names no neighbour's service", async (t) => {
     progress,
   });
   assert.equal(progressText(shown), 'waiting for [hidden]: 33%');
+  assert.match(progressText({ ...shown, progress: { ...progress, doneBytes: 5 } }), /: 100%$/);
 });
 
 test('rm refuses what is in use, says what stays, and leaves backups restorable', async (t) => {
