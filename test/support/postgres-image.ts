@@ -12,7 +12,7 @@ import { POSTGRES_HOME } from './needs.ts';
 import type { Engine } from '../e2e/lib/engine.ts';
 
 const SHARE = POSTGRES_HOME.replace('/lib/', '/share/');
-const PROGRAMS = ['postgres', 'initdb', 'psql', 'pg_ctl', 'pg_isready', 'pgbench'];
+const PROGRAMS = ['postgres', 'initdb', 'psql', 'pg_ctl', 'pg_isready', 'pg_dump', 'pgbench'];
 const MODULES = ['plpgsql.so', 'dict_snowball.so'];
 
 /** Creates the database on an empty volume, with the password in a secret, and runs the server. */
