@@ -148,11 +148,16 @@ describe('regressions: commitment', () => {
 
   test('dragonboat-254: a heartbeat committed more than its receiver held, and crashed it', () => {
     const network = group(3);
-    network.passes = (sent) => sent.to !== 3 || sent.type === 'heartbeat';
+    const announced = new Set<number>();
+    network.passes = (sent) => {
+      if (sent.to === 3 && sent.type === 'heartbeat') announced.add(sent.commit);
+      return sent.to !== 3 || sent.type === 'heartbeat';
+    };
     for (let i = 0; i < 5; i++) network.propose(1, `${i}`);
     network.tick(1, 3);
     assert.equal(committed(network, 1), 6);
-    assert.equal(committed(network, 3), 1, 'the heartbeats said no more than it acknowledged');
+    assert.equal(committed(network, 3), 1);
+    assert.deepEqual([...announced], [1], 'the heartbeats said no more than it acknowledged');
     // A log that did lose its tail commits nothing, and withdraws its acknowledgement.
     network.core(3).receive(from(1, 'heartbeat', 3, { term: 1, commit: 6 }));
     assert.equal(committed(network, 3), 1);
