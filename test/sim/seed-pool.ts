@@ -61,7 +61,9 @@ async function runInProcess(
   more: () => number | null,
   ended: (result: SimulationResult) => void,
 ): Promise<void> {
-  const child = fork(fileURLToPath(new URL('seed-worker.ts', import.meta.url)), [JSON.stringify(job)]);
+  const child = fork(fileURLToPath(new URL('seed-worker.ts', import.meta.url)), [JSON.stringify(job)], {
+    execArgv: ['--min-semi-space-size=32'],
+  });
   try {
     for (let seed = more(); seed !== null; seed = more()) ended(await runSeed(child, seed));
   } finally {

@@ -30,9 +30,8 @@ export class ContentDigests {
   of(tables: Iterable<readonly [name: string, objects: readonly Identified[]]>): string {
     const sum = createHash('sha256');
     for (const [name, objects] of tables) {
-      sum.update(`${name} ${objects.length}\n`);
-      for (const object of objects.toSorted((a, b) => (a.id < b.id ? -1 : 1)))
-        sum.update(this.#ofObject(object));
+      const digests = objects.toSorted((a, b) => (a.id < b.id ? -1 : 1)).map((one) => this.#ofObject(one));
+      sum.update(`${name} ${objects.length}\n${digests.join('')}`);
     }
     return sum.digest('hex');
   }
