@@ -103,7 +103,7 @@ export class ClusterChecks {
     for (const change of changes ?? []) {
       if (change.table !== 'task' || change.after === null) continue;
       if (change.after.nodeId !== '') this.#orphans.set(change.after.id, change.after.nodeId);
-      if (isUp(change.after) || isPublishedEarly(change.after)) this.#wereUp.add(change.id);
+      if (runsHealthy(change.after) || isPublishedEarly(change.after)) this.#wereUp.add(change.id);
     }
   }
 
@@ -121,7 +121,7 @@ export class ClusterChecks {
         nodeId: task.nodeId,
         rank,
         desired: toldRank(task),
-        wasUp: past?.wasUp === true || isUp(task),
+        wasUp: past?.wasUp === true || runsHealthy(task),
         wasDesired: past?.wasDesired === true || (task.nodeId !== '' && rank >= taskStateRank.assigned),
       });
     }
@@ -226,7 +226,7 @@ export class ClusterChecks {
         nodeId: task.nodeId,
         rank,
         desired,
-        wasUp: isUp(task),
+        wasUp: runsHealthy(task),
         wasDesired: isDesired,
       });
       return;
@@ -238,8 +238,8 @@ export class ClusterChecks {
       this.#violation(`task ${task.id}: its desired state went back to ${task.desiredState}`);
     if (desired > past.desired && task.preemptedBy !== undefined) this.seen.preempted += 1;
     Object.assign(past, { nodeId: task.nodeId, rank, desired });
-    if (isUp(task) && !past.wasUp) this.seen.up += 1;
-    past.wasUp ||= isUp(task);
+    if (runsHealthy(task) && !past.wasUp) this.seen.up += 1;
+    past.wasUp ||= runsHealthy(task);
     if (isPublishedEarly(task)) this.#publishedEarly.add(task.id);
     past.wasDesired ||= isDesired;
     const absence = past.absences?.find(({ to }) => to === Infinity);
@@ -422,4 +422,9 @@ function toldRank({ desiredState, outage }: Task): number {
     desiredState === 'complete' ||
     ((outage === 'recallable' || outage === 'dormant') && desiredState === 'shutdown');
   return taskStateRank[isToRun ? 'running' : desiredState];
+}
+
+/** A returning node may report this before its task is recalled, while the task still counts as unreachable. */
+function runsHealthy({ status }: Task): boolean {
+  return status.state === 'running' && status.healthy !== false;
 }
