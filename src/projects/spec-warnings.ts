@@ -29,7 +29,7 @@ export async function warnOfRootProcesses(cluster: Cluster, services: readonly S
     if (user === undefined) {
       cluster.report(
         'warning',
-        `service ${name} names no user, so its processes run as root on every node where swarmd does. Set a user for the service`,
+        `service ${name} names no user, so its processes run as root on every node where swarmd does; set its user, or a default with "swarmd swarm update --default-process-user USER"`,
       );
     } else if (/^(root|0+)(:|$)/.test(user)) {
       cluster.report(
