@@ -347,7 +347,7 @@ function connectionError(host: string, error: unknown, isPlainTcp = false): Swar
   if (code === 'ENOENT' || code === 'ECONNREFUSED') {
     const advice = isTcp
       ? 'Only a manager that has "api-addr" and is not locked serves the API over TCP'
-      : 'Start it with "swarmd init", "swarmd join" or "swarmd daemon", or name its socket with --host';
+      : 'Start it with "sudo systemctl start swarmd" or "swarmd daemon", or name another daemon with --host. On a new server, run "swarmd init" or "swarmd join"';
     return new SwarmdError(
       'UNAVAILABLE',
       `cannot connect to the swarmd daemon at ${host}. Is it running? ${advice}`,

@@ -228,7 +228,7 @@ describe('HTTP API: the client and its host', () => {
   it('gives advice when no daemon is listening', async () => {
     await assert.rejects(connectApi(socketPath).call('node.list', {}, soon()), {
       code: 'UNAVAILABLE',
-      message: /cannot connect .* Is it running\? Start it with "swarmd init"/,
+      message: /cannot connect .* Is it running\? Start it with "sudo systemctl start swarmd".*"swarmd init"/,
     });
     assert.throws(() => connectApi('http://x'), { code: 'INVALID_ARGUMENT' });
   });

@@ -121,9 +121,13 @@ export function reportOf(observed: Observed): Report {
   if (worst === 'broken' || worst === 'degraded') return { status: worst, summary: text, counts, findings };
   if (hasFailedRead)
     return { status: 'unknown', summary: 'The status is unknown: some checks failed', counts, findings };
+  // A container that crashes at once counts as starting for its first few restarts.
+  const starting = services.filter(({ reason }) => reason === 'Starting').length;
+  const verdict =
+    starting === 0 ? text : `${counted(starting, 'service')} ${starting === 1 ? 'is' : 'are'} not up yet`;
   return {
     status: 'ok',
-    summary: gaps.length > 0 ? 'No problem was found, but not everything was checked' : text,
+    summary: gaps.length > 0 ? 'No problem was found, but not everything was checked' : verdict,
     counts,
     findings,
   };
@@ -198,6 +202,8 @@ function volumeEntries(volumes: readonly NodeVolume[], overview: readonly Entry[
     const subject = about('volume', volume.name, 'volume inspect');
     // Without a schedule nothing tries again, so the failure of a manual backup would be an alarm that never ends.
     const level = managed.policy?.backup?.schedule === undefined ? 'note' : 'degraded';
+    // Lost data cannot be backed up, and has advice of its own.
+    const isLost = managed.conditions.some(({ type }) => type === 'VolumeLost');
     const node = volume.nodes > 1 ? ` --node ${managed.nodeId}` : '';
     const next = `swarmd volume backup ${shellWord(volume.name)}${node}`;
     return [
@@ -205,7 +211,7 @@ function volumeEntries(volumes: readonly NodeVolume[], overview: readonly Entry[
         .filter(({ message }) => !reported.has(message))
         .map(({ message, hint }) => entry('degraded', DATA_AT_RISK, { ...subject, why: message, fix: hint })),
       ...managed.failures
-        .filter(({ kind }) => kind === 'backup')
+        .filter(({ kind }) => kind === 'backup' && !isLost)
         .map(({ message }) => entry(level, 'could not be backed up', { ...subject, why: message, next })),
     ];
   });

@@ -80,6 +80,10 @@ it('a healthy cluster takes two lines, and updates and unprotected data are no a
   );
 });
 
+it('a service that has not started yet is not called all right', async () => {
+  await expectStatus(cluster({}, [service('web', 'Starting')]), 0, /^1 service is not up yet/);
+});
+
 it('a crash loop has its cause, its last output and a command', async () => {
   const cli = cluster({}, [service('web', 'CrashLoop', CRASH)]);
   cli.api.logBatches = [{ kind: 'lines', records: [{ stream: 'stderr', line: 'no key' }] } as never];
