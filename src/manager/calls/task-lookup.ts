@@ -43,7 +43,7 @@ export function findReachableTask(view: StateView, ref: string): Task {
       return task;
     return runningTasks(view, task.serviceId).find(({ slot }) => slot === task.slot) ?? task;
   }
-  const running = runningTasks(view, service.id);
+  const running = preferReachable(view, runningTasks(view, service.id));
   const [only, ...others] = running;
   if (only === undefined) {
     throw failedPrecondition(`service ${service.spec.name} has no running task`);
@@ -91,6 +91,12 @@ export function runningTasks(view: StateView, serviceId: string | null): Task[] 
   return [...view.all('task')].filter(
     (task) => task.status.state === 'running' && (serviceId === null || task.serviceId === serviceId),
   );
+}
+
+/** A dead node's tasks keep the state `running` beside their successors. They count only if no other runs. */
+function preferReachable(view: StateView, tasks: readonly Task[]): readonly Task[] {
+  const reachable = tasks.filter(({ nodeId }) => view.get('node', nodeId)?.status.state !== 'down');
+  return reachable.length > 0 ? reachable : tasks;
 }
 
 function serviceNamed(view: StateView, ref: string): Service | null {

@@ -7,7 +7,7 @@ import { findLogSource, findReachableTask } from '../../../../src/manager/calls/
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import { CONTAINER_NAME_LABEL } from '../../../../src/model/stack/compose-names.ts';
-import { aService, aServiceSpec } from '../../../support/fixtures/builders.ts';
+import { aNode, aService, aServiceSpec, aTask } from '../../../support/fixtures/builders.ts';
 import { MemoryLog } from '../../../support/fixtures/manager.ts';
 import { projectTask } from '../../../support/fixtures/project-tasks.ts';
 
@@ -91,4 +91,17 @@ test("names are resolved among the caller's stacks", () => {
       assert.throws(() => find(context, ref), { code: 'PERMISSION_DENIED' });
   for (const find of [findReachableTask, findLogSource])
     assert.throws(() => find(view, 'sql'), /2 containers of blog_sql and shop_sql/);
+});
+
+test('a service leads to the successor of a task whose node is down', () => {
+  const dead = aNode('dead', { status: { ...aNode('dead').status, state: 'down' } });
+  const log = stateOf(aTask('old', 'db', 'running', { nodeId: dead.id, desiredState: 'shutdown' }));
+  log.apply([
+    { kind: 'create', table: 'node', object: dead },
+    { kind: 'create', table: 'service', object: aService('db') },
+  ]);
+  assert.equal(findReachableTask(log.store, 'db').id, 'old');
+  log.nowMs++;
+  log.apply([{ kind: 'create', table: 'task', object: aTask('new', 'db', 'running') }]);
+  for (const ref of ['db', 'db.1']) assert.equal(findReachableTask(log.store, ref).id, 'new');
 });
