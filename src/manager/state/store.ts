@@ -10,6 +10,7 @@
 import { assert, AssertionError } from '../../base/assert.ts';
 import { errorMessage } from '../../base/errors.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
+import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import { compareTaskStates } from '../../model/task-state.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { type Meta, type TableName, type Tables, tableNames, type Task } from '../../model/objects.ts';
@@ -277,6 +278,11 @@ export class Store implements StateView {
     if (this.#tables.of(table).has(object.id)) return { kind: 'exists', table, id: object.id };
     if (table === 'task') {
       this.#tables.insert(table, { ...object, spec: this.#sharedSpec(object), meta });
+      return null;
+    }
+    // A join is proposed before the entries ahead of it are applied, so only the store knows its index.
+    if (table === 'node' && object.joinIndex !== undefined && clusterLevel(this) >= LEVEL_0_4) {
+      this.#tables.insert(table, { ...object, joinIndex: meta.version, meta });
       return null;
     }
     const taken = this.#nameTaken(table, object);
