@@ -12,6 +12,7 @@ import type { ClusterNode, Service, Task } from '../../../../model/objects.ts';
 import { hasRoutes, unpublishedPorts } from '../../../../model/routes/task-ports.ts';
 import type { AssignmentItem, PeerRecord, ServiceRecord } from '../../../../model/session/messages.ts';
 import type { PortConfig } from '../../../../model/spec.ts';
+import { taskSpecsInUse } from '../../../../model/status/dependency-status.ts';
 import { peerServices } from '../../../../model/network/network-policy.ts';
 import { isEntryNode, servesPorts, servesRoutes } from '../../../state/ingress-nodes.ts';
 import { selectorsOfTask } from '../../../state/selector-index.ts';
@@ -101,10 +102,11 @@ export function servicePublication(
   inUse: Iterable<Scope>,
 ): Publication {
   const { id, spec, endpoint } = service;
+  const attached = taskSpecsInUse(service).flatMap(({ networks }) => networks.map(({ target }) => target));
   const virtual = idsOf(endpoint.virtualIps);
   const fronts = frontScopes(service);
   const scopes = new Set<Scope>([
-    ...networkScopes(view, [...spec.task.networks.map(({ target }) => target), ...virtual]),
+    ...networkScopes(view, [...attached, ...virtual]),
     ...inUse,
     ...fronts,
     `service/${id}`,

@@ -51,6 +51,17 @@ describe('what a node learns', () => {
     assert.deepEqual(bed.keysAt('n2'), []);
   });
 
+  it('has the names of a service without endpoints, while the update that leaves the network is held', () => {
+    const bed = new Bed([nodeOn('n1', ['a'])]);
+    const { task, endpoint } = serviceOn('web', ['a']).spec;
+    const dependencyStatus = { hold: { released: { specVersion: 1, task, endpoint } } };
+    bed.put('service', { ...serviceOn('web', []), dependencyStatus });
+    const record = bed.itemsAt('n1').find((item) => item.kind === 'service');
+    assert.equal(record?.value.networkNames?.[0]?.networkId, 'a');
+    bed.put('service', serviceOn('web', []));
+    assert.deepEqual(bed.keysAt('n1'), ['peer/n1/a']);
+  });
+
   it('opens a published port only if it is selected, whatever its version', () => {
     const nodes = [
       nodeOn('edge', ['ingress'], true),
