@@ -4,6 +4,7 @@ import { managedVolumesNamed } from '../../../../src/manager/state/managed-volum
 import { volumeIndex } from '../../../../src/manager/state/volume-index.ts';
 import type { Change } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
+import type { VolumeLocation } from '../../../../src/model/objects.ts';
 import { localVolumes, volumeName } from '../../../../src/model/placement/local-volumes.ts';
 import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import type { VolumeOperation } from '../../../../src/model/volumes/objects.ts';
@@ -61,6 +62,12 @@ function isAnnounced({ cause, notes }: VolumeOperation, source: string, { record
         /starts? empty/.test(note) && (note.startsWith(`volume ${source},`) || note.startsWith(unreported)),
     )
   );
+}
+
+/** For a task that already waits on the node, `volume abandon` resets the record instead of retiring it. */
+function isGivenUp(before: VolumeLocation, after: VolumeLocation | null): boolean {
+  if (after === null || after.abandoned) return true;
+  return after.unused === true && before.unused !== true && after.nodeId === before.nodeId;
 }
 
 function mountOf({ container, machine }: Run, source: string): string {
@@ -138,7 +145,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       const unsuitable = nodes.filter((node) => !meetsConstraints(after.spec, node));
       const excluded = new Set(unsuitable.map((node) => ledger.machineOf(node.id)?.engineId));
       placements.set(id, { index: store.index, excluded });
-    } else if (table === 'volume' && before && (after === null || after.abandoned)) {
+    } else if (table === 'volume' && before && isGivenUp(before, after)) {
       const name = volumeName(before);
       if (ledger.abandoned.values().some((one) => (parseAnonymous(one)?.prefix ?? one) === name))
         abandonedAt.set(name, store.index);

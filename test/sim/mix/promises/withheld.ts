@@ -6,14 +6,14 @@
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import { taintEffects } from '../../model/rules.ts';
-import { isWanted } from '../../model/state.ts';
+import { isJob, isWanted } from '../../model/state.ts';
 import type { Ledger, PromiseCheck } from '../ledger.ts';
 import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/texts.ts';
 
 /** Whether it is a Job's pod, on a node whose `no-execute` taint it does not tolerate. */
-function isExpelled(store: Store, { nodeId, spec, jobIteration }: Task): boolean {
+function isExpelled(store: Store, { nodeId, spec, serviceId }: Task): boolean {
   const node = store.get('node', nodeId);
-  const isOfJob = jobIteration !== undefined && 'swarmd.namespace' in spec.container.labels;
+  const isOfJob = isJob(store.get('service', serviceId)) && 'swarmd.namespace' in spec.container.labels;
   return isOfJob && node !== undefined && taintEffects(spec, node).includes('no-execute');
 }
 
