@@ -32,7 +32,7 @@ import { Groups, type Member, memberName, usableTask } from '../replacement/grou
 import { budgetWait } from '../replacement/budgets.ts';
 import { waitCondition } from '../replacement/wait-texts.ts';
 import { isPulled } from '../../state/prepulls.ts';
-import { sharerIndex } from '../../state/sharer-index.ts';
+import { groupSpec, sharerIndex } from '../../state/sharer-index.ts';
 import { isGang } from '../../../model/workload/jobs.ts';
 import { awaitedPuller, requestPrepull } from '../orchestrator/stop-first.ts';
 
@@ -104,12 +104,29 @@ function placeGroup(run: Run, members: readonly Member[]): void {
   if (reason === null) return;
   const core = members.filter(isEstablished);
   const jobs = members.filter((member) => isJob(member.service.spec) && isPending(member));
-  const parts = core.some(isPending) ? [core] : jobs.map((job) => [...core, job]);
+  const parts = core.some(isPending) ? [withoutNewcomers(core)] : jobs.map((job) => [...core, job]);
   const placed = new Set(
     parts.filter((part) => part.length < members.length && placeTogether(run, part) === null).flat(),
   );
   for (const member of members)
     if (isPending(member) && !placed.has(member)) run.placer.refuse(member.current as Task, reason);
+}
+
+/**
+ * Leaves out the members whose tasks share with no other member yet. An update that adds sharing puts a slot
+ * into the group while its old task runs elsewhere. If that update stalls, a failed provider must still restart.
+ */
+function withoutNewcomers(members: readonly Member[]): Member[] {
+  const providersOf = ({ service, current }: Member): readonly string[] =>
+    providerNames(current?.spec ?? groupSpec(service));
+  const names = new Set(members.map(({ service }) => service.spec.name));
+  const providers = new Set(members.flatMap(providersOf));
+  return members.filter(
+    (one) =>
+      isPending(one) ||
+      providers.has(one.service.spec.name) ||
+      providersOf(one).some((name) => names.has(name)),
+  );
 }
 
 function isEstablished({ service, tasks, current }: Member): boolean {

@@ -157,7 +157,8 @@ class Cluster {
     if (isTerminalState(state) || taskStateRank[state] < taskStateRank.assigned) return [];
     if (this.store.get('node', task.nodeId)?.status.state !== 'ready') return [];
     const goal = task.desiredState === 'remove' ? 'shutdown' : task.desiredState;
-    const next = goal === 'running' ? (this.stopsAt.get(task.spec.container.image) ?? goal) : goal;
+    const stop = this.stopsAt.get(task.spec.container.image) ?? goal;
+    const next = goal === 'running' || (goal === 'ready' && stop === 'preparing') ? stop : goal;
     const more = state === 'running' ? { container: { containerId: task.id, pid: 0 } } : {};
     return next === state ? [] : [this.#report(task, next, more)];
   }
@@ -594,4 +595,14 @@ test('a pending task still needs its provider while an update ends the sharing',
     cluster.store.all('task').filter(({ nodeId }) => nodeId !== ''),
     [],
   );
+});
+
+test('a provider restarts while the update that makes a service share with it is stalled', () => {
+  const cluster = new Cluster([8, 8, 8]);
+  cluster.deploy({ gate: { on: 'a', replicas: 2 }, web: { on: 'b', replicas: 2 } });
+  cluster.stopsAt.set('slow', 'preparing');
+  cluster.deploy({ web: { replicas: 2, shares: [network('gate')], task: { container: { image: 'slow' } } } });
+  cluster.fail(cluster.live('gate').at(-1) as Task);
+  assert.equal(cluster.nodes('gate'), 'aa');
+  assert.equal(cluster.nodes('web').replaceAll('-', ''), 'bb');
 });
