@@ -58,6 +58,7 @@ export function programBlocker(state: State, task: Task): Blocker {
   const [program] = container.command ?? [];
   if (program === 'exit') return hasUnpullableProvider(state, task) ? 'ProviderRestarts' : 'Crashing';
   if (program === 'unpullable') return 'Unpullable';
+  if (failsHealthCheck(task)) return 'Crashing';
   if (program === 'work' && (pod?.restart === 'always' || (restart.condition === 'any' && !isJob(service))))
     return 'Repeating';
   const deadlineMs = service?.spec.taskDeadlineMs ?? Infinity;
@@ -69,6 +70,11 @@ export function programBlocker(state: State, task: Task): Blocker {
   return providers.some((one) => one.desiredState !== 'shutdown' && programBlocker(state, one))
     ? 'ProviderRestarts'
     : null;
+}
+
+/** A held update pairs the old spec with the new labels, which may no longer allow its slow health check. */
+export function failsHealthCheck({ spec, serviceAnnotations: { labels } }: Task): boolean {
+  return spec.container.healthCheck?.test.includes('slow') === true && labels['swarmd.slow-start'] !== 'true';
 }
 
 /** Such a sharer never starts, and so cannot crash. */
@@ -193,7 +199,14 @@ export function isClaimed(state: Healed, task: Task): boolean {
     !(task.spec.whenCutOff === 'stop' && description.fencedRuntimes?.includes(task.spec.runtime));
   if (needsProof(task) && absentNodes(state).some(mayRunRival)) return true;
   return state.tasks.some((other) => {
-    if (other === task || !isPlaced(other) || other.desiredState === 'ready') return false;
+    // A claim begins with the release. It explains no placed task, which may have the room that the other needs.
+    const isAhead =
+      other.serviceId !== task.serviceId &&
+      isWanted(other) &&
+      other.status.state === 'pending' &&
+      task.status.state === 'pending' &&
+      !hasPlace(state, task);
+    if (other === task || !(isPlaced(other) || isAhead) || other.desiredState === 'ready') return false;
     const common = written(other).filter(({ name }) => written(task).some((one) => one.name === name));
     const isNamesake = other.serviceAnnotations.name === task.serviceAnnotations.name;
     if (!isLost(nodeOf(state, other)) || isWanted(other)) {
