@@ -16,6 +16,7 @@ import type { Machines } from './faults/membership.ts';
 import { ManagerHost, type World } from './world/manager-host.ts';
 import { EPOCH_MS } from './world/virtual-time.ts';
 import { WorkerHost } from './world/worker-host.ts';
+import type { Identity } from '../../src/model/access/identity.ts';
 import type { BackupTarget } from '../../src/model/volumes/objects.ts';
 import { restoredState, writeLog } from '../../src/daemon/recovery/restore.ts';
 import { type Origin, withoutFormerMachines } from '../../src/manager/controllers/backup-targets/recovery.ts';
@@ -195,6 +196,11 @@ export class ClusterMachines implements Machines {
   /** Without the API, which would run restic. */
   async addTarget(object: BackupTarget): Promise<void> {
     await this.#propose([{ kind: 'create', table: 'backupTarget', object }]);
+  }
+
+  /** Without the API, whose tokens no seed determines. */
+  async addIdentity(object: Identity): Promise<void> {
+    await this.#propose([{ kind: 'create', table: 'identity', object }]);
   }
 
   async replaceWorker(old: WorkerHost): Promise<void> {

@@ -16,6 +16,7 @@ import { Dice, type Draws, drawWith, mixDraws } from './draws.ts';
 import { Exemptions } from './exemptions.ts';
 import { Faults } from './faults/faults.ts';
 import { Frameworks } from './frameworks/models.ts';
+import { FOLLOWER } from './mix/repository.ts';
 import { Mix } from './mix/mix.ts';
 import { type MutantName, mutantNamed } from './mix/mutants/all.ts';
 import { together } from './patches.ts';
@@ -218,12 +219,17 @@ class Simulation {
   async #setUp({ operator }: Mix): Promise<void> {
     await this.#until(() => this.machines.workers.every(({ agent }) => agent?.connected), SETUP_MS);
     let isDone = false;
-    if (this.draws.movesData === true) {
-      const state = (): Store | undefined => this.machines.leader()?.state?.store;
+    const state = (): Store | undefined => this.machines.leader()?.state?.store;
+    if (this.draws.movesData === true || operator.followsProject)
       await this.#until(
         () => [...(state()?.all('cluster') ?? [])][0]?.featureLevel === SUPPORTED_FEATURE_LEVEL,
         SETUP_MS,
       );
+    if (operator.followsProject) {
+      void this.machines.addIdentity(FOLLOWER);
+      await this.#until(() => state()?.count('identity') === 1, SETUP_MS);
+    }
+    if (this.draws.movesData === true) {
       const isDefault = this.draws.theme?.includes('setDefault');
       void this.machines.addTarget({
         ...TARGET,

@@ -23,7 +23,7 @@ import { isWanted } from '../model/state.ts';
 import type { Ledger } from './ledger.ts';
 import { checkRemoval } from './promises/removals.ts';
 import { cook, maybe, type Patch, type Recipe } from './recipe.ts';
-import { Repository, SOURCE } from './repository.ts';
+import { FOLLOWER, Repository, SOURCE } from './repository.ts';
 import {
   ENGINE_NETWORKS,
   FILES,
@@ -301,6 +301,10 @@ export class Operator {
     if (task !== undefined) await this.#call('task.control', { ref: task.id, action }, this.#anyCaller());
   }
 
+  get followsProject(): boolean {
+    return this.#features.actions.includes('pushProject');
+  }
+
   /** Creates the first objects, before any fault. */
   async setUp(client: Client): Promise<void> {
     this.#client = client;
@@ -446,7 +450,7 @@ export class Operator {
           spec: { ...SOURCE, project, atomicTimeoutMs: 15_000 },
           dryRun: false,
         },
-        this.#anyCaller(),
+        this.#anyCaller() && { ...DEPLOYER, identityId: FOLLOWER.id },
       );
     } else if (this.#ledger.store.get('source', stack)?.by !== undefined && dice.chance(600))
       await this.#call(dice.chance(800) ? 'grant.add' : 'grant.remove', {

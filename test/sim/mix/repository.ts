@@ -5,6 +5,8 @@ import '../../../src/manager/controllers/images/builds.ts';
 import { type Clock, sleep } from '../../../src/base/clock.ts';
 import { ok, refuse } from '../../../src/base/result.ts';
 import type { LoadedCommit, Repositories } from '../../../src/manager/calls/repositories.ts';
+import type { Identity } from '../../../src/model/access/identity.ts';
+import { NEW_META } from '../../../src/model/meta.ts';
 import type { SourceProblem, SourceSpec } from '../../../src/model/follow/source.ts';
 import type { StackDefinition } from '../../../src/model/stack/definition.ts';
 
@@ -20,6 +22,17 @@ export const SOURCE: SourceSpec = {
   prune: true,
   strict: false,
   resolveImage: 'never',
+};
+
+/** A deployer's source deploys only while the cluster knows the deployer's token. */
+export const FOLLOWER: Identity = {
+  id: 'ci',
+  meta: NEW_META,
+  name: 'ci',
+  kind: 'token',
+  role: 'deployer',
+  stacks: null,
+  expiresAt: null,
 };
 
 const EMPTY: SourceProblem = { reason: 'FetchFailed', message: 'no commit yet', commit: '' };
