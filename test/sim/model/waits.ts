@@ -199,7 +199,7 @@ export function isClaimed(state: Healed, task: Task): boolean {
     !(task.spec.whenCutOff === 'stop' && description.fencedRuntimes?.includes(task.spec.runtime));
   if (needsProof(task) && absentNodes(state).some(mayRunRival)) return true;
   return state.tasks.some((other) => {
-    // A claim begins with the release. It explains no placed task, which may have the room that the other needs.
+    // A claim begins with the release. A placed task is not excused: it may have the room of the other.
     const isAhead =
       other.serviceId !== task.serviceId &&
       isWanted(other) &&

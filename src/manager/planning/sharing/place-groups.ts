@@ -114,7 +114,7 @@ function placeGroup(run: Run, members: readonly Member[]): void {
 
 /**
  * Leaves out the members whose tasks share with no other member yet. An update that adds sharing puts a slot
- * into the group while its old task runs elsewhere. If that update stalls, a failed provider must still restart.
+ * into the group while its old task runs elsewhere. A failed provider must not wait for that update.
  */
 function withoutNewcomers(members: readonly Member[]): Member[] {
   const providersOf = ({ service, current }: Member): readonly string[] =>
