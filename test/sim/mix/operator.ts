@@ -455,7 +455,7 @@ export class Operator {
     } else if (this.#ledger.store.get('source', stack)?.by !== undefined && dice.chance(600))
       await this.#call(dice.chance(800) ? 'grant.add' : 'grant.remove', {
         stack,
-        allows: ['build', 'base-image=*', 'follow=*'],
+        allows: ['build', 'base-image=*', 'follow=*', 'label=swarmd.*'],
       });
     else if (dice.chance(50)) await this.#call('source.remove', { stack });
     else if (dice.chance(150))
