@@ -130,14 +130,16 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
     return hasEnded(provider) && task.spec.shares?.some(({ kind }) => kind !== 'volumes') === true;
   };
   if (providerNames(task).some(cannotProvide)) return 'AwaitingProvider';
+  const isHeldMember = isGang(service) && task.desiredState === 'ready';
+  // Unlike other tasks, a member of a gang has no node during its restart delay.
+  if (isHeldMember && state.nowMs < (task.delayedStart?.notBefore ?? 0)) {
+    const program = programBlocker(state, task);
+    if (program !== null && startBlocker(state, task, isStuck) === null) return program;
+  }
   if (groupOf(state, task).some((one) => isGang(serviceOf(state, one)) && isStuck(one)))
     return 'AwaitingGang';
   if (isGang(service) && tasksOf(state, task.serviceId).some(isStuck)) return 'AwaitingGang';
-  if (isGang(service) && task.desiredState === 'ready') {
-    // Unlike other tasks, a member of a gang has no node during its restart delay.
-    const isDelayed = state.nowMs < (task.delayedStart?.notBefore ?? 0);
-    return startBlocker(state, task, isStuck) ?? (isDelayed ? programBlocker(state, task) : null);
-  }
+  if (isHeldMember) return startBlocker(state, task, isStuck);
   if (isVolumeClosed(state, task)) return 'AwaitingVolume';
   // It may wait for the place of the task that it replaces, rather than take a worse one.
   return slotMates(state, task).some(isPlaced) ? startBlocker(state, task, isStuck) : null;
