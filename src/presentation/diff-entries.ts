@@ -3,7 +3,7 @@ import { deepEqual } from '../base/deep-equal.ts';
 import { EXPOSE_LABEL } from '../model/network/expose.ts';
 import { VIRTUAL_IP_LABEL } from '../model/network/lasting-addresses.ts';
 import type { FieldChange, ObjectChange } from '../model/stack/api.ts';
-import { CONTAINER_NAME_LABEL } from '../model/stack/compose-names.ts';
+import { COMPOSE_NAMES_LABEL, CONTAINER_NAME_LABEL } from '../model/stack/compose-names.ts';
 import { HOME_LABEL, PROJECT_LABEL, SENT_OWNER_LABEL } from '../model/stack/project.ts';
 import { BLANK_LABEL, COPY_HINT, INHERITED_LABEL, sentFileHint } from '../model/stack/sent-files.ts';
 import { NOWHERE, STOP_LABELS } from '../model/stack/stopped.ts';
@@ -21,6 +21,7 @@ export interface DiffEntry extends ShownChange {
 /** Labels that record a command or a default. No file has them. */
 const INTERNAL_LABELS = [
   ...STOP_LABELS,
+  COMPOSE_NAMES_LABEL,
   DEFAULT_RESTART_LABEL,
   PAUSE_LABEL,
   HOME_LABEL,

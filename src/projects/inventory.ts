@@ -1,7 +1,7 @@
 /** Learns what the nodes hold of a project, and brings the scheduler's knowledge up to date with it. */
 import { sleep } from '../base/clock.ts';
 import { LEVEL_0_3 } from '../base/feature-level.ts';
-import { REPORTED_VOLUMES_MAX } from '../model/placement/local-volumes.ts';
+import { abandonAdvice, fallbackAdvice, REPORTED_VOLUMES_MAX } from '../model/placement/local-volumes.ts';
 import { type InventoryQuery, reportedInventory, type StackInventory } from '../model/stack/project.ts';
 import { staleRecords } from '../stacks/plan/project/data-checks.ts';
 import { mayCall } from './permitted.ts';
@@ -59,9 +59,10 @@ export async function forgetDeleted(
     if (!stale.some((one) => one.name === name && one.nodeId === nodeId)) continue;
     const mayAbandon = !readOnly && (await mayCall(cluster.api, 'volume.abandon'));
     if (mayAbandon && !isDryRun) await cluster.api.call('volume.abandon', { name, node: nodeId });
+    const flag = ` --node ${nodeId}`;
     const result = mayAbandon
       ? 'the project starts without that copy'
-      : `its services wait. If it has a backup, run "swarmd volume restore ${name}"; to start empty and lose all the data, an operator runs "swarmd volume abandon ${name} --node ${nodeId}"`;
+      : `its services wait. An operator must choose: ${fallbackAdvice('backup', `swarmd volume restore ${name}${flag}`)}; ${abandonAdvice([name], flag)}`;
     cluster.report('warning', `volume ${name} was deleted from node ${hostname}; ${result}`);
   }
 }

@@ -138,7 +138,7 @@ export async function keepWithData(
     throw failedPrecondition(composeRunsText(stack, 'this node'));
   if (!dryRun && errors.length > 0) refuse(failedPrecondition(errors.map(escapeValue).join('\n')));
   warnOf(planner, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
-  reportLines(planner, [...lines, ...newVolumeLines(roots, services, found)]);
+  reportLines(planner, [...lines, ...newVolumeLines(roots, services, found, explains)]);
   if (explains) for (const note of [...bindNotes(plan), ...notes]) planner.report('note', note);
   await forgetDeleted(planner, found, dryRun, readOnly);
   const all = plan.external.networks.length > 0 ? await api.call('network.list', { stack: null }) : networks;

@@ -26,6 +26,7 @@ export function headline(
   isBackupAtRisk = false,
   stacks: readonly Pick<StackView, 'id' | 'source'>[] = [],
   others: readonly string[] = [],
+  hasGaps = false,
 ): Headline {
   const clause = (
     rows: readonly Pick<Rated, 'severity'>[],
@@ -55,6 +56,14 @@ export function headline(
       severity: broken.length > 0 ? 'broken' : 'troubled',
       text: capitalized(new Intl.ListFormat('en-GB').format(clauses)),
     };
+  // A container that crashes at once counts as starting for its first few restarts.
+  const starting = services.filter(({ reason }) => reason === 'Starting').length;
+  if (starting > 0)
+    return {
+      severity: 'notice',
+      text: `${counted(starting, 'service')} ${starting === 1 ? 'is' : 'are'} not up yet`,
+    };
+  if (hasGaps) return { severity: 'fine', text: 'No problem was found, but not everything was checked' };
   if (services.length === 0) return { severity: 'fine', text: 'The cluster is ready for its first service' };
   const updates = services.filter(isRollingOut).length;
   const suffix = updates === 0 ? '' : `, with ${counted(updates, 'update')} in progress`;

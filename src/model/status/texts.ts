@@ -53,13 +53,20 @@ export function unschedulableText(explanations: readonly string[]): string {
   return explanations.length === 0 ? 'no suitable node' : `no suitable node (${explanations.join('; ')})`;
 }
 
+/** Whether a text has a remedy for data. It looks for the command, which stays when the advice is reworded. */
+export function hasVolumeRemedy(text: string): boolean {
+  return text.includes('swarmd volume ');
+}
+
 /**
  * A task's error for a person. If it waits for its data and has remedies, the scheduler's count of the nodes
  * that lack the data adds nothing, and is omitted.
  */
 export function plainReason(error: string): string {
-  const clauses = /^no suitable node \((waiting for .*; to .*)\)$/.exec(error)?.[1]?.split('; ');
-  const isCount = (clause: string): boolean => /^no data of volume |^\d+ nodes? not available /.test(clause);
+  if (!hasVolumeRemedy(error)) return error;
+  const clauses = /^no suitable node \((.*)\)$/.exec(error)?.[1]?.split('; ');
+  const isCount = (clause: string): boolean =>
+    clause.startsWith(filterPhrases.volumes) || (/^\d/.test(clause) && clause.includes(filterPhrases.ready));
   return clauses?.filter((clause) => !isCount(clause)).join('; ') ?? error;
 }
 

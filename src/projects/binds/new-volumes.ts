@@ -4,11 +4,12 @@ import { pinsOf, type StackInventory } from '../../model/stack/project.ts';
 import { engineVolumes } from '../../stacks/plan/project/ties.ts';
 import type { Root } from './roots.ts';
 
-/** One line, or none if no volume is new. `services` have their constraints. */
+/** No line if no volume is new. `services` have their constraints. */
 export function newVolumeLines(
   roots: readonly Root[],
   services: readonly ServiceSpec[],
   { nodes }: StackInventory,
+  explains: boolean,
 ): string[] {
   const startOf = ({ volume, isSent }: Root): string => {
     const pins = services
@@ -27,7 +28,8 @@ export function newVolumeLines(
   );
   if (starts.length === 0) return [];
   const silent = nodes.flatMap(({ isCurrent, hostname }) => (isCurrent ? [] : hostname));
-  if (silent.length === 0 && roots.every(({ isNew, isSent }) => !isNew || isSent)) return starts;
+  const hasNote = explains && roots.some(({ isNew, isSent }) => isNew && !isSent);
+  if (silent.length === 0 && !hasNote) return starts;
   const sentences = [
     starts.join('; '),
     ...(silent.length > 0 ? [`Could not ask ${silent.join(', ')} for earlier data`] : []),

@@ -1,6 +1,7 @@
 /**
  * Generated projects behave on two nodes as under `docker-compose` on one host.
- * `npm run test:slow -- projects` runs more. @needs hosts compose
+ * `npm run test:slow -- projects` runs more.
+ * @needs hosts compose
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,8 @@
-/** The old release is this executable with a lower version. test/e2e/upgrade.test.ts runs the real releases. */
+/**
+ * This only imitates an upgrade: "0.3.0" is today's executable with another version number. It checks the
+ * page's commands and the restarts. The feature level never rises and no old data is read, so the page's
+ * "up to date" says nothing about a real 0.3.0. test/e2e/upgrade.test.ts runs the real releases.
+ */
 import { join } from 'node:path';
 import { copyWithVersion } from '../../e2e/lib/ssh-hosts.ts';
 import { builtBinary } from '../../support/swarmd-command.ts';

@@ -38,3 +38,10 @@ it('output matches in whole, adjacent lines, unless the page marks a gap', () =>
   for (const shown of ['web', '1/2', 'web 1.2', 'NAME …\ndb 1/1', 'web … 1/1'])
     assert.ok(!isShownBy(shown, printed), shown);
 });
+
+it('a page must show or elide each note and warning', () => {
+  const printed = 'note: a\ndone\nwarning: b\n';
+  for (const shown of ['…', '…\ndone\n…', 'note: a\ndone\nwarning: …'])
+    assert.ok(isShownBy(shown, printed), shown);
+  for (const shown of ['', 'done', '…\ndone', 'done\n…']) assert.ok(!isShownBy(shown, printed), shown);
+});

@@ -71,7 +71,7 @@ test('the needs of a file are read from its header, and an unknown word is refus
 
 test('every end-to-end test file says what it needs', () => {
   for (const file of readSources('test/e2e/**/*.test.ts')) {
-    assert.match(file.text, /@needs \S/, `${file.path}: add "@needs ${needNames.join('|')}" to its header`);
-    needsOf(file.path, file.text);
+    const advice = `${file.path}: add the line "@needs ${needNames.join('|')}" to its header`;
+    assert.notDeepEqual(needsOf(file.path, file.text), [], advice);
   }
 });

@@ -38,10 +38,14 @@ interface PsFlags extends ListOptions {
 
 const COLUMNS = columnsOf('Name', 'Image', 'Service', 'Node', 'Status', 'Ports');
 
+/** Without names, it also finds the services that the files lack. */
+export const findListed: typeof findDeployed = (cli, api, command, keys) =>
+  (keys.length === 0 ? findDeployed : findDeclared)(cli, api, command, keys);
+
 export function registerProjectPs(
   compose: SwarmdCommand,
   run: Run,
-  select?: typeof findDeployed,
+  find: typeof findDeployed = findListed,
 ): SwarmdCommand {
   const command = compose
     .sub('ps', 'list the replicas of services')
@@ -58,8 +62,6 @@ export function registerProjectPs(
     const flags = command.opts<PsFlags>();
     const terms = [...flags.filter, ...flags.status.map((state) => `status=${state}`)];
     const filters = parseFilters(terms, ['status']);
-    // Without names, it also lists the services that the files lack.
-    const find = select ?? (keys.length === 0 ? findDeployed : findDeclared);
     const { stack, services, tasks } = await find(cli, api, command, keys);
     const listing = {
       stack,

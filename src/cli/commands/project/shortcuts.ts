@@ -9,11 +9,10 @@ import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { type LogFlags, logSelectionOf, printLogs, withLogFlags } from '../service/logs.ts';
-import { findDeclared } from './declared.ts';
-import { type DeployedProject, findDeployed, keyOf, narrowed, readDeployed } from './deployed.ts';
+import { type DeployedProject, keyOf, narrowed, readDeployed } from './deployed.ts';
 import { projectName, withProjectFlags } from './find-project.ts';
 import { printProjectLogs } from './logs.ts';
-import { registerProjectPs } from './ps.ts';
+import { findListed, registerProjectPs } from './ps.ts';
 
 export function registerShortcuts(program: SwarmdCommand, run: Run): void {
   withProjectFlags(registerProjectPs(program, run, selectServices)).description(
@@ -51,9 +50,11 @@ function isNamed(service: ServiceView, ref: string): boolean {
   return ref === service.spec.name || `${stackOf(service)}_${ref}` === service.spec.name;
 }
 
-function unknownService(services: readonly ServiceView[], ref: string): SwarmdError {
+function requireKnown(services: readonly ServiceView[], refs: readonly string[]): void {
+  const ref = refs.find((name) => !services.some((one) => isNamed(one, name)));
+  if (ref === undefined) return;
   const names = services.map(({ spec }) => spec.name);
-  return new SwarmdError('NOT_FOUND', `no such service: ${ref}.${didYouMean(ref, names)}`);
+  throw new SwarmdError('NOT_FOUND', `no such service: ${ref}.${didYouMean(ref, names)}`);
 }
 
 async function selectServices(
@@ -63,13 +64,12 @@ async function selectServices(
   refs: readonly string[],
 ): Promise<DeployedProject> {
   if ((await currentProject(cli, command)) !== null) {
-    const project = await (refs.length === 0 ? findDeployed : findDeclared)(cli, api, command, refs);
+    const project = await findListed(cli, api, command, refs);
     if (project.all.length === 0) printError(cli, notDeployed(project.stack));
     return project;
   }
   const cluster = await readDeployed(api, null);
-  const unknown = refs.find((ref) => !cluster.all.some((one) => isNamed(one, ref)));
-  if (unknown !== undefined) throw unknownService(cluster.all, unknown);
+  requireKnown(cluster.all, refs);
   return narrowed(cluster, (one) => refs.length === 0 || refs.some((ref) => isNamed(one, ref)));
 }
 
@@ -117,8 +117,7 @@ function onlyProject(
   services: readonly ServiceView[],
   refs: readonly string[],
 ): string {
-  const unknown = refs.find((ref) => !services.some((one) => isNamed(one, ref)));
-  if (unknown !== undefined) throw unknownService(services, unknown);
+  requireKnown(services, refs);
   if (services.length === 0)
     throw new SwarmdError('NOT_FOUND', 'there are no services; deploy some with "swarmd up"');
   const meant = services.filter((one) => refs.length === 0 || refs.some((ref) => isNamed(one, ref)));

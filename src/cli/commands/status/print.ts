@@ -1,6 +1,7 @@
 /** Prints the report of `status` on one screen. */
 import { escapeValue } from '../../../base/control-characters.ts';
 import { counted } from '../../../base/counted.ts';
+import { hasVolumeRemedy } from '../../../model/status/texts.ts';
 import type { CliEnv } from '../../context.ts';
 import { printRaw, styled } from '../../output/format.ts';
 import { wrapText } from '../../output/text-width.ts';
@@ -68,7 +69,7 @@ function blockOf(
   isFull: boolean,
 ): Block {
   const cut = (text: string): string =>
-    isFull || text.includes('"swarmd volume ') || text.length <= TEXT_LENGTH_MAX
+    isFull || hasVolumeRemedy(text) || text.length <= TEXT_LENGTH_MAX
       ? text
       : `${text.slice(0, TEXT_LENGTH_MAX)}… (--all shows the rest)`;
   const named = isFull ? names : names.slice(0, NAMES_MAX);

@@ -55,15 +55,18 @@ async function observe(cli: CliEnv, api: ApiConnection, info: InfoView): Promise
       return undefined;
     });
   const unschedulable = services.filter(({ reason }) => reason === 'Unschedulable').map(({ id }) => id);
-  const [caller, stacks = [], routes = [], data, targets = [], reasons] = await Promise.all([
+  const [caller, stacks = [], routes = [], requests, data, targets = [], reasons] = await Promise.all([
     api.call('whoami', {}),
     optional('deployments from git', api.call('stack.list', {})),
     optional('routes and certificates', api.call('route.list', { stack: null, service: null })),
+    optional('failed requests', api.call('route.errors', { stack: null, service: null })),
     optional('volumes', api.call('volume.list', { name: null, allNodes: true })),
     optional("the cluster's own backups", api.call('backup-target.list', {})),
     new Reasons(api, cli.clock, cli.interrupt).find(summaryFindings([], services), new Set(unschedulable)),
   ]);
   const { volumes = [], total = 0, transient = [] } = data ?? {};
+  const { errors: routeErrors = [], missing = [] } = requests ?? {};
+  for (const { hostname, message } of missing) skip(`failed requests on ${hostname}`, message);
   if (caller.stacks !== null) skip('other stacks', `your access is limited to ${caller.stacks.join(', ')}`);
   if (volumes.length > 0 && (info.featureLevel?.supported ?? 0) < LEVEL_0_4)
     skip('whether every volume has a backup', tooOld);
@@ -74,6 +77,7 @@ async function observe(cli: CliEnv, api: ApiConnection, info: InfoView): Promise
     services,
     stacks,
     routes,
+    routeErrors,
     volumes,
     transient,
     targets,
@@ -96,7 +100,7 @@ function blindReport(error: SwarmdError, endpoint?: Endpoint, info?: InfoView): 
         needed === undefined
           ? error.message
           : `${needed} of ${voters} managers must be up and reach one another${known}`,
-      fix: 'start the managers that are down, or repair the network between them. If they will never return, follow docs/essentials/server-died.md',
+      fix: 'start the managers that are down, or repair the network between them. Only if they will never return: power them off, so that they cannot form a second cluster, and run "swarmd init --force-new-cluster" on one surviving manager',
       next: 'swarmd doctor',
     });
     const unstarted = (info?.unstartedTasks ?? []).map(({ name, reason }) =>

@@ -16,10 +16,12 @@ import type { ApiResult } from '../../../model/api.ts';
 import { isOpen } from '../../../model/follow/attempt.ts';
 import { shortCommit } from '../../../model/follow/source.ts';
 import type { VolumeView } from '../../../model/resource-api.ts';
+import type { RouteError } from '../../../model/routes/api.ts';
 import { READ_OUTPUT_HINT } from '../../../model/status/texts.ts';
 import type { NodeSummary, ServiceSummary } from '../../../model/summary/api.ts';
 import { DATA_AT_RISK } from '../../../model/summary/service.ts';
 import { type TransientVolume, transientWarning } from '../../../model/volumes/hidden-paths.ts';
+import { errorsByRoute } from '../../../presentation/route-errors.ts';
 import {
   type NodeVolume,
   nodeVolumes,
@@ -63,6 +65,7 @@ export interface Observed {
   readonly services: readonly ServiceSummary[];
   readonly stacks: ApiResult<'stack.list'>;
   readonly routes: ApiResult<'route.list'>;
+  readonly routeErrors: readonly RouteError[];
   readonly volumes: readonly VolumeView[];
   readonly transient: readonly TransientVolume[];
   readonly targets: ApiResult<'backup-target.list'>;
@@ -107,7 +110,7 @@ export function reportOf(observed: Observed): Report {
       return `${counted(size, kind)} ${size === 1 ? 'needs' : 'need'} attention`;
     },
   );
-  const { text } = headline(nodes, services, backups.length > 0, stacks, clauses);
+  const { text } = headline(nodes, services, backups.length > 0, stacks, clauses, gaps.length > 0);
   const { running, desired } = taskCounts(services);
   const readyNodes = nodes.filter(({ state }) => state === 'ready').length;
   const counts = {
@@ -121,16 +124,7 @@ export function reportOf(observed: Observed): Report {
   if (worst === 'broken' || worst === 'degraded') return { status: worst, summary: text, counts, findings };
   if (hasFailedRead)
     return { status: 'unknown', summary: 'The status is unknown: some checks failed', counts, findings };
-  // A container that crashes at once counts as starting for its first few restarts.
-  const starting = services.filter(({ reason }) => reason === 'Starting').length;
-  const verdict =
-    starting === 0 ? text : `${counted(starting, 'service')} ${starting === 1 ? 'is' : 'are'} not up yet`;
-  return {
-    status: 'ok',
-    summary: gaps.length > 0 ? 'No problem was found, but not everything was checked' : verdict,
-    counts,
-    findings,
-  };
+  return { status: 'ok', summary: text, counts, findings };
 }
 
 function merged(entries: readonly Entry[]): Entry[] {
@@ -217,11 +211,12 @@ function volumeEntries(volumes: readonly NodeVolume[], overview: readonly Entry[
   });
 }
 
-function routeEntries({ routes, nowMs }: Observed): Entry[] {
+function routeEntries({ routes, routeErrors, nowMs }: Observed): Entry[] {
+  const errorsOf = errorsByRoute(routeErrors);
   // Missing tasks are a finding about the service, which also knows whether they are just starting.
   const tasks = { ready: 1, desired: 1 };
   return routes.flatMap((route) =>
-    routeProblems({ ...route, tasks }, nowMs).map(({ severity, state, why }) =>
+    routeProblems({ ...route, tasks }, nowMs, errorsOf(route)).map(({ severity, state, why }) =>
       entry(LEVEL_OF[severity], `reports "${state}"`, {
         kind: 'route',
         names: [route.key],
@@ -236,13 +231,7 @@ function progressEntries({ services, stacks }: Observed, volumes: readonly NodeV
   return [
     ...services
       .filter((one) => isRollingOut(one) || one.reason === 'Starting')
-      .map(({ name, state, reason }) =>
-        entry(
-          'progress',
-          `is ${state}`,
-          about('service', name, reason === 'AwaitingPromotion' ? 'service promote' : 'service ps'),
-        ),
-      ),
+      .map(({ name, state }) => entry('progress', `is ${state}`, about('service', name, 'service ps'))),
     ...stacks.flatMap(({ id, source }) =>
       source?.latest !== undefined && isOpen(source.latest)
         ? entry(

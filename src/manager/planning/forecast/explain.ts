@@ -14,7 +14,7 @@ import type {
   TaskPlacementExplanation,
 } from '../../../model/forecast.ts';
 import type { TaskId } from '../../../model/ids.ts';
-import { localVolumes } from '../../../model/placement/local-volumes.ts';
+import { abandonAdvice, localVolumes } from '../../../model/placement/local-volumes.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { resourceClaim } from '../../../model/placement/resource-claims.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
@@ -282,7 +282,7 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo, reason = ''): Deta
         help:
           localVolumes(task).length === 0
             ? LEAVE_ANONYMOUS_ADVICE
-            : 'let the task run on the node that has it; to start empty and lose all the data, run "swarmd volume abandon VOLUME"',
+            : `let the task run on the node that has it; ${abandonAdvice(['VOLUME'])}`,
       };
     case 'max-replicas':
       return {

@@ -134,7 +134,10 @@ const forwardAuth: GuardReader = (section, context) => {
   });
   const headers = listOf(section, 'authresponseheaders').map((name): WrittenOption => ['auth-header', name]);
   for (const { key } of section.fields.values())
-    if (/^authrequest/i.test(key)) remarks.push(warning(section, `${about}: routes have nothing for ${key}`));
+    if (/^authrequest/i.test(key))
+      remarks.push(
+        warning(section, `${about}: routes do not support ${key}; check that signing in works without it`),
+      );
   return ok({ options: [['forward-auth', url], ...headers], remarks });
 };
 

@@ -4,6 +4,7 @@
  * - In a `console` block, `$ COMMAND` runs on server1, and `server2$ COMMAND` or `laptop$ COMMAND` elsewhere.
  *   It must exit with 0, with 1 if it ends in `# fails`, or with N if it ends in `# exit code N`.
  * - The lines below a command are a part of its output. `…` is any text; alone on a line, it is any lines.
+ *   A note or a warning must be shown, or be among the lines of a `…`.
  * - A block after "as `PATH`:" is a file, and a `diff` block after "`PATH`:" changes a file in one place.
  */
 import assert from 'node:assert/strict';
@@ -27,6 +28,8 @@ export interface Step {
 const BLOCK = /(?:(\bas\s)?`([^`\s]+)`:\n\n)?^```(\w*)\n([^]*?)^```$/gm;
 const PROMPT = /^(?=(?:server\d|laptop)?\$ )/m;
 const COMMAND = /^(\w*)\$ ((?:.*\\\n)*.*)\n([^]*)$/;
+/** The lines that a page may omit before and after what it shows. */
+const UNSHOWN = '(?:(?![Nn]ote:|[Ww]arning:).*\n)*';
 
 function sideOf(diff: string, otherSide: RegExp): string {
   return diff.replaceAll(otherSide, '').replaceAll(/^./gm, '');
@@ -64,5 +67,5 @@ export function isShownBy(shown: string, printed: string): boolean {
     const parts = line.split(/ ?… ?/).map((part) => RegExp.escape(part));
     return line === '…' ? '(?:.*\n)*' : `${parts.join('.*')}\n`;
   });
-  return new RegExp(`^${patterns.join('')}`, 'm').test(`${linesOf(printed).join('\n')}\n`);
+  return new RegExp(`^${UNSHOWN}${patterns.join('')}${UNSHOWN}$`).test(`${linesOf(printed).join('\n')}\n`);
 }

@@ -356,7 +356,7 @@ test('up says once which directories start anew and where, and which nodes it co
   const binds = ['./data:/d', './out:/o', './conf:/c', './html:/h:ro'];
   assert.match(
     await upWith(true, binds),
-    /^note: \.\/conf will start with only the sent files on node one; \.\/data, \.\/out will start empty on node one\. If /m,
+    /^\.\/conf will start with only the sent files on node one\n\.\/data, \.\/out will start empty on node one$/m,
   );
   assert.doesNotMatch(await upWith(false, binds), /will start/);
   assert.match(

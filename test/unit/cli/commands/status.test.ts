@@ -6,6 +6,7 @@ import { LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
 import type { Report } from '../../../../src/cli/commands/status/report.ts';
 import type { ApiMethod } from '../../../../src/model/api.ts';
 import { STACK_LABEL } from '../../../../src/model/objects.ts';
+import { abandonAdvice, fallbackAdvice } from '../../../../src/model/placement/local-volumes.ts';
 import type { Problem, ServiceSummary } from '../../../../src/model/summary/api.ts';
 import { nodeSummary } from '../../../../src/model/summary/node.ts';
 import { DATA_AT_RISK, serviceSummary } from '../../../../src/model/summary/service.ts';
@@ -81,7 +82,33 @@ it('a healthy cluster takes two lines, and updates and unprotected data are no a
 });
 
 it('a service that has not started yet is not called all right', async () => {
-  await expectStatus(cluster({}, [service('web', 'Starting')]), 0, /^1 service is not up yet/);
+  for (const stacks of [null, ['shop']])
+    await expectStatus(
+      cluster({ whoami: { stacks } }, [service('web', 'Starting')]),
+      0,
+      /^1 service is not up yet/,
+    );
+});
+
+it('the next command for a waiting canary only looks', async () => {
+  await expectStatus(cluster({}, [service('web', 'AwaitingPromotion')]), 0, /Next: +swarmd service ps web/);
+});
+
+it('failed requests are an alarm, and refused requests are not', async () => {
+  const route = { key: 'a.example', serviceId: 's', nodeProblems: [] };
+  const error = { ...route, summary: 'timed out', count: 3, lastAt: 0, nodes: ['n'] };
+  const having = (isFault: boolean): TestCli =>
+    cluster({ 'route.list': [route], 'route.errors': { errors: [{ ...error, isFault }], missing: [] } });
+  await expectStatus(having(true), 1, /^1 route needs attention.*requests failed.*timed out/s);
+  await expectStatus(having(false), 0, /^Nothing is wrong/);
+});
+
+it('advice on data is printed whole, without the counts of nodes', async () => {
+  for (const advice of [abandonAdvice(['data']), fallbackAdvice('backup', 'swarmd volume restore data')]) {
+    const why = `no suitable node (waiting for volume ${'x'.repeat(300)}; ${advice}; no data of volume x on 2 nodes)`;
+    const { stdout } = await cluster({}, [service('db', 'CrashLoop', { ...CRASH, why })]).run('status');
+    assert.ok(stdout.includes(`${advice}\n`), stdout);
+  }
 });
 
 it('a crash loop has its cause, its last output and a command', async () => {
@@ -172,7 +199,7 @@ it('what it could not see is never called all right', async () => {
     [
       { 'cluster.summary': new SwarmdError('NO_LEADER', '') },
       1,
-      /^The cluster has no leader.*Not checked: nodes/s,
+      /^The cluster has no leader.*power them off.*init --force-new-cluster.*Not checked: nodes/s,
     ],
     [
       { 'volume.list': new SwarmdError('TIMEOUT', 'slow') },
