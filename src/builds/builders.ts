@@ -125,7 +125,7 @@ async function requirePolicies(user: BuildUser, buildx: readonly string[]): Prom
   );
   if (!reason.includes('denied by policy'))
     throw failedPrecondition(
-      `a stack that no admin follows needs BuildKit's source policies; upgrade Docker Engine and buildx (${reason})`,
+      `a repository that a non-admin follows needs BuildKit's source policies; upgrade Docker Engine and buildx (${reason})`,
     );
 }
 
@@ -140,7 +140,9 @@ const BUILDKIT_SYNTAX = /^\s*(?:RUN\s+--(?:mount|network|security)|(?:RUN|COPY|A
 
 const buildWithEngine: Builder = async (user, job) => {
   if (job.policyFile !== undefined)
-    throw failedPrecondition(`a stack that no admin follows is built only with BuildKit; ${INSTALL_BUILDX}`);
+    throw failedPrecondition(
+      `a repository that a non-admin follows can only be built with BuildKit; ${INSTALL_BUILDX}`,
+    );
   const { recipe } = job;
   const { context, dockerfileInline } = recipe;
   const isRemote = isRemoteContext(context);

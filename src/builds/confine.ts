@@ -99,7 +99,7 @@ function requireSettings({ stack, hasHostNetwork }: BuildRights, recipe: BuildRe
   if (odd !== undefined) throw denied(`invalid name "${odd}": must not contain "="`);
   // A context of that name would replace the frontend.
   if (Object.keys(additionalContexts).some((name) => name.includes('docker/dockerfile')))
-    throw denied('only an admin names a context docker/dockerfile');
+    throw denied('only an admin may name a context docker/dockerfile; rename the context');
 }
 
 /**

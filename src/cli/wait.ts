@@ -455,7 +455,7 @@ function startText({ view, service, tasks }: PollResult): string | undefined {
   const up = tasks.filter((task) => isLive(task) && isUp(task) && isUpToDate(service, task));
   if (periodMs === 0 || view.desired === 0 || Math.min(view.done, up.length) < view.desired) return undefined;
   const watch = `monitoring it for ${formatDuration(periodMs)} (--monitor)`;
-  if (state === undefined) return `started; ${watch}`;
+  if (state === undefined) return `is up; ${watch}`;
   return state === 'updating' || state === 'completed' ? `the new version serves; ${watch}` : undefined;
 }
 

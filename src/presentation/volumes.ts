@@ -106,11 +106,12 @@ export function unprotectedByRemedy(all: readonly NodeVolume[]): [remedy: string
 }
 
 /** Empty for a volume of which there is nothing to say. */
-export function statusText(one: NodeVolume): string {
+export function statusText(one: NodeVolume, isNodeDown = false): string {
   const { volume, managed } = one;
   const open = openOperation(one);
   const gap = unprotectedOf(one);
   return [
+    ...(isNodeDown ? ['node down'] : []),
     ...(gap === undefined ? [] : [gap.reason === 'OptedOut' ? 'opted out' : 'unprotected']),
     ...(isDeleted(one) && managed?.leftovers?.backups[0] ? ['only backups'] : []),
     ...(managed?.leftovers?.copies[0] ? ['leftover copies'] : []),

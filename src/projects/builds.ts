@@ -57,7 +57,7 @@ async function previewBuilds(cluster: Cluster, plan: StackPlan): Promise<StackPl
   const names = plan.builds.map(({ image }) => imageName(image));
   cluster.report(
     'progress',
-    `would build ${names.join(', ')}; an image that comes out different also updates its services`,
+    `would build ${names.join(', ')}; if an image changes, its services are updated too`,
   );
   const unbuilt = { id: `sha256:${'0'.repeat(64)}`, names, platform: { os: '', architecture: '' } };
   const images = [...(await listPushed(api, names)), unbuilt];

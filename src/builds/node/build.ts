@@ -89,7 +89,10 @@ export async function runBuild(
   }
   const { imageBytes } = buildLimits;
   if (((await imageEngine(engineHost).inspect(image, signal))?.sizeBytes ?? 0) > imageBytes)
-    throw new SwarmdError('COMPOSE', `the image is larger than ${imageBytes / 2 ** 30} GiB`);
+    throw new SwarmdError(
+      'COMPOSE',
+      `the image is larger than ${imageBytes / 2 ** 30} GiB; make it smaller, or use a registry`,
+    );
   return { built: await site.images.offer(image, signal, order.image) };
 }
 

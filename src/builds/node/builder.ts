@@ -79,7 +79,10 @@ export class NodeBuilder {
   ): Promise<BuildMessage> {
     const { timeMs } = buildLimits;
     const tooLong = (): Error =>
-      new SwarmdError('COMPOSE', `the build took more than ${timeMs / 60_000} minutes`);
+      new SwarmdError(
+        'COMPOSE',
+        `the build took more than ${timeMs / 60_000} minutes; build the image elsewhere, and name it with "image:"`,
+      );
     using limit = timeLimit(this.#options.clock, timeMs, tooLong, parent);
     const ended = new AbortController();
     const signal = AbortSignal.any([limit.signal, ended.signal]);

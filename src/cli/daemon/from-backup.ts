@@ -2,10 +2,10 @@
 import { counted } from '../../base/counted.ts';
 import { decodeText } from '../../base/text-file.ts';
 import { type BackupSource, checkTarget, parseCredentials } from '../../model/volumes/target.ts';
-import { humanDuration, localDateTime } from '../../presentation/format.ts';
+import { humanDuration } from '../../presentation/format.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
-import { parseTime } from '../flags/time.ts';
+import { localTimeText, parseTime } from '../flags/time.ts';
 import { printLine, printWarnings } from '../output/format.ts';
 
 type Flags = Partial<Record<'fromBackup' | 'keyFile' | 'credentialsFile' | 'at', string>> & {
@@ -47,7 +47,7 @@ export async function backupSourceOf(command: SwarmdCommand, cli: CliEnv): Promi
 }
 
 export async function printRecovery(cli: CliEnv, api: ApiConnection): Promise<void> {
-  const when = (at: number): string => `${localDateTime(at)} (${humanDuration(cli.clock.nowMs() - at)} ago)`;
+  const when = (at: number): string => `${localTimeText(at)} (${humanDuration(cli.clock.nowMs() - at)} ago)`;
   for (const { id, recovery } of await api.call('backup-target.list', {})) {
     if (recovery === undefined) continue;
     const { savedAt, objects, volumeCount, volumes, notes } = recovery;

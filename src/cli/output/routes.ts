@@ -118,7 +118,12 @@ export async function reportRoutes(
     printError(cli, `warning: cannot list the routes: ${error.message}`);
     return;
   }
-  if (!quiet) for (const { url, service } of routes) printError(cli, `Route ${url} -> ${service}`);
+  if (!quiet)
+    for (const { url, service, redirect } of routes)
+      printError(
+        cli,
+        `Route ${url} ${redirect === undefined ? `-> ${service}` : `redirects to ${redirect.to}`}`,
+      );
   const warnings = routes.flatMap((route) => [
     ...servingProblems(route),
     ...(route.taskProblem === undefined ? [] : [`${route.url}: ${route.taskProblem}`]),

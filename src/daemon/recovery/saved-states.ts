@@ -39,7 +39,9 @@ export function chooseBackup(
   // One that a wrong clock dated ahead would be the newest until that date.
   const ahead = sorted.filter(({ at }) => untilMs === undefined && isDatedAhead(at, nowMs));
   const dated = ahead.length === sorted.length ? sorted : sorted.slice(0, sorted.length - ahead.length);
-  const backup = dated.findLast(({ at }) => at <= (untilMs ?? Infinity));
+  // Reports show whole seconds, and a time that is pasted from there must choose the same state.
+  const limitMs = untilMs ?? Infinity;
+  const backup = dated.findLast(({ at }) => at <= limitMs || at - (at % 1_000) === limitMs);
   if (sorted[0] === undefined) return refuse('the target has no backup of a cluster');
   if (backup === undefined) return refuse(`the oldest backup of the cluster is from ${iso(sorted[0].at)}`);
   const since = (one: ClusterBackup): number => Number(tagOf(one, 'since'));

@@ -75,7 +75,7 @@ export class Session {
     const { status, errors } = await session.exited;
     signal.throwIfAborted();
     const reason = errors === '' ? `the login shell exited with status ${status}` : errors;
-    throw new SwarmdError('UNAVAILABLE', `cannot connect to ${launcher.name}: ${reason}`);
+    throw new SwarmdError('UNAVAILABLE', `cannot connect to ${launcher.name}: ${withSshAdvice(reason)}`);
   }
 
   get input(): Writable {
@@ -164,4 +164,23 @@ function spawnFailure(program: string, error: Error): string {
   return systemErrorCode(error) === 'ENOENT'
     ? `${program} is not installed on this machine (Debian: apt-get install openssh-client)`
     : errorMessage(error);
+}
+
+const SSH_ADVICE = [
+  [
+    /Permission denied \(/,
+    'Check the user in the address, and add your public key to ~/.ssh/authorized_keys of that user',
+  ],
+  [/Host key verification failed/, "Log in once with ssh, and check the host's key before you accept it"],
+  [/Could not resolve hostname/, "Check the host's name, or use its IP address"],
+  [
+    /^ssh: connect to host /m,
+    'Check the address, that sshd runs there, and that no firewall blocks its port',
+  ],
+] as const;
+
+/** ssh exits with one status for every failure, so only its words tell the cause. */
+function withSshAdvice(reason: string): string {
+  const advice = SSH_ADVICE.find(([words]) => words.test(reason))?.[1];
+  return advice === undefined ? reason : `${reason.replace(/\.$/, '')}. ${advice}`;
 }

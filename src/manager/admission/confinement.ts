@@ -120,7 +120,7 @@ function findingsOf(judge: Judge, change: Change): Finding[] {
       deepEqual({ ...change.before, meta: null }, { ...change.after, meta: null })) ||
     (change.table === 'identity' && change.id === caller.identityId && change.after === null);
   const isAllowed = isInert || (caller.stacks === null && change.table !== 'grant');
-  return isAllowed ? [] : problem(`the table ${change.table}`, 'is out of its reach');
+  return isAllowed ? [] : problem(`the table ${change.table}`, 'cannot be changed with this access');
 }
 
 function frameworkFindings(

@@ -92,7 +92,12 @@ function readNaming(key: string, node: MappingNode, path: string, context: LoadC
 function warnOfExternalKeys(node: MappingNode, path: string, context: LoadContext): void {
   for (const [key, entry] of node.entries) {
     if (key === 'external' || key === 'name' || key.startsWith('x-')) continue;
-    warn(context.warnings, entry.mark, `${path}.${key}`, 'ignored: the object is external');
+    warn(
+      context.warnings,
+      entry.mark,
+      `${path}.${key}`,
+      'ignored: the object is external; set this where you create it',
+    );
   }
 }
 
@@ -147,7 +152,12 @@ function readAddressing(node: YamlNode, path: string, context: LoadContext): Add
   const ipam = mappingWith(node, path, ipamKeys, context.warnings);
   const driver = get(ipam, 'driver');
   if (driver !== undefined && text(driver, `${path}.driver`) !== 'default')
-    warn(context.warnings, driver.mark, `${path}.driver`, 'ignored: the cluster allocates addresses');
+    warn(
+      context.warnings,
+      driver.mark,
+      `${path}.driver`,
+      'ignored: the cluster allocates addresses; remove the key',
+    );
   const config = get(ipam, 'config');
   if (config === undefined) return {};
   let addressing: Addressing = {};
@@ -160,7 +170,7 @@ function readAddressing(node: YamlNode, path: string, context: LoadContext): Add
         context.warnings,
         item.mark,
         at,
-        'a network has one subnet for IPv4 and one for IPv6; this one is ignored',
+        'a network has one subnet for IPv4 and one for IPv6; this one is ignored, so remove it',
       );
       continue;
     }

@@ -252,7 +252,7 @@ test('the small forms of Compose are accepted', () => {
     ['/cwd/b'],
   );
   assert.deepEqual(warningsOf({ volumes }), [
-    'services.web.volumes[0]: ignored: services.web.volumes[1] has the same target',
+    'services.web.volumes[0]: ignored: services.web.volumes[1] has the same target; remove one of them',
   ]);
 });
 

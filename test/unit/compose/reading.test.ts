@@ -142,7 +142,10 @@ describe('an included file', () => {
     );
     assert.deepEqual(
       unread?.warnings.map(({ message }) => message),
-      ['/cwd/db/.env defines A but is not read; name it in `env_file`', 'ignored: models are not supported'],
+      [
+        '/cwd/db/.env defines A but is not read; name it in `env_file`',
+        'ignored: models are not supported; remove the key',
+      ],
     );
     const { env, user } = read?.services[0]?.task.container ?? assert.fail();
     assert.deepEqual([env, user, read?.builds[0]?.recipe.context], [['A=1'], '1', '/cwd/db']);

@@ -55,7 +55,7 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     const options = command.opts<Flags>();
     const filters = parseFilters(options.filter, ['name', 'node', 'service', 'driver', 'dangling']);
     const isQuiet = options.quiet === true && options.format === undefined;
-    const [{ all, transient }, usersOf] = await Promise.all([
+    const [{ all, transient, downNodes }, usersOf] = await Promise.all([
       readVolumes(cli, api, null, !isQuiet),
       readUsers(api),
     ]);
@@ -89,7 +89,8 @@ function registerList(parent: SwarmdCommand, run: Run): void {
         LastCopy: ageText(one.managed?.copies[0], nowMs),
         LastBackup: ageText(lastBackup(one), nowMs),
         LastCheck: checkText(one, nowMs),
-        Status: statusText(one) + (isFitted(cli, options) ? conditionsText(one) : ''),
+        Status:
+          statusText(one, downNodes.has(one.nodeId)) + (isFitted(cli, options) ? conditionsText(one) : ''),
       }))
       .filter(({ Name }, at, sorted) => !isQuiet || sorted[at - 1]?.Name !== Name);
     for (const one of nameless)
@@ -118,7 +119,13 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     const paths = rows.some(({ Path }) => Path !== '') ? columnsOf('Path') : [];
     printList(cli, rows, [...columns, ...paths], { ...options, optional: ['USED BY', 'LAST CHECK'] }, 'Name');
     if (isQuiet || options.format !== undefined) return;
-    for (const [remedy, names] of unprotectedByRemedy(shown)) {
+    const reachable = shown.filter(({ nodeId }) => !downNodes.has(nodeId));
+    if (reachable.length < shown.length)
+      printError(
+        cli,
+        'a volume cannot be used or backed up while its node is down; start the node, or run "swarmd status" for other remedies',
+      );
+    for (const [remedy, names] of unprotectedByRemedy(reachable)) {
       const subject = names.length === 1 ? `${names[0]} is` : `${names.length} volumes are`;
       printError(cli, escapeValue(`${subject} unprotected; ${remedy}`));
     }

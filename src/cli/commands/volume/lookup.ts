@@ -27,7 +27,7 @@ export async function readVolumes(
   api: ApiConnection,
   name: string | null,
   withSizes: boolean,
-): Promise<{ all: NodeVolume[]; transient: TransientVolume[] }> {
+): Promise<{ all: NodeVolume[]; transient: TransientVolume[]; downNodes: ReadonlySet<string> }> {
   const isCurrent = (await clusterLevel(api)) >= LEVEL_0_3;
   const unmeasured = (error: unknown): VolumeSize[] => {
     if (!hasCode(error, 'NO_LEADER', 'UNAVAILABLE', 'TIMEOUT')) throw error;
@@ -41,7 +41,8 @@ export async function readVolumes(
   if (total > volumes.length || volumes.some((one) => one.nodes > one.nodeIds.length))
     printWarnings(cli, ['this list is incomplete; "swarmd volume inspect" finds any volume by its name']);
   const hostnames = new Map<string, string>(nodes.map(({ id, description }) => [id, description.hostname]));
-  return { all: nodeVolumes(volumes, (id) => hostnames.get(id), sizes), transient };
+  const downNodes = new Set(nodes.filter(({ status }) => status.state === 'down').map(({ id }) => id));
+  return { all: nodeVolumes(volumes, (id) => hostnames.get(id), sizes), transient, downNodes };
 }
 
 /** The volumes of a name, on `node` or on any. Throws NOT_FOUND if there is none. */

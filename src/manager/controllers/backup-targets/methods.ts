@@ -65,6 +65,13 @@ function targetFailed(error: unknown): never {
   throw hasCode(error, 'UNAVAILABLE') ? failedPrecondition(errorMessage(error)) : error;
 }
 
+/** restic has no exit code for a missing bucket, so the advice covers the usual mistakes. */
+function addressFailed(error: unknown): never {
+  if (!(error instanceof SwarmdError) || !['UNAVAILABLE', 'RUNTIME'].includes(error.code)) throw error;
+  const advice = 'check the address and the credentials, and that the bucket or directory exists';
+  return targetFailed(new SwarmdError(error.code, `${error.message}; ${advice}`, { details: error.details }));
+}
+
 function findTarget(view: StateView, name: string): BackupTarget {
   const target = view.get('backupTarget', name);
   if (target !== undefined) return target;
@@ -158,7 +165,7 @@ async function createTarget(
   const plain = withSchedule({ id: name, meta: NEW_META, url, key, credentials }, clusterSchedule);
   const object = withDefault(view, plain, params, context.nowMs());
   requireNew(view, object);
-  const wasUsed = await saverOf(context).archive.open(object, signal).catch(targetFailed);
+  const wasUsed = await saverOf(context).archive.open(object, signal).catch(addressFailed);
   const isListed = wasUsed && clusterLevel(view) >= LEVEL_0_4;
   const found = isListed
     ? await saverOf(context).archive.readCatalogues(object, signal).catch(targetFailed)
@@ -202,8 +209,8 @@ async function updateTarget(
     const [after, { archive }] = [updated(), saverOf(context)];
     required(checkTarget(after.url, after.credentials));
     requireFreeAddress(view, after);
-    if (url === undefined) await archive.open(after, signal).catch(targetFailed);
-    else found = await tryAddress(view, archive, [before, after], signal).catch(targetFailed);
+    if (url === undefined) await archive.open(after, signal).catch(addressFailed);
+    else found = await tryAddress(view, archive, [before, after], signal).catch(addressFailed);
   }
   let losses: readonly string[] = [];
   const build = (): Action[] => {

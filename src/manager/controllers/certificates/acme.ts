@@ -164,9 +164,10 @@ async function authorize(
   }
   if (authorization.status === 'valid') return authorization;
   const problem = problemOf(challengeOf(authorization), `the authorization is ${authorization.status}`);
-  if (withRecord !== undefined)
-    problem.message +=
-      "; check the domain's public NS and CAA records, and that --acme-dns names its provider";
+  problem.message +=
+    withRecord === undefined
+      ? "; check that the name's DNS records point to your nodes, and that port 80 is open"
+      : "; check the domain's public NS and CAA records, and that --acme-dns names its provider";
   throw problem;
 }
 

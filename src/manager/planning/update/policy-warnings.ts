@@ -17,6 +17,7 @@ import { dataAt, defaultTarget, effectiveBackup, policyOf } from '../../state/vo
 import { compact } from '../../../base/compact.ts';
 
 const ENDED = 'is no longer backed up (x-backup); its backups stay';
+const UNDO = '. Deploy your earlier settings again if you did not mean that';
 
 /** Of each list, only the first loss is reported. */
 const PROTECTIONS: readonly (readonly [text: string, of: (policy: VolumePolicy) => unknown])[][] = [
@@ -90,7 +91,7 @@ function optOutWarnings(view: StateView, service: Service): string[] {
   return (service.spec.volumePolicies ?? [])
     .flatMap(({ source, noBackup }) => (noBackup ? [...namesOf(service, source)] : []))
     .filter((name) => policyOf(view, { name })?.backup && !statedPolicy(view, { name })?.backup)
-    .map((name) => `volume ${name} ${ENDED}`);
+    .map((name) => `volume ${name} ${ENDED}${UNDO}`);
 }
 
 function losses(policy: VolumePolicy, left: readonly VolumePolicy[], fallback?: VolumePolicy): string[] {
@@ -102,7 +103,7 @@ function losses(policy: VolumePolicy, left: readonly VolumePolicy[], fallback?: 
   );
   if (fallback) ended.push(`falls back to the default policy of ${fallback.backup?.to}; its backups stay`);
   return [...ended, ...left.flatMap((one) => weakenings(policy, one))].map(
-    (text) => `volume ${policy.source} ${text}`,
+    (text) => `volume ${policy.source} ${text}${UNDO}`,
   );
 }
 

@@ -36,7 +36,10 @@ export function projectNetwork(
   for (const [name, value] of Object.entries(spec.driverOptions)) {
     if (!isOfBridge(name)) driverOptions[name] = value;
     else if (!SATISFIED_OPTION.test(`${name}=${value}`))
-      report('driver_opts', `${name} is ignored: the network is an overlay, so that it spans the nodes`);
+      report(
+        'driver_opts',
+        `${name} is ignored: the network is an overlay, so that it spans the nodes; remove the option`,
+      );
   }
   if (spec.gateway !== undefined)
     report(

@@ -212,7 +212,7 @@ export function readSecurityOption(
   files: Pick<LoadContext, 'directory' | 'home' | 'readFile'>,
 ): Privileges | string {
   const [, name = '', value = ''] = /^([^:=]+)[:=]?(.*)$/s.exec(option) ?? [];
-  const unknown = `"${option}" is ignored: unsupported security option`;
+  const unknown = `"${option}" is ignored: unsupported security option; remove it`;
   switch (name) {
     case 'no-new-privileges':
       return { ...before, noNewPrivileges: value !== 'false' };

@@ -42,7 +42,12 @@ function readOne(node: YamlNode, path: string, { warnings, environment }: LoadCo
   const given = fields(warnings, readers)(node, path);
   if (given.command === undefined) throw composeError(node.mark, `${path} needs a \`command\``);
   if (given.privileged === true)
-    warn(warnings, node.mark, `${path}.privileged`, 'ignored: a hook has the privileges of its service');
+    warn(
+      warnings,
+      node.mark,
+      `${path}.privileged`,
+      'ignored: a hook has the privileges of its service; remove the key',
+    );
   const env = [...(given.environment ?? [])].flatMap(([name, written]) => {
     const value = written ?? environment(name);
     return value === undefined ? [] : `${name}=${value}`;

@@ -11,13 +11,13 @@ export interface KeyTable {
   readonly refused?: Readonly<Record<string, string>>;
 }
 
-const ONE_HOST = 'it belongs to a single host and has no effect in a cluster';
+const ONE_HOST = 'it belongs to a single host and has no effect in a cluster; remove the key';
 const USE_DEPLOY = 'use deploy.resources';
 
 export const rootKeys: KeyTable = {
   known: ['version', 'name', 'include', 'services', 'networks', 'volumes', 'secrets', 'configs'],
   satisfied: ['name'],
-  ignored: { models: 'models are not supported' },
+  ignored: { models: 'models are not supported; remove the key' },
 };
 
 export const serviceKeys: KeyTable = {
@@ -92,7 +92,7 @@ export const serviceKeys: KeyTable = {
   // Every port is reachable on a service's networks, and deploying attaches to no output.
   satisfied: ['expose', 'attach', 'profiles'],
   ignored: {
-    annotations: 'annotations are not supported',
+    annotations: 'annotations are not supported; remove the key',
     blkio_config: ONE_HOST,
     cgroup: ONE_HOST,
     cgroup_parent: ONE_HOST,
@@ -105,17 +105,17 @@ export const serviceKeys: KeyTable = {
     cpu_rt_runtime: USE_DEPLOY,
     cpu_shares: USE_DEPLOY,
     cpuset: USE_DEPLOY,
-    develop: 'it is for development on one machine',
+    develop: 'it is for development on one machine; move it to a file that you do not deploy',
     device_cgroup_rules: ONE_HOST,
     domainname: 'only `swarmd up` applies it; use `x-domainname`',
     external_links: 'connect the services with a network instead',
     mac_address: ONE_HOST,
-    models: 'models are not supported',
+    models: 'models are not supported; remove the key',
     oom_kill_disable: ONE_HOST,
     post_start: 'only `swarmd up` runs it; use `x-hooks`',
     pre_start: 'hooks are not run; use `x-init-containers`',
     pre_stop: 'only `swarmd up` runs it; use `x-hooks`',
-    provider: 'providers are not run',
+    provider: 'providers are not run; run that service yourself',
     storage_opt: ONE_HOST,
     use_api_socket: ONE_HOST,
     userns_mode: ONE_HOST,
@@ -200,8 +200,8 @@ export const resourcesKeys: KeyTable = { known: ['limits', 'reservations'] };
 export const limitsKeys: KeyTable = {
   known: ['cpus', 'memory', 'pids'],
   ignored: {
-    devices: 'devices can only be reserved',
-    generic_resources: 'generic resources can only be reserved',
+    devices: 'devices can only be reserved; put them under reservations',
+    generic_resources: 'generic resources can only be reserved; put them under reservations',
   },
 };
 export const reservationsKeys: KeyTable = {
@@ -218,7 +218,7 @@ export const healthKeys: KeyTable = {
 export const portKeys: KeyTable = {
   known: ['name', 'target', 'published', 'host_ip', 'protocol', 'mode'],
   ignored: {
-    app_protocol: 'the application protocol is not used',
+    app_protocol: 'the application protocol is not used; remove the key',
   },
 };
 
@@ -231,7 +231,7 @@ export const imageMountKeys: KeyTable = {
 };
 export const bindKeys: KeyTable = {
   known: ['propagation', 'create_host_path', 'recursive'],
-  ignored: { selinux: 'labelling is left to the host' },
+  ignored: { selinux: 'labelling is left to the host; label the path on each node' },
 };
 export const projectBindKeys: KeyTable = { known: [...bindKeys.known, 'selinux'] };
 export const volumeOptionKeys: KeyTable = {
@@ -242,11 +242,11 @@ export const tmpfsKeys: KeyTable = { known: ['size', 'mode'] };
 export const serviceNetworkKeys: KeyTable = {
   known: ['aliases', 'ipv4_address', 'ipv6_address', 'driver_opts', 'x-names-only'],
   ignored: {
-    link_local_ips: 'the cluster allocates addresses',
-    mac_address: 'the cluster allocates addresses',
-    priority: 'networks are joined in the order given',
-    gw_priority: 'networks are joined in the order given',
-    interface_name: 'interfaces are named by the engine',
+    link_local_ips: 'the cluster allocates addresses; remove the key',
+    mac_address: 'the cluster allocates addresses; remove the key',
+    priority: 'networks are joined in the order given; reorder them instead',
+    gw_priority: 'networks are joined in the order given; reorder them instead',
+    interface_name: 'interfaces are named by the engine; remove the key',
   },
 };
 
@@ -263,11 +263,11 @@ export const networkKeys: KeyTable = {
     'enable_ipv6',
     'x-subnet-size',
   ],
-  ignored: { enable_ipv4: 'networks always have IPv4' },
+  ignored: { enable_ipv4: 'networks always have IPv4; remove the key' },
 };
 export const ipamKeys: KeyTable = {
   known: ['config', 'driver'],
-  ignored: { options: 'address management has no options' },
+  ignored: { options: 'address management has no options; remove the key' },
 };
 export const ipamConfigKeys: KeyTable = {
   known: ['subnet', 'gateway', 'ip_range'],
@@ -283,7 +283,7 @@ export const payloadKeys: KeyTable = {
   refused: {
     driver: 'secret drivers are not supported; provide the value in `file` or `environment`',
   },
-  ignored: { driver_opts: 'secret drivers are not supported' },
+  ignored: { driver_opts: 'secret drivers are not supported; remove the key' },
 };
 
 export const fileReferenceKeys: KeyTable = { known: ['source', 'target', 'uid', 'gid', 'mode'] };

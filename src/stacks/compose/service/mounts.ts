@@ -54,7 +54,12 @@ export function readMounts(
     // As in Compose, the last mount of a target wins.
     const earlier = mounts.get(target);
     if (earlier !== undefined && !deepEqual(earlier.mount, mount))
-      warn(context.warnings, earlier.item.mark, earlier.at, `ignored: ${at} has the same target`);
+      warn(
+        context.warnings,
+        earlier.item.mark,
+        earlier.at,
+        `ignored: ${at} has the same target; remove one of them`,
+      );
     mounts.set(target, { mount, item, at });
   }
   for (const { mount, item, at } of mounts.values())
@@ -126,7 +131,7 @@ function readShort(value: string, mark: Mark, path: string, context: LoadContext
   const selinux = labels.find((label) => short.unknown.includes(label));
   const unknown = short.unknown.filter((option) => option !== selinux);
   for (const option of [...unknown, ...(typeof ofOtherType === 'string' ? [ofOtherType] : [])])
-    warn(context.warnings, mark, path, `the volume option "${option}" is ignored`);
+    warn(context.warnings, mark, path, `the volume option "${option}" is ignored; remove it`);
   const base = { target: short.target, readOnly: short.readOnly };
   if (short.type === 'bind') {
     const source = absolutePath(context, short.source ?? '');
@@ -245,7 +250,7 @@ function checkForeignOptions(node: MappingNode, path: string, type: string, cont
     // `docker compose config` writes the options of `data:/data:z` under `bind`.
     if (other === 'bind' && type === 'volume') {
       for (const [key, { mark }] of mapping(entry.value, `${path}.bind`).entries)
-        warn(context.warnings, mark, `${path}.bind.${key}`, 'ignored: the mount is a volume');
+        warn(context.warnings, mark, `${path}.bind.${key}`, 'ignored: the mount is a volume; remove the key');
       continue;
     }
     throw composeError(

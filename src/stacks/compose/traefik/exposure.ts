@@ -30,7 +30,10 @@ export function readLabelled(
   if (sectionsOf(current, 'http.routers').length === 0)
     return grouped(owner, node, [...asVersion2(old), ...others]);
   remarks.push(
-    warning(old[0], 'the labels of Traefik 1 are ignored, as the service has routers of a later version'),
+    warning(
+      old[0],
+      'the labels of Traefik 1 are ignored, as the service has routers of a later version; remove the old labels',
+    ),
   );
   return current;
 }
@@ -62,7 +65,9 @@ export function isExposed(service: Labelled, proxies: readonly Proxy[], remarks:
   const selecting = proxies.flatMap((proxy) => constraintOf(proxy)?.key ?? []);
   for (const [key, label] of service.others)
     if (!FOR_PROVIDER.test(key) && !selecting.includes(key))
-      remarks.push(warning(label, `the label "traefik.${label.key}" is unknown, and is ignored`));
+      remarks.push(
+        warning(label, `the label "traefik.${label.key}" is unknown, and is ignored; correct or remove it`),
+      );
   return true;
 }
 

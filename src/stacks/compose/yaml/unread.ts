@@ -68,7 +68,7 @@ export function warnOfUnread(root: MappingNode, warnings: Warnings): void {
         : null,
     needsReading: ({ value }, path) => !isNull(value) && !explained.has(path),
     onUnread: ({ mark }, path, key) => {
-      if (!key.startsWith('x-')) warn(warnings, mark, path, 'ignored: it has no effect here');
+      if (!key.startsWith('x-')) warn(warnings, mark, path, 'ignored: it has no effect here; remove the key');
     },
   });
 }

@@ -127,7 +127,13 @@ export function pullError(image: string, text: string): SwarmdError {
       `image ${image} does not exist or may not be pulled by this node (${text}); check its name, or log in to its registry and deploy with --with-registry-auth (for a pod, use imagePullSecrets)`,
     );
   }
-  if (has('manifest unknown', 'not found', 'does not exist', 'no matching manifest', 'manifest for')) {
+  if (has('no matching manifest', 'no match for platform')) {
+    return new SwarmdError(
+      'NOT_FOUND',
+      `image ${image} is not built for this node's platform (${text}); build it for that platform, or choose other nodes with a constraint`,
+    );
+  }
+  if (has('manifest unknown', 'not found', 'does not exist', 'manifest for')) {
     return new SwarmdError(
       'NOT_FOUND',
       `image ${image} is not in its registry (${text}); check its name and tag, or load it on the node`,

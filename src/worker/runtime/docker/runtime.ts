@@ -347,7 +347,8 @@ export class DockerRuntime implements Runtime {
     const id = await this.#containers.renew(taskId, info, history, signal);
     this.#exits.forget(taskId);
     this.#pauses.forget(taskId);
-    if (id === null) throw new SwarmdError('NOT_FOUND', `the image of task ${taskId} has left this node`);
+    if (id === null)
+      throw new SwarmdError('NOT_FOUND', `the image of task ${taskId} was removed from this node`);
     this.#index.ids.set(taskId, id);
   }
 

@@ -140,6 +140,13 @@ describe('--route', () => {
     );
   });
 
+  it('prints where a redirect leads', async () => {
+    const cli = new TestCli();
+    cli.api.routes = [aView({ redirect: { to: 'https://a.test' } })];
+    const { stderr } = await create(cli, 'shop.example.com=80');
+    assert.equal(stderr, 'Route https://shop.example.com redirects to https://a.test\n');
+  });
+
   it('prints the URLs and their problems on standard error only', async () => {
     const cli = new TestCli();
     const nodeProblems = ['a', 'b', 'c', 'd'].map((hostname) => ({

@@ -125,6 +125,15 @@ test('an anonymous volume that ends with its task is listed, but not among the n
     assert.doesNotMatch(await run(0, `volume ls ${flags}`), /anonymous/);
 });
 
+test('a volume on a node that is down says so, and gets no advice to back it up', async (t) => {
+  const { run, mount, loseNode } = await site(t);
+  await mount('shop_db', ['shop_data']);
+  loseNode();
+  const text = await run(0, 'volume ls');
+  assert.match(text, /node down, unprotected.*start the node/s);
+  assert.doesNotMatch(text, /is unprotected;/);
+});
+
 test('lists show users, ages and kept data, and no key', async (t) => {
   const { run, mount, patch } = await site(t);
   await mount('shop_db', ['shop_data']);

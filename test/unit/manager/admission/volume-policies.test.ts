@@ -12,7 +12,8 @@ import { serviceUses } from '../../../../src/model/settings/levels.ts';
 
 const BACKUP = 'x-backup: { to: offsite, schedule: "@daily" }';
 const SINGLE = 'driver: rclone, x-single-writer: true';
-const ENDED = 'volume shop_data is no longer backed up (x-backup); its backups stay';
+const UNDO = '. Deploy your earlier settings again if you did not mean that';
+const ENDED = `volume shop_data is no longer backed up (x-backup); its backups stay${UNDO}`;
 
 async function running(keys: string, services?: string) {
   const cluster = clusterWithTarget();
@@ -47,10 +48,10 @@ test('a change that will delete backups, or end their consistency, says so', asy
   const longer = BACKUP.replace(' }', ', keep: { last: 10, daily: 30, weekly: 4, monthly: 6, yearly: 5 } }');
   assert.deepEqual((await cluster.apply(withVolume(longer))).warnings, []);
   assert.deepEqual((await cluster.apply(withVolume(BACKUP))).warnings, [
-    'volume shop_data keeps fewer backups (daily from 30 to 7, yearly from 5 to 0); its next backup deletes the others',
+    `volume shop_data keeps fewer backups (daily from 30 to 7, yearly from 5 to 0); its next backup deletes the others${UNDO}`,
   ]);
   assert.deepEqual((await cluster.apply(withVolume(`${BACKUP}, x-capture: { mode: live }`))).warnings, [
-    'volume shop_data is now captured while its writers run, so its backups and copies may be inconsistent',
+    `volume shop_data is now captured while its writers run, so its backups and copies may be inconsistent${UNDO}`,
   ]);
 });
 
@@ -61,7 +62,7 @@ test('a rollback of the service and pruning say what they end, unless another se
     ref: 'shop_db',
     version: cluster.service('shop_db').meta.version,
   });
-  assert.deepEqual(warnings, ['volume shop_data no longer has standby copies (x-copies)']);
+  assert.deepEqual(warnings, [`volume shop_data no longer has standby copies (x-copies)${UNDO}`]);
   const renamed = withVolume(BACKUP, 'pg: { image: db, volumes: [data:/d] }');
   assert.deepEqual((await cluster.apply(renamed, { prune: true })).warnings, []);
   assert.deepEqual((await cluster.apply(withVolume('', 'web: { image: a }'), { prune: true })).warnings, [
@@ -218,7 +219,7 @@ test('a policy without a target needs the default, and changes under the default
   cluster.log.apply([put('backupTarget', withDefault(cluster.store, target, { default: true }, 0))]);
   assert.deepEqual(await warningsOf('x-backup: { exclude: [tmp] }'), []);
   assert.deepEqual(await warningsOf(''), [
-    'volume shop_data falls back to the default policy of offsite; its backups stay',
+    `volume shop_data falls back to the default policy of offsite; its backups stay${UNDO}`,
   ]);
   assert.deepEqual(await warningsOf('x-backup: false'), [ENDED]);
   assert.equal(policyOf(cluster.store, { name: 'shop_data' })?.backup, undefined);

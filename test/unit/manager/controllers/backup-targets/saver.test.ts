@@ -117,6 +117,8 @@ test("a successor's state is chosen, but neither a drill's nor a stranger's", ()
     return result.ok ? result.value.backup.at : null;
   };
   assert.equal(chosen([saved(10, 1), saved(30, 20)]), 30);
+  const close = [saved(1_500, 1), saved(2_400, 1), saved(2_600, 1), saved(3_000, 1)];
+  assert.deepEqual([chosen(close, 2_000), chosen(close, 2_400)], [2_600, 2_400]);
   assert.equal(chosen([saved(25, 1), saved(30, 20)]), null);
   assert.equal(chosen([saved(25, 1), saved(30, 20)], 25), 25);
   assert.equal(chosen([saved(40, 1), saved(30, 20)]), 40);

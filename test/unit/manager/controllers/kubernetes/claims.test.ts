@@ -423,7 +423,7 @@ describe("a claim's policy", () => {
     ['', keeping(3), /keeps fewer backups \(last from 20 to 3\)/],
     [keeping(30), 'false', /^is no longer backed up \(swarmd.backup\)/],
     ['', 'false', /^is no longer backed up \(swarmd.backup\)/],
-    [keeping(30), '', /^falls back to the default policy of a; its backups stay$/],
+    [keeping(30), '', /^falls back to the default policy of a; its backups stay\. Deploy [^,]*$/],
     [keeping(3), keeping(30), /^$/],
     ['false', '', /^$/],
   ] as const)
