@@ -80,6 +80,7 @@ export function managerFindings(nodes: readonly NodeSummary['manager'][]): Findi
   const needed = Math.floor(managers.length / 2) + 1;
   if (managers.length > 1 && reachable <= needed) {
     const isSmall = reachable === managers.length;
+    const command = nodes.length > managers.length ? 'promote NODE' : 'add --manager ssh://USER@HOST';
     return [
       {
         severity: isSmall ? 'notice' : 'troubled',
@@ -87,7 +88,7 @@ export function managerFindings(nodes: readonly NodeSummary['manager'][]): Findi
         what: `No manager may fail now: ${reachable} of ${managers.length} are reachable, and ${needed} are needed`,
         why: WITHOUT_QUORUM,
         help: isSmall
-          ? 'add a third manager with "swarmd node promote NODE"'
+          ? `add a third manager with "swarmd node ${command}"`
           : 'start the managers that are down, or replace them',
       },
     ];

@@ -3,7 +3,8 @@ import type { NodeSpec } from '../spec.ts';
 
 export const TWO_MANAGERS =
   'the cluster has two managers: if either fails, it has no quorum, so it is less available than with one';
-export const TWO_MANAGERS_REMEDY = 'Promote a third (swarmd node promote NODE), or demote one.';
+export const TWO_MANAGERS_REMEDY =
+  'Promote a third (swarmd node promote NODE), or add a server (swarmd node add --manager ssh://USER@HOST).';
 
 export function hasTwoManagers(nodes: readonly { readonly spec: Pick<NodeSpec, 'role'> }[]): boolean {
   return nodes.filter(({ spec }) => spec.role === 'manager').length === 2;

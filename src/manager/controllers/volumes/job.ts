@@ -82,8 +82,8 @@ export class Job {
     return this.#listen(listener);
   }
 
-  /** Waits while `check` objects, and fails with its reason after `limitMs`. */
-  async until(check: Check, limitMs: number): Promise<void> {
+  /** Waits while `check` objects, and shows its reason after `prefix`. Fails after `limitMs`. */
+  async until(check: Check, limitMs: number, prefix = 'waiting: '): Promise<void> {
     const { clock } = this.dependencies;
     const endMs = clock.monotonicMs() + limitMs;
     for (;;) {
@@ -92,7 +92,7 @@ export class Job {
       if (reason === null) return;
       if (clock.monotonicMs() >= endMs)
         throw new SwarmdError('TIMEOUT', `${reason} (waited ${formatDuration(limitMs)})`);
-      this.show(`waiting: ${reason}`);
+      this.show(prefix + reason);
       const { promise, resolve } = Promise.withResolvers<void>();
       const timer = clock.setTimer(POLL_MS, resolve);
       using _change = this.#listen(resolve);

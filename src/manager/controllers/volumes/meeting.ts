@@ -37,8 +37,9 @@ export class Meeting {
     this.#rank = rank;
     this.#runs.get(partOf)?.changed();
     await this.#run.until(
-      () => (isOpen() && this.missed === null ? null : "the stack's other volumes"),
+      () => (isOpen() && this.missed === null ? null : 'ready for the next step'),
       Infinity,
+      '',
     );
   }
 
@@ -55,12 +56,16 @@ export class Meeting {
   async gather(stage: Stage | 'end'): Promise<boolean> {
     const rank = stage === 'end' ? Infinity : stages.indexOf(stage);
     const isInStep = (): boolean => this.#open().every(({ id }) => this.missedBy(id) === null);
-    await this.#run.until(() => {
-      const behind = isInStep() ? this.#open().find(({ id }) => this.#rankOf(id) < rank) : undefined;
-      if (behind === undefined) return null;
-      const activity = this.#runs.get(behind.id)?.progress?.activity ?? 'queued';
-      return `${behind.volumes.map(({ name }) => name).join(', ')} (${activity})`;
-    }, Infinity);
+    await this.#run.until(
+      () => {
+        const behind = isInStep() ? this.#open().find(({ id }) => this.#rankOf(id) < rank) : undefined;
+        if (behind === undefined) return null;
+        const activity = this.#runs.get(behind.id)?.progress?.activity ?? 'queued';
+        return `${behind.volumes.map(({ name }) => name).join(', ')}: ${activity}`;
+      },
+      Infinity,
+      '',
+    );
     return isInStep();
   }
 

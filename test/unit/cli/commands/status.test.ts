@@ -90,6 +90,14 @@ it('a service that has not started yet is not called all right', async () => {
     );
 });
 
+it('two managers are told to promote a node only if there is a worker', async () => {
+  const worker = { ...nodeSummary(aNode('n'), []), manager: undefined };
+  const manager = { ...worker, manager: { reachable: true } };
+  const of = (...nodes: object[]): TestCli => cluster({ 'cluster.summary': { nodes, services: [] } });
+  await expectStatus(of(manager, manager), 0, /swarmd node add --manager/);
+  await expectStatus(of(manager, manager, worker), 0, /swarmd node promote/);
+});
+
 it('the next command for a waiting canary only looks', async () => {
   await expectStatus(cluster({}, [service('web', 'AwaitingPromotion')]), 0, /Next: +swarmd service ps web/);
 });

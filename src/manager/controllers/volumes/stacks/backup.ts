@@ -115,7 +115,10 @@ export function planStackBackup(
       .map(({ name }) => `${name} is read while its tasks run, as its x-capture says`),
     ...services
       .filter((one) => [...view.tasksOfService(one.id)].filter(keepsRunning).some(dirtyCheck(view, one)))
-      .map(({ spec }) => `the update of ${spec.name} has not ended, and a restore runs its new version`),
+      .map(
+        ({ spec }) =>
+          `${spec.name} is still being updated; if you restore this backup, you get the new version of that service`,
+      ),
   ];
   const whole = planWhole({ id, kind: 'backup', stack, notes, phaseSince: nowMs }, {}, parts);
   return { ...whole, actions: [...whole.actions, ...saveRevision(context, stack, id, volumes)] };
