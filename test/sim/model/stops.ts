@@ -5,6 +5,7 @@ import { groupOf, linkedServices, providerNames } from './groups.ts';
 import { hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
   hasMetSuccessRule,
+  isExclusive,
   isGang,
   isGlobal,
   isJob,
@@ -284,6 +285,12 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
         fromNode === task.nodeId &&
         volumes.some((one) => movesWith(before, task.serviceId, one)),
     ),
+    // The first plan of a recovered cluster replaces it, because the lost entries may have started a rival.
+    startingAtRecovery:
+      before.cluster?.recovery !== undefined &&
+      before.cluster.recovery.since === undefined &&
+      isExclusive(task) &&
+      task.status.state !== 'running',
     stackRestore: isStackHeld(before.operations, task),
     providerGone:
       task.providers?.some(({ taskId }) => !after.tasks.some((one) => one.id === taskId && isWanted(one))) ===

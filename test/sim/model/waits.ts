@@ -9,6 +9,7 @@ import { hasPlace } from './placement.ts';
 import {
   hasEnded,
   type Healed,
+  isExclusive,
   isGang,
   isJob,
   isLost,
@@ -185,8 +186,6 @@ function startBlocker(state: Healed, task: Task, isStuck: (other: Task | undefin
 
 /** Whether a task that may still run, and that no timer ends, holds a claim that this one needs. */
 export function isClaimed(state: Healed, task: Task): boolean {
-  const isExclusive = (one: Task): boolean =>
-    one.spec.whenCutOff === 'stop' || (one.firstOrdinal !== undefined && one.jobIteration === undefined);
   const written = (one: Task) => mountsOf(one).filter(({ isWritten }) => isWritten);
   // Any node can reach such a volume, so only the end of its writer proves that it is free.
   const needsProof = (one: Task): boolean =>
