@@ -170,12 +170,14 @@ async function writable(t: TestContext, featureLevel = LEVEL_0_3) {
 }
 
 test('up repeats a conflict, also without waiting, or says that it cannot know yet', async (t) => {
-  const { first, up, started, report } = await writable(t);
-  assert.match(first, /To check: swarmd stack ps/);
+  const { first, write, up, started, report } = await writable(t);
+  assert.doesNotMatch(first, /To check/);
   report(started('running', 'started (warning: no file was updated)'));
   const again = await up();
   assert.match(again, /warning: no file was updated/i);
   assert.doesNotMatch(again, /To check/);
+  write({ 'app/main': 'two' });
+  assert.match(await up(), /To check: swarmd stack ps/);
 });
 
 for (const command of ['stack rollback --detach shop', 'service rollback --detach shop_app'])
