@@ -194,6 +194,7 @@ function infoText(info: InfoView): string {
     ['Data dir:', info.dataDir],
     ['Address:', info.advertiseAddress],
     ['DNS:', info.dnsAddress],
+    ['API:', info.apiAddress ?? ''],
     ['Metrics:', info.metricsAddress ?? ''],
     ['Dashboard:', dashboardText(info)],
     ['Managers:', info.managers.map((manager) => `${manager.nodeId} at ${manager.address}`).join(', ')],

@@ -1,7 +1,7 @@
 /** The names of volumes that hold replaced data, or that of a former owner. Only a person deletes them. */
 
 export const KEPT_DATA_NOTE =
-  'any earlier data is kept as an unused volume; "docker volume prune --all" on its node would delete it';
+  'swarmd keeps the old data, if any, in a volume with ".kept-" in its name; while you need that copy, do not run "docker volume prune --all" on its node';
 
 /** Such as `db.kept-20261229-043000`. `time` is in ISO 8601. */
 export function keptName(name: string, time: string): string {

@@ -8,6 +8,11 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { DrainedGroup } from '../../../model/api/views.ts';
+import { escapeValue } from '../../../base/control-characters.ts';
+import { capitalized } from '../../../presentation/format.ts';
+import { operationTitle } from '../../../presentation/volumes.ts';
+import { printError, printWarnings } from '../../output/format.ts';
+import { waitForTasks } from '../volume/wait.ts';
 
 const POLL_MS = 500;
 
@@ -32,6 +37,23 @@ function groupText(group: DrainedGroup): string {
     : `${subject} will move`;
 }
 
+/** Ends as `volume move` does: waits for the volume's tasks, and says where it went. */
+async function reportMove(
+  cli: CliEnv,
+  api: ApiConnection,
+  name: string,
+  { description }: NodeView,
+): Promise<void> {
+  const { volumes } = await api.call('volume.list', { name });
+  const [move] = volumes
+    .flatMap(({ managed = [] }) => managed.flatMap(({ operations }) => operations))
+    .filter(({ kind, from }) => kind === 'move' && from === description.hostname)
+    .sort((a, b) => b.phaseSince - a.phaseSince);
+  if (move?.phase !== 'done') return;
+  printWarnings(cli, await waitForTasks(cli, api, move, printError));
+  printError(cli, escapeValue(`${capitalized(operationTitle(move))} is done`));
+}
+
 /**
  * Prints what holds the drain. With `waits`, it goes on until no task is left or the drain is called off, and fails
  * if volumes stay behind.
@@ -43,6 +65,8 @@ export async function followDrain(
   waits: boolean,
 ): Promise<void> {
   const printOnce = oncePrinter(cli);
+  // The volumes of a group move in one operation, so the first stands for all.
+  const moving = new Set<string>();
   for (let node = drained; ; ) {
     const tasks = await tasksLeft(api, node);
     const hint = `The drain continues once more tasks are ready. To drain now and risk downtime: swarmd node update --availability drain --force ${node.description.hostname}`;
@@ -56,7 +80,13 @@ export async function followDrain(
     ];
     if (groups.some(({ state }) => state !== 'stuck')) lines.push(KEPT_DATA_NOTE);
     printOnce(lines);
-    if (!waits || tasks.length + groups.length === 0) return;
+    if (!waits) return;
+    for (const name of groups.flatMap(({ names }) => names.slice(0, 1))) moving.add(name);
+    if (tasks.length + groups.length === 0) {
+      if (node.spec.availability === 'drain')
+        await Promise.all(Array.from(moving, (name) => reportMove(cli, api, name, node)));
+      return;
+    }
     if (groups.length > 0 && groups.every(({ state }) => state === 'stuck') && tasks.every(isDesired))
       throw failedPrecondition(
         `node ${node.description.hostname} still has ${groups.flatMap(({ names }) => names).join(', ')}, and the tasks that would move with them stay there; remove the cause and repeat this command`,

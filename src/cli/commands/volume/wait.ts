@@ -72,10 +72,11 @@ async function startingTasks(api: ApiConnection, names: readonly string[]): Prom
 }
 
 /** Resolves to warnings. The operation has succeeded whether or not its tasks start. */
-async function waitForTasks(
+export async function waitForTasks(
   cli: CliEnv,
   api: ApiConnection,
   { id, kind, volumes }: VolumeOperationView,
+  print = printLine,
 ): Promise<string[]> {
   const { clock } = cli;
   const startedAt = clock.monotonicMs();
@@ -97,7 +98,7 @@ async function waitForTasks(
           waiting,
           ([name, why]) => `${name} does not run yet: ${why}; see "swarmd service ps ${name}"`,
         );
-      if (isFirst) printLine(cli, escapeValue(`  waiting for ${[...waiting.keys()].join(', ')} to start`));
+      if (isFirst) print(cli, escapeValue(`  waiting for ${[...waiting.keys()].join(', ')} to start`));
       await sleep(clock, POLL_MS, cli.interrupt);
     }
   } catch (error) {

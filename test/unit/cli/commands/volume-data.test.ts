@@ -404,6 +404,25 @@ test('the commands that keep data say what deletes it', async (t) => {
   assert.match(await run(0, 'volume failover -d shop_data'), note);
 });
 
+test('a drain that waits ends by saying where the volumes went', async (t) => {
+  const { cli, store, run, mount, patch } = await site(t);
+  await mount('shop_db', ['shop_data']);
+  await run(0, 'volume move -d shop_data far');
+  const intercept = (): void => {
+    cli.interceptors.set('task.list', () => {
+      intercept();
+      for (const { id } of store.all('volumeOperation')) patch('volumeOperation', id, { phase: 'done' });
+      cli.interceptors.set('node.inspect', async (send) => ({ ...(await send()), volumesLeft: [] }));
+      return Promise.resolve([]);
+    });
+  };
+  intercept();
+  assert.match(
+    await run(0, 'node update --availability drain --move-volumes --wait vm'),
+    /Move of shop_data from vm to far is done\n$/,
+  );
+});
+
 test('a lost volume is listed with the failure of its restore', async (t) => {
   const { run, patch } = await site(t);
   patch('managedVolume', 'shop', { failures: { restore: { at: 0, message: 'no such target' } } });
