@@ -30,6 +30,8 @@ export interface TaskRecord {
   isVouchedFor?: true;
   /** It was stopped as late, and its deadline had expired. */
   missedDeadline?: true;
+  /** The entry that stopped it was lost, so the recovered cluster takes its exit for a failure. */
+  isStopForgotten?: true;
   /** Its main container, once that has started. */
   main?: Container;
 }
@@ -167,10 +169,19 @@ export class Ledger {
     if (store.index <= this.#index || changes === null) return;
     this.#index = store.index;
     this.store = store;
-    if (this.#isRewound && this.hasLostEntries) for (const check of this.checks) check.rewound?.(store);
+    if (this.#isRewound && this.hasLostEntries) this.#noteLoss(store);
     this.#isRewound = false;
     for (const change of changes) this.#record(store, change, atMs);
     for (const check of this.checks) check.committed?.(store, changes, atMs);
+  }
+
+  #noteLoss(store: Store): void {
+    const isStopped = ({ desiredState }: Task): boolean => ['shutdown', 'remove'].includes(desiredState);
+    for (const task of store.all('task')) {
+      const record = this.records.get(task.id);
+      if (record !== undefined && isStopped(record.task) && !isStopped(task)) record.isStopForgotten = true;
+    }
+    for (const check of this.checks) check.rewound?.(store);
   }
 
   #record(store: Store, { table, id, before, after }: Change, atMs: number): void {

@@ -154,7 +154,10 @@ export function healedState(ledger: Ledger, store: Store, nowMs: number, steadyS
     wasDeleted: (node, volume) => wasDeleted(ledger, node, volume),
     couldNotMove: (volume) => ledger.failedMoves.has(volume),
     missedDeadline: ({ id }) => ledger.records.get(id)?.missedDeadline === true,
-    failedInPlace: ({ id }) => ledger.records.get(id)?.main?.hasFailed === true,
+    failedInPlace: ({ id }) => {
+      const { main, isStopForgotten } = ledger.records.get(id) ?? {};
+      return main?.hasFailed === true || (isStopForgotten === true && main?.revivedAfter === 'stop');
+    },
     specsOf: ({ id }) => ledger.records.get(id)?.specs ?? [],
     history: Array.from(ledger.records.values(), ({ task }) => task),
   };
