@@ -99,10 +99,12 @@ export function stops(ledger: Ledger): PromiseCheck {
     );
     // The plan may be older than the entry before its own.
     const plannedBeforeStart = runningAt.get(task.id) === task.meta.version - 1;
+    // A sharer stops with a removed provider, on any node.
+    const providerRemoved = task.providers?.some((one) => !store.byName('service', one.service)) === true;
     if (cause === 'engine' && isBoundToNode(task.spec))
       return {
         breach: 'cannot start: its volume is on the failed engine',
-        exemptions: { plannedBeforeStart },
+        exemptions: { plannedBeforeStart, providerRemoved },
       };
     if (cause === 'update') {
       ledger.count('check.updateStop');
@@ -119,8 +121,7 @@ export function stops(ledger: Ledger): PromiseCheck {
       exemptions: {
         [`unbudgeted.${cause}`]: !isVoluntary(cause),
         plannedBeforeStart,
-        // A sharer stops with a removed provider, on any node.
-        providerRemoved: task.providers?.some((one) => !store.byName('service', one.service)) === true,
+        providerRemoved,
       },
     };
   }
