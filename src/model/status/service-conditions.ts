@@ -24,6 +24,7 @@ import {
   isStoppedByFence,
   isStoppedBySwarmd,
   READ_OUTPUT_HINT,
+  withoutRestart,
   withRollbackWarnings,
 } from './texts.ts';
 import { crashingMember } from './restarts.ts';
@@ -526,7 +527,7 @@ function updateConditions(service: Service, tasks: readonly Task[]): UpdateCondi
   return [
     {
       ...condition,
-      message: withRollbackWarnings(`${message}: ${endOf(task)}`, warnings),
+      message: withRollbackWarnings(`${message}: ${withoutRestart(endOf(task))}`, warnings),
       ...(failure && { taskReason: failure.reason }),
     },
   ];

@@ -443,3 +443,8 @@ export const IMAGE_CHANGE_FAILED = 'cannot change the image';
 export function isImageChangeError(error: string): boolean {
   return error.startsWith(IMAGE_CHANGE_FAILED);
 }
+
+/** A task's error without the restart that its node had planned, such as `restart 1 in 0.1 s after`. */
+export function withoutRestart(error: string): string {
+  return error.replace(/^restart \d+(?: in [\d.]+ s)? after /, '');
+}

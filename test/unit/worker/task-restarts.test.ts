@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { withoutRestart } from '../../../src/model/status/texts.ts';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { Task, TaskStatus } from '../../../src/model/objects.ts';
 import type { RestartPolicy } from '../../../src/model/spec.ts';
@@ -112,6 +113,7 @@ test('the back-off doubles up to the default delay, and quick retries are no cra
   assert.deepEqual([node.status(task).error, crashingMember(node.status(task))], ['', undefined]);
   node.exit(task, 3);
   assert.equal(node.status(task).error, 'restart 9 in 0.1 s after the container exited with code 3');
+  assert.equal(withoutRestart(node.status(task).error), 'the container exited with code 3');
 });
 
 test('a container that a signal has ended waits until "kill" has stopped its service', () => {
