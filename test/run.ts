@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { run } from 'node:test';
 import { parseArgs } from 'node:util';
 import { projectRoot } from '../tools/imports/check.ts';
-import { ALONE, filesOf, isQuick, suites, type TestFile } from './runner/files.ts';
+import { ALONE, filesOf, type Group, groupsOf, isQuick, suites, type TestFile } from './runner/files.ts';
 import { hasLowPriority, runPool } from './runner/pool.ts';
 import { Report, type TestEvent } from './runner/report.ts';
 import { isDataRequired, unexecutedDataTests } from './support/data-audit.ts';
@@ -67,11 +67,15 @@ function runsBinary({ needs }: TestFile): boolean {
   return needs.includes('binary');
 }
 
-function runFile(file: TestFile, name: string | undefined): AsyncIterable<TestEvent> {
+function runGroup(group: Group, name: string | undefined): AsyncIterable<TestEvent> {
+  const [file] = group;
+  const paths = group.map(({ path }) => join(projectRoot, path));
   const needsBinary = runsBinary(file) || (file.suite.prefersBinary === true && binaryPath !== undefined);
   return run({
     env: { ...process.env, SWARMD_TEST_BINARY: needsBinary ? binary() : '' },
-    files: [join(projectRoot, file.path)],
+    ...(group.length === 1
+      ? { files: paths }
+      : { files: [join(projectRoot, 'test/runner/group.ts')], argv: paths }),
     cwd: projectRoot,
     // Loading the project fills a small young generation many times over.
     execArgv: ['--min-semi-space-size=32'],
@@ -82,7 +86,7 @@ function runFile(file: TestFile, name: string | undefined): AsyncIterable<TestEv
 }
 
 async function main(argv: readonly string[]): Promise<number> {
-  // Each test file is a process that reads much of the project: compiled code is kept between them.
+  // Each process of the tests reads much of the project: compiled code is kept between them.
   process.env['NODE_COMPILE_CACHE'] ??= join(tmpdir(), `swarmd-tests-${process.getuid?.() ?? 0}`);
   const { positionals, values } = parseArgs({
     args: [...argv],
@@ -127,7 +131,9 @@ async function main(argv: readonly string[]): Promise<number> {
     files.filter(({ path }) => path !== ALONE),
   ])
     await runPool(
-      batch.map((file) => () => report.add(file, runFile(file, values.name), batch.length === 1)),
+      groupsOf(batch).map(
+        (group) => () => report.add(group, runGroup(group, values.name), batch.length === 1),
+      ),
     );
   await report.end();
   for (const notice of [...report.skipNotices(), ...notices]) process.stdout.write(`\n${notice}\n`);

@@ -1,6 +1,6 @@
 /** The test files: their suites, which of them `npm test` runs, and the order in which they start. */
 import { globSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { projectRoot } from '../../tools/imports/check.ts';
 import { type Need, needsOf } from '../support/needs.ts';
 
@@ -56,7 +56,11 @@ export interface TestFile {
   readonly path: string;
   readonly suite: Suite;
   readonly needs: readonly Need[];
+  readonly sharesProcess: boolean;
 }
+
+/** Files that run in one process. */
+export type Group = readonly [TestFile, ...TestFile[]];
 
 export function isQuick({ path }: TestFile): boolean {
   const matches = (start: string): boolean => path.startsWith(start);
@@ -66,9 +70,37 @@ export function isQuick({ path }: TestFile): boolean {
 export function filesOf(suite: Suite): TestFile[] {
   return globSync(`test/${suite.name}/**/*.test.ts`, { cwd: projectRoot })
     .toSorted()
-    .map((path) => ({
-      path,
-      suite,
-      needs: [...needsOf(path, readFileSync(join(projectRoot, path), 'utf8')), ...(suite.needs ?? [])],
-    }));
+    .map((path) => {
+      const text = readFileSync(join(projectRoot, path), 'utf8');
+      const needs = [...needsOf(path, text), ...(suite.needs ?? [])];
+      return { path, suite, needs, sharesProcess: suite.name === 'unit' && canShareProcess(text) };
+    });
+}
+
+/** Whether a file with this text leaves the other files in its process unaffected. */
+export function canShareProcess(text: string): boolean {
+  return ![
+    // A hook outside `describe` would apply to the tests of all files.
+    /(?<!\bt\.)\b(before|after)(Each)?\(/,
+    /\b(process\.\w|mock\.|globalThis|prototype)|node:v8|@needs/,
+    // These depend on what is loaded when.
+    /\bimport\(|^(\w.* )?await /m,
+    // These load a part on demand. A file that had loaded it first would hide a fault in that.
+    /kubernetes|naturalCompare/i,
+  ].some((pattern) => pattern.test(text));
+}
+
+const GROUP_FILES_MAX = 16;
+
+/**
+ * Most unit test files take longer to load the project than to run their tests. The files of a folder load
+ * much the same modules, so they share a process.
+ */
+export function groupsOf(files: readonly TestFile[]): Group[] {
+  const groups: Group[] = [];
+  const byFolder = Map.groupBy(files, ({ path, sharesProcess }) => (sharesProcess ? dirname(path) : path));
+  for (const rest of byFolder.values())
+    for (let first = rest.shift(); first !== undefined; first = rest.shift())
+      groups.push([first, ...rest.splice(0, GROUP_FILES_MAX - 1)]);
+  return groups;
 }

@@ -3,7 +3,7 @@ import { relative } from 'node:path';
 import { spec as SpecReporter } from 'node:test/reporters';
 import { projectRoot } from '../../tools/imports/check.ts';
 import type { TestResult } from '../support/data-audit.ts';
-import type { TestFile } from './files.ts';
+import type { Group } from './files.ts';
 import { idleMs } from './pool.ts';
 
 const TOTAL = /^(tests|suites|pass|fail|cancelled|skipped|todo|duration_ms) ([\d.]+)$/;
@@ -15,13 +15,17 @@ export interface TestEvent {
 }
 
 interface Timing {
-  readonly file: TestFile;
+  readonly group: Group;
   readonly startMs: number;
   readonly endMs: number;
 }
 
 function row(ms: number, what: string): string {
   return `${(ms / 1000).toFixed(0).padStart(6)} s  ${what}`;
+}
+
+function titleOf([{ path }, ...others]: Group): string {
+  return others.length === 0 ? path : `${path} and ${others.length} more`;
 }
 
 export class Report {
@@ -39,12 +43,12 @@ export class Report {
     return ['fail', 'cancelled'].some((name) => (this.#totals.get(name) ?? 0) > 0);
   }
 
-  /** Prints the events of one file. Beside other files they are held back until it ends, so that they do not mix. */
-  async add(file: TestFile, events: AsyncIterable<TestEvent>, isAlone: boolean): Promise<void> {
+  /** Prints the events of one group. Beside other groups they are held back until it ends, so that they do not mix. */
+  async add(group: Group, events: AsyncIterable<TestEvent>, isAlone: boolean): Promise<void> {
     const startMs = performance.now();
     if (isAlone) for await (const event of events) this.#write(event);
     else for (const event of await Array.fromAsync(events)) this.#write(event);
-    this.#timings.push({ file, startMs, endMs: performance.now() });
+    this.#timings.push({ group, startMs, endMs: performance.now() });
   }
 
   /** Prints the totals, the failures and the times. */
@@ -87,16 +91,16 @@ export class Report {
     const lengthOf = ({ startMs, endMs }: Timing): number => endMs - startMs;
     const slowest = this.#timings.toSorted((a, b) => lengthOf(b) - lengthOf(a)).slice(0, SLOWEST_FILES);
     const started = this.#timings.toSorted((a, b) => a.startMs - b.startMs);
-    const phases = [...Map.groupBy(started, ({ file }) => file.suite.name)].map(([name, timings]) =>
+    const phases = [...Map.groupBy(started, ({ group }) => group[0].suite.name)].map(([name, timings]) =>
       row(
         Math.max(...timings.map(({ endMs }) => endMs)) - (timings[0]?.startMs ?? 0),
-        `${name}, ${timings.length} files`,
+        `${name}, ${timings.flatMap(({ group }) => group).length} files`,
       ),
     );
     const idleCpus = (idleMs() - this.#idleBeforeMs) / performance.now();
     return [
       '\nslowest files:',
-      ...slowest.map((timing) => row(lengthOf(timing), timing.file.path)),
+      ...slowest.map((timing) => row(lengthOf(timing), titleOf(timing.group))),
       'phases (suites overlap):',
       row(started[0]?.startMs ?? 0, 'probes and build'),
       ...phases,

@@ -1,4 +1,4 @@
-/** What the build of a commit may use. `npm run test:slow -- push` shows that BuildKit enforces it. */
+/** What the build of a commit may use. `npm run test:slow -- build-guards` shows that BuildKit enforces it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withBuiltBases } from '../../../src/builds/base-images.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ALONE, filesOf, QUICK, SLOW, suites } from '../../runner/files.ts';
+import { ALONE, canShareProcess, filesOf, groupsOf, QUICK, SLOW, suites } from '../../runner/files.ts';
 import { runPool } from '../../runner/pool.ts';
 
 test('every path that the runner names has test files', () => {
@@ -12,6 +12,18 @@ test('every path that the runner names has test files', () => {
     [...QUICK, ...SLOW, ALONE].filter((start) => !files.some(({ path }) => path.startsWith(start))),
     [],
   );
+});
+
+test('every file runs once, and only unit tests without side effects share a process', () => {
+  const files = suites.flatMap(filesOf);
+  const groups = groupsOf(files);
+  assert.equal(groups.flat().length, files.length);
+  assert.equal(new Set(groups.flat()).size, files.length);
+  const sharing = groups.filter((group) => group.length > 1).flat();
+  assert.ok(sharing.length > 0 && sharing.every((file) => file.suite.name === 'unit' && file.sharesProcess));
+  for (const text of ['afterEach(close);', "process.env['TZ'] = 'UTC';", 'const node = await start();'])
+    assert.ok(!canShareProcess(text), text);
+  assert.ok(canShareProcess("test('x', async (t) => {\n  t.after(await start());\n});"));
 });
 
 test('the pool grows only while processors are idle, up to its limit, and shrinks as jobs finish', async () => {

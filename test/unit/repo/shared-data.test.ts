@@ -67,6 +67,17 @@ function runProject({ files, args = ['unit'], env }: Scenario): { status: number
   }
 }
 
+test('a failure counts in any file of a shared process, also while the file loads', () => {
+  for (const body of ["test('x', () => { throw new Error('broken'); });", "throw new Error('broken');"]) {
+    const { status, output } = runProject({
+      files: { 'project/test/unit/second.test.ts': dataTest(body) },
+      env: { SWARMD_TEST_REQUIRE_DATA: '' },
+    });
+    assert.equal(status, 1);
+    assert.match(output, /second\.test\.ts/);
+  }
+});
+
 test('passes when every test of the data ran', () => {
   const { status, output } = runProject({});
   assert.equal(status, 0, output);
