@@ -23,8 +23,9 @@ export const guide: Guide = {
   prepare: async (scene) => {
     chat = scene.bed.router.spawn([process.execPath, '-e', CHAT], 'chat');
     await scene.addName('chat.example.com');
-    await makeScriptImage(scene.on('server1'), 'busybox:1.37', ':');
+    await makeScriptImage(scene.on('server1'), 'busybox:1.37', 'sleep 3600');
     await scene.createCluster();
+    await scene.sh('swarmd service create --detach --name web busybox:1.37');
   },
   before: {
     'service rm drill': async () => {
