@@ -35,5 +35,5 @@ export async function warnOfRestarts(
 
 export async function warnOfForcedCluster(cli: CliEnv, api: ApiConnection): Promise<void> {
   const services = await api.call('service.list', { stack: null }, { signal: cli.interrupt });
-  printWarnings(cli, recoveryWarnings(services, "this manager's last log entry"));
+  printWarnings(cli, recoveryWarnings(services, 'this manager lost contact with the others'));
 }

@@ -60,7 +60,7 @@ const ROLLBACK_WINDOW_MS = 24 * 3_600_000;
 /** Failures within the window that count as repeated. */
 export const REPEATED_FAILURES = 2;
 const AWAITS_NODE_HINT =
-  'bring the node back; if the node will not return, drain or remove it to replace its tasks now';
+  'bring the node back; if the node will not return, first restore any volumes that it had ("swarmd volume ls" lists them), then drain or remove it to replace its tasks now';
 
 /** A service's tasks, classified. */
 interface Evidence {
@@ -380,7 +380,8 @@ function healthWithoutProblem(evidence: Evidence, { state, isFilled }: RolloutVe
     const message = `runs again; it failed ${recentFailures.length} times in the last 10 minutes`;
     return { type: 'Recovered', reason: 'RecentFailures', message, ...failureOf(failed[0]) };
   }
-  if (state === 'rolled-back' && nowMs - completedAt < ROLLBACK_WINDOW_MS) {
+  // An earlier rollback must not hide that tasks are missing now.
+  if (isFilled && state === 'rolled-back' && nowMs - completedAt < ROLLBACK_WINDOW_MS) {
     const message = withRollbackWarnings(
       'was rolled back: it runs with the settings before its last update',
       service.updateStatus?.warnings,

@@ -32,6 +32,6 @@ export function recoveryWarnings(
   return [
     `tasks that started after ${state} are unknown, so ${exclusive} could run twice. Turn off the former managers and every node that cannot reconnect`,
     `required volumes that were created after ${state} are unknown, so their services can start empty. Before you deploy or scale such a service, constrain it to the node with its data`,
-    `a volume that moved after ${state} can return to its old data. Leave its former node off until you have run "swarmd volume accept VOLUME --node NEW_NODE"`,
+    `only if a volume moved after ${state}: it can return to its old data. Leave its former node off until you have run "swarmd volume accept VOLUME --node NEW_NODE"`,
   ];
 }

@@ -75,7 +75,7 @@ function commandLines(text: string): string[][] {
   const blocks = codeBlocks(text, ['', 'sh', 'console']).join('').replaceAll('\\\n', '');
   return captures(blocks, SWARMD_LINE).map((line) => {
     const words: string[] = line.match(/(?:"[^"]*"|'[^']*'|[^\s"'])+/g) ?? [];
-    const end = words.findIndex((word) => /^[#|&>]/.test(word));
+    const end = words.findIndex((word) => /^[#|&>]|^<$/.test(word));
     return words.slice(0, end < 0 ? undefined : end).map((word) => word.replaceAll(/(["'])(.*?)\1/g, '$2'));
   });
 }

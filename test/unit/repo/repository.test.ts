@@ -97,6 +97,8 @@ test("the cluster's code asks for a trait, and never tests the label of a projec
     'src/cli/',
     'src/projects/',
     'src/stacks/',
+    // This only hides the label in a diff.
+    'src/presentation/diff-entries.ts',
     // These ask whether a stack is a project, to deploy it as `up` would.
     'src/dashboard/browser/pages/deploy/editor/draft.ts',
     'src/manager/controllers/follow/project.ts',

@@ -90,6 +90,16 @@ it('a service that has not started yet is not called all right', async () => {
     );
 });
 
+it('an earlier rollback does not hide missing tasks', async () => {
+  const updateStatus = { state: 'rollback_completed', message: '', startedAt: 0, completedAt: 0 } as const;
+  const having = (running: number): TestCli => {
+    const taskCounts = { running, desired: 3, completed: 0 };
+    return cluster({}, [serviceSummary({ ...aService('web'), updateStatus, taskCounts }, [], [], 0)]);
+  };
+  await expectStatus(having(1), 0, /^1 service is not up yet/);
+  await expectStatus(having(3), 0, /^Nothing is wrong.*was rolled back/s);
+});
+
 it('two managers are told to promote a node only if there is a worker', async () => {
   const worker = { ...nodeSummary(aNode('n'), []), manager: undefined };
   const manager = { ...worker, manager: { reachable: true } };
