@@ -1,5 +1,5 @@
 /**
- * Runs the commands of the manual's guides: `node test/programs/guides/run.ts [--show] [--list] [NAME...]`.
+ * Runs the commands of the manual's guides: `npm run test:slow -- guides [--show] [--list] [NAME...]`.
  * Each other file of this directory is the setup of one guide, and lib/page.ts says how a page is read.
  * `--show` prints every real output, and continues after a mismatch.
  */
