@@ -3,7 +3,7 @@
  *
  * These are never deleted:
  * - an active task, or one that a worker may still be running while its node exists;
- * - a task that holds a claim;
+ * - a task that holds a claim, or whose failed move delays the next;
  * - a task that an update in progress or the run of a job counts;
  * - the task that records that its slot is finished, or whose container the slot keeps;
  * - the task that tells where its slot's anonymous volumes are.
@@ -38,6 +38,7 @@ import { surelyDueAt } from '../../state/deadline.ts';
 import { isLost } from './node-fit.ts';
 import { reapOneOff } from './one-offs.ts';
 import { finishPlan, newPlanBuilder, patchTask, wakeBy, type PlanBuilder } from './plan-builder.ts';
+import { delaysMoves } from './rebalance.ts';
 import { awaitsDependants } from './removal-order.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
 import { isCreatedByUpdate } from './slots.ts';
@@ -66,6 +67,8 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   const ended: Task[] = [];
   let left = 0;
   for (const task of view.tasksOfService(id)) {
+    if (service?.pendingDelete === false && isHistory(task) && delaysMoves(builder, view, service, task))
+      continue;
     if (isDisposable(view, task, service) && !outlastsNode(builder, view, task)) {
       drop(builder, task);
       continue;

@@ -41,6 +41,9 @@ import { copiesOn, homeOfFiles } from '../../../model/stack/file-copies.ts';
 import { isHome } from '../../../model/volumes/directories.ts';
 import { defaultRebalanceConfig } from '../../../model/defaults.ts';
 
+/** The scheduler may refuse a target at once, for example because it keeps the room for another task. */
+const RETRY_MIN_MS = 5_000;
+
 /** Advances the moves in progress, and starts new ones. */
 export function planRebalancing(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -55,7 +58,7 @@ export function planRebalancing(view: StateView, context: PlanContext): Plan {
     if (builder.actions.length > planned) continue;
     if (config === undefined || inProgress >= config.maxMoves) continue;
     if (view.derived(sharerIndex).includes(service)) continue;
-    if (isSettled(builder, view, service, config, slots)) {
+    if (isSettled(builder, view, service, slots)) {
       const usage = view.derived(clusterUsage);
       usage.attempt(() => beginMoves({ builder, usage, service, config }, view, slots, inProgress));
     }
@@ -104,24 +107,20 @@ function advanceMoves(
 }
 
 /** Whether every slot is up, no update is in progress, and no move failed recently. */
-function isSettled(
-  builder: PlanBuilder,
-  view: StateView,
-  service: Service,
-  config: RebalanceConfig,
-  slots: readonly Slot[],
-): boolean {
+function isSettled(builder: PlanBuilder, view: StateView, service: Service, slots: readonly Slot[]): boolean {
   if (service.spec.mode.kind !== 'replicated' || isUpdating(service)) return false;
   const occupied = slots.filter(isOccupied);
   if (occupied.length !== service.spec.mode.replicas) return false;
   if (!occupied.every((slot) => slot.active.some(isUp))) return false;
-  for (const task of view.tasksOfService(service.id)) {
-    if (task.movedFrom === undefined || isSuccessfulMove(view, task)) continue;
-    const at = task.meta.updatedAt;
-    if (isDue(at, config.cooldownMs, builder.context.nowMs)) continue;
-    wakeBy(builder, at + config.cooldownMs);
-    return false;
-  }
+  return ![...view.tasksOfService(service.id)].some((task) => delaysMoves(builder, view, service, task));
+}
+
+/** Whether the task's move failed so recently that no other may begin. The reaper keeps it for that long. */
+export function delaysMoves(builder: PlanBuilder, view: StateView, service: Service, task: Task): boolean {
+  if (task.movedFrom === undefined || isSuccessfulMove(view, task)) return false;
+  const pauseMs = Math.max((service.spec.rebalance ?? defaultRebalanceConfig).cooldownMs, RETRY_MIN_MS);
+  if (isDue(task.meta.updatedAt, pauseMs, builder.context.nowMs)) return false;
+  wakeBy(builder, task.meta.updatedAt + pauseMs);
   return true;
 }
 

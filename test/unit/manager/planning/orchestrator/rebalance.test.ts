@@ -4,6 +4,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { planners } from '../../../../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
+import { emptyPlan } from '../../../../../src/manager/state/planner.ts';
 import type { Store } from '../../../../../src/manager/state/store.ts';
 import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
 import type { Task } from '../../../../../src/model/objects.ts';
@@ -129,6 +130,28 @@ describe('rebalancing', () => {
     );
     assert.deepEqual(counts(store), [4, 0]);
   });
+
+  for (const cooldownMs of [0, 60_000])
+    it(`pauses after a move that the scheduler refuses, with a cooldown of ${cooldownMs} ms`, (t) => {
+      const store = world({ tasks: [2, 0], rebalance: { ...config, cooldownMs } });
+      const scheduler = planners.find(({ name }) => name === 'scheduler');
+      assert.ok(scheduler);
+      const refuse = ({ id, status }: Task): Action[] => {
+        const patch = { status: { ...status, error: 'no suitable node (insufficient resources on 1 node)' } };
+        const isNew = status.state === 'pending' && status.error === '';
+        return isNew ? [{ kind: 'patch-task', id, patch, expect: null }] : [];
+      };
+      const { mock } = t.mock.method(scheduler, 'plan', () => ({
+        ...emptyPlan,
+        actions: [...store.all('task')].flatMap(refuse),
+      }));
+      assert.equal(run(store), 1);
+      assert.deepEqual(counts(store), [2, 0]);
+      mock.restore();
+      run(store, NOW_MS + 3 * config.cooldownMs);
+      assert.deepEqual(counts(store), [1, 1]);
+      assert.ok([...store.all('task')].every(({ status }) => status.state !== 'pending'));
+    });
 
   it('ends, with every difference below the margin, and never runs fewer tasks', () => {
     fc.assert(
