@@ -97,7 +97,7 @@ function blindReport(error: SwarmdError, endpoint?: Endpoint, info?: InfoView): 
     const { needed, voters } = error.details;
     const lost = entry('broken', 'you cannot deploy, and swarmd cannot replace failed tasks', {
       why:
-        needed === undefined
+        typeof needed !== 'number' || typeof voters !== 'number'
           ? error.message
           : `${needed} of ${voters} managers must be up and reach one another${known}`,
       fix: 'start the managers that are down, or repair the network between them. Only if they will never return: power them off, so that they cannot form a second cluster, and run "swarmd init --force-new-cluster" on one surviving manager',
