@@ -87,7 +87,7 @@ export function restartsInPlace(ledger: Ledger): PromiseCheck {
   const attempts = new Map<string, number>();
   /** The tasks that the managers have told to stop. */
   const dismissed = new Set<string>();
-  /** Those of them that are wanted again, because that entry was lost. Each may start once more. */
+  /** The wanted tasks whose dismissal, or whose assignment, was lost. Each may start once more. */
   const recalled = new Set<string>();
   return {
     committed(_, changes) {
@@ -95,8 +95,11 @@ export function restartsInPlace(ledger: Ledger): PromiseCheck {
         if (table === 'task' && ['shutdown', 'remove'].includes(after?.desiredState ?? '')) dismissed.add(id);
     },
     rewound(store) {
-      for (const task of store.all('task'))
-        if (isWanted(task) && dismissed.delete(task.id)) recalled.add(task.id);
+      for (const task of store.all('task')) {
+        // A node stops a task that is no longer assigned to it.
+        const hasLostNode = task.nodeId === '' && ledger.records.get(task.id)?.main !== undefined;
+        if (isWanted(task) && (dismissed.delete(task.id) || hasLostNode)) recalled.add(task.id);
+      }
     },
     started(run) {
       const { container, record } = run;

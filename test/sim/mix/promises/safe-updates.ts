@@ -2,13 +2,20 @@
  * A safe update keeps each old task through the monitor period. Once the update has failed, its version does
  * not stay beside a task that serves.
  */
-import type { Service } from '../../../../src/model/objects.ts';
+import type { Service, Task } from '../../../../src/model/objects.ts';
 import { isGuarded, isStoppedEarly, sharingTraffic } from '../../model/safe-updates.ts';
 import { isWanted, nameOf, readState } from '../../model/state.ts';
+import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import type { Ledger, PromiseCheck } from '../ledger.ts';
 import { stopCause } from '../stop-cause.ts';
 
 const hasPaused = (service: Service | null): boolean => service?.updateStatus?.state === 'paused';
+
+/** Whether the task's container has an anonymous volume that outlives it. Such a task stops first. */
+function keepsAnonymous(ledger: Ledger, { id }: Task): boolean {
+  const main = ledger.records.get(id)?.main;
+  return main !== undefined && namedVolumes(main).some(({ target }) => target === ANONYMOUS_PATH);
+}
 
 export function safeUpdates(ledger: Ledger): PromiseCheck {
   return {
@@ -27,6 +34,7 @@ export function safeUpdates(ledger: Ledger): PromiseCheck {
         if (isStoppedEarly(readState(store, atMs), service, after))
           ledger.breach(`safe update: ${nameOf(after)} is stopped before its successor has proved itself`, {
             plannedInOutage: ledger.wasPlannedInOutage(after),
+            anonymousStopsFirst: keepsAnonymous(ledger, after),
           });
       }
     },
