@@ -34,7 +34,7 @@ import { planAnonymousRecords } from '../volumes/anonymous-records.ts';
 import { planRecalls } from '../orchestrator/recall.ts';
 import { planFormerHostnames } from '../replacement/former-hostnames.ts';
 import { planLastingAddresses } from '../allocator/lasting-addresses.ts';
-import { planLostAddresses } from '../orchestrator/lost-addresses.ts';
+import { planStuckTasks } from '../orchestrator/stuck-tasks.ts';
 import { planFormerAddresses } from '../allocator/former-addresses.ts';
 import { planAdoptedKeys } from '../update/adopted-keys.ts';
 import { planEntrances } from '../update/entrances.ts';
@@ -101,7 +101,7 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'canaries', plan: planCanaries },
   { name: 'canary-ends', plan: planCanaryEnds },
   { name: 'updates', plan: planUpdates },
-  { name: 'lost-addresses', plan: planLostAddresses },
+  { name: 'stuck-tasks', plan: planStuckTasks },
   // After the planners that create tasks, which may have an earlier template.
   { name: 'live-files', plan: planLiveFiles },
   { name: 'entrances', plan: planEntrances },
