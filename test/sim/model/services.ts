@@ -110,6 +110,10 @@ function taskShortfall(state: Healed, service: Service, task: Task): Shortfall |
   const what = `has ${nameOf(task)}, which is ${states} (${error || message})`;
   // A recovered cluster may have forgotten that it released the task. The completion counts all the same.
   if (isJob(service) && observed === 'complete' && task.desiredState === 'ready') return null;
+  // An update has given the slot to a later version, whose task is judged instead.
+  const takesOver = (next: Task): boolean => next.specVersion > task.specVersion && isWanted(next);
+  const isSuperseded = task.finished === true && !isJob(service) && slotMates(state, task).some(takesOver);
+  if (isSuperseded && restartBlocker(state, service, task) === 'OneShot') return null;
   if (keepsSlot(task))
     return {
       what,
