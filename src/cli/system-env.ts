@@ -30,7 +30,7 @@ export function systemEnv(): { readonly cli: CliEnv; close(): void } {
     interrupt.abort(new SwarmdError('CANCELLED', 'interrupted', { details: { signal } }));
   };
   for (const signal of signals) process.on(signal, onSignal);
-  process.stdout.on('error', throwUnlessClosedPipe);
+  process.stdout.on('error', exitUnlessClosedPipe);
   const cli: CliEnv = {
     terminal: realTerminal(),
     env: process.env,
@@ -70,13 +70,15 @@ export function systemEnv(): { readonly cli: CliEnv; close(): void } {
 }
 
 /** Ignores EPIPE, which `swarmd … | head` causes by closing the pipe early. */
-function throwUnlessClosedPipe(error: NodeJS.ErrnoException): void {
-  if (error.code !== 'EPIPE') throw error;
+function exitUnlessClosedPipe(error: NodeJS.ErrnoException): void {
+  if (error.code === 'EPIPE') return;
+  process.stderr.write(`Error: cannot write the output: ${error.message}\n`);
+  process.exit(1);
 }
 
 /** A daemon outlives a full disk under its log, and a reader that has gone. It writes again once it can. */
 function ignoreOutputErrors(): void {
-  process.stdout.off('error', throwUnlessClosedPipe);
+  process.stdout.off('error', exitUnlessClosedPipe);
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {});
 }
 

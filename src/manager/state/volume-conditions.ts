@@ -6,10 +6,11 @@ import { assertNever } from '../../base/assert.ts';
 import { counted } from '../../base/counted.ts';
 import { nextTime, parseCron } from '../../model/cron.ts';
 import { roughDuration } from '../../model/history/event.ts';
-import { type Service } from '../../model/objects.ts';
+import { isNodeUp, type Service } from '../../model/objects.ts';
 import { abandonAdvice, fallbackAdvice, volumeName } from '../../model/placement/local-volumes.ts';
 import type { VolumeCondition } from '../../model/status/conditions.ts';
 import { isOwedHookWarning } from '../../model/status/texts.ts';
+import { keptFrom } from '../../model/volumes/kept.ts';
 import {
   type BackupTarget,
   hasBackupsAfterLoss,
@@ -316,6 +317,19 @@ export function captureRefusal(
   return loss === undefined ? null : doubtText(loss);
 }
 
+/** Names the newest data that a move or restore left on a node that is up. */
+function keptAdvice(view: StateView, name: string): string[] {
+  return [...view.all('node')]
+    .filter((node) => isNodeUp(node))
+    .flatMap(({ description: { hostname, volumes } }) =>
+      (volumes?.local ?? [])
+        .filter((one) => one.startsWith(name) && keptFrom(one) === name)
+        .map((one) => `to get older files back, mount volume ${one} in a service on ${hostname}`),
+    )
+    .sort()
+    .slice(-1);
+}
+
 function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
   const { id, name, hostname, nodeId } = volume;
   const isRemoved = view.get('node', nodeId) === undefined;
@@ -347,6 +361,7 @@ function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
     ...(backup
       ? [fallbackAdvice('backup', restoreCommand(view, volume, backup), ageText(backup.at, nowMs))]
       : []),
+    ...(copy || backup ? [] : keptAdvice(view, name)),
   ];
   return {
     fromMs: -Infinity,

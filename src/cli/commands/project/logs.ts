@@ -4,7 +4,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { parseTime } from '../../flags/time.ts';
-import { type LogFlags, logSelectionOf, printBatch } from '../service/logs.ts';
+import { batchPrinter, type LogFlags, logSelectionOf } from '../service/logs.ts';
 import {
   type DeployedProject,
   findDeployed,
@@ -14,6 +14,7 @@ import {
   SERVICES_ARGUMENT,
 } from './deployed.ts';
 import { nameOf } from '../../../projects/find.ts';
+import type { Task } from '../../../model/objects.ts';
 import { hasEnded } from '../../../model/task-state.ts';
 import { containerTask } from './containers.ts';
 import { sleep } from '../../../base/clock.ts';
@@ -32,18 +33,35 @@ export function registerProjectLogs(compose: SwarmdCommand, run: Run): void {
     .value('-n, --tail <lines>', 'last lines of each task only', 'all')
     .flag('-t, --timestamps', 'with the time of each line')
     .value('--since <time>', 'lines after a time (2026-01-31T12:00:00Z) or duration (10m)')
+    .value(...INDEX_FLAG);
+  withComposeLogFlags(command);
+  runWithApi(command, run, (api, cli, keys) => printProjectLogs(cli, api, command, keys));
+}
+
+export function withComposeLogFlags(command: SwarmdCommand): void {
+  command
     .value('--until <time>', 'lines before a time or duration')
-    .value(...INDEX_FLAG)
     .flag('--no-log-prefix', 'the lines only')
     .flag('--no-color', 'has no effect: prefixes have no color');
-  runWithApi(command, run, (api, cli, keys) => printProjectLogs(cli, api, command, keys));
+}
+
+/** Throws UsageError. */
+export function untilOf(cli: CliEnv, command: SwarmdCommand): number {
+  const { until } = command.opts<{ until?: string }>();
+  return until === undefined ? Infinity : parseTime(command, '--until', until, cli.clock.nowMs());
+}
+
+/** The task whose lines have this prefix, unless a service has that name. */
+function prefixedTask({ stack, all, tasks }: DeployedProject, prefix: string): Task | undefined {
+  if (all.some(({ spec }) => keyOf(stack, spec.name) === prefix)) return undefined;
+  return currentTasks(tasks).find((task) => logName(task) === prefix);
 }
 
 /** The ids of the services and tasks to read, each with its service. Throws NOT_FOUND. */
 function sourcesOf(project: DeployedProject, keys: readonly string[]): Map<string, ServiceView> {
   const { stack, services } = project;
   const names = services.map(({ spec }) => spec.name);
-  const tasks = keys.map((key) => containerTask(project, key));
+  const tasks = keys.map((key) => containerTask(project, key) ?? prefixedTask(project, key));
   const whole =
     keys.length === 0 ? names : keys.flatMap((key, at) => (tasks[at] ? [] : nameOf(stack, names, key)));
   const sources = new Map<string, ServiceView>();
@@ -60,9 +78,8 @@ export async function printProjectLogs(
   command: SwarmdCommand,
   keys: readonly string[],
 ): Promise<number> {
-  const { logPrefix, until, ...flags } = command.opts<LogFlags & { logPrefix?: boolean; until?: string }>();
   const selection = logSelectionOf(cli, command);
-  const untilMs = until === undefined ? Infinity : parseTime(command, '--until', until, cli.clock.nowMs());
+  const print = batchPrinter(cli, command.opts<LogFlags>(), untilOf(cli, command));
   const index = indexOf(command);
   const project = await findDeployed(cli, api, command, []);
   const { stack } = project;
@@ -88,19 +105,12 @@ export async function printProjectLogs(
       if (batch.kind === 'notice') {
         if (replaced.some(({ id }) => id === batch.taskId)) continue;
         exitCode = 1;
-        printBatch(cli, batch, flags);
+        print(batch);
       } else if (index === null || batch.slot === index) {
         // Compose prints both streams on standard output, where `| grep` finds them.
-        const records = batch.records
-          .filter(({ atMs }) => atMs < untilMs)
-          .map((one) => ({ ...one, stream: 'stdout' as const }));
+        const records = batch.records.map((one) => ({ ...one, stream: 'stdout' as const }));
         const label = `${labelOf(service, batch).padEnd(width)} `;
-        printBatch(
-          cli,
-          { ...batch, records },
-          { ...flags, raw: flags.raw === true || logPrefix === false },
-          () => label,
-        );
+        print({ ...batch, records }, () => label);
       }
     }
   };

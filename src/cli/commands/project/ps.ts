@@ -46,6 +46,7 @@ export function registerProjectPs(
   compose: SwarmdCommand,
   run: Run,
   find: typeof findDeployed = findListed,
+  { marksDownNodes = false }: { readonly marksDownNodes?: boolean } = {},
 ): SwarmdCommand {
   const command = compose
     .sub('ps', 'list the replicas of services')
@@ -71,6 +72,7 @@ export function registerProjectPs(
       full: !flags.trunc,
       isQuiet: flags.quiet === true,
       isFitted: isFitted(cli, flags),
+      marksDownNodes,
       findsContainers: (await clusterLevel(api)) >= LEVEL_0_4,
     };
     const showsAll = flags.all === true || terms.length > 0;
@@ -103,6 +105,8 @@ interface Listing {
   readonly full: boolean;
   readonly isQuiet: boolean;
   readonly isFitted: boolean;
+  /** Also in a pipe, where `compose ps` keeps to Compose's statuses. */
+  readonly marksDownNodes: boolean;
   /** Whether all managers know a container by its id and by Compose's name. */
   readonly findsContainers: boolean;
 }
@@ -141,30 +145,33 @@ function replicaRows(service: ServiceView, listing: Listing): NestedRow[] {
     const [task] = currentTasks(history);
     if (task === undefined) return [];
     const Node = nodes.find(({ id }) => id === task.nodeId)?.description.hostname ?? '';
+    const state = stateOf(task, history.some(hasEnded), nowMs);
     return {
       ...namesOf(task, service, listing),
       ...common,
       ...portFields(service, task),
       Node,
-      ...stateOf(task, history.some(hasEnded), nowMs),
-      ...(listing.isFitted && obstacleOf(task, nodes)),
+      ...state,
+      ...obstacleOf(task, state, listing),
     };
   });
 }
 
 /** Compose has no status for a replica that waits for a node, or whose node is down. */
-function obstacleOf(task: Task, nodes: readonly ClusterNode[]): Row {
+function obstacleOf(task: Task, state: Row, listing: Listing): Row {
   if (hasEnded(task)) return {};
-  const node = nodes.find(({ id }) => id === task.nodeId);
-  if (node?.status.state === 'down')
+  const node = listing.nodes.find(({ id }) => id === task.nodeId);
+  if (node?.status.state === 'down' && (listing.isFitted || listing.marksDownNodes))
     return {
       Status: `Unknown: node ${node.description.hostname} is down; bring it back, or see "swarmd status"`,
     };
+  if (!listing.isFitted) return {};
   const reason =
     task.status.state === 'pending'
       ? task.status.error || waitingFor(task)
       : findCondition(task, 'Blocked')?.message;
-  return reason ? { Status: `Waiting: ${plainReason(reason)}` } : {};
+  const lead = state['State'] === 'running' ? String(state['Status']) : 'Waiting';
+  return reason ? { Status: `${lead}: ${plainReason(reason)}` } : {};
 }
 
 /** A task that has no container yet is listed with its own id. Like Compose's, `--quiet` prints whole ids. */

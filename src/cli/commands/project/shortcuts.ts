@@ -11,18 +11,18 @@ import { printError } from '../../output/format.ts';
 import { type LogFlags, logSelectionOf, printLogs, withLogFlags } from '../service/logs.ts';
 import { type DeployedProject, keyOf, narrowed, readDeployed } from './deployed.ts';
 import { projectName, withProjectFlags } from './find-project.ts';
-import { printProjectLogs } from './logs.ts';
+import { printProjectLogs, untilOf, withComposeLogFlags } from './logs.ts';
 import { findListed, registerProjectPs } from './ps.ts';
 
 export function registerShortcuts(program: SwarmdCommand, run: Run): void {
-  withProjectFlags(registerProjectPs(program, run, selectServices)).description(
+  withProjectFlags(registerProjectPs(program, run, selectServices, { marksDownNodes: true })).description(
     "list the containers of this directory's project, or elsewhere of all services",
   );
   const command = program
     .sub('logs', "show the output of this directory's project, or of any service or container")
     .argument('[service...]', 'names in the compose file (default: all), or one service, task or container');
   // As in `compose logs`, -f means --follow.
-  withLogFlags(withProjectFlags(command, '--file <file>'));
+  withComposeLogFlags(withLogFlags(withProjectFlags(command, '--file <file>')));
   runWithApi(command, run, (api, cli, refs) => logs(cli, api, command, refs));
 }
 
@@ -63,8 +63,10 @@ async function selectServices(
   command: SwarmdCommand,
   refs: readonly string[],
 ): Promise<DeployedProject> {
-  if ((await currentProject(cli, command)) !== null) {
-    const project = await findListed(cli, api, command, refs);
+  const stack = await currentProject(cli, command);
+  if (stack !== null) {
+    const services = refs.length === 0 ? [] : await api.call('service.list', { stack });
+    const project = await findListed(cli, api, command, keysOf(stack, services, refs));
     if (project.all.length === 0) printError(cli, notDeployed(project.stack));
     return project;
   }
@@ -94,7 +96,7 @@ async function logs(
   let services = stack === null ? [] : await api.call('service.list', { stack });
   if (ref !== undefined && !services.some(({ spec }) => spec.name === `${stack}_${ref}`)) {
     try {
-      return await printLogs(cli, api, { ...selection, ref }, flags);
+      return await printLogs(cli, api, { ...selection, ref }, flags, untilOf(cli, command));
     } catch (error) {
       if (!hasCode(error, 'NOT_FOUND')) throw error;
       if (fileError !== null) throw fileError;
@@ -104,11 +106,13 @@ async function logs(
   else if (services.length === 0) throw new SwarmdError('NOT_FOUND', notDeployed(stack));
   const chosen = stack ?? onlyProject(command, services, refs);
   command.setOptionValue('projectName', chosen);
+  return await printProjectLogs(cli, api, command, keysOf(chosen, services, refs));
+}
+
+/** Turns full names such as `shop_web` into those of the compose file. */
+function keysOf(stack: string, services: readonly ServiceView[], refs: readonly string[]): string[] {
   const names = new Set(services.map(({ spec }) => spec.name));
-  const keys = refs.map((one) =>
-    names.has(one) && !names.has(`${chosen}_${one}`) ? keyOf(chosen, one) : one,
-  );
-  return await printProjectLogs(cli, api, command, keys);
+  return refs.map((one) => (names.has(one) && !names.has(`${stack}_${one}`) ? keyOf(stack, one) : one));
 }
 
 /** The one project that has the named services, or all services if none is named. Throws if there is no such project. */

@@ -18,6 +18,7 @@ export interface LogFlags {
   readonly container?: string;
   readonly previous?: boolean;
   readonly raw?: boolean;
+  readonly logPrefix?: boolean;
   readonly details?: boolean;
   readonly trunc?: boolean;
   readonly resolve?: boolean;
@@ -68,18 +69,42 @@ export async function printLogs(
   api: ApiConnection,
   params: ServiceLogsParams,
   flags: LogFlags,
+  untilMs = Infinity,
 ): Promise<number> {
+  const print = batchPrinter(cli, flags, untilMs);
   let exitCode = 0;
   try {
     for await (const batch of api.serviceLogs(params, { signal: cli.interrupt })) {
       if (batch.kind === 'notice') exitCode = 1;
-      printBatch(cli, batch, flags);
+      print(batch);
     }
   } catch (error) {
     // Ctrl-C is the normal way to stop following.
     if (!cli.interrupt.aborted) throw await withNearestService(api, error, params.ref);
   }
   return exitCode;
+}
+
+/** Applies Compose's flags. Unlike `--raw`, `--no-log-prefix` never joins the lines of two tasks. */
+export function batchPrinter(
+  cli: CliEnv,
+  flags: LogFlags,
+  untilMs: number,
+): (batch: ServiceLogBatch, labelOf?: () => string) => void {
+  const isBare = flags.logPrefix === false;
+  let unfinished: { readonly taskId: string; readonly stream: LogRecord['stream'] } | null = null;
+  return (batch, labelOf) => {
+    if (batch.kind === 'notice') {
+      printBatch(cli, batch, flags);
+      return;
+    }
+    const records = batch.records.filter(({ atMs }) => atMs < untilMs);
+    const last = records.at(-1);
+    if (last === undefined) return;
+    if (unfinished !== null && unfinished.taskId !== batch.taskId) printRaw(cli, '\n', unfinished.stream);
+    unfinished = isBare && last.partial === true ? { taskId: batch.taskId, stream: last.stream } : null;
+    printBatch(cli, { ...batch, records }, isBare ? { ...flags, raw: true } : flags, labelOf);
+  };
 }
 
 /** Prints a batch in as few writes as its changes between stdout and stderr allow. */

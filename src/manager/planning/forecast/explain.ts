@@ -246,10 +246,12 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo, reason = ''): Deta
     case 'resources':
       return shortOf(task, info);
     case 'constraints': {
-      const broken = requiredOf(task).flatMap(({ holds, text }) => (holds(info.node) ? [] : text));
+      const broken = requiredOf(task).filter(({ holds }) => !holds(info.node));
       return {
-        reason: `does not meet ${broken.join(', ')}`,
-        help: 'change the constraint, or label the node with "swarmd node update --label-add"',
+        reason: `does not meet ${broken.map(({ text }) => text).join(', ')}`,
+        help: broken.every(({ text }) => /node\.labels\./i.test(text))
+          ? 'change the constraint, or label the node with "swarmd node update --label-add"'
+          : 'make a node that meets the constraint available, or change the constraint',
       };
     }
     case 'taints':

@@ -27,7 +27,7 @@ import { claimIndex, claimKeys } from '../../state/claim-index.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { anonymousPrefix, LEAVE_ANONYMOUS_ADVICE } from '../../../model/stack/project.ts';
+import { anonymousPrefix, LEAVE_ANONYMOUS_ADVICE, PIN } from '../../../model/stack/project.ts';
 import { hasKnownPast, lastUser } from '../../state/anonymous-volumes.ts';
 import { constraintsOf } from '../scheduler/filters.ts';
 import { keeperFor } from '../../state/kept-containers.ts';
@@ -254,7 +254,13 @@ function bindRequired(search: Search, required: readonly RecordedData[]): Volume
     [...nodes].some(({ takesTasks, node }) => takesTasks || mayReturnTo(search.view, search.task, node))
   )
     return binding;
-  return { ...binding, reason: loss ?? waitWithAdvice(binding, adviceFor(search.view, records)) };
+  // A project's own pin follows its data.
+  const pin = requiredOf(search.task).find(
+    ({ pinnedTo, text }) => pinnedTo?.length === 1 && !text.startsWith(PIN),
+  );
+  const isPinned = pin !== undefined && holders.every(({ node }) => pin.holds(node));
+  const first = isPinned ? `before you use another node, change the constraint ${pin.text}; ` : '';
+  return { ...binding, reason: loss ?? waitWithAdvice(binding, first + adviceFor(search.view, records)) };
 }
 
 function waitWithAdvice(binding: VolumeBinding, advice: string): string {

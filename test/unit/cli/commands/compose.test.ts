@@ -513,6 +513,7 @@ test("ps and exec use Compose's names once all managers know them", async (t) =>
   assert.match(await compose('exec sql sh', 1), /container "sql" is not running/);
   assert.match(await compose('exec --index 2 b sh', 1), /service "b" is not running container #2/);
   assert.match(await compose('logs app-b-2', 1), /no such service: app-b-2/);
+  assert.equal(await compose('logs b-1'), await compose('logs app-b-1'));
   cli.hidesLevel = true;
   assert.match(await compose('ps --format {{.Name}}={{.ID}}={{.Task}} a'), /^app_a\.1=(\w{12})=\1\n$/);
 });

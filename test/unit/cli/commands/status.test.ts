@@ -260,6 +260,9 @@ it("in a project, ps and logs take the project's names, and logs still takes any
   assert.equal(await logs('web'), 'shop_web');
   assert.equal(await logs('blog_web'), 'blog_web');
   assert.equal(await logs('container'), 'container');
+  assert.equal(await logs('--no-color', '--no-log-prefix', '--until', '1s', 'web'), 'shop_web');
+  assert.match(await logs('--until', 'soon', 'container'), /--until.*soon/);
+  assert.deepEqual(await cli.run('ps', 'shop_web'), await cli.run('ps', 'web'));
   assert.match(await logs('wbe'), /no such service: wbe \(project shop\)/);
   assert.match(await logs('-p', 'wiki'), /project wiki is not deployed/);
 });

@@ -110,7 +110,7 @@ export function findBackup(view: StateView, volume: ManagedVolume, choice: Backu
   if (backup === undefined)
     throw new SwarmdError(
       'NOT_FOUND',
-      `volume ${volume.name} has no ${all.length === 0 ? 'backup; "swarmd volume ls" shows whether it has a standby copy' : `such backup; ${advice}`}`,
+      `volume ${volume.name} has no ${all.length === 0 ? 'backup; "swarmd volume ls" shows whether it has a standby copy or kept data' : `such backup; ${advice}`}`,
     );
   if (backupId !== '' && other !== undefined)
     throw new SwarmdError('AMBIGUOUS', `several backups start with ${backupId}; ${advice}`);

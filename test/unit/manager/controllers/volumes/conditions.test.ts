@@ -240,6 +240,18 @@ test('whatif names what would be left, and so does the alert of a loss, until th
   assert.deepEqual(await conditions(), []);
 });
 
+test('the alert of a loss without a backup names the newest kept data on a node that is up', async (t) => {
+  const { pass, put, events } = await setUp(t, HOURLY);
+  const having = (id: NodeId, ...days: number[]) => ({
+    ...aNode(id).description,
+    volumes: { local: days.map((day) => `shop_data.kept-2039010${day}-000000`), other: [], engineId: id },
+  });
+  put('node', N2, { description: having(N2, 2, 1) });
+  put('node', N1, { description: having(N1, 3), status: { ...aNode(N1).status, state: 'down' } });
+  await pass(200);
+  assert.match(events.at(-1)?.message ?? '', /mount volume shop_data\.kept-20390102-000000/);
+});
+
 for (const isLost of [false, true])
   test(`removing the node with the copy of a volume that is ${isLost ? 'lost needs force' : 'intact warns'}`, async (t) => {
     const { copy, cluster, put } = await setUp(t, 'x-copies: {}');
