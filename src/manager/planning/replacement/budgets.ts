@@ -61,14 +61,14 @@ function tally(ledger: BudgetLedger, view: StateView, service: Service, budget: 
   return { key, owner, total, ready, required: Math.max(...budgets.map((one) => requiredTasks(one, total))) };
 }
 
-/** The budget of each slot that would lose its last ready task. */
+/** The budget of each slot that would lose its last ready task. A task may be listed more than once. */
 function charges(ledger: BudgetLedger, view: StateView, tasks: readonly Task[]): Tally[] {
   const leaving = new Set<TaskId>();
   return tasks.flatMap((task) => {
     const service = view.get('service', task.serviceId);
     const budget = service?.spec.disruptionBudget;
     if (service === undefined || budget === undefined) return [];
-    if (ledger.stopped.has(task.id) || !counts(view, task)) return [];
+    if (leaving.has(task.id) || ledger.stopped.has(task.id) || !counts(view, task)) return [];
     leaving.add(task.id);
     const slot = readySlots(ledger, view, service.id).get(task.slot) ?? [];
     const isCovered = slot.some(({ id }) => !leaving.has(id) && !ledger.stopped.has(id));

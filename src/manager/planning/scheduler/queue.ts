@@ -4,10 +4,11 @@ import type { Task } from '../../../model/objects.ts';
 import { priorityOf } from '../../../model/placement/priority.ts';
 import { priorityIndex } from './priority-index.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
+import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { gangKey } from './gangs.ts';
 import { versionKey } from './node-info.ts';
-import { hasKnownVolumes } from '../volumes/binding.ts';
+import { hasKnownVolumes, volumeBinding } from '../volumes/binding.ts';
 
 /** The priority of a service's tasks. Services that share with each other run together, so all have the highest of theirs. */
 export function effectivePriority(view: StateView, id: ServiceId): number {
@@ -69,6 +70,16 @@ export function groupTasks(
     else group.push(task);
   }
   return { preassigned: inOrder(preassigned), free: inOrder(free) };
+}
+
+/** The groups within a gang. Those that data binds to the fewest nodes go first, or others may take these. */
+export function gangParts(view: StateView, time: PlanTime, tasks: readonly Task[]): Groups {
+  const parts = Array.from(groupTasks(view, tasks, false).free, ([key, members]) => {
+    const binding = volumeBinding(view, members[0] as Task, time);
+    const choices = binding === null || binding.neverWaits ? view.count('node') : binding.nodes.size;
+    return { key, members, choices };
+  });
+  return new Map(parts.sort((a, b) => a.choices - b.choices).map(({ key, members }) => [key, members]));
 }
 
 /** Sorts groups and tasks, so that placement does not depend on the table's insertion order. */

@@ -56,7 +56,7 @@ import {
   withObstacle,
   withoutNomination,
 } from './nominations.ts';
-import { byPriority, groupTasks, withoutHeld } from './queue.ts';
+import { byPriority, gangParts, groupTasks, withoutHeld } from './queue.ts';
 import { volumeHold } from '../../state/volume-holds.ts';
 import { JOINT_RETURN_MS, jointReturnAt, meetsLostTask } from '../../state/outage-index.ts';
 import { isDue } from '../../state/deadline.ts';
@@ -299,7 +299,7 @@ function placeGang(draft: Draft, key: string, tasks: readonly Task[]): void {
     if (wait !== '') for (const task of tasks) setWaitingMessage(draft, task, wait);
     return;
   }
-  const parts = groupTasks(view, tasks, false).free;
+  const parts = gangParts(view, draft.context, tasks);
   const written = { volumes: new Map(draft.volumes), records: new Set(draft.records) };
   const trial: Draft = {
     ...draft,
@@ -312,7 +312,9 @@ function placeGang(draft: Draft, key: string, tasks: readonly Task[]): void {
   };
   const refusal = usage.attempt(() => {
     for (const [part, members] of parts) {
+      const known = trial.delayed.length;
       placeGroup(trial, part, members);
+      for (const [info, task] of trial.delayed.slice(known)) usage.keepRoom(info, task);
       const [group] = trial.unplaced;
       if (group !== undefined) return { reason: reasonOf(trial, group), untilMs: group.binding?.untilMs };
     }

@@ -504,3 +504,25 @@ for (const gang of [false, true])
     site.change('volumeOperation', 'op', { phase: 'done' });
     assert.equal(site.tasks('top').filter(({ status }) => status.state === 'running').length, gang ? 2 : 1);
   });
+
+test('a hold charges a budget once for a task that shares with another', () => {
+  const mode = { kind: 'replicated', replicas: 2 } as const;
+  const site = new Site({
+    svc: { ...using(['data-{{.Task.Slot}}']), mode },
+    side: { ...using([], { shares }), mode, disruptionBudget: { minAvailable: 1 } },
+  });
+  site.hold({ kind: 'backup', toNode: N3 }, ['data-1']);
+  assert.equal(site.status.waitsFor, '');
+});
+
+test('a gang leaves a node to the member whose data is there', () => {
+  const site = new Site({});
+  site.create(using(['data-{{.Task.Slot}}']));
+  site.advance(60_000);
+  site.scale(0);
+  site.settle();
+  const mode = { ...job, maxConcurrent: 2, totalCompletions: 2, gang: true } as const;
+  site.create({ ...using(['data-{{.Task.Slot}}'], { placement: { maxReplicasPerNode: 1 } }), mode }, 'gang');
+  site.advance(60_000);
+  assert.equal(site.tasks('gang').filter(({ status }) => status.state === 'running').length, 2);
+});
