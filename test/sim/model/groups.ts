@@ -66,18 +66,23 @@ export function restingSharers(state: State, group: readonly Task[]): Task[] {
     .filter((one) => providerNames(one).some((name) => isMember(providerOf(state, one, name))));
 }
 
-/** The first task of the next run of each job that provides for the task's group, but has no task to join. */
+/**
+ * The next task of each provider of the task's group that has no task to join: a job between its runs, or a
+ * single replica that is not restarted.
+ */
 export function awaitedRuns(state: State, task: Task): Task[] {
   const names = groupOf(state, task).flatMap(providerNames);
+  const mayRunAgain = ({ spec: { mode } }: Service): boolean =>
+    mode.kind === 'replicated-job' || (mode.kind === 'replicated' && mode.replicas === 1);
   return state.services
-    .filter(({ spec }) => spec.mode.kind === 'replicated-job' && names.includes(spec.name))
-    .filter((job) => currentTasks(state, job).length === 0)
+    .filter((one) => mayRunAgain(one) && names.includes(one.spec.name))
+    .filter((one) => currentTasks(state, one).length === 0)
     .map(({ id, spec, specVersion }) => ({
       id: `next-${id}` as Task['id'],
       meta: task.meta,
       serviceId: id,
       serviceAnnotations: spec,
-      slot: 0,
+      slot: spec.mode.kind === 'replicated' ? 1 : 0,
       nodeId: '',
       spec: spec.task,
       specVersion,
