@@ -69,7 +69,7 @@ import { isLoopback } from '../model/network/ip-address.ts';
 import { type ReadSyncs, SlownessMonitor } from '../worker/slowness-monitor.ts';
 import { parseTarget, socketAddressOf } from '../http/target.ts';
 import type { NodeNetworks } from '../model/network/node-networks.ts';
-import { networkErrors } from '../network/status.ts';
+import { NetworkWarnings } from '../network/status.ts';
 
 export interface WorkerAssemblyDependencies {
   readonly clock: Clock;
@@ -105,6 +105,7 @@ export class WorkerAssembly {
   readonly #dependencies: WorkerAssemblyDependencies;
   readonly #identity: Identity;
   readonly #runtimes: readonly Runtime[];
+  readonly #networkWarnings = new NetworkWarnings();
   readonly #networks: OverlayNetworks;
   readonly #capabilities: NetworkCapabilities;
   readonly #monitor: OverlayMonitor;
@@ -497,7 +498,11 @@ export class WorkerAssembly {
       ),
       this.#dataPlane.problem,
       this.#capabilities.mode === 'overlay' ? '' : unreachableTasksWarning(this.#routing),
-      ...networkErrors(this.#networks.status(), this.#agent.tasks().flatMap(heldNetworks)),
+      ...this.#networkWarnings.update(
+        this.#networks.status(),
+        this.#agent.tasks().flatMap(heldNetworks),
+        this.#dependencies.clock.monotonicMs(),
+      ),
       ...this.#networks.problems,
       ...this.#monitor.warnings,
       stuckWarning(this.#agent.tasks()),

@@ -7,6 +7,17 @@ import { errorExplanation } from '../../presentation/route-errors.ts';
 /** Webhooks alert this long before an expiry too. */
 const EXPIRING_MS = 14 * 86_400_000;
 
+/** A route has recovered once no request has failed for this long. */
+const RECOVERED_MS = 60_000;
+/** These do not pass by themselves, so a quiet minute shows only that no request came. */
+const LASTING_CAUSES: ReadonlySet<string> = new Set([
+  'loopback-only',
+  'wrong-port',
+  'speaks-tls',
+  'no-tls',
+  'tls-failed',
+]);
+
 export const ISSUERS = { acme: 'ACME', cluster: "Cluster's CA", secret: 'Own certificate' } as const;
 
 export interface Health {
@@ -42,6 +53,15 @@ export function certificateHealth(tls: RouteCertificateView, nowMs: number): Hea
   return { severity: 'fine', state: 'valid', why };
 }
 
+function isAlarm({ cause, lastAt }: RouteError, { tasks }: RouteView, nowMs: number): boolean {
+  if (tasks.desired === 0) return false;
+  if (cause === 'no-task' && tasks.ready >= tasks.desired) return false;
+  return nowMs - lastAt < RECOVERED_MS || LASTING_CAUSES.has(cause);
+}
+
+/** The states that only repeat how many tasks the route's service has. */
+export const TASK_COUNT_STATES: ReadonlySet<string> = new Set(['no ready task', 'degraded', 'scaled to 0']);
+
 /** Everything that keeps a route from serving well, worst first. */
 export function routeProblems(route: RouteView, nowMs: number, errors: readonly RouteError[] = []): Health[] {
   const { tasks, tls, problem, nodeProblems, maintenance } = route;
@@ -50,7 +70,8 @@ export function routeProblems(route: RouteView, nowMs: number, errors: readonly 
     void found.push({ severity, state, why });
   const ready = `${tasks.ready} of ${tasks.desired} tasks are ready`;
   if (problem !== undefined) add('broken', 'not served', problem);
-  if (route.taskProblem !== undefined) add('broken', 'task not reachable', route.taskProblem);
+  if (route.taskProblem !== undefined)
+    add(tasks.ready > 0 ? 'troubled' : 'broken', 'task not reachable', route.taskProblem);
   if (maintenance !== undefined) add('notice', 'maintenance', 'requests get status 503');
   else if (route.redirect === undefined) {
     if (tasks.ready === 0 && tasks.desired > 0) add('broken', 'no ready task', ready);
@@ -60,7 +81,12 @@ export function routeProblems(route: RouteView, nowMs: number, errors: readonly 
   for (const [message, nodes] of Map.groupBy(nodeProblems, (node) => node.message))
     add('troubled', 'not on every node', `${nodes.map(({ hostname }) => hostname).join(', ')}: ${message}`);
   for (const error of errors)
-    if (error.isFault) add('troubled', 'requests failed', errorExplanation(error, nowMs));
+    if (error.isFault)
+      add(
+        isAlarm(error, route, nowMs) ? 'troubled' : 'notice',
+        'requests failed',
+        errorExplanation(error, nowMs),
+      );
   const certificate = tls && certificateHealth(tls, nowMs);
   if (certificate !== undefined && certificate.severity !== 'fine')
     add(certificate.severity, `certificate ${certificate.state}`, certificate.why);

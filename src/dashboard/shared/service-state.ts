@@ -1,6 +1,6 @@
 /** What all pages derive from the summary of a service. */
 import type { ServiceSummary, Severity } from '../../model/summary/api.ts';
-import { compareSeverities } from '../../model/summary/severity.ts';
+import { compareSeverities, isFailing } from '../../model/summary/severity.ts';
 import { naturalCompare } from '../../presentation/format.ts';
 
 export interface Rated {
@@ -46,8 +46,9 @@ export function taskCounts(services: readonly ServiceSummary[]): TaskCounts {
     const { mode, reason, running, desired } = service;
     if (mode === 'selector') continue;
     counts.running += running;
+    const isDone = reason === 'Complete' && !isFailing(service);
     // The canaries of one service must not make up for the missing tasks of another.
-    counts.desired += isJob(service) || reason === 'Complete' ? running : Math.max(running, desired);
+    counts.desired += isJob(service) || isDone ? running : Math.max(running, desired);
   }
   return counts;
 }

@@ -5,7 +5,7 @@ import type { ApiParams } from '../../model/api.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { RouteError, RouteErrorsView, RouteNodeProblem } from '../../model/routes/api.ts';
-import { causeText } from '../../model/routes/causes.ts';
+import { causeTextFor } from '../../model/routes/causes.ts';
 import { routeKey } from '../../model/routes/route.ts';
 import { addErrors, ERRORS_METHOD, type RecentError, worstErrors } from '../../model/routes/traffic.ts';
 import { parseRecentErrors } from '../../model/validation/routes/traffic.ts';
@@ -55,7 +55,7 @@ export async function routeErrors(
       serviceId: service.id,
       stack: service.spec.labels[STACK_LABEL] ?? '',
       cause,
-      ...causeText(cause),
+      ...causeTextFor(cause, service.spec.name),
       detail,
       count: recent,
       lastAt: Math.round(context.nowMs() - agoMs),

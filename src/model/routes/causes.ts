@@ -77,3 +77,9 @@ export type Cause = keyof typeof causes;
 export function causeText(cause: string): CauseText {
   return Object.hasOwn(causes, cause) ? causes[cause as Cause] : fault(cause, '');
 }
+
+/** The same, with the service's name in the commands of the remedy. */
+export function causeTextFor(cause: string, service: string): CauseText {
+  const text = causeText(cause);
+  return { ...text, remedy: text.remedy.replace(/swarmd service \w+/, (command) => `${command} ${service}`) };
+}

@@ -490,6 +490,7 @@ function causeOf(evidence: Evidence): Cause {
       cause:
         waiting === undefined ? '' : waitingFor(waiting) || waiting.status.error || waiting.status.message,
     },
+    { cause: unhealthy[0]?.status.error ?? '' },
     { cause: unhealthy[0]?.status.message ?? '' },
     { cause: service.updateStatus?.message ?? '' },
   ];

@@ -4,6 +4,7 @@ import type { Task } from '../objects.ts';
 import type { HealthCondition, ScalingCondition } from '../status/conditions.ts';
 import { scalingConditions, serviceConditionsOf } from '../status/service-conditions.ts';
 import type { Problem, Severity } from './api.ts';
+import { idlenessOf } from './idle-service.ts';
 
 export interface ServiceHealth {
   readonly severity: Severity;
@@ -59,7 +60,7 @@ const LABELS: Readonly<Record<HealthCondition['reason'], string>> = {
   Removing: 'being removed',
 };
 
-/** `tasks` and `nowMs` are used only if the manager is too old to send conditions. */
+/** `nowMs` is used only if the manager is too old to send conditions. */
 export function serviceHealth(service: ScaledView, tasks: readonly Task[], nowMs: number): ServiceHealth {
   const [{ type, reason, message, cause = '', hint = '', taskId }] = serviceConditionsOf(
     service,
@@ -78,6 +79,11 @@ export function serviceHealth(service: ScaledView, tasks: readonly Task[], nowMs
   if (limit !== undefined && (severity === 'fine' || severity === 'notice')) {
     const problem: Problem = { severity: 'troubled', what: limit.message, why: '', help: limit.hint };
     return { severity: 'troubled', reason: limit.reason, state: 'at its limit', problem };
+  }
+  const idleness = type === 'Available' || type === 'Recovered' ? idlenessOf(service, tasks) : null;
+  if (idleness !== null) {
+    const { state: label, ...problem } = idleness;
+    return { severity: problem.severity, reason, state: label, problem };
   }
   const failed = taskId === undefined ? {} : { taskId };
   return {

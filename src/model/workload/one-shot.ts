@@ -16,18 +16,22 @@ export function hasDefaultRestart({ labels, task }: ServiceSpec): boolean {
   return labels[DEFAULT_RESTART_LABEL] === 'true' && task.restart.condition === 'on-failure';
 }
 
+/** Whether the service has a health check, a published port or a route. */
+export function looksLikeServer({ endpoint, routes = [], task }: ServiceSpec): boolean {
+  const { healthCheck, probes } = task.container;
+  const isChecked = probes !== undefined || (healthCheck !== undefined && healthCheck.test[0] !== 'NONE');
+  return isChecked || endpoint.ports.length > 0 || routes.length > 0;
+}
+
 /** Whether nothing in the spec says that the service is meant to keep running. */
 export function mayBeOneShot(spec: ServiceSpec): boolean {
-  const { mode, endpoint, routes = [], update, canary } = spec;
-  const { healthCheck, probes } = spec.task.container;
-  const isChecked = probes !== undefined || (healthCheck !== undefined && healthCheck.test[0] !== 'NONE');
-  const isReached = endpoint.ports.length > 0 || routes.length > 0;
+  const { mode, update, canary } = spec;
   const isGuarded =
     update.order === 'start-first' ||
     update.failureAction === 'rollback' ||
     (update.maxSurge ?? canary) !== undefined;
   const isSingle = mode.kind === 'replicated' && mode.replicas === 1;
-  return hasDefaultRestart(spec) && isSingle && !isChecked && !isReached && !isGuarded;
+  return hasDefaultRestart(spec) && isSingle && !looksLikeServer(spec) && !isGuarded;
 }
 
 /** `likely`: only its exit can tell. */

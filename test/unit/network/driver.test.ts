@@ -22,7 +22,7 @@ import { iprouteView } from '../../../src/network/kernel/iproute/view.ts';
 import { aTask } from '../../support/fixtures/builders.ts';
 import { endpoint, network, routing } from '../../support/fixtures/routing.ts';
 import { waitFor } from '../../support/wait.ts';
-import { networkErrors } from '../../../src/network/status.ts';
+import { NetworkWarnings } from '../../../src/network/status.ts';
 
 const signal = new AbortController().signal;
 
@@ -334,8 +334,11 @@ test('updates keep the networks of the routing state, and let go of others when 
   networks.update(routing({ networks: [ingress] }));
   await networks.reconcile();
   assert.equal(networks.status().find(({ networkId }) => networkId === app.id)?.state, 'leaving');
-  assert.match(networkErrors(networks.status(), []).join(), /still used/);
-  assert.equal(networkErrors(networks.status(), [app.id]).join(''), '');
+  const warnings = new NetworkWarnings();
+  const warningAt = (nowMs: number, ...held: string[]): string =>
+    warnings.update(networks.status(), held, nowMs).join('');
+  assert.deepEqual([warningAt(0, app.id), warningAt(60_000, app.id), warningAt(70_000)], ['', '', '']);
+  assert.match(warningAt(100_000), /still used/);
   engine.inUse.clear();
   clock.advance(1_000);
   await waitFor('the check to remove it', () => !engine.networks.has('sw-app-net-app'), { everyMs: 1 });

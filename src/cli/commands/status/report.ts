@@ -9,7 +9,7 @@ import {
 } from '../../../dashboard/shared/findings.ts';
 import { errorText, headline } from '../../../dashboard/shared/headline.ts';
 import { type Found, LAST_OUTPUT, withReasons } from '../../../dashboard/shared/reasons.ts';
-import { routeProblems } from '../../../dashboard/shared/route-health.ts';
+import { routeProblems, TASK_COUNT_STATES } from '../../../dashboard/shared/route-health.ts';
 import { isRollingOut, taskCounts } from '../../../dashboard/shared/service-state.ts';
 import type { Finding } from '../../../dashboard/views.ts';
 import type { ApiResult } from '../../../model/api.ts';
@@ -19,6 +19,7 @@ import type { VolumeView } from '../../../model/resource-api.ts';
 import type { RouteError } from '../../../model/routes/api.ts';
 import { READ_OUTPUT_HINT } from '../../../model/status/texts.ts';
 import type { NodeSummary, ServiceSummary } from '../../../model/summary/api.ts';
+import { PAUSED } from '../../../model/summary/idle-service.ts';
 import { DATA_AT_RISK } from '../../../model/summary/service.ts';
 import { type TransientVolume, transientWarning } from '../../../model/volumes/hidden-paths.ts';
 import { errorsByRoute } from '../../../presentation/route-errors.ts';
@@ -211,19 +212,21 @@ function volumeEntries(volumes: readonly NodeVolume[], overview: readonly Entry[
   });
 }
 
-function routeEntries({ routes, routeErrors, nowMs }: Observed): Entry[] {
-  const errorsOf = errorsByRoute(routeErrors);
+function routeEntries({ services, routes, routeErrors, nowMs }: Observed): Entry[] {
+  const paused = new Set<string>(services.filter(({ state }) => state === PAUSED).map(({ id }) => id));
+  const errorsOf = errorsByRoute(routeErrors.filter(({ serviceId }) => !paused.has(serviceId)));
   // Missing tasks are a finding about the service, which also knows whether they are just starting.
-  const tasks = { ready: 1, desired: 1 };
   return routes.flatMap((route) =>
-    routeProblems({ ...route, tasks }, nowMs, errorsOf(route)).map(({ severity, state, why }) =>
-      entry(LEVEL_OF[severity], `reports "${state}"`, {
-        kind: 'route',
-        names: [route.key],
-        why,
-        next: 'swarmd route ls',
-      }),
-    ),
+    routeProblems(route, nowMs, errorsOf(route))
+      .filter(({ state }) => !TASK_COUNT_STATES.has(state))
+      .map(({ severity, state, why }) =>
+        entry(LEVEL_OF[severity], `reports "${state}"`, {
+          kind: 'route',
+          names: [route.key],
+          why,
+          next: 'swarmd route ls',
+        }),
+      ),
   );
 }
 

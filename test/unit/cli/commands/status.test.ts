@@ -5,13 +5,15 @@ import { SwarmdError } from '../../../../src/base/errors.ts';
 import { LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
 import type { Report } from '../../../../src/cli/commands/status/report.ts';
 import type { ApiMethod } from '../../../../src/model/api.ts';
-import { STACK_LABEL } from '../../../../src/model/objects.ts';
+import { STACK_LABEL, type Task } from '../../../../src/model/objects.ts';
 import { abandonAdvice, fallbackAdvice } from '../../../../src/model/placement/local-volumes.ts';
+import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import type { Problem, ServiceSummary } from '../../../../src/model/summary/api.ts';
 import { nodeSummary } from '../../../../src/model/summary/node.ts';
 import { DATA_AT_RISK, serviceSummary } from '../../../../src/model/summary/service.ts';
+import { stopped } from '../../../../src/model/stack/stopped.ts';
 import { TestCli } from '../../../support/cli.ts';
-import { aNode, aService } from '../../../support/fixtures/builders.ts';
+import { aNode, aService, aServiceSpec, aTask } from '../../../support/fixtures/builders.ts';
 
 type Responses = Partial<Record<ApiMethod, unknown>>;
 
@@ -27,6 +29,9 @@ const CRASH: Problem = {
   help: '',
   taskId: 't',
 };
+/** The time at which a `TestCli` runs its command. */
+const NOW_MS = new TestCli().api.nowMs + 60_000;
+const ROUTE = { key: 'a.example', serviceId: 'web', nodeProblems: [], tasks: { ready: 1, desired: 1 } };
 const UNPROTECTED = { unprotected: [{ nodeId: 'n', reason: 'NoDefault', remedy: 'add a target' }] };
 
 function service(name: string, reason = 'Running', ...problems: Problem[]): ServiceSummary {
@@ -113,12 +118,70 @@ it('the next command for a waiting canary only looks', async () => {
 });
 
 it('failed requests are an alarm, and refused requests are not', async () => {
-  const route = { key: 'a.example', serviceId: 's', nodeProblems: [] };
-  const error = { ...route, summary: 'timed out', count: 3, lastAt: 0, nodes: ['n'] };
+  const error = {
+    ...ROUTE,
+    summary: 'timed out',
+    count: 3,
+    lastAt: NOW_MS,
+    nodes: ['n'],
+  };
   const having = (isFault: boolean): TestCli =>
-    cluster({ 'route.list': [route], 'route.errors': { errors: [{ ...error, isFault }], missing: [] } });
+    cluster({ 'route.list': [ROUTE], 'route.errors': { errors: [{ ...error, isFault }], missing: [] } });
   await expectStatus(having(true), 1, /^1 route needs attention.*requests failed.*timed out/s);
   await expectStatus(having(false), 0, /^Nothing is wrong/);
+});
+
+it('a route that has recovered or was stopped is no alarm, and one that serves is not broken', async () => {
+  const having = (cause: string, ageMs: number, route = {}, state = 'Running'): TestCli => {
+    const error = { ...ROUTE, cause, isFault: true, lastAt: NOW_MS - ageMs, nodes: [] };
+    return cluster({ 'route.list': [{ ...ROUTE, ...route }], 'route.errors': { errors: [error] } }, [
+      service('web', state),
+    ]);
+  };
+  await expectStatus(having('no-task', 0), 0, /Note: route/);
+  await expectStatus(having('no-task', 0, { tasks: { ready: 0, desired: 0 } }), 0, /Note: route/);
+  await expectStatus(having('timeout', 90_000), 0, /Note: route/);
+  await expectStatus(having('timeout', 0, {}, 'Paused'), 0, /^Nothing is wrong/);
+  await expectStatus(having('speaks-tls', 90_000), 1, /Degraded: route/);
+  await expectStatus(having('no-task', 0, { taskProblem: 'deaf' }), 1, /Degraded: .*not reachable/);
+});
+
+it('a service that does not serve is an alarm, unless a user asked for that', async () => {
+  const plain = aServiceSpec('shop_web', { labels: { [STACK_LABEL]: 'shop' } });
+  const server = { ...plain, task: { ...plain.task, container: { ...plain.task.container, probes: {} } } };
+  const everywhere = { ...plain, mode: { kind: 'global' } } as const;
+  const having = (
+    spec: ServiceSpec,
+    desired: number,
+    state?: Task['status']['state'],
+    status = {},
+  ): TestCli => {
+    const running = state === 'running' ? 1 : 0;
+    const end = running === 0 ? ({ finished: true, desiredState: 'shutdown' } as const) : {};
+    const tasks =
+      state === undefined
+        ? []
+        : [
+            aTask('t', 'web', state, {
+              ...end,
+              status: { state, at: 0, message: 'started', error: '', ...status },
+            }),
+          ];
+    const view = { ...aService('web', { spec }), taskCounts: { running, desired, completed: 0 } };
+    return cluster({}, [serviceSummary(view, tasks, [], 9e6)]);
+  };
+  const cases: [TestCli, number, RegExp][] = [
+    [having(server, 1, 'complete'), 1, /0 of 1 task.*Broken: .*exited with code 0/s],
+    [having(plain, 1, 'shutdown'), 1, /Broken: .*drain.*update --force shop_web/s],
+    [having(plain, 1, 'complete'), 0, /0 of 0 tasks running\n$/],
+    [having(everywhere, 0, 'complete'), 0, /running\n$/],
+    [having(everywhere, 0), 1, /Broken: .*no eligible node/],
+    [having(stopped(everywhere), 0), 0, /Note: .*is stopped/],
+    [having(stopped(server), 0, 'complete'), 0, /Note: .*compose -p shop start/s],
+    [having(server, 1, 'running', { container: { paused: true } }), 0, /Note: .*-p shop unpause web/s],
+    [having(server, 1, 'running', { healthy: false, error: 'disk is full' }), 1, /Why: +disk is full/],
+  ];
+  for (const [cli, exitCode, text] of cases) await expectStatus(cli, exitCode, text);
 });
 
 it('advice on data is printed whole, without the counts of nodes', async () => {
@@ -195,7 +258,7 @@ it('a failed backup, commit or certificate is an alarm', async () => {
       /^1 stack is not up to date.*no build.*stack commits shop/s,
     ],
     [
-      { 'route.list': [{ key: 'a.example', nodeProblems: [], tls: { source: 'acme', error: 'no DNS' } }] },
+      { 'route.list': [{ ...ROUTE, tls: { source: 'acme', error: 'no DNS' } }] },
       /^1 route needs attention.*not issued.*no DNS/s,
     ],
   ];

@@ -40,9 +40,10 @@ export function progressOf(
         : (byService.get(id) ?? []).filter(isUp).length;
     const total = isJob(service) ? completed + Math.max(running, desired) : desired - skipped;
     const isAtLimit = service.state === 'at its limit' && problems.length > 0;
+    // As for `up`, a global service without a node fails no deployment.
     const hasFailed = FAILED.test(reason)
       ? reason !== 'RolledBack' || changedAt >= sinceMs
-      : isFailing(service) && !isAtLimit;
+      : isFailing(service) && !isAtLimit && reason !== 'ScaledToZero';
     const isDone = (SETTLED.test(reason) || isAtLimit) && (reason !== 'Running' || ready >= total);
     return { service, phase: hasFailed ? 'failing' : isDone ? 'done' : 'working', ready, total };
   });

@@ -1,0 +1,89 @@
+/** Why a service does not serve, although swarmd has nothing left to do for it. */
+import { counted } from '../../base/counted.ts';
+import type { ServiceView } from '../api.ts';
+import { STACK_LABEL, type Task } from '../objects.ts';
+import { groupSlots } from '../slots/slot.ts';
+import type { ServiceSpec } from '../spec.ts';
+import { keyOf } from '../stack/compose-names.ts';
+import { isDesired, isLive, isUnreachable } from '../task-state.ts';
+import { looksLikeServer } from '../workload/one-shot.ts';
+import { isGlobal, isJob } from '../workload/service-mode.ts';
+import { isStoppedService } from '../stack/stopped.ts';
+import { traitsOf } from '../workload/traits.ts';
+import type { Problem } from './api.ts';
+
+/** The state of a service whose running tasks are all paused. */
+export const PAUSED = 'paused';
+
+interface Idleness extends Problem {
+  readonly state: string;
+}
+
+/** What a user has asked for is only a notice. Null if the service serves, or is not meant to. */
+export function idlenessOf(service: ServiceView, tasks: readonly Task[]): Idleness | null {
+  const { spec, launch } = service;
+  if (isJob(spec) || launch !== undefined || spec.selector !== undefined) return null;
+  if (!isStoppedService(spec))
+    return ended(service, tasks) ?? paused(service, tasks) ?? unplaced(service, tasks);
+  // It names no service, so that a stopped project is one finding.
+  const help = `to start the whole project, run "swarmd compose -p ${projectOf(spec)} start"`;
+  return { severity: 'notice', state: 'stopped', what: 'is stopped', why: '', help };
+}
+
+function projectOf({ labels }: ServiceSpec): string {
+  return labels[STACK_LABEL] ?? '';
+}
+
+function composeCommand(spec: ServiceSpec, verb: string): string {
+  return `swarmd compose -p ${projectOf(spec)} ${verb} ${keyOf(projectOf(spec), spec.name)}`;
+}
+
+function ended(service: ServiceView, tasks: readonly Task[]): Idleness | null {
+  const { spec, runsOnce, taskCounts } = service;
+  if (!tasks.some(({ finished }) => finished === true)) return null;
+  if (!isGlobal(service) && taskCounts.running >= taskCounts.desired) return null;
+  const isServer = runsOnce !== true && looksLikeServer(spec);
+  const missed = groupSlots(service, tasks, false)
+    .flatMap(({ finished }) => finished ?? [])
+    // A global service is not missed on a node that it had to leave.
+    .filter(({ status }) => (status.state === 'complete' ? isServer : !isGlobal(service)));
+  const [task] = missed;
+  if (task === undefined) return null;
+  const command = traitsOf(spec).finishesOnExit
+    ? composeCommand(spec, 'start')
+    : `swarmd service update --force ${spec.name}`;
+  return {
+    severity: taskCounts.running === 0 ? 'broken' : 'troubled',
+    state: 'exited',
+    what: `has ${counted(missed.length, 'task')} that ended`,
+    ...(task.status.state === 'complete'
+      ? { why: 'exited with code 0', taskId: task.id }
+      : { why: task.status.error || 'swarmd stopped the task, for example to drain its node' }),
+    help: `the restart policy does not start the task again; run "${command}"`,
+  };
+}
+
+function paused({ spec, taskCounts }: ServiceView, tasks: readonly Task[]): Idleness | null {
+  const count = tasks.filter((task) => isLive(task) && task.status.container?.paused === true).length;
+  if (count === 0) return null;
+  return {
+    severity: 'notice',
+    state: count < taskCounts.running ? 'partly paused' : PAUSED,
+    what: `has ${counted(count, 'paused task')}`,
+    why: '',
+    help: projectOf(spec) === '' ? '' : `to resume it, run "${composeCommand(spec, 'unpause')}"`,
+  };
+}
+
+function unplaced(service: ServiceView, tasks: readonly Task[]): Idleness | null {
+  const hasNode = (task: Task): boolean =>
+    task.finished === true ? task.status.state !== 'shutdown' : isDesired(task) && !isUnreachable(task);
+  if (!isGlobal(service) || service.taskCounts.desired > 0 || tasks.some(hasNode)) return null;
+  return {
+    severity: 'broken',
+    state: 'no node',
+    what: 'has no eligible node',
+    why: '',
+    help: `to see what rules out each node, run "swarmd service explain ${service.spec.name}"`,
+  };
+}
