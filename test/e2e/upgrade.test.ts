@@ -168,7 +168,9 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
       // The new client, with older managers.
       managers[0].command = swarmdCommand;
       const diff = await upProject(managers[0]);
-      if (release === '0.2.0') assert.match(diff, /swarmd\.project: \(not set\) -> true/);
+      const { spec } = await managers[0].call('service.inspect', { ref: 'shop_app' });
+      assert.equal(spec.labels['swarmd.project'], 'true');
+      if (release === '0.2.0') assert.match(diff, /0 to create, 3 to update, 0 to remove/);
       else assert.doesNotMatch(diff, / -> /);
     }
   }
