@@ -35,9 +35,9 @@ export function scanIntervalMs(view: StateView): number {
 }
 
 /**
- * The heartbeat period that a node is told, and whether the cluster's size has lengthened it. A node counts
+ * The heartbeat period that a node receives, and whether the cluster's size has lengthened it. A node counts
  * its lease in that period. A recovery from an old snapshot cannot know how large the cluster became, so a
- * node with the record of a fenced task is told the spec's period at every size.
+ * node with the record of a fenced task receives the spec's period at every size.
  */
 export function periodFor(view: StateView, nodeId: NodeId): { heartbeatMs: number; isSized: boolean } {
   const [cluster] = view.all('cluster');
