@@ -124,6 +124,17 @@ export const AWAITS_NODE_MESSAGE = 'waiting for its node, which is down';
 /** Prefix of the status of a starting task that has not opened its routed ports. */
 export const AWAITS_PORT_MESSAGE = 'waiting for it to listen on port';
 
+const AWAITS_FILE = 'has not come from the managers yet';
+
+/** The error of a task that cannot start, or start again, without a secret or config. */
+export function awaitsFileText(kind: 'secret' | 'config', name: string): string {
+  return `${kind} ${name} ${AWAITS_FILE}`;
+}
+
+export function awaitsFile({ error }: TaskStatus): boolean {
+  return /^(secret|config) /.test(error) && error.endsWith(AWAITS_FILE);
+}
+
 /** A wait that the scheduler or a node has recorded in a task's status. */
 export type RecordedWait =
   | 'place'

@@ -9,6 +9,7 @@ import type { TemplateFunction } from '../../base/template.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ContainerSpec, FileReference, Mount } from '../../model/spec.ts';
 import type { ConfigId, SecretId } from '../../model/ids.ts';
+import { awaitsFileText } from '../../model/status/texts.ts';
 import {
   expandTemplate,
   expandVariableTemplate,
@@ -140,7 +141,5 @@ function assigned(
 ): AssignedFile {
   const file = table.get(id);
   if (file !== undefined) return file;
-  throw new SwarmdError('UNAVAILABLE', `${kind} ${name} has not come from the managers yet`, {
-    details: { waits: true },
-  });
+  throw new SwarmdError('UNAVAILABLE', awaitsFileText(kind, name), { details: { waits: true } });
 }

@@ -1,12 +1,13 @@
 /**
- * Replaces a task that cannot start, where a successor could:
+ * Replaces a task that cannot start or restart in place, where a successor could:
  * - Its address is still in use on a node that has failed since. The successor gets another address, so the
  *   slot fails over as fast as without a lasting address.
  * - Its version is outdated, and a secret, config or network of that version was removed.
  */
 import type { Service, Task } from '../../../model/objects.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
-import { isDesired, isHeldBack } from '../../../model/task-state.ts';
+import { awaitsFile } from '../../../model/status/texts.ts';
+import { hasEnded, isDesired, isHeldBack } from '../../../model/task-state.ts';
 import { missingReference } from '../../state/missing-references.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -34,9 +35,10 @@ export function planStuckTasks(view: StateView, context: PlanContext): Plan {
 
 /** The node cannot tell a removed object from a late one, so it reports an error and keeps trying. */
 function awaitsRemoved(view: StateView, service: Service, task: Task): boolean {
+  const { status } = task;
   return (
-    task.status.state === 'preparing' &&
-    task.status.error !== '' &&
+    status.error !== '' &&
+    (status.state === 'preparing' || (awaitsFile(status) && !hasEnded(task))) &&
     isDesired(task) &&
     missingReference(view, task.spec) !== null &&
     taskSpecsInUse(service).every((spec) => missingReference(view, spec) === null)

@@ -38,11 +38,13 @@ function planned(spec: TaskSpec, latest: TaskSpec, status: Partial<Task['status'
 }
 
 test('a task that waits for a removed secret is replaced by the current version', () => {
-  assert.equal(planned(withRemoved, plain, waiting).specVersion, 2);
+  // A task that restarts in place keeps the state that it had reached.
+  for (const state of ['preparing', 'starting', 'running'] as const)
+    assert.equal(planned(withRemoved, plain, { ...waiting, state }).specVersion, 2, state);
 });
 
 test('a task stays if it runs, is not stuck, lacks nothing, or its successor would be stuck too', () => {
-  assert.equal(planned(withRemoved, plain, { ...waiting, state: 'running' }).id, 'old');
+  assert.equal(planned(withRemoved, plain, { state: 'running', error: 'its check fails' }).id, 'old');
   assert.equal(planned(withRemoved, plain, { ...waiting, error: '' }).id, 'old');
   assert.equal(planned(plain, plain, waiting).id, 'old');
   assert.equal(planned(withRemoved, withRemoved, waiting).id, 'old');
