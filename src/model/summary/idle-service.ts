@@ -1,12 +1,12 @@
 /** Why a service does not serve, although swarmd has nothing left to do for it. */
 import { counted } from '../../base/counted.ts';
 import type { ServiceView } from '../api.ts';
-import { STACK_LABEL, type Task } from '../objects.ts';
+import { STACK_LABEL, type Task, type TaskStatus } from '../objects.ts';
 import { groupSlots } from '../slots/slot.ts';
 import type { ServiceSpec } from '../spec.ts';
 import { keyOf } from '../stack/compose-names.ts';
 import { isDesired, isLive, isUnreachable } from '../task-state.ts';
-import { looksLikeServer } from '../workload/one-shot.ts';
+import { hasDefaultRestart, looksLikeServer, ONE_SHOT_MS_MAX } from '../workload/one-shot.ts';
 import { isGlobal, isJob } from '../workload/service-mode.ts';
 import { isStoppedService } from '../stack/stopped.ts';
 import { traitsOf } from '../workload/traits.ts';
@@ -42,11 +42,15 @@ function ended(service: ServiceView, tasks: readonly Task[]): Idleness | null {
   const { spec, runsOnce, taskCounts } = service;
   if (!tasks.some(({ finished }) => finished === true)) return null;
   if (!isGlobal(service) && taskCounts.running >= taskCounts.desired) return null;
-  const isServer = runsOnce !== true && looksLikeServer(spec);
+  const isServer = ({ at, startedAt = at }: TaskStatus): boolean =>
+    runsOnce !== true &&
+    (looksLikeServer(spec) || (hasDefaultRestart(spec) && at - startedAt >= ONE_SHOT_MS_MAX));
   const missed = groupSlots(service, tasks, false)
     .flatMap(({ finished }) => finished ?? [])
     // A global service is not missed on a node that it had to leave.
-    .filter(({ status }) => (status.state === 'complete' ? isServer : !isGlobal(service)));
+    .filter(({ status }) =>
+      status.state === 'complete' ? isServer(status) : status.state !== 'shutdown' || !isGlobal(service),
+    );
   const [task] = missed;
   if (task === undefined) return null;
   const command = traitsOf(spec).finishesOnExit

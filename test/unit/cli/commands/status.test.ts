@@ -149,6 +149,11 @@ it('a route that has recovered or was stopped is no alarm, and one that serves i
 it('a service that does not serve is an alarm, unless a user asked for that', async () => {
   const plain = aServiceSpec('shop_web', { labels: { [STACK_LABEL]: 'shop' } });
   const server = { ...plain, task: { ...plain.task, container: { ...plain.task.container, probes: {} } } };
+  const unstated: ServiceSpec = {
+    ...plain,
+    labels: { ...plain.labels, 'swarmd.default-restart': 'true' },
+    task: { ...plain.task, restart: { ...plain.task.restart, condition: 'on-failure' } },
+  };
   const everywhere = { ...plain, mode: { kind: 'global' } } as const;
   const having = (
     spec: ServiceSpec,
@@ -174,7 +179,11 @@ it('a service that does not serve is an alarm, unless a user asked for that', as
     [having(server, 1, 'complete'), 1, /0 of 1 task.*Broken: .*exited with code 0/s],
     [having(plain, 1, 'shutdown'), 1, /Broken: .*drain.*update --force shop_web/s],
     [having(plain, 1, 'complete'), 0, /0 of 0 tasks running\n$/],
+    [having(unstated, 1, 'complete', { startedAt: 0, at: 599_000 }), 0, /0 of 0 tasks running/],
+    [having(unstated, 1, 'complete', { startedAt: 0, at: 600_000 }), 1, /Broken: .*exited with code 0/s],
+    [having(plain, 1, 'complete', { startedAt: 0, at: 600_000 }), 0, /0 of 0 tasks running/],
     [having(everywhere, 0, 'complete'), 0, /running\n$/],
+    [having(everywhere, 0, 'failed', { error: 'task: non-zero exit (3)' }), 1, /Broken: .*3/s],
     [having(everywhere, 0), 1, /Broken: .*no eligible node/],
     [having(stopped(everywhere), 0), 0, /Note: .*is stopped/],
     [having(stopped(server), 0, 'complete'), 0, /Note: .*compose -p shop start/s],
