@@ -4,7 +4,7 @@ import type { NodeSpec } from '../spec.ts';
 export const TWO_MANAGERS =
   'the cluster has two managers: if either fails, it has no quorum, so it is less available than with one';
 export const TWO_MANAGERS_REMEDY =
-  'Promote a third (swarmd node promote NODE), or add a server (swarmd node add --manager ssh://USER@HOST).';
+  'Promote a third (swarmd node promote NODE). With only two servers, demote one (swarmd node demote NODE).';
 
 export function hasTwoManagers(nodes: readonly { readonly spec: Pick<NodeSpec, 'role'> }[]): boolean {
   return nodes.filter(({ spec }) => spec.role === 'manager').length === 2;

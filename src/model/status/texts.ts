@@ -455,6 +455,10 @@ export function isImageChangeError(error: string): boolean {
   return error.startsWith(IMAGE_CHANGE_FAILED);
 }
 
+export function restartText(count: number, inMs: number, exit: string): string {
+  return `restart ${count}${inMs === 0 ? '' : ` in ${inMs / 1_000} s`} after ${exit}`;
+}
+
 /** A task's error without the restart that its node had planned, such as `restart 1 in 0.1 s after`. */
 export function withoutRestart(error: string): string {
   return error.replace(/^restart \d+(?: in [\d.]+ s)? after /, '');

@@ -8,6 +8,7 @@
  */
 import { type MemberRun, type MemberStatus, outlastsEngine } from '../../model/pod.ts';
 import { RESTART_NOTICE_MS } from '../../model/status/restarts.ts';
+import { restartText } from '../../model/status/texts.ts';
 import type { PodShape, RunHistory, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
 import { hasSucceeded, holderOf, type MemberStates, memberTitle, withSidecarVolumes } from './pod.ts';
@@ -340,8 +341,4 @@ function troubleOf(
 
 export function exitText(title: string, code = 0, cause = ''): string {
   return `${title} exited with code ${code}${cause === '' ? '' : `: ${cause}`}`;
-}
-
-export function restartText(count: number, inMs: number, exit: string): string {
-  return `restart ${count}${inMs === 0 ? '' : ` in ${inMs / 1_000} s`} after ${exit}`;
 }

@@ -14,7 +14,7 @@
 import type { TaskStatus } from '../../model/objects.ts';
 import type { MemberStatus } from '../../model/pod.ts';
 import { RESTART_NOTICE_MS } from '../../model/status/restarts.ts';
-import { STOP_REASONS } from '../../model/status/texts.ts';
+import { restartText, STOP_REASONS } from '../../model/status/texts.ts';
 import { hasEnded } from '../../model/task-state.ts';
 import { delayInPlaceMs, GOOD_RUN_MS, type TaskInPlace } from '../../model/workload/in-place.ts';
 import { endsOneShot } from '../../model/workload/one-shot.ts';
@@ -29,7 +29,7 @@ import {
   type StepContext,
 } from './local-task.ts';
 import { hasSucceeded } from './pod.ts';
-import { exitText, RESTART_RESET_MS, restartText, runOf } from './pod-restarts.ts';
+import { exitText, RESTART_RESET_MS, runOf } from './pod-restarts.ts';
 import { mayStartAgain } from './resume.ts';
 import { awaitedProvider, hasProviderDown, namespaceSharers } from './sharing.ts';
 
