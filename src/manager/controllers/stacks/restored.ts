@@ -3,13 +3,14 @@ import type { Service } from '../../../model/objects.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 import type { StoredRevision } from '../../../model/stack/objects.ts';
 import { withOwnGeneration } from '../../../stacks/plan/project/volume-generations.ts';
-import { keepInProject, PIN } from '../../../model/stack/project.ts';
+import { keepInProject, PIN, withPins } from '../../../model/stack/project.ts';
 import { keepRetention } from '../../../model/volumes/retention.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StateView } from '../../state/view.ts';
+import { ownerAfter } from '../../planning/orchestrator/rejoined.ts';
 import { keptFileWarnings } from '../../planning/update/undone-files.ts';
 import { definitionOf, revisionsOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
@@ -40,10 +41,10 @@ export function restored(view: StateView, revision: StoredRevision): StackDefini
   return { ...definition, services };
 }
 
-/** A backup outlives the nodes that its project was pinned to. The service then stays where it is now. */
+/** Since the backup, a service's data may have moved, or its node may be gone. It then stays where it is now. */
 function withLivePins(view: StateView, spec: ServiceSpec, current: Service | undefined): ServiceSpec {
   if (current === undefined || !traitsOf(spec).pinFollowsData || immovablePath(spec)) return spec;
-  const { placement } = spec.task;
+  const { placement } = withPins(spec.task, (id) => ownerAfter(view, { ...current, spec }, id) ?? id);
   const pins = current.spec.task.placement.constraints.filter((one) => one.startsWith(PIN));
   const constraints = placement.constraints.flatMap((one) =>
     one.startsWith(PIN) && view.get('node', one.slice(PIN.length)) === undefined ? pins : one,

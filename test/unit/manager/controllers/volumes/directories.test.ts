@@ -300,6 +300,28 @@ test('a viewer gets a path only where its mount shows it', async () => {
   }
 });
 
+test("a stack's restore does not count a move as a change of the service", async () => {
+  const named = makeTaskSpec({
+    container: { mounts: [{ type: 'volume', source: 'shop_data', target: '/data', readOnly: false }] },
+    placement: { constraints: [`node.id==${N1}`], volumeAffinity: 'required' },
+  });
+  for (const [volume, task] of [
+    ['shop_data', named],
+    [name, taskOf(at(N1))],
+  ] as const) {
+    const rig = await started(task);
+    await rig.run((await rig.call('stack.backup', { stack: 'shop' })).id);
+    await rig.run({ kind: 'move', name: volume, to: N2 });
+    await rig.pass(20_000);
+    rig.write('two');
+    const { notes } = await rig.call('stack.restore', { stack: 'shop', dryRun: true });
+    assert.doesNotMatch(notes.join(), /updates shop_db/, volume);
+    await rig.run((await rig.call('stack.restore', { stack: 'shop' })).id);
+    await rig.pass(20_000);
+    assert.equal(rig.seen(), 'n2 one');
+  }
+});
+
 test("a stack's restore follows it after a move, and gives another stack no host path", async () => {
   const rig = await started();
   const restore = async (params: object, caller?: object): Promise<string> =>
