@@ -157,7 +157,7 @@ describe('snapshot commands', () => {
     const flags = ['--data-dir', 'r1', '--listen-addr', '127.0.0.1:0', '--label', 'zone=b'];
     const { stdout, stderr, exitCode } = await cli.run('snapshot', 'restore', 'a.snap', ...flags);
     assert.equal(exitCode, 0, stderr);
-    assert.match(stderr, /Turn off the former managers.*\nwarning: required volumes .* after the snapshot/);
+    assert.match(stderr, /Turn off the former managers.*\nwarning: a volume created after the snapshot/);
     assert.match(stdout, /Run it with: swarmd daemon --data-dir .*r1/);
     const dataDir = join(directory, 'r1');
     const known = await readIdentity(dataDir);
