@@ -27,7 +27,7 @@ import type { ApiContext, NodeApiContext } from '../calls/context.ts';
 import { findNode, theCluster } from '../calls/lookup.ts';
 import { nodeView } from '../calls/views/nodes.ts';
 import { demoteNode, promoteNode, requireQuorumWithout } from '../cluster/membership/roles.ts';
-import { dataLeftOn } from '../calls/views/volumes.ts';
+import { dataLeftOn, unusedDataWarnings } from '../calls/views/volumes.ts';
 import { renewIngress } from '../planning/allocator/ingress-renewal.ts';
 import {
   moveAdvice,
@@ -154,7 +154,7 @@ export async function removeNode(
   const left = dataLeftOn(view, node, removeNodeVolumes(view, node).left);
   const copies = copiesGivenUp(view, node.id, params.force);
   if (!copies.ok) throw failedPrecondition(copies.reason);
-  const warnings = [...removalWarnings(view, node), ...copies.value];
+  const warnings = [...removalWarnings(view, node), ...copies.value, ...unusedDataWarnings(view, node, left)];
   const removal = (): ReturnType<typeof nodeRemoval> => {
     // It would stay a member of Raft, and could count towards the quorum.
     if ((view.get('node', node.id)?.manager?.raftId ?? raftId) !== raftId)

@@ -213,7 +213,7 @@ export interface RemovedNode {
     /** The backup that a restore must name, because it would refuse or take another. */
     readonly backup?: string;
   }[];
-  /** About exclusive tasks that the machine may still run, and about its standby copies. */
+  /** About exclusive tasks that the machine may still run, its standby copies, and its unused volumes. */
   readonly warnings?: readonly string[];
 }
 

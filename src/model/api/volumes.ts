@@ -37,7 +37,7 @@ export const volumeContracts = {
       { name: string | null; allNodes?: boolean },
       { volumes: VolumeView[]; total: number; transient?: TransientVolume[] }
     >('viewer', 'read'),
-    /** Omits what the nodes cannot measure in time. */
+    /** What a node cannot measure in time has its size of the last five minutes, or is omitted. */
     'volume.measure': onLeader<{ name: string | null }, VolumeSize[]>('viewer', 'read', {
       level,
       isLarge: true,

@@ -78,13 +78,14 @@ function registerList(parent: SwarmdCommand, run: Run): void {
         .filter((node) => matches(node, volume, [one.service]))
         .map((node) => ({ ...one, ...node }));
     });
+    const noSize = isFitted(cli, options) ? 'unknown' : '';
     const rows = shown
       .map((one) => ({
         Name: one.volume.name,
         Path: pathText(one),
         Node: one.hostname,
         Storage: storageText(one.volume),
-        Size: one.sizeBytes === null ? '' : formatBytes(one.sizeBytes),
+        Size: one.sizeBytes === null ? noSize : formatBytes(one.sizeBytes),
         UsedBy: usersOf(one).join(', '),
         LastCopy: ageText(one.managed?.copies[0], nowMs),
         LastBackup: ageText(lastBackup(one), nowMs),

@@ -10,6 +10,10 @@ import { listVolumes } from './list.ts';
 import { withPaths } from '../../controllers/volumes/core/paths.ts';
 
 const NODES_IN_FLIGHT_MAX = 128;
+/** A busy node misses the time limit even for a small volume. Its last count then stands in, up to this age. */
+const COUNT_AGE_MAX_MS = 5 * 60_000;
+/** By the node's connection, and then by the volume's name. */
+const lastCounts = new WeakMap<object, Map<string, { readonly sizeBytes: number; readonly atMs: number }>>();
 
 export async function measureVolumes(
   { view, caller, connectionOf, nowMs }: FollowContext,
@@ -28,10 +32,15 @@ export async function measureVolumes(
       'measure',
       withPaths(view, nodeId, { names, withinMs: MEASURE_MS }),
       until,
-    );
-    return volumes.flatMap(({ name, sizeBytes }) =>
-      sizeBytes !== null && names.includes(name) ? { name, nodeId, sizeBytes } : [],
-    );
+    ).catch(() => ({ volumes: names.map((name) => ({ name, sizeBytes: null })) }));
+    const counts = lastCounts.getOrInsertComputed(connection, () => new Map());
+    for (const [name, { atMs }] of counts) if (nowMs() - atMs > COUNT_AGE_MAX_MS) counts.delete(name);
+    return volumes.flatMap(({ name, sizeBytes }) => {
+      if (!names.includes(name)) return [];
+      if (sizeBytes !== null) counts.set(name, { sizeBytes, atMs: nowMs() });
+      const count = counts.get(name);
+      return count === undefined ? [] : { name, nodeId, sizeBytes: count.sizeBytes };
+    });
   };
   const inFlight = new Semaphore(NODES_IN_FLIGHT_MAX);
   const answers = await Promise.allSettled(

@@ -19,6 +19,8 @@ import { awayWarnings } from '../../state/copy-warnings.ts';
 import { lastGoodBackup, managedVolume } from '../../state/managed-volumes.ts';
 import { isImplied } from '../../state/volume-commands.ts';
 
+const NAMES_MAX = 5;
+
 /**
  * Adds a warning for the data and the files that the task was placed away from. This is done on read, because workers
  * overwrite the stored status.
@@ -82,4 +84,18 @@ export function dataLeftOn(
     ...recoveryNow(view, name, node),
   }));
   return volumes.length === 0 ? null : { volumes };
+}
+
+/** The node's other volumes, which vanish from all lists with it: kept data, outdated data, and that of no service. */
+export function unusedDataWarnings(view: StateView, node: ClusterNode, left: RemovedNode | null): string[] {
+  const { hostname, volumes } = node.description;
+  const used = new Set(left?.volumes.map(({ name }) => name));
+  const names = (volumes?.local ?? [])
+    .filter((name) => !used.has(name) && currentHolder(view, node, name) === node)
+    .toSorted();
+  if (names.length === 0) return [];
+  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
+  return [
+    `${hostname} keeps data that no service uses: ${names.slice(0, NAMES_MAX).join(', ')}${more}. Copy what you need before you erase that machine`,
+  ];
 }

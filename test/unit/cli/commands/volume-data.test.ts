@@ -520,3 +520,23 @@ test('a restore is done once its tasks run again, or names those that do not', a
   play({ phase: 'done' });
   assert.doesNotMatch(await run(0, 'volume restore shop_data'), /does not run yet|waiting for shop_db/);
 });
+
+test('node rm names the data that stays on the machine, also if no service uses it', async (t) => {
+  const { run, mount, patch, describe, nodeId } = await site(t);
+  await mount('shop_db', ['shop_data']);
+  patch('managedVolume', 'shop', { formerNodes: ['far'] });
+  describe('far', { volumes: { engineId: 'far', local: ['shop_data', KEPT, 'old'], other: ['nfs'] } });
+  assert.match(
+    await run(0, 'node rm -f far'),
+    /no service uses: old, shop_data, shop_data\.kept-[\d-]+\. Copy/,
+  );
+  patch('node', nodeId, { manager: undefined });
+  const own = await run(0, 'node rm -f vm');
+  assert.match(own, /no service uses: bank_data, \S+ loose, shop_data\.kept.*volume shop_data of shop_db/s);
+});
+
+test('a terminal says that a size is unknown', async (t) => {
+  const { cli, run } = await site(t);
+  cli.isTty = true;
+  assert.match(await run(0, 'volume ls'), /^loose +vm +unknown/m);
+});
