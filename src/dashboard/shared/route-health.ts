@@ -62,6 +62,14 @@ function isAlarm({ cause, lastAt }: RouteError, { tasks }: RouteView, nowMs: num
 /** The states that only repeat how many tasks the route's service has. */
 export const TASK_COUNT_STATES: ReadonlySet<string> = new Set(['no ready task', 'degraded', 'scaled to 0']);
 
+/** One text for the nodes that have the same problem. */
+export function nodeProblemTexts(problems: RouteView['nodeProblems']): string[] {
+  return Array.from(
+    Map.groupBy(problems, ({ message }) => message),
+    ([message, nodes]) => `${nodes.map(({ hostname }) => hostname).join(', ')}: ${message}`,
+  );
+}
+
 /** Everything that keeps a route from serving well, worst first. */
 export function routeProblems(route: RouteView, nowMs: number, errors: readonly RouteError[] = []): Health[] {
   const { tasks, tls, problem, nodeProblems, maintenance } = route;
@@ -78,8 +86,7 @@ export function routeProblems(route: RouteView, nowMs: number, errors: readonly 
     else if (tasks.ready < tasks.desired) add('troubled', 'degraded', ready);
     else if (tasks.ready === 0) add('notice', 'scaled to 0', '');
   }
-  for (const [message, nodes] of Map.groupBy(nodeProblems, (node) => node.message))
-    add('troubled', 'not on every node', `${nodes.map(({ hostname }) => hostname).join(', ')}: ${message}`);
+  for (const why of nodeProblemTexts(nodeProblems)) add('troubled', 'not on every node', why);
   for (const error of errors)
     if (error.isFault)
       add(

@@ -121,6 +121,12 @@ export const HELD_BY_BUDGET = 'disruption budgets prevent preemption';
 
 export const AWAITS_NODE_MESSAGE = 'waiting for its node, which is down';
 
+/** The nodes that a pending task waits for because they have its volume; null for any other error. */
+export function awaitedHostsIn(error: string): string[] | null {
+  const wait = /^(?:no suitable node \()?waiting(?: up to \d+ minutes)? for node ([^,]+), which has volume /;
+  return wait.exec(error)?.[1]?.split(' or ') ?? null;
+}
+
 /** Prefix of the status of a starting task that has not opened its routed ports. */
 export const AWAITS_PORT_MESSAGE = 'waiting for it to listen on port';
 

@@ -1,4 +1,5 @@
 /** The summary of a node. */
+import { shellWord } from '../../base/shell-word.ts';
 import type { NodeView } from '../api.ts';
 import type { Task } from '../objects.ts';
 import { resourceClaim } from '../placement/resource-claims.ts';
@@ -68,7 +69,7 @@ export function nodeProblems({ status, spec, description }: NodeView, hasTasks =
       what:
         spec.availability === 'drain' ? 'is drained: it runs no tasks' : 'is paused: it takes no new tasks',
       why: '',
-      help: 'to give it tasks again, run "swarmd node update --availability active NODE"',
+      help: `to give it tasks again, run "swarmd node update --availability active ${shellWord(description.hostname)}"`,
     });
   }
   return found;

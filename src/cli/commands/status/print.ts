@@ -5,11 +5,14 @@ import { hasVolumeRemedy } from '../../../model/status/texts.ts';
 import type { CliEnv } from '../../context.ts';
 import { printRaw, styled } from '../../output/format.ts';
 import { wrapText } from '../../output/text-width.ts';
-import type { Entry, Report } from './report.ts';
+import { type Outage, outageOf } from './node-down.ts';
+import type { Entry, Report } from './types.ts';
 
 /** With the summary and the last line, the findings fill at most 40 rows. */
 const ROWS_MAX = 34;
 const NAMES_MAX = 3;
+const EFFECTS_MAX = 6;
+const REMEDIES_MAX = 2;
 /** Errors and output can have any length. Advice is never cut, because its end may be a warning. */
 const TEXT_LENGTH_MAX = 300;
 const INDENT = 10;
@@ -32,7 +35,9 @@ interface Block {
 
 export function printStatus(cli: CliEnv, { summary, counts, findings }: Report, showsAll: boolean): void {
   const width = cli.terminal.isTty ? cli.terminal.columns : Infinity;
-  const blocks = findings.map((one) => blockOf(one, width, showsAll));
+  const outage = showsAll ? null : outageOf(findings);
+  const blocks = (outage?.unrelated ?? findings).map((one) => blockOf(one, width, showsAll));
+  if (outage !== null) blocks.unshift(blockOf(outage.nodes, width, false, outage));
   const shown = showsAll ? blocks : fitted(blocks);
   const lines = [styled(cli, 'bold', `${summary}.`)];
   if (counts !== null)
@@ -44,7 +49,7 @@ export function printStatus(cli: CliEnv, { summary, counts, findings }: Report, 
     lines.push('', title.join('\n').replace(label, styled(cli, style, label)), ...details);
   }
   const omitted = blocks.length - shown.length;
-  if (blocks.some((block, at) => block !== shown[at]))
+  if (outage !== null || blocks.some((block, at) => block !== shown[at]))
     lines.push(
       '',
       `Run "swarmd status --all" for ${omitted > 0 ? counted(omitted, 'more finding') : 'all details'}.`,
@@ -63,30 +68,43 @@ function fitted(blocks: readonly Block[]): Block[] {
   });
 }
 
-function blockOf(
-  { level, kind, names, what, why, output, fix, next }: Entry,
-  width: number,
-  isFull: boolean,
-): Block {
-  const cut = (text: string): string =>
-    isFull || hasVolumeRemedy(text) || text.length <= TEXT_LENGTH_MAX
-      ? text
-      : `${text.slice(0, TEXT_LENGTH_MAX)}… (--all shows the rest)`;
+function cut(text: string, isFull: boolean): string {
+  return isFull || hasVolumeRemedy(text) || text.length <= TEXT_LENGTH_MAX
+    ? text
+    : `${text.slice(0, TEXT_LENGTH_MAX)}… (--all shows the rest)`;
+}
+
+function titleOf({ kind, names, what }: Entry, isFull: boolean): string {
   const named = isFull ? names : names.slice(0, NAMES_MAX);
   const more = named.length < names.length ? ` and ${names.length - named.length} more` : '';
   const subject =
     names.length > 1
       ? `${kind}s ${named.join(', ')}${more}: each `
       : names.map((name) => `${kind} ${name} `).join('');
+  return subject + cut(what, isFull);
+}
+
+function blockOf(finding: Entry, width: number, isFull: boolean, outage?: Outage): Block {
+  const { level, why, output, fix, next } = finding;
+  const { effects = [], remedies = [] } = outage ?? {};
   const field = (label: string, text: string, columns = width): string[] =>
     text === '' ? [] : wrapped(`  ${label}:`.padEnd(INDENT), text, columns);
+  const fields = (label: string, texts: readonly string[], max: number): string[] => [
+    ...texts.slice(0, max).flatMap((text) => field(label, text)),
+    ...(texts.length > max ? [`${' '.repeat(INDENT)}and ${texts.length - max} more`] : []),
+  ];
+  const titles = Array.from(Map.groupBy(effects, ({ kind, what }) => `${kind} ${what}`).values(), (same) =>
+    titleOf({ ...(same[0] as Entry), names: [...new Set(same.flatMap(({ names }) => names))] }, isFull),
+  );
   return {
     level,
-    title: wrapped(`${LABELS[level][0]}: `, subject + cut(what), width),
+    title: wrapped(`${LABELS[level][0]}: `, titleOf(finding, isFull), width),
     details: [
-      ...field('Why', cut(why)),
-      ...field('Output', cut(output)),
+      ...field('Why', cut(why, isFull)),
+      ...field('Output', cut(output, isFull)),
+      ...fields('Effect', titles, EFFECTS_MAX),
       ...field('Fix', fix),
+      ...fields('Data', remedies, REMEDIES_MAX),
       ...field('Next', next, Infinity),
     ],
   };

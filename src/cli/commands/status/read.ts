@@ -10,7 +10,8 @@ import { isTooOld } from '../../../model/unsupported.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote, withEndpoint, withSignal } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
-import { entry, type Entry, type Observed, type Report, reportOf } from './report.ts';
+import { entry, reportOf } from './report.ts';
+import type { Entry, Observed, Report } from './types.ts';
 
 /** A daemon that hangs must not hang the monitoring too. */
 const TIMEOUT_MS = 20_000;

@@ -8,20 +8,16 @@ import {
   summaryFindings,
 } from '../../../dashboard/shared/findings.ts';
 import { errorText, headline } from '../../../dashboard/shared/headline.ts';
-import { type Found, LAST_OUTPUT, withReasons } from '../../../dashboard/shared/reasons.ts';
+import { LAST_OUTPUT, withReasons } from '../../../dashboard/shared/reasons.ts';
 import { routeProblems, TASK_COUNT_STATES } from '../../../dashboard/shared/route-health.ts';
 import { isRollingOut, taskCounts } from '../../../dashboard/shared/service-state.ts';
 import type { Finding } from '../../../dashboard/views.ts';
-import type { ApiResult } from '../../../model/api.ts';
 import { isOpen } from '../../../model/follow/attempt.ts';
 import { shortCommit } from '../../../model/follow/source.ts';
-import type { VolumeView } from '../../../model/resource-api.ts';
-import type { RouteError } from '../../../model/routes/api.ts';
 import { READ_OUTPUT_HINT } from '../../../model/status/texts.ts';
-import type { NodeSummary, ServiceSummary } from '../../../model/summary/api.ts';
 import { PAUSED } from '../../../model/summary/idle-service.ts';
 import { DATA_AT_RISK } from '../../../model/summary/service.ts';
-import { type TransientVolume, transientWarning } from '../../../model/volumes/hidden-paths.ts';
+import { transientWarning } from '../../../model/volumes/hidden-paths.ts';
 import { errorsByRoute } from '../../../presentation/route-errors.ts';
 import {
   type NodeVolume,
@@ -31,52 +27,10 @@ import {
   progressText,
   unprotectedByRemedy,
 } from '../../../presentation/volumes.ts';
+import { withCauses } from './node-down.ts';
+import { type Entry, KINDS, LEVELS, type Observed, type Report } from './types.ts';
 
-/** In the order of the report, as are the kinds: a node that is down comes before the services that it took along. */
-const LEVELS = ['broken', 'degraded', 'progress', 'unprotected', 'note', 'unchecked'] as const;
-const KINDS = ['cluster', 'node', 'service', 'volume', 'stack', 'route'] as const;
 const LEVEL_OF = { broken: 'broken', troubled: 'degraded', notice: 'note', fine: 'note' } as const;
-
-/** A finding as `--format json` prints it. Texts that do not apply are empty. */
-export interface Entry {
-  readonly level: (typeof LEVELS)[number];
-  readonly kind: (typeof KINDS)[number];
-  readonly names: readonly string[];
-  /** A predicate of each name, or a whole statement if there are no names. */
-  readonly what: string;
-  readonly why: string;
-  /** The last line of a failed task. */
-  readonly output: string;
-  readonly fix: string;
-  /** A command for the first name. It never loses data. */
-  readonly next: string;
-}
-
-export interface Report {
-  readonly status: 'ok' | 'degraded' | 'broken' | 'unknown';
-  readonly summary: string;
-  readonly counts: Readonly<
-    Record<'nodes' | 'readyNodes' | 'services' | 'runningTasks' | 'desiredTasks', number>
-  > | null;
-  readonly findings: readonly Entry[];
-}
-
-export interface Observed {
-  readonly nodes: readonly NodeSummary[];
-  readonly services: readonly ServiceSummary[];
-  readonly stacks: ApiResult<'stack.list'>;
-  readonly routes: ApiResult<'route.list'>;
-  readonly routeErrors: readonly RouteError[];
-  readonly volumes: readonly VolumeView[];
-  readonly transient: readonly TransientVolume[];
-  readonly targets: ApiResult<'backup-target.list'>;
-  readonly reasons: Found;
-  /** What was not checked. */
-  readonly gaps: readonly Entry[];
-  /** A gap comes from an error, and not from the caller's role or the manager's version. */
-  readonly hasFailedRead: boolean;
-  readonly nowMs: number;
-}
 
 export function entry(level: Entry['level'], what: string, details: Partial<Entry> = {}): Entry {
   return { level, kind: 'cluster', names: [], what, why: '', output: '', fix: '', next: '', ...details };
@@ -97,9 +51,7 @@ export function reportOf(observed: Observed): Report {
   const backups = targetEntries(observed);
   const others = [...volumeEntries(volumes, overview), ...routeEntries(observed)];
   const findings = merged([
-    ...overview,
-    ...backups,
-    ...others,
+    ...withCauses([...overview, ...backups, ...others], observed),
     ...progressEntries(observed, volumes),
     ...unprotectedEntries(observed, volumes),
     ...gaps,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
-import type { Report } from '../../../../src/cli/commands/status/report.ts';
+import type { Report } from '../../../../src/cli/commands/status/types.ts';
 import type { ApiMethod } from '../../../../src/model/api.ts';
 import { STACK_LABEL, type Task } from '../../../../src/model/objects.ts';
 import { abandonAdvice, fallbackAdvice } from '../../../../src/model/placement/local-volumes.ts';
@@ -11,6 +11,8 @@ import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import type { Problem, ServiceSummary } from '../../../../src/model/summary/api.ts';
 import { nodeSummary } from '../../../../src/model/summary/node.ts';
 import { DATA_AT_RISK, serviceSummary } from '../../../../src/model/summary/service.ts';
+import { AWAITS_NODE_MESSAGE, unschedulableText } from '../../../../src/model/status/texts.ts';
+import { describeWait } from '../../../../src/manager/planning/volumes/binding.ts';
 import { stopped } from '../../../../src/model/stack/stopped.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { aNode, aService, aServiceSpec, aTask } from '../../../support/fixtures/builders.ts';
@@ -309,6 +311,92 @@ it('what it could not see is never called all right', async () => {
     ],
   ];
   for (const [responses, exitCode, text] of cases) await expectStatus(cluster(responses), exitCode, text);
+});
+
+it('a mistake in the command line has an exit code that no verdict has', async () => {
+  for (const args of [
+    ['shop'],
+    ['--bogus'],
+    ['--format'],
+    ['--format', 'xml'],
+    ['--format', 'json', 'shop'],
+  ]) {
+    const { exitCode, stdout } = await cluster().run('status', ...args);
+    assert.deepEqual([exitCode, stdout], [125, ''], args.join(' '));
+  }
+});
+
+it('the command for a drained or paused node has its name', async () => {
+  const node = aNode('n');
+  for (const availability of ['drain', 'pause'] as const) {
+    const nodes = [nodeSummary({ ...node, spec: { ...node.spec, availability } }, [])];
+    await expectStatus(cluster({ 'cluster.summary': { nodes, services: [] } }), 0, /active n"/);
+  }
+});
+
+const LOSS = { type: 'VolumeLost', reason: 'NodeDown', message: 'data is on n', hint: 'restore it' };
+
+/** Three managers, of which `n` is down with a volume. */
+function withDeadNode(...services: ServiceSummary[]): TestCli {
+  const nodes = ['a', 'b', 'n'].map((id) => {
+    const node = aNode(id);
+    const status = { ...node.status, state: id === 'n' ? 'down' : 'ready', message: 'silent' } as const;
+    return { ...nodeSummary({ ...node, status }, []), manager: { reachable: id !== 'n' } };
+  });
+  const error = { ...ROUTE, serviceId: 'db', cause: 'no-task', isFault: true, lastAt: NOW_MS, nodes: [] };
+  const nodeProblems = [{ hostname: 'n', message: 'the node is down' }];
+  return cluster({
+    'cluster.summary': { nodes, services },
+    'route.list': [{ ...ROUTE, serviceId: 'db', nodeProblems, tasks: { ready: 0, desired: 1 } }],
+    'route.errors': { errors: [error] },
+    ...volume({ managed: [{ nodeId: 'n', conditions: [LOSS], operations: [], failures: [] }] }),
+  });
+}
+
+function waiting(why: string): Problem {
+  return { severity: 'broken', what: 'runs 0 of 1 task', why, help: '' };
+}
+
+function volumeWait(nodeId: string, name: string): Problem {
+  const holders = [{ node: aNode(nodeId) }];
+  const binding = { names: [name], holders, nodes: new Set(holders), untilMs: 1 };
+  return waiting(unschedulableText([describeWait(binding as never)]));
+}
+
+it('what follows from a dead node stands with it, and other problems do not', async () => {
+  const risk: Problem = { severity: 'troubled', what: DATA_AT_RISK, why: LOSS.message, help: LOSS.hint };
+  const cli = withDeadNode(
+    service('db', 'NodeDown', waiting(AWAITS_NODE_MESSAGE), risk),
+    service('files', 'Unschedulable', volumeWait('a', 'files')),
+    service('web', 'CrashLoop', CRASH),
+  );
+  const { stdout, exitCode } = await cli.run('status');
+  assert.equal(exitCode, 1);
+  assert.deepEqual(stdout.split('\n\n')[1]?.split('\n'), [
+    'Broken: node n is down',
+    '  Why:    silent',
+    '  Effect: service db runs 0 of 1 task',
+    '  Effect: No manager may fail now: 2 of 3 are reachable, and 2 are needed',
+    '  Effect: service db has data at risk',
+    '  Effect: route a.example reports "not on every node"',
+    '  Effect: route a.example reports "requests failed"',
+    '  Fix:    start the machine, or run "sudo swarmd doctor" on it to see why it does not connect',
+    '  Data:   data is on n; restore it',
+    '  Next:   swarmd node ps n',
+  ]);
+  assert.deepEqual(stdout.match(/(?<=^\w+: \w+ )\S+/gm), ['n', 'files', 'web']);
+  assert.equal((await cli.run('status', '--all')).stdout.match(/^\w+: /gm)?.length, 8);
+  const { findings } = JSON.parse((await cli.run('status', '--format', 'json')).stdout) as Report;
+  assert.equal(findings.filter(({ cause }) => cause === 'node-down').length, 5);
+});
+
+it('a dead node with hundreds of volumes fits a screen, and shows how long tasks wait', async () => {
+  const services = Array.from({ length: 300 }, (_, at) =>
+    service(`s${at}`, 'Unschedulable', volumeWait('n', `v${at}`)),
+  );
+  const { stdout } = await withDeadNode(...services).run('status');
+  assert.ok(stdout.split('\n').length <= 24, stdout);
+  assert.match(stdout, /Effect: services s0, s1, s2 and 297 more.*up to 5 minutes.*and 299 more.*--all/s);
 });
 
 /** Two projects. `logs` returns the services and containers that were read, or else the error. */
