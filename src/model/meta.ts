@@ -24,3 +24,6 @@ export function withChanges(labels: Labels, changes: LabelChanges | undefined): 
 
 /** Label that groups the objects of a stack. */
 export const STACK_LABEL = 'com.docker.stack.namespace';
+
+/** A label of the container or its service: `engine` keeps the engine's own socket, `swarm` is the default. */
+export const SOCKET_LABEL = 'swarmd.docker-socket';

@@ -8,7 +8,7 @@ import { neededRecords } from '../support/fixtures/needed-records.ts';
 import type { ManagerHost } from './world/manager-host.ts';
 import { shortfalls } from './model/services.ts';
 import { type Healed, readState } from './model/state.ts';
-import { failsHealthCheck, programBlocker } from './model/waits.ts';
+import { programBlocker } from './model/waits.ts';
 import { startsSlowly } from './world/runtime.ts';
 import type { WorkerHost } from './world/worker-host.ts';
 
@@ -154,10 +154,7 @@ function workerProblems(store: Store, worker: WorkerHost, nowMs: number): string
     const task = store.get('task', id);
     const isPassing =
       task !== undefined &&
-      (task.spec.container.command?.[0] === 'exit' ||
-        failsHealthCheck(task) ||
-        endsUnready(task) ||
-        isChurning(store, task, nowMs));
+      (task.spec.container.command?.[0] === 'exit' || endsUnready(task) || isChurning(store, task, nowMs));
     if (!isPassing)
       problems.push(`${name} runs ${task === undefined ? `unknown task ${id}` : describe(task)}`);
   }

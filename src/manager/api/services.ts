@@ -25,7 +25,7 @@ import type { ApiContext } from '../calls/context.ts';
 import { credentialActions } from '../calls/credentials.ts';
 import { withDependencyStatus } from '../../model/status/dependency-status.ts';
 import { skipDependants } from '../planning/dependencies/restarts.ts';
-import { skipDependencies } from '../planning/orchestrator/hold.ts';
+import { skipDependencies, withStorableHold } from '../planning/orchestrator/hold.ts';
 import { startedAgain } from '../controllers/stacks/retries.ts';
 import { requireFreePorts, requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
@@ -148,7 +148,10 @@ export function updatedService(
   const renumbering = ordinalProblem(current.spec, spec);
   if (renumbering !== null) throw failedPrecondition(renumbering);
   requireFreePorts(view, spec, current.id);
-  return startUpdate(current, spec, context.nowMs(), false, view.tasksOfService(current.id));
+  return withStorableHold(
+    view,
+    startUpdate(current, spec, context.nowMs(), false, view.tasksOfService(current.id)),
+  );
 }
 
 async function rollbackService(

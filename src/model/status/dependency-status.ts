@@ -1,5 +1,5 @@
 /** What the managers store about a service that has dependencies, and the spec that its tasks get meanwhile. */
-import type { TaskSpec } from '../spec.ts';
+import type { Labels, TaskSpec } from '../spec.ts';
 import { type TaskEndpointSpec, taskEndpointSpec } from '../routes/task-ports.ts';
 import { stableService, type WithCanaries } from '../canary/status.ts';
 import { taskSpecOf } from '../workload/identity.ts';
@@ -9,6 +9,8 @@ export interface TaskTemplate {
   readonly specVersion: number;
   readonly task: TaskSpec;
   readonly endpoint: TaskEndpointSpec;
+  /** The service's labels in that version. Stored from feature level 9. */
+  readonly labels?: Labels;
 }
 
 /** A first start, an update or a job's run that may not begin until the dependencies are ready. */
@@ -62,6 +64,7 @@ export function releasedTemplate(service: Versioned): TaskTemplate {
       specVersion,
       task: taskSpecOf(spec),
       endpoint: taskEndpointSpec(spec),
+      labels: spec.labels,
     }
   );
 }

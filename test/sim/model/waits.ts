@@ -59,7 +59,6 @@ export function programBlocker(state: State, task: Task): Blocker {
   const [program] = container.command ?? [];
   if (program === 'exit') return hasUnpullableProvider(state, task) ? 'ProviderRestarts' : 'Crashing';
   if (program === 'unpullable') return 'Unpullable';
-  if (failsHealthCheck(task)) return 'Crashing';
   if (program === 'work' && (pod?.restart === 'always' || (restart.condition === 'any' && !isJob(service))))
     return 'Repeating';
   const deadlineMs = service?.spec.taskDeadlineMs ?? Infinity;
@@ -71,11 +70,6 @@ export function programBlocker(state: State, task: Task): Blocker {
   return providers.some((one) => one.desiredState !== 'shutdown' && programBlocker(state, one))
     ? 'ProviderRestarts'
     : null;
-}
-
-/** A held update pairs the old spec with the new labels, which may no longer allow its slow health check. */
-export function failsHealthCheck({ spec, serviceAnnotations: { labels } }: Task): boolean {
-  return spec.container.healthCheck?.test.includes('slow') === true && labels['swarmd.slow-start'] !== 'true';
 }
 
 /** Such a sharer never starts, and so cannot crash. */
@@ -200,8 +194,10 @@ export function isClaimed(state: Healed, task: Task): boolean {
     !(task.spec.whenCutOff === 'stop' && description.fencedRuntimes?.includes(task.spec.runtime));
   if (needsProof(task) && absentNodes(state).some(mayRunRival)) return true;
   return state.tasks.some((other) => {
-    // A claim begins with the release. A placed task is not excused: it may have the room of the other.
+    // A claim begins with the release, and delays only a task that is not released yet.
+    // A placed task is not excused: it may have the room of the other.
     const isAhead =
+      task.desiredState === 'ready' &&
       other.serviceId !== task.serviceId &&
       isWanted(other) &&
       other.status.state === 'pending' &&

@@ -25,6 +25,7 @@ import type { Action, Change } from '../../state/actions.ts';
 import { startUpdate } from '../../planning/update/start.ts';
 import { decideAutoUpdate, storedAuth, waitingDependants } from './core/auto-update.ts';
 import { lookUpImage } from './image-lookup.ts';
+import { withStorableHold } from '../../planning/orchestrator/hold.ts';
 
 /** @param services they have the same tag and the same credentials. */
 export async function updateImage(
@@ -73,7 +74,10 @@ function actionsOf(
     const status = service.autoUpdateStatus ?? { rejected: [], problem: '' };
     const next =
       step.kind === 'update'
-        ? startUpdate(service, step.spec, context.nowMs(), false, view.tasksOfService(service.id))
+        ? withStorableHold(
+            view,
+            startUpdate(service, step.spec, context.nowMs(), false, view.tasksOfService(service.id)),
+          )
         : service;
     const problem = step.kind === 'update' ? automaticRefusal(view, service, next, accepted) : step.problem;
     let object: Service;

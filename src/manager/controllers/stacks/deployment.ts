@@ -33,7 +33,7 @@ import type { Action } from '../../state/actions.ts';
 import { serviceStopWarnings } from '../../planning/forecast/stop-warnings.ts';
 import { hostnameWarnings } from '../../planning/forecast/hostname-warnings.ts';
 import type { StateView } from '../../state/view.ts';
-import { withWithdrawal } from '../../planning/orchestrator/hold.ts';
+import { withWithdrawal, withStorableHold } from '../../planning/orchestrator/hold.ts';
 import { startUpdate } from '../../planning/update/start.ts';
 import { outlivedFileWarnings, withMarkedVolumes } from '../../planning/update/undone-files.ts';
 import { describeChanges, planDigest } from './changes.ts';
@@ -339,7 +339,10 @@ function writtenServices(
       written.set(spec.name, serviceOf(id as ServiceId, spec, nowMs));
     } else if (change.kind === 'update') {
       const { existing } = change;
-      const next = startUpdate(existing, spec, nowMs, isRollback, context.view.tasksOfService(existing.id));
+      const next = withStorableHold(
+        context.view,
+        startUpdate(existing, spec, nowMs, isRollback, context.view.tasksOfService(existing.id)),
+      );
       const updated = withUpdater(existing, withWithdrawal(context.view, existing, next), by);
       written.set(spec.name, isRollback ? withRejectedDigest(existing, updated) : updated);
     }

@@ -9,7 +9,12 @@ import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { restarted, withoutRestartAfter } from '../../planning/dependencies/restarts.ts';
-import { holdRestart, holdStart, skipDependencies } from '../../planning/orchestrator/hold.ts';
+import {
+  holdRestart,
+  holdStart,
+  skipDependencies,
+  withStorableHold,
+} from '../../planning/orchestrator/hold.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
 import { keepsStoppedTasks } from '../../state/kept-containers.ts';
 import { settlesAt } from '../../planning/replacement/settling.ts';
@@ -103,7 +108,7 @@ function retried(view: StateView, service: Service, nowMs: number): Service {
   const { spec, updateStatus, canaryStatus } = service;
   if (isJob(spec)) return hasGivenUp(view, service) ? startUpdate(service, spec, nowMs) : service;
   if (canaryStatus === undefined && hasStoppedSlot(view, service) && !runsInPart(view, service))
-    return holdRestart(service, restarted(service, nowMs));
+    return withStorableHold(view, holdRestart(service, restarted(service, nowMs)));
   return isPaused(updateStatus) && !wouldSpread(view, service, nowMs)
     ? startUpdate(service, spec, nowMs)
     : service;

@@ -63,6 +63,14 @@ export function withWithdrawal(view: StateView, before: Service, after: Service)
   return withDependencyStatus(after, { withdrawnVersion: before.specVersion });
 }
 
+/** The service without the labels of its released version, if the cluster's level does not have them yet. */
+export function withStorableHold(view: StateView, service: Service): Service {
+  const hold = service.dependencyStatus?.hold;
+  if (hold?.released?.labels === undefined || clusterLevel(view) >= LEVEL_0_4) return service;
+  const { labels: _labels, ...released } = hold.released;
+  return withDependencyStatus(service, { hold: { ...hold, released } });
+}
+
 function isBetweenRuns({ scheduleStatus: status }: Service): boolean {
   return status !== undefined && (status.lastRun === undefined || status.lastRun.endedAt !== undefined);
 }

@@ -15,6 +15,7 @@ import type { StateView } from '../../state/view.ts';
 import { mayMeetClaim } from './claims.ts';
 import { takesTurns } from './held-rollouts.ts';
 import { lastingHostname, slotHostname } from './hostnames.ts';
+import { taskLabels } from './version-labels.ts';
 
 /** The fields that the caller chooses; the rest come from the service. */
 export interface TaskRequest extends Pick<Task, 'awaitsTurn'> {
@@ -50,7 +51,7 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
     id: newId<TaskId>(context.random),
     meta: { version: 0, createdAt: context.nowMs, updatedAt: context.nowMs },
     serviceId: service.id,
-    serviceAnnotations: { name: spec.name, labels: spec.labels },
+    serviceAnnotations: { name: spec.name, labels: taskLabels(spec, template) },
     spec: template.task,
     specVersion: template.specVersion,
     endpointSpec: template.endpoint,

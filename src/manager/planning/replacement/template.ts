@@ -44,5 +44,6 @@ export function withSpecOf(view: StateView, service: Service, task: Task): Servi
   const { spec, specVersion, endpointSpec: endpoint = service.spec.endpoint } = task;
   if (spec.waitsFor !== undefined || awaitsDependency(task.status) || missingReference(view, spec) !== null)
     return service;
-  return withDependencyStatus(service, { hold: { released: { specVersion, task: spec, endpoint } } });
+  const { labels } = task.serviceAnnotations;
+  return withDependencyStatus(service, { hold: { released: { specVersion, task: spec, endpoint, labels } } });
 }

@@ -11,6 +11,7 @@ import { isSameProgram, taskEndpoint } from '../../../model/task-currency.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { laterThan } from '../../state/deadline.ts';
 import { withProvenVersions } from './proven-versions.ts';
+import { versionLabels } from '../replacement/version-labels.ts';
 
 export const STARTING_MESSAGE = 'starting canaries';
 
@@ -24,7 +25,8 @@ export function withCanaries(before: Service, changed: Service, nowMs: number, i
   if (awaitsPromotion(before)) return continued(before, after, nowMs, isProven);
   const isUndo = isReturn && isSameProgram((before.previousSpec ?? before.spec).task, after.spec.task);
   const { mode } = before.spec;
-  const { task, endpoint, specVersion } = releasedTemplate(withoutPromotion(before));
+  const released = releasedTemplate(withoutPromotion(before));
+  const { task, endpoint, specVersion } = released;
   // No canary could run beside an exclusive task.
   if (overlapObstacle({ ...before.spec, task }) !== null) return withoutPromotion(after);
   const hasOldTasks = mode.kind === 'replicated' && mode.replicas > 0 && !holdsNewTasks(before);
@@ -37,7 +39,12 @@ export function withCanaries(before: Service, changed: Service, nowMs: number, i
   )
     return withoutPromotion(after);
   const { routedPorts: _ofTasks, ...ownEndpoint } = endpoint;
-  const stable = { ...before.spec, task, endpoint: ownEndpoint };
+  const stable = {
+    ...before.spec,
+    task,
+    endpoint: ownEndpoint,
+    labels: versionLabels(before.spec, released),
+  };
   requireSameReach(stable, after.spec);
   const begun = { ...after, previousSpec: stable, previousSpecVersion: specVersion };
   return withNewCanaries(begun, specVersion, startingStatus(before, nowMs));

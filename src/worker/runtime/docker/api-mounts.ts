@@ -19,9 +19,7 @@ import { remount } from '../../../system/remount.ts';
 import { isUp } from './state.ts';
 import { TASK_SOCKET_NAME, type TaskApi } from '../api-socket.ts';
 import { STOP_REASONS } from '../../../model/status/texts.ts';
-
-/** A label of the container or its service: `engine` keeps the engine's own socket, `swarm` is the default. */
-export const SOCKET_LABEL = 'swarmd.docker-socket';
+import { SOCKET_LABEL } from '../../../model/meta.ts';
 
 /** The conventional paths, which are redirected whichever engine the node uses. */
 const USUAL_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];

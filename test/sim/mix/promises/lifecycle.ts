@@ -130,7 +130,10 @@ export function slowStarts(ledger: Ledger): PromiseCheck {
   return {
     committed(_, changes) {
       for (const { table, id, before, after } of changes) {
-        if (table !== 'task' || after?.serviceAnnotations.labels[SLOW_START_LABEL] !== 'true') continue;
+        if (table !== 'task' || after === null) continue;
+        // The operator gives the label to every version with this check, whatever the task has received.
+        const isSlow = after.spec.container.healthCheck?.test.includes('slow') === true;
+        if (!isSlow && after.serviceAnnotations.labels[SLOW_START_LABEL] !== 'true') continue;
         const { state, error } = after.status;
         if (!error.includes(UNHEALTHY_ERROR) || ledger.records.get(id)?.main?.hasPassed === true) continue;
         ledger.count('check.slowStart');

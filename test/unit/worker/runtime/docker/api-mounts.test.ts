@@ -9,8 +9,9 @@ import { silentLogger } from '../../../../../src/base/log.ts';
 import { defaultContainerSpec } from '../../../../../src/model/defaults.ts';
 import type { Labels, Mount } from '../../../../../src/model/spec.ts';
 import { type Remount, remount } from '../../../../../src/system/remount.ts';
-import { ApiMounts, SOCKET_LABEL } from '../../../../../src/worker/runtime/docker/api-mounts.ts';
+import { ApiMounts } from '../../../../../src/worker/runtime/docker/api-mounts.ts';
 import { aTask, aTaskSpec } from '../../../../support/fixtures/builders.ts';
+import { SOCKET_LABEL } from '../../../../../src/model/meta.ts';
 
 const TASK_SOCKET = '/data/tasks-api.sock';
 const NOW_MS = 5_000;
