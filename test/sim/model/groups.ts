@@ -1,6 +1,15 @@
 /** Which tasks and services sharing connects (docs/guides/workloads/sharing.md). */
 import type { Service, Task } from '../../../src/model/objects.ts';
-import { isGlobal, isJob, isWanted, serviceNamed, serviceOf, type State, tasksOf } from './state.ts';
+import {
+  hasEnded,
+  isGlobal,
+  isJob,
+  isWanted,
+  serviceNamed,
+  serviceOf,
+  type State,
+  tasksOf,
+} from './state.ts';
 
 export function providerNames({ spec }: Pick<Task, 'spec'>): string[] {
   return spec.shares?.map(({ service }) => service) ?? [];
@@ -68,12 +77,17 @@ export function restingSharers(state: State, group: readonly Task[]): Task[] {
 
 /**
  * The next task of each provider of the task's group that has no task to join: a job between its runs, or a
- * single replica that is not restarted.
+ * single replica that has finished, which `restartBlocker` has to explain. That replica is no excuse for its
+ * own sharers: they must say that they wait for it.
  */
 export function awaitedRuns(state: State, task: Task): Task[] {
   const names = groupOf(state, task).flatMap(providerNames);
-  const mayRunAgain = ({ spec: { mode } }: Service): boolean =>
-    mode.kind === 'replicated-job' || (mode.kind === 'replicated' && mode.replicas === 1);
+  const mayRunAgain = ({ id, spec: { mode, name } }: Service): boolean =>
+    mode.kind === 'replicated-job' ||
+    (mode.kind === 'replicated' &&
+      mode.replicas === 1 &&
+      !providerNames(task).includes(name) &&
+      tasksOf(state, id).some((one) => one.finished && hasEnded(one) && one.desiredState !== 'remove'));
   return state.services
     .filter((one) => mayRunAgain(one) && names.includes(one.spec.name))
     .filter((one) => currentTasks(state, one).length === 0)

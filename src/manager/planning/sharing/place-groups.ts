@@ -7,7 +7,7 @@
  *   because its node is paused or restarting, nor while a budget holds it on a drained node.
  */
 import type { Task } from '../../../model/objects.ts';
-import { isJob } from '../../../model/workload/service-mode.ts';
+import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
@@ -88,7 +88,7 @@ export function placeGroups(
   }
 }
 
-/** If no node suits all members, those that have run before are repaired without the rest, and each job is tried alone. */
+/** Places all members on one node, or else a part of them. The others say why they wait. */
 function placeGroup(run: Run, members: readonly Member[]): void {
   // A gang is placed as a whole, never task by task with those that share with it.
   const gang = members.find(({ service, current }) => isGang(service.spec) && current?.nodeId === '');
@@ -102,14 +102,37 @@ function placeGroup(run: Run, members: readonly Member[]): void {
   }
   const reason = placeTogether(run, members);
   if (reason === null) return;
+  const placed = new Set(placePart(run, members));
+  for (const member of members) {
+    if (!isPending(member) || placed.has(member)) continue;
+    const task = member.current as Task;
+    const ended = endedProvider(run, task);
+    if (ended === undefined) run.placer.refuse(task, reason);
+    else run.placer.wait(task, `${AWAITS_PROVIDER_MESSAGE}: ${memberName(ended)} does not run`);
+  }
+}
+
+/** Repairs the members that have run before, or else tries each job alone. Returns those placed. */
+function placePart(run: Run, members: readonly Member[]): readonly Member[] {
+  const place = (part: readonly Member[], refused = members): boolean =>
+    part.length < refused.length && placeTogether(run, part) === null;
   const core = members.filter(isEstablished);
-  const jobs = members.filter((member) => isJob(member.service.spec) && isPending(member));
-  const parts = core.some(isPending) ? [withoutNewcomers(core)] : jobs.map((job) => [...core, job]);
-  const placed = new Set(
-    parts.filter((part) => part.length < members.length && placeTogether(run, part) === null).flat(),
-  );
-  for (const member of members)
-    if (isPending(member) && !placed.has(member)) run.placer.refuse(member.current as Task, reason);
+  if (!core.some(isPending)) {
+    const jobs = members.filter((member) => isJob(member.service.spec) && isPending(member));
+    return jobs.filter((job) => place([...core, job]));
+  }
+  if (place(core)) return core;
+  const smaller = withoutNewcomers(core);
+  return place(smaller, core) ? smaller : [];
+}
+
+/** A provider that has ended and is not restarted, so that no node would help the task. */
+function endedProvider({ view, groups }: Run, task: Task): Member | undefined {
+  return providerNames(task.spec)
+    .flatMap((name) => view.byName('service', name) ?? [])
+    .filter((service) => !isGlobal(service))
+    .flatMap(({ spec }) => groups.providerOf(task, spec.name, '') ?? [])
+    .find((one) => one.tasks.at(-1)?.finished === true && usableTask(task, one) === undefined);
 }
 
 /**

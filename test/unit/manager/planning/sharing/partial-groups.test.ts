@@ -1,0 +1,46 @@
+/** Groups that no node can take as a whole. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Task } from '../../../../../src/model/objects.ts';
+import type { TaskSpec } from '../../../../../src/model/spec.ts';
+import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import { currentCluster } from '../../../../support/fixtures/rollout.ts';
+
+const shares = [{ kind: 'network', service: 'vpn' }] as const;
+const mode = { kind: 'replicated', replicas: 1 } as const;
+const on = (nodes: string): TaskSpec =>
+  makeTaskSpec({ placement: { constraints: [`node.id in (${nodes})`] } });
+
+for (const [where, allowed, expected] of [
+  ['beside a future sharer', 'n1,n2', 'n2'],
+  ['alone if it cannot join a future sharer', 'n1', 'n1'],
+] as const)
+  test(`while a new member fits nowhere, a failed provider restarts ${where}`, () => {
+    const cluster = currentCluster();
+    const nodes = (): string[] => cluster.up('vpn').map(({ nodeId }) => nodeId);
+    cluster.create({ mode, task: on('n2'), rollout: { strategy: 'on-delete' } }, 'app');
+    cluster.settle();
+    cluster.create({ mode, task: on(allowed) }, 'vpn');
+    cluster.settle();
+    cluster.create({ mode, task: { ...on('none'), shares } }, 'misfit');
+    cluster.update((spec) => ({ ...spec, task: { ...spec.task, shares } }), 'app');
+    cluster.settle();
+    assert.deepEqual(nodes(), ['n1']);
+    cluster.report(cluster.up('vpn')[0] as Task, 'failed');
+    cluster.advance(60_000);
+    assert.deepEqual(nodes(), [expected]);
+  });
+
+test('a sharer names its provider instead of the nodes once that has ended for good', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode, task: makeTaskSpec({ restart: { condition: 'none' } }) }, 'vpn');
+  cluster.settle();
+  cluster.create({ mode, task: { ...on('none'), shares } }, 'app');
+  cluster.settle();
+  const status = (): Task['status'] => (cluster.active('app')[0] as Task).status;
+  assert.match(status().error, /^no suitable node/);
+  cluster.report(cluster.up('vpn')[0] as Task, 'failed');
+  cluster.advance(60_000);
+  assert.equal(status().error, '');
+  assert.equal(status().message, 'waiting for the service that it shares with: vpn.1 does not run');
+});
