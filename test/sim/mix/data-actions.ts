@@ -119,10 +119,10 @@ export function dataActions({ archive, ledger, machines, call, anyCaller, deploy
       ledger.removals.add(`data ${name} ${nodeId}`);
       await call('volume.remove', { name, node: nodeId }).catch(() => {});
     }
-    for (const lost of host.engine.volumes.keys()) {
-      ledger.abandoned.add(lost);
-      await call('volume.abandon', { name: lost, node: nodeId }).catch(() => {});
-    }
+    for (const lost of host.engine.volumes.keys())
+      await ledger.abandoned
+        .request(lost, () => call('volume.abandon', { name: lost, node: nodeId }))
+        .catch(() => {});
     await until(() => ledger.store?.get('managedVolume', id)?.removed === true);
   };
   let isClusterLost = false;

@@ -9,6 +9,7 @@ import type { ServiceSpec } from '../../../src/model/spec.ts';
 import type { Conditions, Exemptions } from '../exemptions.ts';
 import type { Machine, World } from '../world/manager-host.ts';
 import type { Container } from '../world/runtime.ts';
+import { Abandonments } from './abandonments.ts';
 
 /** Above what crash loops can use up in one run. */
 const TASKS_MAX = 4_000;
@@ -74,7 +75,7 @@ export class Ledger {
   readonly checks: PromiseCheck[] = [];
   readonly records = new Map<string, TaskRecord>();
   /** The volumes that the operator has given up. */
-  readonly abandoned = new Set<string>();
+  readonly abandoned = new Abandonments();
   /** The volumes whose claims the operator has deleted, or has asked a StatefulSet to delete. */
   readonly deletedClaims = new Set<string>();
   /** The volumes for which the operator has called `volume accept`. */

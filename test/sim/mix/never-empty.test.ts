@@ -1,6 +1,7 @@
 /** A restart on an abandoned volume is excused by what the node could know. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SwarmdError } from '../../../src/base/errors.ts';
 import type { Change } from '../../../src/manager/state/actions.ts';
 import type { Store } from '../../../src/manager/state/store.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
@@ -8,6 +9,7 @@ import type { Task } from '../../../src/model/objects.ts';
 import { aServiceSpec, aTask, aTaskSpec } from '../../support/fixtures/builders.ts';
 import { Exemptions } from '../exemptions.ts';
 import { KnownTasks } from '../world/known-tasks.ts';
+import { Abandonments } from './abandonments.ts';
 import { Ledger, type Run } from './ledger.ts';
 import { neverEmpty } from './promises/never-empty.ts';
 
@@ -47,7 +49,7 @@ function violationsOfRestart(known: KnownTasks): string[] {
   };
   commit(1, { table: 'task', id: old.id, after: old });
   check.started?.(runOf(old, false));
-  ledger.abandoned.add('data');
+  void ledger.abandoned.request('data', () => Promise.resolve());
   commit(2, { table: 'volume', before: { id: 'data' } });
   commit(3, { table: 'task', id: successor.id, after: successor });
   check.started?.(runOf(successor, false));
@@ -68,3 +70,13 @@ for (const [how, message] of Object.entries({
     known.receive({ ...nothing, type: message.type });
     assert.match(violationsOfRestart(known).join(), /^never empty: .* on w1\) starts on data/);
   });
+
+test('a call to abandon excuses nothing once it is answered, and one entry if its outcome is unknown', async () => {
+  const calls = new Abandonments();
+  await assert.rejects(calls.request('data', () => Promise.reject(new SwarmdError('NOT_FOUND', 'no data'))));
+  assert.deepEqual([calls.has('data'), calls.consume('data')], [false, false]);
+  await calls.request('data', () => Promise.resolve());
+  assert.deepEqual([calls.has('data'), calls.consume('data')], [true, false]);
+  await assert.rejects(calls.request('data', () => Promise.reject(new SwarmdError('UNAVAILABLE', 'lost'))));
+  assert.deepEqual([calls.consume('data'), calls.consume('data')], [true, false]);
+});

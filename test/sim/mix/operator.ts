@@ -1,5 +1,4 @@
 /** The operator of the mix: changes a few services, their stack, the nodes and the cluster through the API. */
-import { SwarmdError } from '../../../src/base/errors.ts';
 import type { Caller } from '../../../src/model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult, NodeView } from '../../../src/model/api.ts';
 import type { Task } from '../../../src/model/objects.ts';
@@ -21,6 +20,7 @@ import { type ActionName, drawFeatures, type Features } from './features.ts';
 import { changeObject, removeTask } from './kubernetes-actions.ts';
 import { isWanted } from '../model/state.ts';
 import type { Ledger } from './ledger.ts';
+import { isRefusal } from './abandonments.ts';
 import { checkRemoval } from './promises/removals.ts';
 import { cook, maybe, type Patch, type Recipe } from './recipe.ts';
 import { FOLLOWER, Repository, SOURCE } from './repository.ts';
@@ -610,12 +610,10 @@ export class Operator {
       .flatMap(({ status }) => [...`${status.error} ${status.message}`.matchAll(ABANDON)]);
     const [, node = null, name] = this.#dice.pick(advice) ?? [];
     if (name === undefined) return;
-    this.#ledger.abandoned.add(name);
-    await this.#call('volume.abandon', { name, node });
+    await this.#ledger.abandoned.request(name, () => this.#call('volume.abandon', { name, node }));
   }
 }
 
 function ignoreRefusal(error: unknown): void {
-  const codes = ['ALREADY_EXISTS', 'CONFLICT', 'FAILED_PRECONDITION', 'INVALID_ARGUMENT', 'NOT_FOUND'];
-  if (!(error instanceof SwarmdError && codes.includes(error.code))) throw error;
+  if (!isRefusal(error)) throw error;
 }

@@ -5,7 +5,6 @@ import { groupOf, linkedServices, providerNames } from './groups.ts';
 import { hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
   hasMetSuccessRule,
-  isExclusive,
   isGang,
   isGlobal,
   isJob,
@@ -232,6 +231,10 @@ function mustLeave(state: State, task: Task): boolean {
   return isLost(node) && (graceEnd(state, task) ?? -Infinity) <= state.nowMs;
 }
 
+function isStarting(task: Task): boolean {
+  return isWanted(task) && task.desiredState !== 'ready' && task.status.state !== 'running';
+}
+
 /** The causes, other than time, for which a plan may end a task's wait for its node. */
 export function graceCuts(before: State, after: State, task: Task): Record<string, boolean> {
   const service = serviceOf(after, task);
@@ -289,8 +292,8 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
     startingAtRecovery:
       before.cluster?.recovery !== undefined &&
       before.cluster.recovery.since === undefined &&
-      isExclusive(task) &&
-      task.status.state !== 'running',
+      (task.spec.whenCutOff === 'stop' || (task.firstOrdinal !== undefined && !isJob(service))) &&
+      before.tasks.some((one) => one.id === task.id && isStarting(one)),
     stackRestore: isStackHeld(before.operations, task),
     providerGone:
       task.providers?.some(({ taskId }) => !after.tasks.some((one) => one.id === taskId && isWanted(one))) ===

@@ -147,7 +147,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       placements.set(id, { index: store.index, excluded });
     } else if (table === 'volume' && before && isGivenUp(before, after)) {
       const name = volumeName(before);
-      if (ledger.abandoned.values().some((one) => (parseAnonymous(one)?.prefix ?? one) === name))
+      // One entry may give up several records of a name.
+      if (abandonedAt.get(name) !== store.index && ledger.abandoned.consume(name))
         abandonedAt.set(name, store.index);
     } else if (table === 'kubernetesObject' && after?.json.includes('"whenDeleted":"Delete"')) {
       for (const ordinal of [0, 1, 2, 3]) ledger.deletedClaims.add(`${after.stack}_data-db-${ordinal}`);

@@ -3,7 +3,7 @@
  * not stay beside a task that serves.
  */
 import type { Service, Task } from '../../../../src/model/objects.ts';
-import { isGuarded, isStoppedEarly, sharingTraffic } from '../../model/safe-updates.ts';
+import { isGuarded, isStoppedEarly, sharingTraffic, triedBeside } from '../../model/safe-updates.ts';
 import { isWanted, nameOf, readState } from '../../model/state.ts';
 import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import type { Ledger, PromiseCheck } from '../ledger.ts';
@@ -31,10 +31,15 @@ export function safeUpdates(ledger: Ledger): PromiseCheck {
         if (service?.updateStatus?.state !== 'updating' || !isGuarded(service)) continue;
         if (stopCause(store, after, new Map()) !== 'update') continue;
         ledger.count('check.safeUpdate');
-        if (isStoppedEarly(readState(store, atMs), service, after))
+        const state = readState(store, atMs);
+        if (isStoppedEarly(state, service, after))
           ledger.breach(`safe update: ${nameOf(after)} is stopped before its successor has proved itself`, {
             plannedInOutage: ledger.wasPlannedInOutage(after),
-            anonymousStopsFirst: keepsAnonymous(ledger, after),
+            anonymousStopsFirst:
+              keepsAnonymous(ledger, after) &&
+              triedBeside(state, service, after).every(
+                ({ id }) => ledger.records.get(id)?.main === undefined,
+              ),
           });
       }
     },
