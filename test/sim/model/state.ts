@@ -165,6 +165,8 @@ export function nameOf({ serviceAnnotations, slot, id }: Task): string {
 export const STACK_LABEL = 'com.docker.stack.namespace';
 
 /** Whether the task must never run twice. */
-export function isExclusive({ spec, firstOrdinal, jobIteration }: Task): boolean {
-  return spec.whenCutOff === 'stop' || (firstOrdinal !== undefined && jobIteration === undefined);
+export function isExclusive(state: State, task: Task): boolean {
+  return (
+    task.spec.whenCutOff === 'stop' || (task.firstOrdinal !== undefined && !isJob(serviceOf(state, task)))
+  );
 }

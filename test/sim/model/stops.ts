@@ -5,6 +5,7 @@ import { groupOf, linkedServices, providerNames } from './groups.ts';
 import { hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
   hasMetSuccessRule,
+  isExclusive,
   isGang,
   isGlobal,
   isJob,
@@ -292,7 +293,7 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
     startingAtRecovery:
       before.cluster?.recovery !== undefined &&
       before.cluster.recovery.since === undefined &&
-      (task.spec.whenCutOff === 'stop' || (task.firstOrdinal !== undefined && !isJob(service))) &&
+      isExclusive(after, task) &&
       before.tasks.some((one) => one.id === task.id && isStarting(one)),
     stackRestore: isStackHeld(before.operations, task),
     providerGone:

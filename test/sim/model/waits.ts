@@ -184,7 +184,7 @@ export function isClaimed(state: Healed, task: Task): boolean {
   // Any node can reach such a volume, so only the end of its writer proves that it is free.
   const needsProof = (one: Task): boolean =>
     one.spec.whenCutOff === 'stop' ||
-    (isExclusive(one) &&
+    (isExclusive(state, one) &&
       written(one).some(
         ({ isLocal, isPerSlot }) =>
           !isLocal && (isPerSlot || one.spec.placement.volumeAffinity === 'required'),
@@ -207,13 +207,13 @@ export function isClaimed(state: Healed, task: Task): boolean {
     const common = written(other).filter(({ name }) => written(task).some((one) => one.name === name));
     const isNamesake = other.serviceAnnotations.name === task.serviceAnnotations.name;
     if (!isLost(nodeOf(state, other)) || isWanted(other)) {
-      if (!isExclusive(other) || !isWanted(other)) return false;
+      if (!isExclusive(state, other) || !isWanted(other)) return false;
       // A canary would run beside it.
       if (isNamesake)
         return serviceOf(state, task)?.canaryStatus !== undefined || isLost(nodeOf(state, other));
-      return isExclusive(task) && common.some(({ isPerSlot }) => isPerSlot);
+      return isExclusive(state, task) && common.some(({ isPerSlot }) => isPerSlot);
     }
-    const isRival = isNamesake || (common.length > 0 && isExclusive(other));
+    const isRival = isNamesake || (common.length > 0 && isExclusive(state, other));
     return isRival && other.spec.whenCutOff !== 'stop' && (needsProof(task) || needsProof(other));
   });
 }
