@@ -43,12 +43,15 @@ export interface TaskCounts {
 export function taskCounts(services: readonly ServiceSummary[]): TaskCounts {
   const counts = { running: 0, desired: 0 };
   for (const service of services) {
-    const { mode, reason, running, desired } = service;
+    const { mode, running, desired } = service;
     if (mode === 'selector') continue;
     counts.running += running;
-    const isDone = reason === 'Complete' && !isFailing(service);
     // The canaries of one service must not make up for the missing tasks of another.
-    counts.desired += isJob(service) || isDone ? running : Math.max(running, desired);
+    counts.desired += isJob(service) || hasCompleted(service) ? running : Math.max(running, desired);
   }
   return counts;
+}
+
+export function hasCompleted(service: ServiceSummary): boolean {
+  return service.reason === 'Complete' && !isFailing(service);
 }

@@ -42,7 +42,7 @@ export function printStatus(cli: CliEnv, { summary, counts, findings }: Report, 
   const lines = [styled(cli, 'bold', `${summary}.`)];
   if (counts !== null)
     lines.push(
-      `${counts.readyNodes} of ${counted(counts.nodes, 'node')} ready, ${counted(counts.services, 'service')}, ${counts.runningTasks} of ${counted(counts.desiredTasks, 'task')} running`,
+      `${counts.readyNodes} of ${counted(counts.nodes, 'node')} ready, ${counted(counts.services, 'service')}${counts.completedServices > 0 ? ` (${counts.completedServices} completed)` : ''}, ${counts.runningTasks} of ${counted(counts.desiredTasks, 'task')} running`,
     );
   for (const { level, title, details } of shown) {
     const [label, style] = LABELS[level];

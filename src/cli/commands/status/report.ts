@@ -10,7 +10,7 @@ import {
 import { errorText, headline } from '../../../dashboard/shared/headline.ts';
 import { LAST_OUTPUT, withReasons } from '../../../dashboard/shared/reasons.ts';
 import { routeProblems, TASK_COUNT_STATES } from '../../../dashboard/shared/route-health.ts';
-import { isRollingOut, taskCounts } from '../../../dashboard/shared/service-state.ts';
+import { hasCompleted, isRollingOut, taskCounts } from '../../../dashboard/shared/service-state.ts';
 import type { Finding } from '../../../dashboard/views.ts';
 import { isOpen } from '../../../model/follow/attempt.ts';
 import { shortCommit } from '../../../model/follow/source.ts';
@@ -70,6 +70,7 @@ export function reportOf(observed: Observed): Report {
     nodes: nodes.length,
     readyNodes,
     services: services.length,
+    completedServices: services.filter(hasCompleted).length,
     runningTasks: running,
     desiredTasks: desired,
   };

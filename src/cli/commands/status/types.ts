@@ -31,7 +31,10 @@ export interface Report {
   readonly status: 'ok' | 'degraded' | 'broken' | 'unknown';
   readonly summary: string;
   readonly counts: Readonly<
-    Record<'nodes' | 'readyNodes' | 'services' | 'runningTasks' | 'desiredTasks', number>
+    Record<
+      'nodes' | 'readyNodes' | 'services' | 'completedServices' | 'runningTasks' | 'desiredTasks',
+      number
+    >
   > | null;
   readonly findings: readonly Entry[];
 }

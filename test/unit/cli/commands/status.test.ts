@@ -180,7 +180,7 @@ it('a service that does not serve is an alarm, unless a user asked for that', as
   const cases: [TestCli, number, RegExp][] = [
     [having(server, 1, 'complete'), 1, /0 of 1 task.*Broken: .*exited with code 0/s],
     [having(plain, 1, 'shutdown'), 1, /Broken: .*drain.*update --force shop_web/s],
-    [having(plain, 1, 'complete'), 0, /0 of 0 tasks running\n$/],
+    [having(plain, 1, 'complete'), 0, /1 service \(1 completed\), 0 of 0 tasks running\n$/],
     [having(unstated, 1, 'complete', { startedAt: 0, at: 599_000 }), 0, /0 of 0 tasks running/],
     [having(unstated, 1, 'complete', { startedAt: 0, at: 600_000 }), 1, /Broken: .*exited with code 0/s],
     [having(plain, 1, 'complete', { startedAt: 0, at: 600_000 }), 0, /0 of 0 tasks running/],
