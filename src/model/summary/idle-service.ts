@@ -60,9 +60,11 @@ function ended(service: ServiceView, tasks: readonly Task[]): Idleness | null {
     severity: taskCounts.running === 0 ? 'broken' : 'troubled',
     state: 'exited',
     what: `has ${counted(missed.length, 'task')} that ended`,
-    ...(task.status.state === 'complete'
-      ? { why: 'exited with code 0', taskId: task.id }
-      : { why: task.status.error || 'swarmd stopped the task, for example to drain its node' }),
+    why:
+      task.status.state === 'complete'
+        ? 'exited with code 0'
+        : task.status.error || 'swarmd stopped the task, for example to drain its node',
+    ...((task.status.state === 'complete' || task.status.state === 'failed') && { taskId: task.id }),
     help: `the restart policy does not start the task again; run "${command}"`,
   };
 }

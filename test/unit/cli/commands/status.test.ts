@@ -185,7 +185,11 @@ it('a service that does not serve is an alarm, unless a user asked for that', as
     [having(unstated, 1, 'complete', { startedAt: 0, at: 600_000 }), 1, /Broken: .*exited with code 0/s],
     [having(plain, 1, 'complete', { startedAt: 0, at: 600_000 }), 0, /0 of 0 tasks running/],
     [having(everywhere, 0, 'complete'), 0, /running\n$/],
-    [having(everywhere, 0, 'failed', { error: 'task: non-zero exit (3)' }), 1, /Broken: .*3/s],
+    [
+      having(everywhere, 0, 'failed', { error: 'task: non-zero exit (3)' }),
+      1,
+      /Broken: .*code 3.*swarmd logs/s,
+    ],
     [having(everywhere, 0), 1, /Broken: .*no eligible node/],
     [having(stopped(everywhere), 0), 0, /Note: .*is stopped/],
     [having(stopped(server), 0, 'complete'), 0, /Note: .*compose -p shop start/s],
