@@ -17,6 +17,11 @@ export const guide: Guide = {
         swarmd volume move shop_data server2
         for _ in $(seq 30); do kept=$(swarmd volume ls -q | grep kept) && break; sleep 1; done
         swarmd volume rm $kept`),
+    // The drain of server2 may have chosen any server.
+    'drain --wait server3': (scene) =>
+      scene.sh(`
+        swarmd volume ls -q --filter node=server3 | grep -x shop_data || swarmd volume move shop_data server3
+        for _ in $(seq 60); do swarmd service ls | grep 'shop_db.* 1/1' && break; sleep 1; done`),
   },
   reads: /select count/,
 };
