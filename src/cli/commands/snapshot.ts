@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { systemRandom } from '../../base/random.ts';
 import type { LogReport, SnapshotReport } from '../../daemon/recovery/inspect.ts';
-import { snapshotWarnings } from '../../model/workload/fence-warnings.ts';
+import { recoveryWarnings } from '../../model/workload/fence-warnings.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import { nodeOptionsOf, withLocationFlags } from '../flags/daemon.ts';
@@ -105,7 +105,7 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
       cli,
       `Its only manager is this machine (${restored.nodeId}) at ${restored.advertised}; every other node counts as down until it connects.\n`,
     );
-    printWarnings(cli, snapshotWarnings(restored.services));
+    printWarnings(cli, recoveryWarnings(restored.services, 'the snapshot'));
     printLine(cli, `Run it with: swarmd daemon --data-dir ${options.dataDir}`);
   });
 }

@@ -2,9 +2,9 @@
 import { keepsRunning } from '../../model/task-state.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
 import {
-  forcedClusterWarnings,
   leaderlessWarning,
   outlastsRestarts,
+  recoveryWarnings,
 } from '../../model/workload/fence-warnings.ts';
 import { printable } from '../../host/remote/text.ts';
 import { isNeededForQuorum, namesOf } from '../../host/remote/upgrade-order.ts';
@@ -35,6 +35,5 @@ export async function warnOfRestarts(
 
 export async function warnOfForcedCluster(cli: CliEnv, api: ApiConnection): Promise<void> {
   const services = await api.call('service.list', { stack: null }, { signal: cli.interrupt });
-  const { volumes } = await api.call('volume.list', { name: null }, { signal: cli.interrupt });
-  printWarnings(cli, forcedClusterWarnings(services, volumes));
+  printWarnings(cli, recoveryWarnings(services, 'this manager lost contact'));
 }

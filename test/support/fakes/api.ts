@@ -344,7 +344,6 @@ export class FakeApi implements ApiClient {
       return changed;
     },
     'node.remove': ({ ref }) => remove(this.nodes, this.#node(ref)),
-    'volume.list': () => ({ volumes: [], total: 0 }),
     'node.usage': () => this.hostUsages,
     'node.forecast': () => this.forecast,
     'service.explain': ({ ref }) => ({

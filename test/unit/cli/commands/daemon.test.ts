@@ -128,8 +128,7 @@ describe('init, join and daemon', () => {
     await cli.run('service', 'create', '-d', '--name', 'db', '--when-cut-off', 'stop', 'postgres');
     await cli.run('service', 'create', '-d', '--name', 'web', 'nginx');
     const { stdout, stderr } = await cli.run('init', '--force-new-cluster', '--advertise-addr', '10.0.0.9');
-    assert.match(stderr, /warning: db could run twice\. Turn off/);
-    assert.doesNotMatch(stderr, /volume/);
+    assert.match(stderr, /so db could run twice.*\nwarning: a volume created.*\nwarning: a volume moved/);
     assert.match(stdout, /Cluster forced: this machine .* is now its only manager/);
     assert.match(stdout, /it must leave and join again/);
     assert.deepEqual(started[0]?.mode, { kind: 'force-new-cluster' });
