@@ -27,3 +27,7 @@ export const STACK_LABEL = 'com.docker.stack.namespace';
 
 /** A label of the container or its service: `engine` keeps the engine's own socket, `swarm` is the default. */
 export const SOCKET_LABEL = 'swarmd.docker-socket';
+
+export function socketChoice(ofContainer: Labels, ofService: Labels): string {
+  return ofContainer[SOCKET_LABEL] ?? ofService[SOCKET_LABEL] ?? 'swarm';
+}

@@ -38,7 +38,10 @@ export function mayBeOneShot(spec: ServiceSpec): boolean {
 export type OneShot = 'certain' | 'likely';
 
 /** @param isAwaited whether another service waits for the task to complete. */
-export function oneShotOf(spec: ServiceSpec, { origin }: Task, isAwaited: boolean): OneShot | undefined {
+export function oneShotOf(spec: ServiceSpec, task: Task, isAwaited: boolean): OneShot | undefined {
+  const { origin } = task;
+  // The task of an earlier version may have a policy of its own.
+  if (task.spec.restart.condition === 'any') return undefined;
   if (isAwaited) return hasDefaultRestart(spec) ? 'certain' : undefined;
   // After a reboot or a drain, a server may fail only because its peers are not back yet.
   const isFirstRun = origin === undefined || (origin.kind === 'ended' && origin.state === 'rejected');

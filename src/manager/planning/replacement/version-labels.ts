@@ -3,7 +3,7 @@
  * A few labels describe the program, and stay with its version. All others describe the service as it is now:
  * its stack, its owner, whether it is stopped, and what selects it.
  */
-import { type Labels, SOCKET_LABEL } from '../../../model/meta.ts';
+import { type Labels, SOCKET_LABEL, socketChoice } from '../../../model/meta.ts';
 import { STACK_IMAGE_LABEL } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { BLANK_LABEL, blankVolumes, INHERITED_LABEL } from '../../../model/stack/sent-files.ts';
@@ -38,7 +38,7 @@ export function taskLabels(spec: ServiceSpec, template: TaskTemplate): Labels {
   const labels = versionLabels(spec, template);
   if (labels === spec.labels) return labels;
   const { [SOCKET_LABEL]: socket, [BLANK_LABEL]: _blank, ...others } = labels;
-  const latestSocket = spec.task.container.labels[SOCKET_LABEL] ?? spec.labels[SOCKET_LABEL];
+  const latestSocket = socketChoice(spec.task.container.labels, spec.labels);
   const isRevoked = socket === 'engine' && latestSocket !== 'engine';
   const blank = new Set(blankVolumes({ labels })).intersection(new Set(blankVolumes(spec)));
   return {

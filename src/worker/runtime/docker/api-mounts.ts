@@ -19,7 +19,7 @@ import { remount } from '../../../system/remount.ts';
 import { isUp } from './state.ts';
 import { TASK_SOCKET_NAME, type TaskApi } from '../api-socket.ts';
 import { STOP_REASONS } from '../../../model/status/texts.ts';
-import { SOCKET_LABEL } from '../../../model/meta.ts';
+import { SOCKET_LABEL, socketChoice } from '../../../model/meta.ts';
 
 /** The conventional paths, which are redirected whichever engine the node uses. */
 const USUAL_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
@@ -128,7 +128,7 @@ export class ApiMounts {
 }
 
 function keepsEngineSocket({ spec, serviceAnnotations }: Task): boolean {
-  const value = spec.container.labels[SOCKET_LABEL] ?? serviceAnnotations.labels[SOCKET_LABEL] ?? 'swarm';
+  const value = socketChoice(spec.container.labels, serviceAnnotations.labels);
   if (value === 'engine' || value === 'swarm') return value === 'engine';
   throw invalidArgument(`invalid label ${SOCKET_LABEL}=${value}: must be engine or swarm`);
 }

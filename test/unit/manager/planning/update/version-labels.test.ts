@@ -6,6 +6,7 @@ import { withStorableHold } from '../../../../../src/manager/planning/orchestrat
 import { newTask } from '../../../../../src/manager/planning/replacement/task-factory.ts';
 import { withSpecOf } from '../../../../../src/manager/planning/replacement/template.ts';
 import type { Labels, ServiceSpec } from '../../../../../src/model/spec.ts';
+import { oneShotOf } from '../../../../../src/model/workload/one-shot.ts';
 import { FakeCluster, withImage } from '../../../../support/fakes/cluster.ts';
 import { planContext } from '../../../../support/fixtures/planner.ts';
 
@@ -78,4 +79,13 @@ test('a hold stores labels only from feature level 9', () => {
   assert.deepEqual(stored(), {});
   cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
   assert.deepEqual(stored(), SLOW);
+});
+
+test('a task that always restarts is no one-shot, although the next version may be', () => {
+  const cluster = updated({}, { ...HELD, labels: SLOW });
+  const [old = assert.fail('no task')] = cluster.up();
+  const task = { ...old.spec, restart: { ...old.spec.restart, condition: 'on-failure' as const } };
+  const next = { ...cluster.service().spec, mode: { kind: 'replicated' as const, replicas: 1 }, task };
+  assert.equal(oneShotOf(next, old, false), undefined);
+  assert.equal(oneShotOf(next, { ...old, spec: task }, false), 'likely');
 });
