@@ -121,6 +121,20 @@ export const HELD_BY_BUDGET = 'disruption budgets prevent preemption';
 
 export const AWAITS_NODE_MESSAGE = 'waiting for its node, which is down';
 
+export function awaitsHostsText(
+  hosts: readonly string[],
+  volumes: readonly string[],
+  limitMs?: number,
+): string {
+  const limit = limitMs === undefined ? '' : ` up to ${limitMs / 60_000} minutes`;
+  return `waiting${limit} for node ${hosts.join(' or ')}, which has volume ${volumes.join(', ')}`;
+}
+
+/** Whether the task will start elsewhere, without its data, when that wait ends. */
+export function isTimedWait(error: string): boolean {
+  return /waiting up to \d+ minutes for node /.test(error);
+}
+
 /** The nodes that a pending task waits for because they have its volume; null for any other error. */
 export function awaitedHostsIn(error: string): string[] | null {
   const wait = /^(?:no suitable node \()?waiting(?: up to \d+ minutes)? for node ([^,]+), which has volume /;

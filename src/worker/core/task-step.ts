@@ -364,7 +364,7 @@ function withFacts(
   state: TaskState,
 ): Partial<TaskStatus> {
   const { container, ports, health, members, startedAtMs, exposedPorts } = observed;
-  // Only `compose ps` shows the last two, so they cause no report of their own.
+  // The last two only serve `compose ps` and `status`, so they cause no report of their own.
   const isListed = task !== null && traitsOf(task.serviceAnnotations).hasComposeNames;
   const keepsName = task !== null && traitsOf(task.serviceAnnotations).keepsHostname;
   const { hostname: _unused, ...unnamed } = container;

@@ -1,7 +1,12 @@
 /** Finds what follows from a node being down, so that the report can show it with that node. */
 import { managerFindings } from '../../../dashboard/shared/findings.ts';
 import { nodeProblemTexts } from '../../../dashboard/shared/route-health.ts';
-import { awaitedHostsIn, AWAITS_NODE_MESSAGE, hasVolumeRemedy } from '../../../model/status/texts.ts';
+import {
+  awaitedHostsIn,
+  AWAITS_NODE_MESSAGE,
+  hasVolumeRemedy,
+  isTimedWait,
+} from '../../../model/status/texts.ts';
 import { DATA_AT_RISK } from '../../../model/summary/service.ts';
 import { errorExplanation } from '../../../presentation/route-errors.ts';
 import type { Entry, Observed } from './types.ts';
@@ -42,7 +47,7 @@ export interface Outage {
   /** One finding for all the nodes that are down: a service does not say which of them it waits for. */
   readonly nodes: Entry;
   readonly effects: readonly Entry[];
-  /** The ways to go on without the nodes, those for data first. */
+  /** The ways to go on without the nodes: first what happens by itself, then those for data. */
   readonly remedies: readonly string[];
   readonly unrelated: readonly Entry[];
 }
@@ -73,7 +78,9 @@ export function outageOf(findings: readonly Entry[]): Outage | null {
       why: down.flatMap(({ why }) => why || []).join('; '),
     },
     effects,
-    remedies: [...new Set([...risks.map(({ why, fix }) => `${why}; ${fix}`), ...waits])],
+    remedies: [
+      ...new Set([...waits.filter(isTimedWait), ...risks.map(({ why, fix }) => `${why}; ${fix}`), ...waits]),
+    ],
     unrelated,
   };
 }

@@ -104,7 +104,7 @@ function blockOf(finding: Entry, width: number, isFull: boolean, outage?: Outage
       ...field('Output', cut(output, isFull)),
       ...fields('Effect', titles, EFFECTS_MAX),
       ...field('Fix', fix),
-      ...fields('Data', remedies, REMEDIES_MAX),
+      ...fields('Else', remedies, REMEDIES_MAX),
       ...field('Next', next, Infinity),
     ],
   };

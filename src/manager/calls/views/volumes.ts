@@ -96,6 +96,6 @@ export function unusedDataWarnings(view: StateView, node: ClusterNode, left: Rem
   if (names.length === 0) return [];
   const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
   return [
-    `${hostname} keeps data that no service uses: ${names.slice(0, NAMES_MAX).join(', ')}${more}. Copy what you need before you erase that machine`,
+    `${hostname} still has old copies or unused volumes: ${names.slice(0, NAMES_MAX).join(', ')}${more}. Copy what you need before you erase that machine`,
   ];
 }

@@ -48,7 +48,7 @@ import { traitsOf } from '../../../model/workload/traits.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from '../../state/task-data.ts';
 import { comebackOf } from '../../state/volume-conditions.ts';
 import { doubtText } from '../../state/volume-doubts.ts';
-import { isStoppedBySwarmd } from '../../../model/status/texts.ts';
+import { awaitsHostsText, isStoppedBySwarmd } from '../../../model/status/texts.ts';
 import { nodeFlag } from '../../state/volume-commands.ts';
 import { unclaimedBy } from '../../state/node-named.ts';
 
@@ -330,7 +330,7 @@ function describeLoss(view: StateView, { name, record, place }: RecordedData): s
       return `${lead}; to keep all the data, put the volume back on that node; ${adviceFor(view, [record], true)}`;
     }
     case 'node-removed': {
-      const lead = `waiting for node ${record.removedFrom ?? record.nodeId}, which has volume ${name}`;
+      const lead = awaitsHostsText([record.removedFrom ?? record.nodeId], [name]);
       return `${lead} and was removed; to keep all the data, join that machine again; ${adviceFor(view, [record])}`;
     }
     default:
@@ -540,6 +540,5 @@ export function describeWait({ names, holders, nodes, untilMs, reason }: VolumeB
   const hosts = holders.map(({ node }) => node.description.hostname).toSorted();
   const volumes = `volume ${names.join(', ')}`;
   if (nodes.size === 0) return `${volumes} must be on one node, but are on ${hosts.join(' and ')}`;
-  const limit = untilMs === null ? '' : ` up to ${VOLUME_WAIT_MS / 60_000} minutes`;
-  return `waiting${limit} for node ${hosts.slice(0, 3).join(' or ')}, which has ${volumes}`;
+  return awaitsHostsText(hosts.slice(0, 3), names, untilMs === null ? undefined : VOLUME_WAIT_MS);
 }

@@ -385,13 +385,21 @@ it('what follows from a dead node stands with it, and other problems do not', as
     '  Effect: route a.example reports "not on every node"',
     '  Effect: route a.example reports "requests failed"',
     '  Fix:    start the machine, or run "sudo swarmd doctor" on it to see why it does not connect',
-    '  Data:   data is on n; restore it',
+    '  Else:   data is on n; restore it',
     '  Next:   swarmd node ps n',
   ]);
   assert.deepEqual(stdout.match(/(?<=^\w+: \w+ )\S+/gm), ['n', 'files', 'web']);
   assert.equal((await cli.run('status', '--all')).stdout.match(/^\w+: /gm)?.length, 8);
   const { findings } = JSON.parse((await cli.run('status', '--format', 'json')).stdout) as Report;
   assert.equal(findings.filter(({ cause }) => cause === 'node-down').length, 5);
+});
+
+it('advice on backups does not hide that a service is about to start empty', async () => {
+  const saved = ['a', 'b'].map((name) =>
+    service(name, 'NodeDown', { severity: 'troubled', what: DATA_AT_RISK, why: LOSS.message, help: name }),
+  );
+  const cli = withDeadNode(...saved, service('files', 'Unschedulable', volumeWait('n', 'files')));
+  await expectStatus(cli, 1, /Else: .*up to 5 minutes/);
 });
 
 it('a dead node with hundreds of volumes fits a screen, and shows how long tasks wait', async () => {

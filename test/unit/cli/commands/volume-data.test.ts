@@ -528,11 +528,11 @@ test('node rm names the data that stays on the machine, also if no service uses 
   describe('far', { volumes: { engineId: 'far', local: ['shop_data', KEPT, 'old'], other: ['nfs'] } });
   assert.match(
     await run(0, 'node rm -f far'),
-    /no service uses: old, shop_data, shop_data\.kept-[\d-]+\. Copy/,
+    /or unused volumes: old, shop_data, shop_data\.kept-[\d-]+\. Copy/,
   );
   patch('node', nodeId, { manager: undefined });
   const own = await run(0, 'node rm -f vm');
-  assert.match(own, /no service uses: bank_data, \S+ loose, shop_data\.kept.*volume shop_data of shop_db/s);
+  assert.match(own, /or unused volumes: bank_data, \S+ loose, shop_data\.kept.*volume shop_data of shop_db/s);
 });
 
 test('a terminal says that a size is unknown', async (t) => {
