@@ -10,7 +10,12 @@ import { delimiter, join } from 'node:path';
 import { projectRoot } from '../../tools/imports/check.ts';
 
 /** The commit of each release, which the compatibility tests run. */
-export const RELEASE_COMMITS = { '0.1.0': 'f07da4c', '0.2.0': '2b86942b', '0.3.0': '0056b30d' } as const;
+export const RELEASE_COMMITS = {
+  '0.1.0': 'f07da4c',
+  '0.2.0': '2b86942b',
+  '0.3.0': '0056b30d',
+  '0.4.0': 'ce868955',
+} as const;
 
 /** Where Debian 12's package puts PostgreSQL. */
 export const POSTGRES_HOME = '/usr/lib/postgresql/15';
