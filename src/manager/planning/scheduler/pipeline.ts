@@ -22,7 +22,10 @@ export interface Pipeline {
   accepts(info: NodeInfo): boolean;
   /** Like `accepts`, without the spread limits, which a node may meet again after a placement elsewhere. */
   mayAccept(info: NodeInfo): boolean;
-  /** Like `accepts`, without resources and host ports, which other tasks can give up. */
+  /**
+   * Like `accepts`, without resources and host ports, which other tasks can give up. It expects the tasks for
+   * which room is kept to arrive.
+   */
   suits(info: NodeInfo): boolean;
   /** Whether constraints, platforms or taints are likely to reject whole classes. */
   readonly isSelective: boolean;
@@ -58,7 +61,9 @@ export function preparePipeline(
     prepareReplicaLimit(one, task, context),
   );
   // A task returns to its data whatever the skew: it can run nowhere else.
-  const spreadLimits = holders === undefined ? prepareSpread(task, context, replaced) : [];
+  const plannedSpread = holders === undefined ? prepareSpread(task, context, replaced) : [];
+  const spreadLimits =
+    plannedSpread.length === 0 ? [] : [...plannedSpread, ...prepareAssignedSpread(task, context, replaced)];
   const limits = [...replicaLimits, ...spreadLimits];
   const policy = context.service(task.serviceId)?.spec.networkPolicy;
   const newerObject = hasOlderNodes ? context.newerObjectOf(task) : undefined;
@@ -85,9 +90,9 @@ export function preparePipeline(
     accepts,
     suits: (info) => {
       suits ??= allOf(
-        active.filter(({ filter }) => filter.name !== 'resources' && filter.name !== 'host-port'),
+        active.filter(({ filter }) => !['resources', 'host-port', 'spread-limit'].includes(filter.name)),
       );
-      return suits(info);
+      return suits(info) && plannedSpread.every((limit) => limit.holds(info));
     },
     mayAccept:
       spreadLimits.length === 0
@@ -131,6 +136,20 @@ function prepareSpread(
   const checks = eligibilityFilters.flatMap((filter) => filter.prepare(task, inputs) ?? []);
   const eligible = context.nodes.filter((info) => checks.every((check) => check(info)));
   return spreadLimits.map((limit) => prepareSpreadLimit(limit, task, context, eligible, replaced));
+}
+
+/** The spread limits without the tasks for which room is only kept, since those may never arrive. */
+function prepareAssignedSpread(
+  task: Task,
+  context: SchedulingContext,
+  replaced?: ReadonlyMap<string, number>,
+): PreparedLimit[] {
+  const keptOn = (info: NodeInfo): number => info.keptByService.get(task.serviceId) ?? 0;
+  const nodes = [...context.nodesOf(task.serviceId)].filter((info) => keptOn(info) > 0);
+  if (nodes.length === 0) return [];
+  const ignored = new Map(replaced);
+  for (const info of nodes) ignored.set(info.node.id, (ignored.get(info.node.id) ?? 0) + keptOn(info));
+  return prepareSpread(task, context, ignored);
 }
 
 function preparePreferences(task: Task, { terms = [], taints = [] }: FilterInputs): Pipeline['unmet'] {

@@ -17,9 +17,9 @@ import { replicated } from '../../../../support/fixtures/rollout.ts';
 
 const GIB = 1024 ** 3;
 
-function addNode(cluster: FakeCluster, id: string): void {
+function addNode(cluster: FakeCluster, id: string, labels = {}): void {
   const resources = { nanoCpus: 4e9, memoryBytes: 4 * GIB, generic: {} };
-  cluster.addNode(id, { description: { featureLevel: SCHEDULING_LEVEL, resources } });
+  cluster.addNode(id, { spec: { labels }, description: { featureLevel: SCHEDULING_LEVEL, resources } });
 }
 
 function clusterOf(nodes: number, seed = 1): FakeCluster {
@@ -409,4 +409,24 @@ test('a task that cannot be pulled preempts once, and its room is free when it i
   cluster.scale(0, 'top');
   cluster.settle();
   assert.equal(running(cluster, 'low'), 1);
+});
+
+test('a spread limit counts on a nominated task only once that is assigned', () => {
+  const cluster = clusterOf(0);
+  for (const [id, zone] of Object.entries({ n1: 'a', n2: 'a', n3: 'b' })) addNode(cluster, id, { zone });
+  run(cluster, { low: spec(0, 2, 3) });
+  cluster.stopsAtOnce = false;
+  // Tasks with volumes are placed one by one.
+  const plain = makeTaskSpec();
+  const mounts = [{ type: 'volume', source: 'data', target: '/data', readOnly: false }] as const;
+  const task = { ...plain, container: { ...plain.container, mounts } };
+  const spreadLimits = [{ key: 'node.labels.zone', maxSkew: 1 }];
+  run(cluster, { top: spec(10, 4, 3, { task, placement: { spreadLimits } }) });
+  for (const victim of cluster.tasks('low'))
+    if (victim.preemptedBy && victim.nodeId !== 'n3') cluster.report(victim, 'shutdown');
+  cluster.advance(1_000);
+  assert.equal(running(cluster, 'top'), 1);
+  cluster.finishStopping();
+  cluster.advance(1_000);
+  assert.deepEqual([running(cluster, 'top'), victims(cluster).length], [3, 3]);
 });
