@@ -15,6 +15,8 @@ import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { StateView } from '../../state/view.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
+import { hasRoutes } from '../../../model/routes/task-ports.ts';
+import { keepsTargets } from '../../state/task-entrances.ts';
 
 function withHold(service: Service, hold: DependencyHold | undefined): Service {
   const isDependant = (service.spec.dependsOn?.length ?? 0) > 0;
@@ -32,11 +34,22 @@ export function holdChange(before: Service, after: Service, kind: 'update' | 'ro
   const hold = before.dependencyStatus?.hold;
   if (after.jobIteration !== before.jobIteration || isBetweenRuns(after)) return holdStart(after);
   if (isStoppedService(before.spec)) return holdStart(after);
-  if (runSameTasks(before.spec, after.spec)) return withHold(after, hold);
+  const startsAnew = hasLostTargets(before);
+  if (runSameTasks(before.spec, after.spec)) return withHold(after, hold && startsAnew ? {} : hold);
   if (holdsNewTasks(before)) return withHold(after, {});
   const released = releasedTemplate(before);
   const isFree = runSameTasks(released, after.spec) || (kind === 'rollback' && hold === undefined);
-  return withHold(after, isFree ? undefined : { released });
+  if (isFree) return withHold(after, undefined);
+  return withHold(after, startsAnew ? {} : { released });
+}
+
+/**
+ * Only tasks record where the routes and published ports of an earlier version lead (ADR 143). A service
+ * without replicas therefore cannot start that version again, and waits as a stopped service does.
+ */
+function hasLostTargets({ spec }: Service): boolean {
+  const hasEntrances = hasRoutes(spec) || spec.endpoint.ports.length > 0;
+  return hasEntrances && keepsTargets(spec) && spec.mode.kind === 'replicated' && spec.mode.replicas === 0;
 }
 
 /** `after`, which restarts the tasks of `before`, held like an update. */

@@ -105,3 +105,20 @@ test('an old task keeps the targets of published ports, and so does one that rep
     );
   }
 });
+
+test('a service that is scaled up from 0 during a held update starts no task whose targets are unknown', () => {
+  const cluster = site();
+  cluster.create({}, 'db');
+  cluster.updateImage('bad', 'db');
+  const dependsOn = [{ service: 'db', condition: 'healthy', required: true, restart: false }] as const;
+  cluster.update((spec) => ({ ...spec, dependsOn }));
+  cluster.scale(0);
+  cluster.advance(10_000);
+  deploy(cluster, 'next', { a: 90, b: 80 });
+  cluster.scale(1);
+  cluster.advance(1_000);
+  assert.equal(cluster.up().length, 0);
+  cluster.updateImage('good', 'db');
+  cluster.advance(30_000);
+  assert.deepEqual([serving(cluster).spec.container.image, reached(cluster)], ['next', [90, 80]]);
+});
