@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { projectRoot } from '../../../../tools/imports/check.ts';
 import { signalHost } from '../../../e2e/lib/cleanup.ts';
 import { Engine } from '../../../e2e/lib/engine.ts';
-import type { Host, TestBed } from '../../../e2e/lib/hosts.ts';
+import { Host, type TestBed } from '../../../e2e/lib/hosts.ts';
 import type { ExecResult } from '../../../e2e/lib/processes.ts';
 import { setUpSsh } from '../../../e2e/lib/ssh-hosts.ts';
 import { builtBinary } from '../../../support/swarmd-command.ts';
@@ -22,7 +22,8 @@ export class Machine {
   constructor(name: string, host: Host) {
     this.name = name;
     this.host = host;
-    this.engine = new Engine(host, REGISTRY_FLAGS);
+    // Linux shares the processors among sessions. In the test's own session, all engines would have one share.
+    this.engine = new Engine(new Host(host, host.command(['setsid'])), REGISTRY_FLAGS);
     this.home = join(host.directory, 'home/root');
   }
 
@@ -30,8 +31,13 @@ export class Machine {
   async exec(script: string, input = ''): Promise<ExecResult> {
     const state = join(this.host.directory, 'shell');
     const resume = `cd; [ ! -f ${state} ] || . ${state}; cd "$PWD"; trap 'export -p >${state}' EXIT`;
+    return await this.execInNewShell(`${resume}\n${script}`, input);
+  }
+
+  /** Runs a script as root, independently of all others. */
+  async execInNewShell(script: string, input = ''): Promise<ExecResult> {
     const env = ['env', '-i', `PATH=${PATH}`, `HOME=${this.home}`, 'USER=root', 'LANG=C.UTF-8'];
-    const shell = ['bash', '--norc', '-c', `${resume}\n${script}`];
+    const shell = ['bash', '--norc', '-c', script];
     return await this.host.exec(['setsid', '--wait', ...env, ...shell], { input, timeoutMs: 300_000 });
   }
 
@@ -65,7 +71,7 @@ export class Scene {
   }
 
   get servers(): Machine[] {
-    return this.machines.filter(({ name }) => name !== 'laptop');
+    return this.machines.filter(({ name }) => !name.startsWith('laptop'));
   }
 
   on(name: string): Machine {
@@ -95,7 +101,19 @@ export class Scene {
       await this.sh(`swarmd node add --manager ssh://root@${name}`);
   }
 
+  /** Connects the machines, gives each the executable, and starts the servers' engines. */
   async start(): Promise<void> {
+    await this.connect();
+    await Promise.all(
+      this.machines.map(async (machine) => {
+        const isServer = this.servers.includes(machine);
+        await machine.sh(`cp ${builtBinary()} ${isServer ? 'swarmd-linux-x64' : '/usr/local/bin/swarmd'}`);
+        if (isServer) await machine.engine.start();
+      }),
+    );
+  }
+
+  async connect(): Promise<void> {
     await setUpSsh(this.bed);
     await Promise.all(this.machines.map((machine) => this.#prepare(machine)));
   }
@@ -109,8 +127,6 @@ export class Scene {
       mkdir -p .ssh /usr/local/bin /run/systemd/system
       echo '${aliases.join('\n')}' | cat ${this.bed.client.directory}/ssh_config - >.ssh/config
       install ${projectRoot}/test/support/install/systemctl /usr/local/bin
-      ln -s ${machine.engine.socketPath} /run/docker.sock
-      cp ${builtBinary()} ${machine.name === 'laptop' ? '/usr/local/bin/swarmd' : 'swarmd-linux-x64'}`);
-    if (machine.name !== 'laptop') await machine.engine.start();
+      ln -s ${machine.engine.socketPath} /run/docker.sock`);
   }
 }
