@@ -1,0 +1,118 @@
+/** Backups, restores, and the recovery from the loss of every server. */
+import assert from 'node:assert/strict';
+import { startSftp } from '../../support/backup-servers.ts';
+import { deployed, volumeOf } from '../deployments.ts';
+import { type Backup, type Environment } from '../model.ts';
+import { containersOf, firstRemedy, missingRows } from '../observation.ts';
+import { ROLES } from '../project.ts';
+import type { Acts, Turn } from '../turn.ts';
+import { NETWORK_DRIVE, OUTSIDE_PORTS } from '../world/world.ts';
+import { install, pointLaptops } from './servers.ts';
+
+async function createTarget(turn: Turn): Promise<void> {
+  const { model, stage, manager } = turn;
+  model.target = turn.dice.oneIn(10) ? 'rate-limited-sftp' : turn.dice.pick(['drive', 'drive', 'sftp']);
+  let place = NETWORK_DRIVE;
+  if (model.target !== 'drive') {
+    const { url, credentials } = await startSftp(stage.scene.bed.router);
+    const lines = Object.entries(credentials).map((pair) => pair.join('='));
+    await stage.scene.on(manager.machine).write('~/sftp.env', lines.join(''));
+    await manager.must('swarmd secret create sftp sftp.env');
+    place = `${url} --credentials sftp`;
+  }
+  await manager.must(`swarmd backup-target create --default offsite ${place}`);
+  if (model.target !== 'rate-limited-sftp') return;
+  turn.note('the backup server gets the rule of "ufw limit ssh"');
+  const rule = `iptables -A INPUT -p tcp --dport ${OUTSIDE_PORTS['backup server']} -m conntrack --ctstate NEW -m recent`;
+  await stage.scene.bed.router.run([
+    'sh',
+    '-ec',
+    `${rule} --set; ${rule} --update --seconds 30 --hitcount 6 -j REJECT`,
+  ]);
+}
+
+/** A stack's backup leaves out host paths. */
+export function canBeBackedUp({ release }: Environment): boolean {
+  return release.storage !== 'absolute';
+}
+
+export async function backUp(turn: Turn): Promise<void> {
+  const { env, manager } = turn;
+  if (turn.model.target === null) await createTarget(turn);
+  const rows = [...env.rows];
+  const advice = firstRemedy(await manager.must(`swarmd stack backup ${env.stack}`)) ?? '';
+  const { output } = await manager.try(`rm -f rows; swarmd volume cp ${volumeOf(turn)}:rows .; cat rows`);
+  const lost = missingRows(rows, output).length;
+  turn.expect(
+    'incomplete backup',
+    lost === 0,
+    `the backup lacks ${lost} of ${rows.length} rows: ${output.slice(0, 300)}`,
+  );
+  env.backup = { release: env.release, rows, advice };
+}
+
+export function backupOf({ backup }: Environment): Backup {
+  return backup ?? assert.fail('there is no backup');
+}
+
+export const backupActs: Acts = {
+  backup: { weight: 3, when: canBeBackedUp, play: backUp },
+  'restore-stack': {
+    weight: 4,
+    // A restore neither starts nor ends the following of a repository.
+    when: ({ backup, release }) => backup?.release.way === release.way,
+    async play(turn, env) {
+      const { release, rows, advice } = backupOf(env);
+      const newest = env.rows.slice(-1);
+      if (turn.dice.oneIn(2)) turn.remedy = advice;
+      await turn.manager.must(turn.remedy ?? `swarmd stack restore ${env.stack}`);
+      turn.touch();
+      deployed(turn, release);
+      Object.assign(env, { rows: [...rows], previous: null });
+      for (const { facts } of containersOf(await turn.stage.observer.containers(), env, 'db'))
+        turn.expect(
+          'wrong result',
+          missingRows(newest, facts?.['rows'] ?? '').length > 0,
+          'the restore has not replaced the data',
+        );
+    },
+  },
+  'restore-volume': {
+    weight: 3,
+    when: ({ backup }) => backup !== null,
+    async play(turn, env) {
+      await turn.manager.must(`swarmd volume restore ${volumeOf(turn)}`);
+      env.rows = [...backupOf(env).rows];
+      turn.touch(['db']);
+    },
+  },
+  recover: {
+    when: (_, { environments, target, spares, trouble }) =>
+      target === 'drive' &&
+      trouble === null &&
+      spares.length > 0 &&
+      environments.every(
+        ({ state, backup, release }) =>
+          state === 'new' || (state === 'serving' && backup?.release === release),
+      ),
+    weight: 8,
+    async play(turn) {
+      const { model, stage } = turn;
+      await turn.manager.must(
+        `swarmd backup-target save offsite; swarmd backup-target key offsite >${NETWORK_DRIVE}/key`,
+      );
+      turn.note('every server is lost');
+      await Promise.all(model.servers.map((name) => stage.scene.on(name).die()));
+      const server = await install(turn);
+      model.servers = [server];
+      model.managers.add(server);
+      for (const env of model.environments) {
+        Object.assign(env, { rows: [...(env.backup?.rows ?? [])], previous: null });
+        turn.touch(ROLES, env);
+      }
+      await turn.manager.must(`swarmd init --from-backup ${NETWORK_DRIVE} --key-file ${NETWORK_DRIVE}/key`);
+      await pointLaptops(turn);
+      turn.disturb();
+    },
+  },
+};

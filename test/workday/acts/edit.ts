@@ -1,0 +1,103 @@
+/** Someone edits the project, and deploys it in the usual way. */
+import { edit, open } from '../checkouts.ts';
+import { compose, deployWith, ship, usualCommand } from '../deployments.ts';
+import { type Environment, isCurrent, isFollowed } from '../model.ts';
+import { isBuilt, type Project, type Values } from '../project.ts';
+import type { Acts, Turn } from '../turn.ts';
+
+/** After a rollback, a followed stack takes new values only with a confirmation. */
+function takesValues(env: Environment): boolean {
+  return !isFollowed(env) || isCurrent(env);
+}
+
+async function changeValue(turn: Turn, change: Partial<Values>): Promise<unknown> {
+  const { env, dice } = turn;
+  if (!isFollowed(env)) return await ship(turn, change);
+  const at = await open(turn);
+  await edit(turn, at, change);
+  const send = (flags: string, mayRefuse = false): Promise<boolean> =>
+    deployWith(turn, at, `swarmd stack values ${env.stack} ${flags}`, 'git', mayRefuse);
+  if (!(env.head.envFile && 'key' in change)) return await send('--env-file .env');
+  return (dice.oneIn(2) && (await send('--env-file app.env', true))) || (await send('--secret-file app.env'));
+}
+
+function defectsOf(env: Environment): NonNullable<Project['defect']>[] {
+  const { head } = env;
+  return [
+    'crashes',
+    isBuilt(head) ? 'build' : 'processor',
+    ...(head.migration ? (['migration', 'migration'] as const) : []),
+    // Only a check can tell that a program hangs, and a followed stack would wait for minutes.
+    ...(head.healthchecks && !isFollowed(env) ? (['hangs'] as const) : []),
+  ];
+}
+
+export const editActs: Acts = {
+  'edit-code': { isBasic: true, weight: 3, play: (turn) => ship(turn, { code: turn.fresh() }) },
+  'edit-variable': { play: (turn) => ship(turn, { greeting: turn.fresh() }) },
+  'edit-page': {
+    weight: 4,
+    when: ({ head }) => head.site !== null,
+    play: (turn) => ship(turn, { page: turn.fresh() }),
+  },
+  'edit-port': {
+    weight: 1,
+    when: (env) => env.head.entrance === 'port' && takesValues(env),
+    play: (turn, { head }) => changeValue(turn, { port: head.port + 1 }),
+  },
+  'change-password': { when: takesValues, play: (turn) => changeValue(turn, { password: turn.fresh() }) },
+  'rotate-key': { weight: 3, when: takesValues, play: (turn) => changeValue(turn, { key: turn.fresh() }) },
+  'add-service': {
+    when: ({ head }) => !head.worker,
+    play: (turn) => ship(turn, { worker: true, code: turn.fresh() }),
+  },
+  'remove-service': {
+    when: ({ head }) => head.worker,
+    play: (turn) => ship(turn, { worker: false }, { flags: turn.dice.pick(['', '--remove-orphans']) }),
+  },
+  'rename-service': {
+    weight: 1,
+    // As under Compose, anonymous volumes belong to the service's name.
+    when: ({ head }) => head.storage !== 'anonymous',
+    play: (turn) =>
+      ship(turn, { db: `database${turn.fresh()}` }, { flags: turn.dice.pick(['', '--remove-orphans']) }),
+  },
+  'rename-volume': {
+    weight: 1,
+    when: ({ head }) => head.storage === 'named' || head.storage === 'external',
+    play: (turn, { head }) =>
+      ship(turn, { volume: `rows${turn.fresh()}` }, { mayRefuse: head.storage === 'named' }),
+  },
+  'rename-project': {
+    weight: 1,
+    when: (env) => env.branch === 'main' && !isFollowed(env) && env.head.storage !== 'anonymous',
+    async play(turn, env) {
+      await (await open(turn)).must(compose(env, 'down --remove-orphans'));
+      env.state = 'down';
+      turn.touch();
+      const name = `store${turn.fresh()}`;
+      if (await ship(turn, { name }, { mayRefuse: true })) Object.assign(env, { stack: name, backup: null });
+    },
+  },
+  'bad-release': {
+    weight: 4,
+    when: (env, { trouble }) => trouble === null && isCurrent(env) && env.release.way !== 'stack',
+    async play(turn, env) {
+      const defect = turn.dice.pick(defectsOf(env));
+      const at = await open(turn);
+      await edit(turn, at, { code: turn.fresh(), defect });
+      const flags = defect === 'hangs' ? '--timeout 20s' : turn.dice.pick(['', '', '--atomic']);
+      const { ok } = await at.try(usualCommand(turn, at, flags)[0]);
+      turn.expect('wrong result', !ok, `a release with the defect "${defect}" succeeded`);
+      // swarmd can know of the other defects before it stops `web`, which waits for the migration.
+      const reached = {
+        crashes: ['web', 'worker'],
+        hangs: ['web', 'worker'],
+        migration: ['worker'],
+        build: [],
+        processor: [],
+      } as const;
+      turn.beginTrouble('bad-release', reached[defect]);
+    },
+  },
+};

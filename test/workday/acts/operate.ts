@@ -1,0 +1,111 @@
+/** The daily verbs of a project. */
+import { open, writeValues } from '../checkouts.ts';
+import { compose, deployed, upCommand, wayAt } from '../deployments.ts';
+import { type Environment, isCurrent, isFollowed } from '../model.ts';
+import { parseFacts } from '../observation.ts';
+import { factsOf, rolesOf, serviceOf } from '../project.ts';
+import type { Acts, Turn } from '../turn.ts';
+
+function isProject({ release }: Environment): boolean {
+  return release.way !== 'stack';
+}
+
+async function type(turn: Turn, words: string): Promise<string> {
+  return await (await open(turn)).must(compose(turn.env, words));
+}
+
+function expectRelease(turn: Turn, report: string): void {
+  const [seen, wanted] = [parseFacts(report), factsOf(turn.env.release, 'web')];
+  for (const name of ['code', 'password', 'key'])
+    turn.expect(
+      'wrong result',
+      seen[name] === wanted[name],
+      `the command had ${name} "${seen[name]}" instead of "${wanted[name]}"`,
+      name,
+    );
+}
+
+export const operateActs: Acts = {
+  exec: { play: async (turn) => expectRelease(turn, await type(turn, 'exec -T web witness report')) },
+  run: {
+    weight: 4,
+    when: (env) => isProject(env) && isCurrent(env),
+    async play(turn, env) {
+      const at = await open(turn);
+      // Once the cluster keeps the values, a laptop needs only those for development.
+      if (isFollowed(env) && wayAt(turn, at) === 'laptop' && turn.dice.oneIn(3))
+        await writeValues(turn, at, { ...env.head, password: 0 });
+      env.previous = null;
+      expectRelease(turn, await at.must(compose(env, 'run --rm -T web witness report')));
+    },
+  },
+  logs: {
+    async play(turn, { release }) {
+      const line = `web ${release.code} has started`;
+      turn.expect('wrong result', (await type(turn, 'logs web')).includes(line), `the log lacks "${line}"`);
+    },
+  },
+  cp: {
+    async play(turn, { release }) {
+      const { CODE: code } = parseFacts(await type(turn, 'cp web:/app/version ~/version; cat ~/version'));
+      turn.expect('wrong result', code === `${release.code}`, `the copy has version ${code}`);
+    },
+  },
+  'dry-run': {
+    when: (env) => !isFollowed(env),
+    play: async (turn, env) => (await open(turn)).must(`DB_PASSWORD=another ${upCommand(env, '--dry-run')}`),
+  },
+  restart: {
+    async play(turn, env) {
+      const role = turn.dice.pick(rolesOf(env.release));
+      await type(turn, `restart ${serviceOf(env.release, role)}`);
+      turn.touch([role]);
+      env.previous = null;
+    },
+  },
+  pause: {
+    weight: 1,
+    async play(turn) {
+      await type(turn, 'pause web');
+      await type(turn, 'unpause web');
+    },
+  },
+  scale: {
+    async play(turn, env) {
+      const replicas = (env.release.replicas % 3) + 1;
+      await type(turn, `scale web=${replicas}`);
+      deployed(turn, { ...env.release, replicas });
+    },
+  },
+  stop: {
+    when: (env) => isProject(env) && isCurrent(env),
+    async play(turn, env) {
+      const services = rolesOf(env.release).map((role) => serviceOf(env.release, role));
+      await type(turn, `${turn.dice.pick(['stop', 'stop', 'kill'])} ${services.join(' ')}`);
+      Object.assign(env, { state: 'stopped', previous: null });
+      turn.touch();
+    },
+  },
+  start: {
+    isBasic: true,
+    weight: 8,
+    states: ['stopped'],
+    async play(turn, env) {
+      await type(turn, 'start');
+      env.state = 'serving';
+    },
+  },
+  down: {
+    states: ['serving', 'stopped'],
+    async play(turn, env) {
+      const deletes = turn.dice.oneIn(4);
+      await type(turn, `down --remove-orphans${deletes ? ' -v' : ''}`);
+      Object.assign(env, { state: 'down', previous: null });
+      env.orphans.clear();
+      turn.touch();
+      const { storage } = env.release;
+      if (storage === 'anonymous' || (deletes && storage === 'named'))
+        Object.assign(env, { rows: [], backup: null });
+    },
+  },
+};

@@ -1,0 +1,114 @@
+/** Servers come, go and restart. */
+import assert from 'node:assert/strict';
+import { volumeOf } from '../deployments.ts';
+import { type Environment, LAPTOPS, type Model } from '../model.ts';
+import { ROLES } from '../project.ts';
+import type { Acts, Turn } from '../turn.ts';
+import { CHAT, powerOff, powerOn } from '../world/world.ts';
+
+/** Installs swarmd, by default on a spare machine. Returns the machine's name. */
+export async function install(turn: Turn, server = turn.model.spares.shift()): Promise<string> {
+  assert.ok(server !== undefined, 'no machine is left');
+  turn.note(`${server} gets Docker and swarmd`);
+  await powerOn(turn.stage.scene.on(server), turn.stage.scene);
+  return server;
+}
+
+export async function pointLaptops(turn: Turn): Promise<void> {
+  const [server] = turn.model.servers;
+  for (const laptop of LAPTOPS)
+    await turn
+      .on(laptop)
+      .must(`swarmd context create ${server} --host ssh://root@${server}; swarmd context use ${server}`);
+}
+
+async function join(turn: Turn, role: 'manager' | 'worker'): Promise<void> {
+  const { servers, managers } = turn.model;
+  const server = await install(turn);
+  await turn
+    .on(server)
+    .must(`swarmd join --token $(ssh ${servers[0]} swarmd join-token -q ${role}) ${servers[0]}:2377`);
+  servers.push(server);
+  if (role === 'manager') managers.add(server);
+}
+
+/** Creates a cluster of three managers, or of one manager and one worker. */
+export async function createCluster(turn: Turn, managers: number): Promise<void> {
+  await install(turn, turn.manager.machine);
+  await turn.manager.must(`swarmd init; swarmd webhook create chat ${CHAT}`);
+  for (const role of managers === 3 ? (['manager', 'manager'] as const) : (['worker'] as const))
+    await join(turn, role);
+  await pointLaptops(turn);
+}
+
+/** An act on a server concerns every environment. */
+function isCalm(_: Environment, { trouble, servers }: Model): boolean {
+  return trouble === null && servers.length > 1;
+}
+
+function touchServer(turn: Turn, name: string): void {
+  for (const { server, service } of turn.before) if (server === name) turn.touched.add(service);
+}
+
+export const serverActs: Acts = {
+  join: {
+    weight: 1,
+    when: (_, { servers, spares }) => servers.length < 3 && spares.length > 0,
+    play: (turn) => join(turn, 'worker'),
+  },
+  leave: {
+    weight: 1,
+    when: (env, model) => isCalm(env, model) && !model.managers.has(model.servers.at(-1) ?? ''),
+    async play(turn) {
+      const server = turn.model.servers.pop() ?? '';
+      await turn.manager.must(`swarmd node update --availability drain --move-volumes --wait ${server}`);
+      await turn.on(server).must('swarmd leave');
+      await turn.manager.must(`swarmd node rm ${server}`);
+      touchServer(turn, server);
+      turn.allowTime();
+    },
+  },
+  move: {
+    when: (env, model) => isCalm(env, model) && !['absolute', 'device'].includes(env.release.storage),
+    async play(turn) {
+      const others = turn.model.servers.filter((name) => name !== turn.container('db').server);
+      await turn.manager.must(`swarmd volume move ${volumeOf(turn)} ${turn.dice.pick(others)}`);
+      turn.touch(['db']);
+    },
+  },
+  drain: {
+    when: isCalm,
+    async play(turn) {
+      const server = turn.dice.pick(turn.model.servers);
+      await turn.manager.must(`swarmd node update --availability drain --wait ${server}`);
+      turn.beginTrouble('drained', ROLES, server, turn.model.environments);
+    },
+  },
+  reboot: {
+    when: isCalm,
+    async play(turn) {
+      const { scene } = turn.stage;
+      const server = turn.dice.pick(turn.model.servers);
+      turn.note(`${server} reboots`);
+      await powerOff(scene.on(server));
+      await powerOn(scene.on(server), scene);
+      touchServer(turn, server);
+      turn.disturb();
+    },
+  },
+  'restart-daemon': {
+    weight: 1,
+    when: isCalm,
+    play: (turn) => turn.on(turn.dice.pick(turn.model.servers)).must('systemctl restart swarmd'),
+  },
+  'power-off': {
+    weight: 1,
+    when: isCalm,
+    async play(turn) {
+      const server = turn.dice.pick(turn.model.servers.slice(1));
+      turn.note(`${server} is switched off`);
+      await powerOff(turn.stage.scene.on(server));
+      turn.beginTrouble('server-off', ROLES, server, turn.model.environments);
+    },
+  },
+};

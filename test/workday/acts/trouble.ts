@@ -1,0 +1,106 @@
+/** What the team does while something is wrong. */
+import assert from 'node:assert/strict';
+import { setTimeout as delay } from 'node:timers/promises';
+import { ship, volumeOf } from '../deployments.ts';
+import type { Trouble, TroubleKind } from '../model.ts';
+import { containersOf, firstRemedy, missingRows, nameOf } from '../observation.ts';
+import type { Acts, Turn } from '../turn.ts';
+import { powerOn } from '../world/world.ts';
+
+/** A service of Swarm waits five minutes for the node that has its volume. */
+const EMPTY_START_MS = 330_000;
+
+/** What someone does who knows the cause. */
+const REPAIRS: Record<TroubleKind, (turn: Turn, trouble: Trouble) => Promise<unknown>> = {
+  'bad-release': (turn) => ship(turn, { code: turn.fresh(), defect: null }),
+  'sick-database': (turn) => turn.manager.must(`swarmd exec ${nameOf(turn.env, 'db')} rm -f /tmp/sick`),
+  paused: (turn, { server }) => turn.on(server).sh('docker ps -qf status=paused | xargs -r docker unpause'),
+  drained: (turn, { server }) => turn.manager.must(`swarmd node update --availability active ${server}`),
+  'deleted-data': async (turn) => {
+    if (turn.env.backup === null) turn.model.isOver = true;
+    else await turn.manager.must(`swarmd volume restore ${volumeOf(turn)}`);
+  },
+  'server-off': (turn, { server }) => {
+    turn.note(`${server} is switched on`);
+    return powerOn(turn.stage.scene.on(server), turn.stage.scene);
+  },
+};
+
+function current({ model }: Turn): Trouble {
+  return model.trouble ?? assert.fail('nothing is wrong');
+}
+
+function end(turn: Turn): void {
+  if (current(turn).kind === 'deleted-data') turn.env.rows = [...(turn.env.backup?.rows ?? [])];
+  turn.endTrouble();
+}
+
+async function repair(turn: Turn): Promise<void> {
+  const trouble = current(turn);
+  await REPAIRS[trouble.kind](turn, trouble);
+  end(turn);
+}
+
+export const troubleActs: Acts = {
+  repair: { isBasic: true, weight: 8, states: ['troubled'], play: repair },
+  'follow-advice': {
+    isBasic: true,
+    weight: 16,
+    states: ['troubled'],
+    async play(turn, env) {
+      const { kind } = current(turn);
+      const { ok, output } = await turn.manager.try('swarmd status');
+      // `Else` lines are for a server that is lost, and the findings after the first are about something else.
+      const finding = output.split('\n\n')[1]?.replace(/^ +Else:.*$/gm, '') ?? '';
+      const remedy = ok ? undefined : firstRemedy(finding);
+      const isUpToSwarmd = kind === 'drained' || (kind === 'deleted-data' && env.backup !== null);
+      if (!ok && isUpToSwarmd)
+        turn.expect('no remedy', remedy !== undefined, `status names no command:\n${finding}`, kind);
+      if (remedy === undefined) return await repair(turn);
+      turn.remedy = remedy;
+      await turn.manager.must(remedy);
+      // No command repairs the code or the hardware. There the advice must only do no harm.
+      if (isUpToSwarmd) end(turn);
+      else await repair(turn);
+    },
+  },
+  'wait-for-alert': {
+    weight: 12,
+    states: ['troubled'],
+    when: (_, { trouble }) => trouble?.kind !== 'drained' && !trouble?.isAlertDue,
+    async play(turn) {
+      turn.note('nobody looks for three minutes');
+      current(turn).isAlertDue = true;
+    },
+  },
+  'forget-the-server': {
+    weight: 6,
+    states: ['troubled'],
+    when: ({ release, state }, { trouble }) =>
+      state === 'serving' && release.way === 'stack' && trouble?.kind === 'drained',
+    // Swarm's rules allow an empty start elsewhere. The old data must stay, and `status` must fail until someone decides.
+    async play(turn, env) {
+      if (containersOf(turn.before, env, 'db').length > 0) return;
+      const { server, sinceMs } = current(turn);
+      const rows = [...env.rows];
+      turn.note('six minutes pass');
+      await delay(Math.max(0, sinceMs + EMPTY_START_MS - Date.now()));
+      const { output } = await turn
+        .on(server)
+        .try(`cat $(docker volume inspect -f '{{.Mountpoint}}' ${volumeOf(turn)})/rows`);
+      turn.expect(
+        'lost rows',
+        missingRows(rows, output).length === 0,
+        `the old volume on ${server} has lost rows`,
+      );
+      const status = await turn.manager.try('swarmd status');
+      turn.expect(
+        'no alarm',
+        !status.ok,
+        `the database is without its data, but status says:\n${status.output}`,
+        'empty start',
+      );
+      turn.model.isOver = true;
+    },
+  },
+};

@@ -1,0 +1,165 @@
+/**
+ * The faults that swarmd is known to have, each with the issue that will remove it. Delete an entry with its fix.
+ * An entry excuses only the rules that it names, in circumstances that it computes from the model.
+ */
+import { type Environment, isFollowed, type TroubleKind } from './model.ts';
+import type { Rule } from './promises.ts';
+import type { Turn } from './turn.ts';
+
+export interface Breach {
+  readonly rule: Rule;
+  readonly subject: string;
+  readonly detail: string;
+  /** The environment that was harmed. `turn.env` is the one that the act was meant for. */
+  readonly env: Environment;
+  readonly act: string;
+  readonly turn: Turn;
+  /** What was wrong before the act, or else after it. */
+  readonly trouble: TroubleKind | undefined;
+}
+
+interface KnownFault {
+  readonly issue: number;
+  readonly rules: readonly Rule[];
+  readonly when: (breach: Breach) => boolean;
+}
+
+/** Whether the database's directory was in a checkout that the team has moved or replaced. */
+function hasLeftItsPath({ env: { release, acts } }: Breach): boolean {
+  const moves = ['clone-again', 'move-checkout', 'release-directory'];
+  return release.storage === 'bind' && acts.some((act) => moves.includes(act));
+}
+
+export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
+  'a renamed service starts beside its old container': {
+    issue: 75,
+    rules: ['second writer'],
+    when: ({ act }) => act === 'rename-service',
+  },
+  'a renamed project or volume starts empty': {
+    issue: 75,
+    rules: ['lost rows'],
+    when: ({ act }) => act === 'rename-project' || act === 'rename-volume',
+  },
+  'Compose starts a second writer': {
+    issue: 75,
+    rules: ['second writer'],
+    when: ({ act }) => act === 'compose-up',
+  },
+  'a link to a release renames the project': {
+    issue: 75,
+    rules: ['refused', 'wrong containers'],
+    when: ({ act, env }) => act === 'release-directory' && env.head.name === null && env.branch === 'main',
+  },
+  'a deleted directory goes unnoticed': {
+    issue: 75,
+    rules: ['lost rows', 'no alarm', 'no alert'],
+    when: ({ trouble, env }) => trouble === 'deleted-data' && env.release.storage === 'bind',
+  },
+  'a moved directory is taken for other data': {
+    issue: 75,
+    rules: ['lost rows', 'incomplete backup'],
+    when: hasLeftItsPath,
+  },
+  'the relative device of a volume is not resolved': {
+    issue: 75,
+    rules: ['refused'],
+    when: ({ env }) => env.head.storage === 'device' && env.state === 'new',
+  },
+  'a backup over SFTP opens too many connections': {
+    issue: 75,
+    rules: ['refused', 'incomplete backup'],
+    when: ({ act, turn }) => act === 'backup' && turn.model.target === 'rate-limited-sftp',
+  },
+  'an edit in a directory named data is not sent': {
+    issue: 75,
+    rules: ['wrong files'],
+    when: ({ subject, env: { release } }) =>
+      subject === 'page' && release.site === 'data' && release.way !== 'git',
+  },
+  'a sent directory loses its empty subdirectories': {
+    issue: 75,
+    rules: ['wrong files'],
+    when: ({ subject, env: { release } }) =>
+      subject === 'logs' && release.logs === 'skeleton' && release.way !== 'node',
+  },
+  "the image's user cannot write to a sent directory": {
+    issue: 75,
+    rules: ['wrong files'],
+    when: ({ subject, env: { release } }) =>
+      subject === 'logs' && release.user !== 0 && release.way !== 'node',
+  },
+  'run in a followed stack deploys the checkout': {
+    issue: 76,
+    rules: ['wrong version', 'wrong result', 'touched'],
+    when: ({ act, subject, env }) => act === 'run' && isFollowed(env) && ['password', 'db'].includes(subject),
+  },
+  "run takes another stack's image": {
+    issue: 76,
+    rules: ['wrong result'],
+    when: ({ act, subject, env }) =>
+      act === 'run' && subject === 'code' && env.release.image === 'built-and-named',
+  },
+  'ps shows an image that does not run': {
+    issue: 76,
+    rules: ['wrong ps'],
+    when: ({ trouble }) => trouble === 'bad-release',
+  },
+  'a second branch replaces production': {
+    issue: 76,
+    rules: ['wrong version', 'wrong containers', 'lost rows', 'second writer'],
+    when: ({ act }) => act === 'follow-without-name',
+  },
+  'an image for another processor stops the service': {
+    issue: 76,
+    rules: ['touched', 'wrong containers'],
+    when: ({ act, env }) => act === 'bad-release' && env.head.defect === 'processor',
+  },
+  'a new service lacks the registry login': {
+    issue: 76,
+    rules: ['refused'],
+    when: ({ act, env }) => act === 'add-service' && env.head.image === 'private',
+  },
+  'a superseded up reports success': {
+    issue: 76,
+    rules: ['wrong result'],
+    when: ({ act }) => act === 'two-at-once',
+  },
+  'a stored value never arrives': {
+    issue: 76,
+    rules: ['wrong version'],
+    when: ({ act, subject, env }) =>
+      act === 'rotate-key' && subject === 'key' && isFollowed(env) && env.head.envFile,
+  },
+  'a followed build lacks a named file': {
+    issue: 76,
+    rules: ['wrong files'],
+    when: ({ subject, env }) => subject === 'baked' && isFollowed(env),
+  },
+  'a followed build reads .dockerignore differently': {
+    issue: 76,
+    rules: ['wrong files'],
+    when: ({ subject, env }) => subject === 'leaked' && isFollowed(env) && env.head.ignored === '**.pem',
+  },
+  'status does not name the restore': {
+    issue: 77,
+    rules: ['no remedy', 'bad remedy'],
+    when: ({ trouble, turn }) => trouble === 'deleted-data' && !turn.remedy?.includes('restore'),
+  },
+  'a container that docker has paused goes unnoticed': {
+    issue: 77,
+    rules: ['no alarm', 'no alert'],
+    when: ({ trouble }) => trouble === 'paused',
+  },
+  'an unhealthy database raises no alert': {
+    issue: 77,
+    rules: ['no alert'],
+    when: ({ trouble }) => trouble === 'sick-database',
+  },
+};
+
+export function knownFaultOf(breach: Breach): string | undefined {
+  return Object.entries(KNOWN_FAULTS).find(
+    ([, { rules, when }]) => rules.includes(breach.rule) && when(breach),
+  )?.[0];
+}
