@@ -2,10 +2,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
 const BACKOFF_MAX_MS = 500;
+const INTERVAL_MIN_MS = 25;
+const INTERVAL_MAX_MS = 250;
 
 /** How long and how often to look. */
 export interface WaitOptions {
   readonly timeoutMs?: number;
+  /** By default the interval grows with the wait. Set it to catch a state that passes quickly. */
   readonly everyMs?: number;
 }
 
@@ -16,7 +19,7 @@ export interface WaitOptions {
 export async function waitFor<T>(
   what: string,
   probe: () => Promise<T | undefined | false> | T | undefined | false,
-  { timeoutMs = 60_000, everyMs = 25 }: WaitOptions = {},
+  { timeoutMs = 60_000, everyMs }: WaitOptions = {},
 ): Promise<T> {
   const startMs = performance.now();
   const deadlineMs = startMs + timeoutMs;
@@ -33,8 +36,12 @@ export async function waitFor<T>(
       const reason = failure instanceof Error ? failure.message : String(failure);
       throw new Error(`waited ${timeoutMs} ms for ${what}: ${reason}`, { cause: failure });
     }
-    // A probe that starts a program would keep a processor busy, so in a long wait it gets a fifth of the time.
     const nowMs = performance.now();
-    await delay(Math.max(everyMs, Math.min(4 * (nowMs - probedMs), (nowMs - startMs) / 5, BACKOFF_MAX_MS)));
+    // A call to a daemon every 25 ms takes a fifth of a processor.
+    const intervalMs = everyMs ?? Math.min(INTERVAL_MIN_MS + (nowMs - startMs) / 8, INTERVAL_MAX_MS);
+    // A probe that starts a program would keep a processor busy, so in a long wait it gets a fifth of the time.
+    await delay(
+      Math.max(intervalMs, Math.min(4 * (nowMs - probedMs), (nowMs - startMs) / 5, BACKOFF_MAX_MS)),
+    );
   }
 }

@@ -183,7 +183,7 @@ export class Daemon {
           const stray = seen.some((task) => !isUp(task) && task.status.state === 'running');
           return !stray && accept(running) ? running : undefined;
         },
-        { timeoutMs, everyMs: 50 },
+        { timeoutMs },
       );
     } catch (error) {
       throw new Error(`${String(error)}\n${seen.map(describeTask).join('\n')}\n${tail(this.log())}`, {
