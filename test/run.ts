@@ -1,6 +1,7 @@
 /**
- * Runs the tests: `node test/run.ts [SUITE...] [PATH-PART...] [--name PATTERN] [--all | --rest] [--except SUITE]`.
+ * Runs the tests: `node test/run.ts [SUITE...] [PATH-PART...] [--name PATTERN] [--all | --rest] [--except SUITE] [--shard I/N]`.
  * Without arguments it runs the quick set (runner/files.ts); `--rest` runs all the others, and `--all` both.
+ * `--shard` runs the I-th of N parts of the selection. The longest files start first (runner/times.ts).
  *
  * Test files that need what this machine lacks are left out with a notice that says what to install; with
  * SWARMD_TEST_REQUIRE=all such a lack is a failure, and with SWARMD_TEST_REQUIRE_DATA=1 so is a test of the shared data
@@ -20,6 +21,7 @@ import { projectRoot } from '../tools/imports/check.ts';
 import { ALONE, filesOf, type Group, groupsOf, isQuick, suites, type TestFile } from './runner/files.ts';
 import { hasLowPriority, runPool } from './runner/pool.ts';
 import { Report, type TestEvent } from './runner/report.ts';
+import { recordedTimes, shardsOf } from './runner/times.ts';
 import { isDataRequired, unexecutedDataTests } from './support/data-audit.ts';
 import { isEverythingRequired, missingFor, type Need, thisMachine } from './support/needs.ts';
 
@@ -78,7 +80,7 @@ function runGroup(group: Group, name: string | undefined): AsyncIterable<TestEve
       : { files: [join(projectRoot, 'test/runner/group.ts')], argv: paths }),
     cwd: projectRoot,
     // Loading the project fills a small young generation many times over.
-    execArgv: ['--min-semi-space-size=32'],
+    execArgv: ['--min-semi-space-size=32', `--import=${import.meta.resolve('./runner/resolve.ts')}`],
     // Under `nice`, a test may get almost no processor time for minutes.
     timeout: file.suite.timeoutMs * (hasLowPriority ? 10 : 1),
     ...(name === undefined ? {} : { testNamePatterns: [name] }),
@@ -96,6 +98,7 @@ async function main(argv: readonly string[]): Promise<number> {
       all: { type: 'boolean' },
       rest: { type: 'boolean' },
       except: { type: 'string' },
+      shard: { type: 'string', default: '1/1' },
     },
   });
   const names = suites.map((suite) => suite.name);
@@ -113,27 +116,34 @@ async function main(argv: readonly string[]): Promise<number> {
     process.stderr.write(`no test file matches ${unmatched.join(', ')}; suites: ${names.join(', ')}\n`);
     return 1;
   }
-  const otherPart = selected
-    .filter((file) => (isQuick(file) ? values.rest === true : argv.length === 0))
-    .map(({ path }) => path);
-  const report = new Report();
-  const { files, notices } = runnable(
-    selected.filter(
-      ({ path }) =>
-        !otherPart.includes(path) && (filters.length === 0 || filters.some((part) => path.includes(part))),
-    ),
+  const isQuickRun = positionals.length === 0 && Object.keys(values).every((name) => name === 'shard');
+  const matching = selected.filter(
+    ({ path }) => filters.length === 0 || filters.some((part) => path.includes(part)),
   );
+  const wanted = matching.filter((file) => (isQuick(file) ? values.rest !== true : !isQuickRun));
+  const [, index = 0, count = 0] = /^(\d+)\/(\d{1,3})$/.exec(values.shard)?.map(Number) ?? [];
+  if (index < 1 || index > count) {
+    process.stderr.write(`invalid shard "${values.shard}"; must be I/N with I from 1 to N, such as 2/4\n`);
+    return 1;
+  }
+  // Node's filter on names would skip each file of a shared process before it has loaded.
+  const all = values.name === undefined ? groupsOf(wanted) : wanted.map((file): Group => [file]);
+  const shard = shardsOf(all, count, recordedTimes)[index - 1] ?? [];
+  const own = shard.flat();
+  const otherPart = matching.filter((file) => !own.includes(file)).map(({ path }) => path);
+  const report = new Report();
+  const { files, notices } = runnable(own);
   const isWorthBuilding =
     positionals.length === 0 && files.some(({ suite }) => suite.prefersBinary) && thisMachine.isGlibcLinux();
   if (isWorthBuilding || files.some(runsBinary)) binary();
+  // A file with needs shares no process.
+  const groups = shard.filter(([first]) => files.includes(first));
   for (const batch of [
-    files.filter(({ path }) => path === ALONE),
-    files.filter(({ path }) => path !== ALONE),
+    groups.filter(([{ path }]) => path === ALONE),
+    groups.filter(([{ path }]) => path !== ALONE),
   ])
     await runPool(
-      groupsOf(batch).map(
-        (group) => () => report.add(group, runGroup(group, values.name), batch.length === 1),
-      ),
+      batch.map((group) => () => report.add(group, runGroup(group, values.name), batch.length === 1)),
     );
   await report.end();
   for (const notice of [...report.skipNotices(), ...notices]) process.stdout.write(`\n${notice}\n`);

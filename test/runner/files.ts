@@ -1,4 +1,4 @@
-/** The test files: their suites, which of them `npm test` runs, and the order in which they start. */
+/** The test files: their suites, which of them `npm test` runs, and which share a process. */
 import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { projectRoot } from '../../tools/imports/check.ts';
@@ -12,16 +12,17 @@ export interface Suite {
   readonly prefersBinary?: true;
   /** The longest a test may take. */
   readonly timeoutMs: number;
+  /** The time of a file that has no recorded one. */
+  readonly assumedSeconds: number;
 }
 
-/** Long files start first, so that the short ones keep the processors busy until the end. */
 export const suites: readonly Suite[] = [
-  { name: 'sim', timeoutMs: 300_000 },
-  { name: 'e2e', needs: ['binary'], timeoutMs: 600_000 },
-  { name: 'integration', prefersBinary: true, timeoutMs: 300_000 },
-  { name: 'compliance', timeoutMs: 300_000 },
-  { name: 'raft', timeoutMs: 180_000 },
-  { name: 'unit', timeoutMs: 180_000 },
+  { name: 'sim', timeoutMs: 300_000, assumedSeconds: 60 },
+  { name: 'e2e', needs: ['binary'], timeoutMs: 600_000, assumedSeconds: 120 },
+  { name: 'integration', prefersBinary: true, timeoutMs: 300_000, assumedSeconds: 30 },
+  { name: 'compliance', timeoutMs: 300_000, assumedSeconds: 20 },
+  { name: 'raft', timeoutMs: 180_000, assumedSeconds: 5 },
+  { name: 'unit', timeoutMs: 180_000, assumedSeconds: 3 },
 ];
 
 /** The beginnings of the paths that run without arguments. The integration test among them needs no root and no engine. */
@@ -80,25 +81,25 @@ export function filesOf(suite: Suite): TestFile[] {
 /** Whether a file with this text leaves the other files in its process unaffected. */
 export function canShareProcess(text: string): boolean {
   return ![
-    // A hook outside `describe` would apply to the tests of all files.
-    /(?<!\bt\.)\b(before|after)(Each)?\(/,
-    /\b(process\.\w|mock\.|globalThis|prototype)|node:v8|@needs/,
+    /\b(process\.(?!arch|execPath|getuid|pid|platform)\w|mock\.|globalThis|prototype)|node:v8|@needs/,
     // These depend on what is loaded when.
     /\bimport\(|^(\w.* )?await /m,
-    // These load a part on demand. A file that had loaded it first would hide a fault in that.
-    /kubernetes|naturalCompare/i,
+    // It takes another path after its first calls.
+    /naturalCompare/,
   ].some((pattern) => pattern.test(text));
 }
 
-const GROUP_FILES_MAX = 16;
+const GROUP_FILES_MAX = 40;
 
 /**
- * Most unit test files take longer to load the project than to run their tests. The files of a folder load
- * much the same modules, so they share a process.
+ * Most unit test files take longer to load the project than to run their tests. The files below a folder
+ * of the suite load much the same modules, so they share a process.
  */
 export function groupsOf(files: readonly TestFile[]): Group[] {
   const groups: Group[] = [];
-  const byFolder = Map.groupBy(files, ({ path, sharesProcess }) => (sharesProcess ? dirname(path) : path));
+  const byFolder = Map.groupBy(files, (file) =>
+    file.sharesProcess ? `${dirname(file.path).split('/', 3).join('/')} ${isQuick(file)}` : file.path,
+  );
   for (const rest of byFolder.values())
     for (let first = rest.shift(); first !== undefined; first = rest.shift())
       groups.push([first, ...rest.splice(0, GROUP_FILES_MAX - 1)]);

@@ -1,11 +1,12 @@
-/** Runs the test files in its arguments in one process. All of them load before the first test starts. */
+/**
+ * Runs the test files in its arguments in one process, one after another. Each is a suite, so that its hooks
+ * apply only to its own tests.
+ */
+import { relative } from 'node:path';
+import { describe } from 'node:test';
 import { pathToFileURL } from 'node:url';
 
-const imports = process.argv.slice(2).map((path) => `import ${JSON.stringify(pathToFileURL(path))};`);
-try {
-  await import(`data:text/javascript,${encodeURIComponent(imports.join(''))}`);
-} catch (error) {
-  // Node's test runner would print the message without the stack, which names the file.
-  console.error(error);
-  throw error;
-}
+for (const path of process.argv.slice(2))
+  await describe(relative('.', path), async () => {
+    await import(pathToFileURL(path).href);
+  });

@@ -41,10 +41,13 @@ async function* sampleIdleCpus(): AsyncGenerator<number> {
 
 function machineOptions(): PoolOptions {
   const jobsMin = Math.min(availableParallelism(), 4);
-  return { jobsMin, jobsMax: Math.ceil(1.5 * jobsMin), idleCpus: sampleIdleCpus() };
+  return { jobsMin, jobsMax: jobsMin + 2, idleCpus: sampleIdleCpus() };
 }
 
-/** Starts the jobs in order, and resolves when all have finished. */
+/**
+ * Runs jobs that are sorted longest first, and resolves when all have finished. Idle processors get the shortest
+ * ones, which are soon out of the way when a long job has ended its wait.
+ */
 export async function runPool(
   jobs: readonly (() => Promise<void>)[],
   { jobsMin, jobsMax, idleCpus }: PoolOptions = machineOptions(),
@@ -52,12 +55,13 @@ export async function runPool(
   const queue = [...jobs];
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   let running = 0;
-  const fill = (limit: number): void => {
-    for (const job of queue.splice(0, limit - running)) {
+  const start = (end: 'shift' | 'pop'): void => {
+    const job = queue[end]();
+    if (job !== undefined) {
       running++;
       job().then(() => {
         running--;
-        fill(jobsMin);
+        if (end === 'shift' || running === 0) start('shift');
       }, reject);
     }
     if (running === 0) resolve();
@@ -65,10 +69,10 @@ export async function runPool(
   const grow = async (): Promise<void> => {
     for await (const idle of idleCpus) {
       if (queue.length === 0) return;
-      if (idle >= IDLE_CPUS_MIN) fill(Math.min(running + 1, jobsMax));
+      if (idle >= IDLE_CPUS_MIN && running < jobsMax) start('pop');
     }
   };
-  fill(jobsMin);
+  for (let count = 0; count < jobsMin; count++) start('shift');
   grow().catch(reject);
   await promise;
 }

@@ -5,6 +5,7 @@ import { projectRoot } from '../../tools/imports/check.ts';
 import type { TestResult } from '../support/data-audit.ts';
 import type { Group } from './files.ts';
 import { idleMs } from './pool.ts';
+import { timeLine } from './times.ts';
 
 const TOTAL = /^(tests|suites|pass|fail|cancelled|skipped|todo|duration_ms) ([\d.]+)$/;
 const SLOWEST_FILES = 20;
@@ -34,13 +35,15 @@ export class Report {
   readonly #totals = new Map<string, number>();
   readonly #timings: Timing[] = [];
   readonly #idleBeforeMs = idleMs();
+  /** The totals would miss a suite that fails while it loads, or in a hook after its tests. */
+  #hasFailures = false;
 
   constructor() {
     this.#output.pipe(process.stdout);
   }
 
   get hasFailures(): boolean {
-    return ['fail', 'cancelled'].some((name) => (this.#totals.get(name) ?? 0) > 0);
+    return this.#hasFailures;
   }
 
   /** Prints the events of one group. Beside other groups they are held back until it ends, so that they do not mix. */
@@ -48,7 +51,9 @@ export class Report {
     const startMs = performance.now();
     if (isAlone) for await (const event of events) this.#write(event);
     else for (const event of await Array.fromAsync(events)) this.#write(event);
-    this.#timings.push({ group, startMs, endMs: performance.now() });
+    const endMs = performance.now();
+    this.#timings.push({ group, startMs, endMs });
+    this.#diagnostic(0, timeLine(titleOf(group), endMs - startMs), 'info');
   }
 
   /** Prints the totals, the failures and the times. */
@@ -78,6 +83,7 @@ export class Report {
     const [, name, count] = (event.type === 'test:diagnostic' && nesting === 0 && TOTAL.exec(message)) || [];
     if (name !== undefined) this.#totals.set(name, (this.#totals.get(name) ?? 0) + Number(count));
     else if (event.type !== 'test:summary') this.#output.write(event);
+    this.#hasFailures ||= event.type === 'test:fail';
     // The reporter keeps reasons for its summary, which a run that is interrupted never reaches.
     if (event.type === 'test:fail') this.#diagnostic(nesting, details.error.message, 'error');
     if (event.type === 'test:pass' || event.type === 'test:fail') this.results.push(event.data as TestResult);
@@ -90,10 +96,9 @@ export class Report {
   #times(): string {
     const lengthOf = ({ startMs, endMs }: Timing): number => endMs - startMs;
     const slowest = this.#timings.toSorted((a, b) => lengthOf(b) - lengthOf(a)).slice(0, SLOWEST_FILES);
-    const started = this.#timings.toSorted((a, b) => a.startMs - b.startMs);
-    const phases = [...Map.groupBy(started, ({ group }) => group[0].suite.name)].map(([name, timings]) =>
+    const sums = [...Map.groupBy(this.#timings, ({ group }) => group[0].suite.name)].map(([name, timings]) =>
       row(
-        Math.max(...timings.map(({ endMs }) => endMs)) - (timings[0]?.startMs ?? 0),
+        timings.reduce((sum, timing) => sum + lengthOf(timing), 0),
         `${name}, ${timings.flatMap(({ group }) => group).length} files`,
       ),
     );
@@ -101,9 +106,9 @@ export class Report {
     return [
       '\nslowest files:',
       ...slowest.map((timing) => row(lengthOf(timing), titleOf(timing.group))),
-      'phases (suites overlap):',
-      row(started[0]?.startMs ?? 0, 'probes and build'),
-      ...phases,
+      'sums (files overlap):',
+      row(Math.min(...this.#timings.map(({ startMs }) => startMs)), 'probes and build'),
+      ...sums,
       row(performance.now(), `in all, with ${idleCpus.toFixed(2)} processors idle on average\n`),
     ].join('\n');
   }

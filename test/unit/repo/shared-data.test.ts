@@ -68,13 +68,45 @@ function runProject({ files, args = ['unit'], env }: Scenario): { status: number
 }
 
 test('a failure counts in any file of a shared process, also while the file loads', () => {
-  for (const body of ["test('x', () => { throw new Error('broken'); });", "throw new Error('broken');"]) {
+  for (const body of [
+    "test('x', () => { throw new Error('broken'); });",
+    "throw new Error('broken');",
+    "test('x', () => {}); test.after(() => { throw new Error('broken'); });",
+  ]) {
     const { status, output } = runProject({
       files: { 'project/test/unit/second.test.ts': dataTest(body) },
       env: { SWARMD_TEST_REQUIRE_DATA: '' },
     });
     assert.equal(status, 1);
     assert.match(output, /second\.test\.ts/);
+  }
+});
+
+test('the hooks of a file in a shared process apply only to its own tests, also after a top-level await', () => {
+  const files = {
+    'project/test/unit/late.ts': 'await new Promise(setImmediate);',
+    'project/test/unit/first.test.ts': dataTest(
+      "import './late.ts'; test.beforeEach(() => { throw new Error('broken'); }); test('x', () => {});",
+    ),
+  };
+  assert.match(runProject({ files }).output, /and 1 more.*pass 2\b.*fail 1\b/s);
+});
+
+test('a filter on names finds a test in a file that could share a process', () => {
+  const files = { 'project/test/unit/second.test.ts': dataTest("test('wanted', () => {});") };
+  assert.match(runProject({ files, args: ['unit', '--name', 'wanted'] }).output, /✔ wanted/);
+});
+
+test('the shards are everything, and each is audited for its own files', () => {
+  const files = { 'project/test/raft/other.test.ts': dataTest("test('a', () => {});") };
+  for (const [shard, expected, summary] of [
+    ['1/2', 0, /tests 1\b/],
+    ['2/2', 0, /tests 2\b/],
+    ['3/2', 1, /invalid shard "3\/2"/],
+  ] as const) {
+    const { status, output } = runProject({ files, args: ['--all', '--shard', shard] });
+    assert.equal(status, expected, output);
+    assert.match(output, summary);
   }
 });
 
