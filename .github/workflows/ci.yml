@@ -19,7 +19,11 @@ jobs:
       - run: npm audit --package-lock-only --audit-level=moderate
   verify:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
     container:
       image: node:22-bookworm
       # The tests make network namespaces and start engines, whose storage cannot lie on the container's own overlay.
@@ -37,4 +41,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.shard }}/${{ strategy.job-total }}
