@@ -16,11 +16,16 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { transformSync } from 'rolldown/utils';
 import { projectRoot } from '../../tools/imports/check.ts';
 import { RELEASE_COMMITS } from './needs.ts';
 
 export type Release = keyof typeof RELEASE_COMMITS;
 export const releases = Object.keys(RELEASE_COMMITS) as readonly Release[];
+
+export function isAtLeast(release: Release, first: Release): boolean {
+  return releases.indexOf(release) >= releases.indexOf(first);
+}
 
 interface Lockfile {
   readonly packages: Readonly<Record<string, { version?: string; dev?: boolean; optional?: boolean }>>;
@@ -46,6 +51,7 @@ export function releaseTree(release: Release, { withTools = false } = {}): strin
     else if (hasSameDependencies(partial))
       symlinkSync(join(projectRoot, 'node_modules'), join(partial, 'node_modules'));
     else execFileSync('npm', ['ci', '--omit=dev'], { cwd: partial });
+    if (!withTools) stripTypes(partial);
     renameSync(partial, tree);
   } catch (error) {
     rmSync(partial, { recursive: true, force: true });
@@ -53,6 +59,20 @@ export function releaseTree(release: Release, { withTools = false } = {}): strin
     if (!existsSync(tree)) throw error;
   }
   return tree;
+}
+
+/**
+ * Writes the missing files for load-stripped.ts. Node takes many seconds to strip a tree, and its cache serves
+ * neither a copy of the tree nor a process with other flags.
+ */
+function stripTypes(tree: string): void {
+  for (const path of globSync('src/**/*.ts', { cwd: tree }).map((name) => join(tree, name))) {
+    if (existsSync(`${path}.js`)) continue;
+    const options = { tsconfig: false, typescript: { onlyRemoveTypeImports: true } };
+    const { code, errors } = transformSync(path, readFileSync(path, 'utf8'), options);
+    assert.deepEqual(errors, [], path);
+    writeFileSync(`${path}.js`, code);
+  }
 }
 
 /** Whether this checkout locks every library that the tree needs at run time, in the same version. Node is the tests' own. */
@@ -69,11 +89,16 @@ function hasSameDependencies(tree: string): boolean {
 
 /** The command line that starts the swarmd of a source tree. */
 export function commandOf(tree: string): readonly string[] {
-  return [process.execPath, join(tree, 'bin/swarmd.ts')];
+  return [
+    process.execPath,
+    `--import=${import.meta.resolve('./load-stripped.ts')}`,
+    join(tree, 'bin/swarmd.ts'),
+  ];
 }
 
 /** Imports a module of a source tree; `T` is what the caller expects of it. */
 export async function importFrom<T>(tree: string, path: string): Promise<T> {
+  await import('./load-stripped.ts');
   return (await import(pathToFileURL(join(tree, path)).href)) as T;
 }
 
@@ -87,10 +112,13 @@ export function editedCopy(
     cpSync(join(tree, name), join(target, name), { recursive: true });
   symlinkSync(join(tree, 'node_modules'), join(target, 'node_modules'));
   const paths = globSync(['src/**/*.ts', 'package.json'], { cwd: target }).map((path) => join(target, path));
+  const texts = new Map(paths.map((path) => [path, readFileSync(path, 'utf8')]));
   for (const [before, after] of edits) {
-    const [path, ...others] = paths.filter((one) => readFileSync(one, 'utf8').includes(before));
+    const [path, ...others] = paths.filter((one) => texts.get(one)?.includes(before));
     assert.ok(path !== undefined && others.length === 0, `exactly one source file must contain: ${before}`);
     writeFileSync(path, readFileSync(path, 'utf8').replace(before, after));
+    rmSync(`${path}.js`, { force: true });
   }
+  stripTypes(target);
   return target;
 }
