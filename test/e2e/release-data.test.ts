@@ -1,6 +1,6 @@
 /**
  * What each release stored opens whole: a data directory, a locked one, a saved snapshot and worker records. And back:
- * the release reads this version's worker records, and refuses a manager's log without harming it.
+ * the release reads this version's worker records, and its log too unless that has a higher feature level.
  * @needs hosts release restic
  */
 import assert from 'node:assert/strict';
@@ -8,25 +8,36 @@ import { randomBytes } from 'node:crypto';
 import { cpSync, globSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import { decodeCheckpoint } from '../../src/manager/state/codec.ts';
 import type { StoreContents } from '../../src/manager/state/store.ts';
 import { readState } from '../../src/daemon/identity/expired-certificate.ts';
 import { readIdentity } from '../../src/daemon/identity/identity.ts';
 import { WorkerStore } from '../../src/worker/store.ts';
-import { commandOf, importFrom, type Release, releases, releaseTree } from '../support/release.ts';
+import { commandOf, importFrom, isAtLeast, type Release, releases, releaseTree } from '../support/release.ts';
 import { swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon } from './lib/daemon.ts';
 import type { Engine } from './lib/engine.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
-import { API_ADDRESS, restartWith, startRichRelease, stopForRestart } from './lib/rich-state.ts';
+import { API_ADDRESS, NOTES_FILES, restartWith, startRichRelease, stopForRestart } from './lib/rich-state.ts';
 
 /** Every object by `TABLE ID`. */
 type Objects = Readonly<Record<string, object>>;
 
+const MEMBERS_OF_040 = {
+  cluster: ['firstLevel'],
+  image: ['builds'],
+  kubernetesObject: ['baseline'],
+  service: ['directories', 'exclude', 'hasAllKeys', 'lastingAddresses', 'noBackup'],
+  task: ['hostname', 'kept'],
+  volume: ['directory', 'isOptedOut'],
+};
+
 /** Omits what a node reports again at each start, and what an upgrade adds: the feature level, and the users and affinities of volumes. */
 function flatten({ tables, outcomes = [] }: StoreContents, release: Release): Objects {
+  const isBefore040 = !isAtLeast(release, '0.4.0');
   const node = tables.node.map(
     ({
       meta: _meta,
@@ -39,9 +50,10 @@ function flatten({ tables, outcomes = [] }: StoreContents, release: Release): Ob
     }) => rest,
   );
   const cluster = tables.cluster.map(({ meta: _meta, featureLevel: _level, ...rest }) => rest);
-  const volume = tables.volume.map(({ meta, name, user, required: _required, ...rest }) => ({
+  const volume = tables.volume.map(({ meta, name, user, required, ...rest }) => ({
     ...rest,
     ...(release === '0.1.0' ? {} : { name, user }),
+    ...(isBefore040 ? {} : { required }),
     createdAt: meta.createdAt,
   }));
   // Each leader gives a framework its whole failover timeout.
@@ -63,8 +75,9 @@ function flatten({ tables, outcomes = [] }: StoreContents, release: Release): Ob
   });
   // A workload gets a baseline (ADR 150). Its document, generation and version must stay.
   const kubernetesObject = (tables.kubernetesObject ?? []).map(
-    ({ meta, baseline: _baseline, counters: _counters, documentVersion = meta.version, ...rest }) => ({
+    ({ meta, baseline, counters: _counters, documentVersion = meta.version, ...rest }) => ({
       ...rest,
+      ...(isBefore040 ? {} : { baseline }),
       documentVersion,
       createdAt: meta.createdAt,
     }),
@@ -102,6 +115,10 @@ async function dataTests(release: Release): Promise<void> {
     tree,
     isFirst ? 'src/worker/worker-store.ts' : 'src/worker/store.ts',
   );
+  const levels = isFirst
+    ? null
+    : await importFrom<{ SUPPORTED_FEATURE_LEVEL: number }>(tree, 'src/base/feature-level.ts');
+  const hasSameLevel = levels?.SUPPORTED_FEATURE_LEVEL === SUPPORTED_FEATURE_LEVEL;
 
   let bed: TestBed;
   let manager: Daemon;
@@ -193,7 +210,7 @@ async function dataTests(release: Release): Promise<void> {
 
   test('worker records of the release read the same', async () => {
     const expected = await new releaseWorker.WorkerStore(manager.dataDir, silentLogger).load();
-    assert.equal(expected.tasks.length, { '0.1.0': 5, '0.2.0': 6, '0.3.0': 7 }[release]);
+    assert.equal(expected.tasks.length, { '0.1.0': 5, '0.2.0': 6, '0.3.0': 7, '0.4.0': 8 }[release]);
     assert.deepEqual(await new WorkerStore(manager.dataDir, silentLogger).load(), expected);
   });
 
@@ -234,6 +251,31 @@ async function dataTests(release: Release): Promise<void> {
     });
   }
 
+  if (isAtLeast(release, '0.4.0')) {
+    test('the release wrote the members that came with feature level 9', () => {
+      const isWritten = (table: string, member: string): boolean =>
+        Object.entries(written).some(
+          ([key, object]) => key.startsWith(`${table} `) && JSON.stringify(object).includes(`"${member}":`),
+        );
+      for (const [table, members] of Object.entries(MEMBERS_OF_040))
+        assert.deepEqual(
+          members.filter((member) => !isWritten(table, member)),
+          [],
+          table,
+        );
+    });
+
+    test('its stopped project starts in the same container, with all its data', async () => {
+      await manager.run('compose', '-p', 'notes', 'start');
+      assert.equal(await manager.run('exec', 'notes_app', 'cat', ...NOTES_FILES), 'kept\n'.repeat(3));
+    });
+
+    test('its followed project has its commits and values', async () => {
+      assert.match(await manager.run('stack', 'commits', 'wiki'), /First page/);
+      assert.equal(await manager.run('stack', 'values', '-q', 'wiki'), 'TITLE\n');
+    });
+  }
+
   test('a change of one label fails the comparison', async () => {
     const { id, meta } = await manager.call('secret.inspect', { ref: 'late' });
     await manager.call('secret.update', {
@@ -245,7 +287,7 @@ async function dataTests(release: Release): Promise<void> {
     assert.notDeepEqual((await objectsOf(manager))[`secret ${id}`], written[`secret ${id}`]);
   });
 
-  test("the release reads this version's worker records, and refuses its log and leaves it intact", async () => {
+  test(`the release reads this version's worker records, and ${hasSameLevel ? 'opens' : 'refuses'} its log and leaves it intact`, async () => {
     await manager.run('service', 'scale', '-d', 'shop_web=5');
     await manager.waitForRunning('shop_web', 5);
     const [objects, running] = [await objectsOf(manager), manager.taskProcesses()];
@@ -258,10 +300,14 @@ async function dataTests(release: Release): Promise<void> {
     );
     assert.deepEqual(await ofRelease, await ofToday);
     manager.command = commandOf(tree);
-    assert.match(
-      (await manager.attempt('daemon')).stderr,
-      isFirst ? /has format 4, this swarmd reads 3/ : /written by a newer swarmd \(feature level/,
-    );
+    if (hasSameLevel) {
+      await restartWith(manager, manager.command);
+      assert.deepEqual(await objectsOf(manager), objects);
+    } else
+      assert.match(
+        (await manager.attempt('daemon')).stderr,
+        isFirst ? /has format 4, this swarmd reads 3/ : /written by a newer swarmd \(feature level/,
+      );
     await restartWith(manager, swarmdCommand);
     assert.deepEqual(await objectsOf(manager), objects);
     assert.deepEqual(manager.taskProcesses(), running);

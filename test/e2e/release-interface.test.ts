@@ -12,6 +12,7 @@ import {
   commandOf,
   editedCopy,
   importFrom,
+  isAtLeast,
   type Release,
   releases,
   releaseTree,
@@ -44,6 +45,14 @@ function richerCopy(release: Release, target: string): string {
   const dockerRoute: Edit = ["'GET /swarm':", "'GET /gone': 'cluster.inspect', 'GET /swarm':"];
   const lostCommand: Edit = ['  registerCompletion(program, run);', command];
   const goneKey: Edit = ["known: ['max_moves',", "known: ['gone', 'max_moves',"];
+  // Commands are loaded on demand, and settings and methods have one declaration each.
+  const declaredOnce = (handler: string): Edit[] => [
+    prepend(command, '  withConfigFile(withConnectionFlags(program), run.cli);'),
+    prepend("gone: { key: 'gone', value: integer(1, 2) },", "maxMoves: { key: 'max_moves',"),
+    dockerRoute,
+    prepend("'cluster.gone': onManager('viewer', 'read'),", "'cluster.inspect': onManager<"),
+    prepend("'cluster.gone': { run: () => null, visibility: 'public' },", handler),
+  ];
   const ofLayout: Record<Release, readonly Edit[]> = {
     '0.1.0': [lostCommand, goneKey],
     // Every operation is in the table of permissions.
@@ -53,14 +62,8 @@ function richerCopy(release: Release, target: string): string {
       dockerRoute,
       prepend("'cluster.gone': ['viewer', 'read'],", "'cluster.inspect': ['viewer',"),
     ],
-    // Commands are loaded on demand, and settings and methods have one declaration each.
-    '0.3.0': [
-      prepend(command, '  withConfigFile(withConnectionFlags(program), run.cli);'),
-      prepend("gone: { key: 'gone', value: integer(1, 2) },", "maxMoves: { key: 'max_moves',"),
-      dockerRoute,
-      prepend("'cluster.gone': onManager('viewer', 'read'),", "'cluster.inspect': onManager<"),
-      prepend("'cluster.gone': { run: () => null, visibility: 'public' },", "'cluster.inspect': { run:"),
-    ],
+    '0.3.0': declaredOnce("'cluster.inspect': { run:"),
+    '0.4.0': declaredOnce("'cluster.inspect': {\n"),
   };
   return editedCopy(releaseTree(release), target, [
     ...ofLayout[release],
@@ -119,10 +122,11 @@ function interfaceTests(release: Release): void {
       '0.1.0': [`${least} 1`],
       '0.2.0': [`${ports[0]} 1`, `${name}{0,62}$`, `${ports[1]} 1`],
       '0.3.0': [],
+      '0.4.0': [],
     };
     assert.deepEqual(missingFacts(served.released, served.current), [
       ...formerBounds[release].map((fact) => `description: ${fact}`),
-      `docker: ${containers} null`,
+      ...(isAtLeast(release, '0.4.0') ? [] : [`docker: ${containers} null`]),
     ]);
     assert.ok(served.current['docker']?.some((fact) => fact.startsWith(`${containers}.`)));
     for (const port of ports) assert.ok(served.current['description']?.includes(`${port} 0`));
@@ -156,8 +160,11 @@ function interfaceTests(release: Release): void {
   });
 
   test('lists print the same with the command line of the release', async () => {
-    const later = { '0.1.0': [], '0.2.0': ['grant', 'quota'], '0.3.0': ['grant', 'quota', 'backup-target'] };
-    for (const list of ['node', 'service', 'stack', 'network', ...later[release]]) {
+    const later = [
+      ...(isAtLeast(release, '0.2.0') ? ['grant', 'quota'] : []),
+      ...(isAtLeast(release, '0.3.0') ? ['backup-target'] : []),
+    ];
+    for (const list of ['node', 'service', 'stack', 'network', ...later]) {
       const outputs: string[] = [];
       for (const command of [swarmdCommand, commandOf(released)]) {
         manager.command = command;

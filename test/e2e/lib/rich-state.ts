@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Framework } from '../../../src/client/index.ts';
 import { TestRepository } from '../../support/git-repository.ts';
-import { commandOf, importFrom, type Release, releaseTree } from '../../support/release.ts';
+import { commandOf, importFrom, isAtLeast, type Release, releaseTree } from '../../support/release.ts';
 import { waitFor } from '../../support/wait.ts';
 import { Daemon } from './daemon.ts';
 import { deployPods } from './earlier-manifests.ts';
@@ -62,6 +62,28 @@ services:
 volumes:
   all_pages:
 `;
+
+/** A written directory, an anonymous volume, a hook, and the policies that came with 0.4.0. */
+const NOTES_PROJECT = `
+name: notes
+services:
+  app:
+    image: ${BUSYBOX_IMAGE}
+    volumes: ["./files:/files", /anonymous, "cache:/cache", "pages:/pages"]
+    post_start: [{command: ["true"]}, {command: ["true"]}]
+volumes:
+  cache: {x-backup: false}
+  pages: {x-backup: {to: offsite, exclude: [tmp]}}
+`;
+
+/** In the project `notes`: a file in its directory, in its anonymous volume, and in its container alone. */
+export const NOTES_FILES: readonly string[] = ['/files/row', '/anonymous/row', '/row'];
+
+/** The cluster builds it from git, with a variable that it keeps. */
+const WIKI_FILES = {
+  'compose.yaml': 'services: {site: {build: ., scale: 0, environment: {TITLE: $TITLE}}}',
+  Dockerfile: 'FROM scratch\nCOPY Dockerfile /\n',
+};
 
 /** An identity provider that serves only its metadata, on the host's loopback. */
 const ISSUER = 'http://127.0.0.1:9000';
@@ -137,6 +159,29 @@ async function addObjectsOf030(manager: Daemon): Promise<void> {
   ]);
 }
 
+/** Adds what came with 0.4.0. The project `notes` ends stopped, with its container kept. */
+async function addObjectsOf040(manager: Daemon): Promise<void> {
+  const { directory } = manager.place;
+  const file = join(directory, 'notes.yaml');
+  writeFileSync(file, NOTES_PROJECT);
+  const repository = new TestRepository(join(directory, 'wiki'));
+  repository.commit('First page', WIKI_FILES);
+  const follow = ['--follow', repository.path, '--interval', '1h', '-e', 'TITLE=Ours'];
+  await Promise.all([
+    manager.run('up', '-f', file, '--resolve-image', 'never'),
+    manager.run('up', '-p', 'wiki', ...follow),
+  ]);
+  await manager.call('source.hook', { stack: 'wiki', rotate: false });
+  await manager.run('exec', 'notes_app', 'sh', '-c', `echo kept | tee ${NOTES_FILES.join(' ')}`);
+  for (const line of [
+    'grant add wiki build',
+    'stack backup --to offsite notes',
+    'volume verify notes_pages',
+    'compose -p notes stop',
+  ])
+    await manager.run(...line.split(' '));
+}
+
 /** Starts the release on the bed's first host, deploys the stack `shop`, and waits until nothing changes any more. */
 export async function startRichRelease(bed: TestBed, release: Release): Promise<RichCluster> {
   const host = bed.hosts[0] as Host;
@@ -175,7 +220,8 @@ export async function startRichRelease(bed: TestBed, release: Release): Promise<
   const provider = host.spawn([process.execPath, '--input-type=commonjs', '-e', PROVIDER], 'provider');
   await waitFor('the identity provider', () => host.fetch(ISSUER));
   const token = await addObjectsOf020(manager, release);
-  if (release !== '0.2.0') await addObjectsOf030(manager);
+  if (isAtLeast(release, '0.3.0')) await addObjectsOf030(manager);
+  if (isAtLeast(release, '0.4.0')) await addObjectsOf040(manager);
   await provider.stop();
   return { manager, engine, token };
 }

@@ -31,6 +31,8 @@ const READS: Readonly<Record<string, object>> = {
   'oidc.status': {},
   'reference.list': { kind: 'network' },
   'service.autoscaling': {},
+  'source.attempts': { stack: 'wiki' },
+  'source.values': { stack: 'wiki' },
   'stack.history': { stack: 'blog' },
   'stack.inspect': { stack: 'blog' },
   'stack.plan': { stack: 'blog', definition: null, revision: 1, prune: false },
@@ -126,7 +128,10 @@ export async function servedInterface(daemon: Daemon, routes: readonly Route[]):
   const { paths, components } = body as { paths: object; components: object };
   return {
     description: schemaFacts('', { paths, components }),
-    responses: await ownFacts(daemon, Object.keys(paths), ids),
+    // A node reports slowness only on a busy machine, and forgets it at a restart.
+    responses: (await ownFacts(daemon, Object.keys(paths), ids)).filter(
+      (fact) => !fact.includes('.description.slowness'),
+    ),
     docker: await dockerFacts(daemon, routes, ids),
   };
 }
