@@ -10,6 +10,13 @@ import { simulate } from './simulation.ts';
  */
 export const HUNT_SEEDS_MAX = 40;
 
+/** Without a stake, one seed in 14 must catch the mutant for the same odds. */
+const PLAIN_SEEDS_MAX = 160;
+
+export function seedsMaxOf(name: MutantName): number {
+  return 'stake' in mutants[name] ? HUNT_SEEDS_MAX : PLAIN_SEEDS_MAX;
+}
+
 export interface Catch {
   readonly seed: number;
   readonly violation: string;
@@ -21,7 +28,7 @@ export interface Catch {
 export async function hunt(
   name: MutantName,
   first: number,
-  seedsMax = HUNT_SEEDS_MAX,
+  seedsMax = seedsMaxOf(name),
 ): Promise<Catch | null> {
   for (let seed = first; seed < first + seedsMax; seed++) {
     const { problems, failedAt } = await simulate({ seed, broken: name, mix: true, events: MIX_EVENTS });

@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util';
 import { systemRandom } from '../../src/base/random.ts';
 import { brokenVariants } from './broken.ts';
 import { faultKinds } from './draws.ts';
-import { HUNT_SEEDS_MAX, hunt } from './hunt.ts';
+import { hunt, seedsMaxOf } from './hunt.ts';
 import { MIX_EVENTS } from './mix/mix.ts';
 import { type MutantName, mutantNames } from './mix/mutants/all.ts';
 import { OCCASIONS } from './mix/occasions.ts';
@@ -57,7 +57,7 @@ function count(name: string, text: string): number {
 
 const start = values.from ?? values.seed;
 const first = start === undefined ? freshSeed(systemRandom()) : count('seed', start);
-const seeds = count('seeds', values.seeds ?? String(values.hunt ? HUNT_SEEDS_MAX : 1));
+const seeds = count('seeds', values.seeds ?? '1');
 const broken = brokenVariants.find((variant) => variant === values.broken) ?? null;
 if (values.broken !== undefined && broken === null)
   usage(`--broken takes one of ${brokenVariants.join(', ')}`);
@@ -118,10 +118,11 @@ async function huntMutants(names: readonly MutantName[]): Promise<boolean> {
   let caught = 0;
   for (const name of names) {
     if (isInterrupted) break;
-    const found = await hunt(name, first, seeds);
+    const seedsMax = values.seeds === undefined ? seedsMaxOf(name) : seeds;
+    const found = await hunt(name, first, seedsMax);
     const outcome = found
       ? `${String(found.seed - first + 1).padStart(2)} seeds, caught by ${found.seed}: ${found.violation}`
-      : `ESCAPED ${seeds} seeds from ${first}`;
+      : `ESCAPED ${seedsMax} seeds from ${first}`;
     process.stdout.write(`${name.padEnd(28)} ${outcome}\n`);
     if (found?.controlFailure === null) caught += 1;
     else if (found) process.stdout.write(`${found.controlFailure}\n`);

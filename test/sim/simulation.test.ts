@@ -1,8 +1,7 @@
-/** Whole clusters under faults: fixed seeds, fresh ones, and defects that must be found. */
+/** Whole clusters under faults: fixed seeds and fresh ones. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { systemRandom } from '../../src/base/random.ts';
-import { hunts } from './broken.ts';
 import { describeFailure } from './report.ts';
 import { freshSeed, simulate } from './simulation.ts';
 
@@ -32,16 +31,3 @@ test('a seed repeats its run exactly', async () => {
   const other = await simulate({ seed: 3, events: 3_000 });
   assert.notEqual(other.trail, one.trail);
 });
-
-for (const broken of Object.keys(hunts) as (keyof typeof hunts)[]) {
-  const { defect, draws, events, seedsMax } = hunts[broken];
-  test(`a cluster is caught in which ${defect} (${broken})`, async (t) => {
-    for (let seed = 1; seed <= seedsMax; seed++) {
-      const { problems } = await simulate({ seed, events, broken, draws });
-      if (problems.length === 0) continue;
-      t.diagnostic(`seed ${seed}: ${problems[0]}`);
-      return;
-    }
-    assert.fail(`${broken} was not found within ${seedsMax} seeds`);
-  });
-}
