@@ -117,6 +117,8 @@ export interface Draws {
   readonly survivorLagMs?: number;
   /** The mix favours these features instead of a drawn theme, and uses few others. */
   readonly theme?: readonly Feature[];
+  /** The mix plays an ordinary day instead of drawing its features. */
+  readonly isOrdinary?: boolean;
   /** The mix backs up, copies and moves volumes. */
   readonly movesData?: boolean;
   /** Nodes of the mix run short of disk, inodes or memory. */
@@ -299,10 +301,10 @@ function commitDraws(more: readonly Feature[]): Partial<Draws> {
 }
 
 /**
- * The overrides for a run of the mix. Its promises take tens of seconds to break, so faults last longer, and fewer events
- * go to consensus.
+ * The overrides for a run of the mix with random settings. Its promises take tens of seconds to break, so
+ * faults last longer, and fewer events go to consensus.
  */
-export function mixDraws(seed: number): Partial<Draws> {
+export function variedDraws(seed: number): Partial<Draws> & Pick<Draws, 'raft'> {
   const dice = new Dice(seed ^ 0x2545f491);
   const { raft, network } = draw(seed);
   return {

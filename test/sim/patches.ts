@@ -82,7 +82,7 @@ export function rewriteActions(change: (action: Action) => Action | readonly Act
   });
 }
 
-function distorted(view: StateView, distortion: Distortion): StateView {
+export function distorted(view: StateView, distortion: Distortion): StateView {
   // Planners compare objects by identity, so each object is distorted once.
   const objects = new Map<object, unknown>();
   const followers = new Map<unknown, Follower>();

@@ -2,6 +2,7 @@
  * Holds every plan of a leader against the naive model:
  * - Each assignment keeps to every placement rule, and a gang is assigned as a whole.
  * - A task stays on a drained node only while something holds it there.
+ * - A drained task of a start-first service serves until its successor is up.
  * - A task waits for its lost node as long as its grace lasts, and no longer.
  * - No running container is stopped only because its node was down.
  *
@@ -18,12 +19,14 @@ import { judgeAssignment } from './model/placement.ts';
 import {
   isGang,
   isPlaced,
+  isReady,
   isWanted,
   nameOf,
   nodeOf,
   placedOn,
   readState,
   serviceOf,
+  slotMates,
   type State,
   tasksOf,
   withTasks,
@@ -35,7 +38,9 @@ import {
   graceCuts,
   graceEnd,
   graceLimit,
+  handoverCuts,
   isOnDrainedNode,
+  servesThroughDrain,
 } from './model/stops.ts';
 import { together, wrapPlanners } from './patches.ts';
 import { isInOutage, isKept, needsToStop } from './model/outages.ts';
@@ -44,6 +49,7 @@ export class PlanChecks {
   readonly seen = {
     'check.assignment': 0,
     'check.drainHeld': 0,
+    'check.handedOver': 0,
     'check.graceKept': 0,
     'check.graceOver': 0,
     'check.recalled': 0,
@@ -110,6 +116,7 @@ export class PlanChecks {
     this.#checkAssignments(state, actions);
     if (this.#before === null) return;
     this.#checkDrains(this.#before, state, isDeferred);
+    this.#checkHandovers(this.#before, state);
     this.#checkGrace(this.#before, state, isDeferred);
     this.#checkOutages(this.#before, state);
   }
@@ -160,6 +167,15 @@ export class PlanChecks {
       if (blocker) this.seen['check.drainHeld']++;
       else if (!this.#exemptions.apply({ 'drain.planInTurns': isDeferred(task) }))
         this.#violation(`drain: nothing holds ${nameOf(task)} on its drained node`);
+    }
+  }
+
+  #checkHandovers(before: State, after: State): void {
+    for (const task of before.tasks.filter((one) => servesThroughDrain(before, one))) {
+      if (after.tasks.some((one) => one.id === task.id && isWanted(one))) continue;
+      if (slotMates(after, task).some((next) => isReady(after, next))) this.seen['check.handedOver']++;
+      else if (!this.#isExcused('handover', handoverCuts(before, after, task)))
+        this.#violation(`drain: ${nameOf(task)} is stopped before its successor is up`);
     }
   }
 

@@ -12,13 +12,14 @@ import { type BrokenVariant, breakCode } from './broken.ts';
 import { ClusterChecks } from './cluster-checks.ts';
 import { ClusterMachines } from './cluster-machines.ts';
 import { convergenceProblems, isFull } from './convergence.ts';
-import { Dice, type Draws, drawWith, mixDraws } from './draws.ts';
+import { Dice, type Draws, drawWith, variedDraws } from './draws.ts';
 import { Exemptions } from './exemptions.ts';
 import { Faults } from './faults/faults.ts';
 import { Frameworks } from './frameworks/models.ts';
 import { FOLLOWER } from './mix/repository.ts';
 import { Mix } from './mix/mix.ts';
 import { type MutantName, mutantNamed } from './mix/mutants/all.ts';
+import { mixDraws } from './mix/ordinary-day.ts';
 import { together } from './patches.ts';
 import { PlanChecks } from './plan-checks.ts';
 import { ResumeChecks } from './resume-checks.ts';
@@ -104,9 +105,10 @@ class Simulation {
 
   constructor(options: SimulationOptions) {
     this.#options = options;
+    const stake = mutantNamed(options.stake ?? options.broken)?.stake;
     this.draws = drawWith(options.seed, {
-      ...(options.mix === true && mixDraws(options.seed)),
-      ...mutantNamed(options.stake ?? options.broken)?.stake,
+      ...(options.mix === true && (stake ? variedDraws : mixDraws)(options.seed)),
+      ...stake,
       ...options.draws,
     });
     const dice = new Dice(options.seed ^ 0x5bd1e995);

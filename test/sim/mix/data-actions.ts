@@ -27,6 +27,8 @@ export const dataActionNames = [
   'setDefault',
   'moveTarget',
   'addTargetAgain',
+  'restoreElsewhere',
+  'inspectBackup',
 ] as const;
 export type DataActions = Record<(typeof dataActionNames)[number], () => Promise<unknown>>;
 
@@ -300,6 +302,19 @@ export function dataActions({ archive, ledger, machines, call, anyCaller, deploy
         { ...managed(backedUp()), as, to: dice.chance(250) ? anyNode() : undefined },
         anyCaller(),
       );
+    },
+    restoreElsewhere: async () => {
+      if (backedUp().length === 0) await backUpSome();
+      const volume = managed(backedUp());
+      const to = dice.pick(machines().workers.filter(({ nodeId }) => nodeId !== volume.node))?.nodeId;
+      await call('volume.restore', { ...volume, to });
+    },
+    // Someone looks at old data in a new volume, just as the next backup begins.
+    inspectBackup: async () => {
+      if (backedUp().length === 0) await backUpSome();
+      const volume = managed(backedUp());
+      await tryBackup(volume);
+      await call('volume.restore', { ...volume, as: `check-${time.events}` });
     },
     move: () => relocate('volume.move', { ...anyVolume(), to: anyNode() }),
     cancel: async () => {

@@ -26,6 +26,10 @@ const themeActions: readonly ActionName[] = [
   'setDefault',
   'moveTarget',
   'addTargetAgain',
+  'reboot',
+  'crash',
+  'restoreElsewhere',
+  'inspectBackup',
 ];
 
 const actionNames = [
@@ -73,6 +77,8 @@ const actionNames = [
   'replaceIngress',
   'repeatUpdate',
   'pushProject',
+  'reboot',
+  'crash',
   ...dataActionNames,
 ] as const;
 export type ActionName = (typeof actionNames)[number];

@@ -6,7 +6,7 @@ import { clusterSpecSchema, nodeSpecSchema } from '../../../src/model/validation
 import { type JsonSchema, jsonSchemaOf } from '../../../src/model/validation/schema.ts';
 import { parseServiceSpec } from '../../../src/model/validation/service.ts';
 import { serviceSpecSchema } from '../../../src/model/validation/service-schema.ts';
-import { Dice, drawWith, mixDraws } from '../draws.ts';
+import { Dice, drawWith, variedDraws } from '../draws.ts';
 import { clusterSettings, nodeSettings } from './cluster-settings.ts';
 import { drawFeatures } from './features.ts';
 import { irrelevantFields } from './irrelevant-fields.ts';
@@ -35,7 +35,7 @@ function pathsOf(value: unknown, path: string): string[] {
 /** What a seed sets itself, without defaults and without the settings that validation refuses. */
 function drawnBy(seed: number): string[] {
   const dice = new Dice(seed);
-  const { kinds, settings } = drawFeatures(dice, drawWith(seed, mixDraws(seed)));
+  const { kinds, settings } = drawFeatures(dice, drawWith(seed, variedDraws(seed)));
   const recipe = newRecipe(dice, { name: 'b', other: 'a' }, dice.oneOf('replicated', ...kinds), settings);
   cook(recipe, parseServiceSpec);
   return [

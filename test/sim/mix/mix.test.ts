@@ -1,5 +1,5 @@
 /**
- * A range of seeds keeps every promise of the mix. mutants/mutants.test.ts shows that the checks can object.
+ * A range of seeds keeps every promise of the mix. ../all-hunts.ts shows that the checks can object.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -11,8 +11,10 @@ import { MIX_EVENTS } from './mix.ts';
 import type { MutantName } from './mutants/all.ts';
 import { CENTRAL_OCCASIONS } from './occasions.ts';
 
-/** Enough for each of the kinds of seed that `mixDraws` tells apart. */
-const SEEDS = 35;
+/** Enough even seeds for each of the kinds that `variedDraws` tells apart. */
+const SEEDS = 70;
+/** Ordinary days are all of one kind, so the odd seeds end earlier. */
+const LAST_ORDINARY_SEED = 29;
 const totals = new Totals();
 
 async function keepsPromises(seed: number, stake: MutantName | null = null): Promise<void> {
@@ -23,7 +25,8 @@ async function keepsPromises(seed: number, stake: MutantName | null = null): Pro
 }
 
 for (let seed = 1; seed <= SEEDS; seed++)
-  test(`the promises hold in the mix of seed ${seed}`, () => keepsPromises(seed));
+  if (seed % 2 === 0 || seed <= LAST_ORDINARY_SEED)
+    test(`the promises hold in the mix of seed ${seed}`, () => keepsPromises(seed));
 
 // A stake is tried only for what the runs so far have missed, so a change of the draws needs no new seeds.
 for (const [occasion, stake] of Object.entries(CENTRAL_OCCASIONS))
@@ -37,6 +40,6 @@ for (const [occasion, stake] of Object.entries(CENTRAL_OCCASIONS))
   });
 
 test('a seed repeats its mix exactly', async () => {
-  const run = () => simulate({ seed: 1, mix: true, events: 2_000 });
-  assert.deepEqual(await run(), await run());
+  const run = (seed: number) => simulate({ seed, mix: true, events: 2_000 });
+  for (const seed of [1, 2]) assert.deepEqual(await run(seed), await run(seed));
 });

@@ -22,6 +22,7 @@ import { noTrial } from './promises/no-trial.ts';
 import { underived } from './promises/objects.ts';
 import { oneWriter } from './promises/one-writer.ts';
 import { quotas } from './promises/quotas.ts';
+import { reboots } from './promises/reboots.ts';
 import { stalePins, staleRecords } from './promises/rejoined.ts';
 import { rollouts } from './promises/rollouts.ts';
 import { healedState, unsettled } from './promises/settled.ts';
@@ -99,6 +100,7 @@ export class Mix {
       sizedHeartbeat(this.ledger),
       withheld(this.ledger),
       restartsInPlace(this.ledger),
+      reboots(this.ledger),
       unhealthyData(this.ledger),
       keptData(this.ledger, this.#steps),
       goodCopies(this.ledger, this.#steps),

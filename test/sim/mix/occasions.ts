@@ -83,9 +83,14 @@ export const OCCASIONS = [
   'commit',
   'commit.resumed',
   'commit.backedUp',
+  'ordinaryVolume',
+  'handedOver',
+  'reboot.volume',
+  'reboot.attempts',
+  'backupDuringRestore',
 ];
 
-/** The occasions that mix.test.ts must reach, each with a mutant whose stake makes it likely. */
+/** The occasions that mix.test.ts must reach, each with a mutant whose draws make it likely. */
 export const CENTRAL_OCCASIONS = {
   derived: 'forget-objects',
   'rollout.unavailable': 'ignore-held-rollouts',
@@ -102,4 +107,9 @@ export const CENTRAL_OCCASIONS = {
   'budget.drain': 'ignore-budgets',
   'move.user': 'skip-last-pass',
   'move.drain': 'drain-moves-nothing',
+  ordinaryVolume: 'overtake-slow-writer',
+  handedOver: 'drain-before-successor',
+  'reboot.volume': 'reboot-without-asking',
+  'reboot.attempts': 'count-reboots',
+  backupDuringRestore: 'expire-during-restore',
 } satisfies Record<string, MutantName>;

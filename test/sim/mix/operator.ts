@@ -22,6 +22,7 @@ import { isWanted } from '../model/state.ts';
 import type { Ledger } from './ledger.ts';
 import { isRefusal } from './abandonments.ts';
 import { checkRemoval } from './promises/removals.ts';
+import { DATABASE, ordinaryFeatures, ordinaryRecipe } from './ordinary-day.ts';
 import { cook, maybe, type Patch, type Recipe } from './recipe.ts';
 import { FOLLOWER, Repository, SOURCE } from './repository.ts';
 import {
@@ -61,7 +62,9 @@ export class Operator {
     this.#dice = ledger.world.dice;
     this.#ledger = ledger;
     this.#machines = machines;
-    this.#features = drawFeatures(this.#dice, ledger.world.draws);
+    this.#features = this.#isOrdinary
+      ? ordinaryFeatures(this.#dice)
+      : drawFeatures(this.#dice, ledger.world.draws);
     this.#dataActions = dataActions({
       ledger,
       machines,
@@ -73,16 +76,22 @@ export class Operator {
     ledger.world.note(`features: ${JSON.stringify(this.#features)}`);
   }
 
+  get #isOrdinary(): boolean {
+    return this.#ledger.world.draws.isOrdinary === true;
+  }
+
   /** Performs one action. Several may be in progress. */
   async act(): Promise<void> {
     if (this.#ledger.world.draws.hasObjects === true && this.#dice.chance(600))
       return await changeObject(this.#ledger, (method, params, caller) => this.#call(method, params, caller));
-    const name = this.#dice.oneOf(...SERVICES);
+    const name = this.#isOrdinary && this.#dice.chance(300) ? DATABASE : this.#dice.oneOf(...SERVICES);
     if (this.#ledger.store?.byName('service', name) === undefined) return await this.#create(name);
     if (this.#ledger.world.draws.losesOverlay === true && this.#dice.chance(150))
       return await this.#loseOverlay();
     const { actions, theme } = this.#features;
-    const choices = this.#dice.chance(500) ? actions : actions.filter((one) => theme.includes(one));
+    const choices = this.#dice.chance(this.#isOrdinary ? 350 : 500)
+      ? actions
+      : actions.filter((one) => theme.includes(one));
     const pushes = theme.includes('pushProject') && this.#dice.chance(500);
     const action = pushes ? 'pushProject' : this.#dice.oneOf('update', ...choices);
     await { ...this.#actions, ...this.#dataActions }[action](name);
@@ -119,7 +128,7 @@ export class Operator {
       );
     },
     reconfigure: (name) => this.#update(name, this.#reconfigured(name)),
-    scale: (name) => this.#scale(name, this.#dice.below(6)),
+    scale: (name) => this.#scale(name, this.#isOrdinary && name === DATABASE ? 1 : this.#dice.below(6)),
     bounce: async (name) => {
       await this.#scale(name, 0);
       await this.#scale(name, this.#dice.between(1, 3));
@@ -168,6 +177,11 @@ export class Operator {
       const signal = this.#dice.oneOf('SIGHUP', 'SIGTERM', 'SIGKILL');
       await this.#control(await this.#anyTask(service), { kind: 'signal', signal });
     },
+    crash: async (service) => {
+      const task = await this.#anyTask(service);
+      if (task !== undefined) this.#ledger.machineOf(task.nodeId)?.engine.kill(task.id);
+    },
+    reboot: (service) => this.#reboot(service),
     pauseTask: async (service) => {
       const task = await this.#anyTask(service);
       await this.#control(task, { kind: 'pause' });
@@ -336,6 +350,7 @@ export class Operator {
 
   #drawn(name: string): Recipe<ServiceSpec> {
     const dice = this.#dice;
+    if (this.#isOrdinary) return ordinaryRecipe(dice, name, this.#features);
     const { kinds, settings, theme } = this.#features;
     const kind = dice.chance(400) ? dice.oneOf('replicated', ...kinds) : 'replicated';
     return newRecipe(
@@ -401,7 +416,7 @@ export class Operator {
   }
 
   #definition(changedPermille = 600): StackDefinition {
-    const services = IN_STACK.filter(() => this.#dice.chance(900)).map((name) =>
+    const services = IN_STACK.filter(() => this.#isOrdinary || this.#dice.chance(900)).map((name) =>
       cook(this.#dice.chance(changedPermille) ? this.#released(name) : this.#recipe(name), parseServiceSpec),
     );
     const existing = (table: 'secret' | 'config'): string[] =>
@@ -536,6 +551,25 @@ export class Operator {
     await this.#setNode(node, change);
     await this.#client.sleep(this.#dice.below(20_000));
     if (this.#dice.chance(850)) await this.#setNode(await this.#call('node.inspect', { ref: node.id }), undo);
+  }
+
+  /** Reboots a machine of the service with its manager, if it has one; or all machines, as a power cut does. */
+  async #reboot(service: string): Promise<void> {
+    const { dice, time, note } = this.#ledger.world;
+    const task = await this.#anyTask(service);
+    const { workers, managers } = this.#machines();
+    const hosts = dice.chance(200) ? workers : workers.filter(({ nodeId }) => nodeId === task?.nodeId);
+    for (const host of hosts) {
+      note(`operator: reboots ${host.name}`);
+      const manager = managers.find(({ name }) => name === host.name);
+      manager?.crash();
+      host.reboot();
+      time.after(dice.below(dice.oneOf(3_000, 3_000, 3_000, 40_000)), null, 'boot', () => {
+        manager?.start();
+        host.maybeStartAlone();
+        host.start();
+      });
+    }
   }
 
   #plainWorkers(): WorkerHost[] {

@@ -1,8 +1,8 @@
 /** When a task must leave its node, and when it must not (docs/guides/workloads/disruptions.md). */
 import type { Service, Task } from '../../../src/model/objects.ts';
-import { awaitsMove } from './homes.ts';
+import { awaitsMove, mountsOf } from './homes.ts';
 import { groupOf, linkedServices, providerNames } from './groups.ts';
-import { hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
+import { hasPlatform, meetsConstraints, suits, taintEffects } from './rules.ts';
 import {
   hasMetSuccessRule,
   isExclusive,
@@ -135,7 +135,7 @@ function mayOverlap(state: State, task: Task): boolean {
 }
 
 /** Whether the service's updates start the new task first. Its drains then do so too. */
-function startsFirst({ spec: { update, rollout } }: Service): boolean {
+export function startsFirst({ spec: { update, rollout } }: Pick<Service, 'spec'>): boolean {
   if (rollout?.strategy === 'recreate') return false;
   const hasLimits = (rollout ?? update.maxSurge ?? update.maxUnavailable) !== undefined;
   return hasLimits ? Number.parseFloat(String(update.maxSurge ?? 0)) > 0 : update.order === 'start-first';
@@ -162,6 +162,48 @@ export function drainBlocker(state: State, task: Task): string | null {
   return shares || linkedServices(state, task).length > 0 ? 'SharerHandover' : null;
 }
 
+/** Whether the task on a drained node is to serve until its successor is up (docs/concepts/placement.md). */
+export function servesThroughDrain(state: State, task: Task): boolean {
+  const service = serviceOf(state, task);
+  if (service === undefined || !isOnDrainedNode(state, task) || !isReady(state, task)) return false;
+  const hasData = mountsOf(task).length > 0 || task.status.container?.hasLastingVolumes === true;
+  const isReplaced = task.spec.restart.condition !== 'none';
+  const isAlone = companions(state, task).length === 1 && providerNames(task).length === 0;
+  return startsFirst(service) && mayOverlap(state, task) && isReplaced && isAlone && !hasData;
+}
+
+/** The causes for which a plan may stop such a task although no successor is up. */
+export function handoverCuts(before: State, after: State, task: Task): Record<string, boolean> {
+  const stopped = after.tasks.find(({ id }) => id === task.id);
+  const node = nodeOf(before, task);
+  const successors = slotMates(before, task).filter(({ desiredState }) =>
+    ['ready', 'running'].includes(desiredState),
+  );
+  const hasFailed = (next: Task): boolean =>
+    !isWanted(next) ||
+    next.delayedStart !== undefined ||
+    next.status.members?.some((one) => one.exitsInRow) === true;
+  const lacksNode = (next: Task): boolean => {
+    const its = nodeOf(before, next);
+    return its === undefined || isLost(its) || its.spec.availability === 'drain' || !suits(next.spec, its);
+  };
+  return {
+    removed: stopped?.desiredState === 'remove' || task.removedAt !== undefined,
+    successorFailed: successors.some(hasFailed),
+    successorWithoutNode: successors.some(lacksNode),
+    successorLate: successors.some(({ meta }) => Math.abs(before.nowMs - meta.createdAt) >= HANDOVER_MS),
+    // An update stops tasks within limits of its own.
+    updated: isUpdated(serviceOf(after, task)) && task.specVersion !== serviceOf(after, task)?.specVersion,
+    unsuited: node !== undefined && !suits(task.spec, node),
+    stackRestore: isStackHeld(after.operations, task),
+  };
+}
+
+function isUpdated(service: Service | undefined): boolean {
+  return service?.updateStatus !== undefined && service.updateStatus.completedAt === undefined;
+}
+
+const HANDOVER_MS = 600_000;
 export const SHORT_OUTAGE_MS = 30_000;
 
 /** Whether a second copy of the task would repeat its work, miss its data or compete for its name. */
@@ -247,8 +289,6 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
       .filter(isWanted)
       .map(({ slot }) => slot),
   );
-  const isUpdated = (one: Service | undefined): boolean =>
-    one?.updateStatus !== undefined && one.updateStatus.completedAt === undefined;
   const { mode, job, taskDeadlineMs = Infinity } = service.spec;
   // The same plan may have moved its pin to the new node of a machine that has rejoined.
   const { spec } = after.tasks.find(({ id }) => id === task.id) ?? task;

@@ -35,6 +35,8 @@ export interface Machine {
   /** It stays when the machine rejoins as another node. */
   readonly engineId: string;
   readonly leaseLeftMs: number;
+  /** Whether a leader has accepted one of its daemons since it last booted. */
+  readonly hasMetLeader: boolean;
 }
 
 /** The environment shared by all hosts. */

@@ -35,7 +35,9 @@ export interface Container {
   /** It has exited, and its pod's policy allows one more run, which is no second start of the task. */
   mayRestart?: boolean;
   /** How its last run ended, if the same container has started again. lifecycle.ts judges that. */
-  revivedAfter?: number | 'stop';
+  revivedAfter?: number | 'stop' | 'reboot';
+  /** A reboot has ended its last run. */
+  wasInterrupted?: boolean;
   /** It has outlasted an exit of its own, or a failed health check after a good one. */
   hasFailed?: true;
   /** A user's signal has ended its last run. */
@@ -72,6 +74,9 @@ export interface Wipe {
   readonly at: number;
 }
 
+/** The variable of a program that usually needs its whole grace period to stop. */
+export const SLOW_STOP = 'STOP=slow';
+export const KILLED_EXIT_CODE = 137;
 export const ANONYMOUS_PATH = '/anonymous';
 /** It declares a volume at {@link ANONYMOUS_PATH}, also as a cluster image. */
 export const IMAGE_WITH_VOLUME = 'database:1';
@@ -97,6 +102,10 @@ export function namedVolumes({
       ? { ...mount, source }
       : [];
   });
+}
+
+export function writes(container: Container, volume: string): boolean {
+  return namedVolumes(container).some(({ source, readOnly }) => source === volume && !readOnly);
 }
 
 /** How long a health check with the argument `slow` fails at first. */
@@ -160,7 +169,8 @@ export class Engine {
 
   /** Kills all containers of the task, also while the engine hangs. */
   kill(id: TaskId): void {
-    for (const { taskId, member } of this.running()) if (taskId === id) this.fake.exit(member.id, 137);
+    for (const { taskId, member } of this.running())
+      if (taskId === id) this.fake.exit(member.id, KILLED_EXIT_CODE);
   }
 
   /** Removes a container behind the cluster's back. A pod that restarts its containers creates it again. */
@@ -239,7 +249,9 @@ export class Engine {
 
   /** The machine restarts: whatever ran has ended. */
   reboot(): void {
-    for (const id of this.fake.held('running')) this.fake.exit(id, 137, 'the machine was restarted');
+    for (const one of this.running()) one.wasInterrupted = one.member.spec.runtime === 'docker';
+    for (const id of this.fake.held('running'))
+      this.fake.exit(id, KILLED_EXIT_CODE, 'the machine was restarted');
   }
 
   /** The engine as one worker process uses it. */
@@ -249,8 +261,12 @@ export class Engine {
     const shown = (seen: RuntimeTaskState | null): RuntimeTaskState | null => {
       if (seen === null || !isOwn(seen.taskId)) return null;
       const container = this.#containers.get(seen.taskId);
-      const state: RuntimeTaskState =
-        seen.phase === 'exited' && container?.wasSignalled === true ? { ...seen, wasSignalled: true } : seen;
+      const exited = seen.phase === 'exited' ? container : undefined;
+      const state: RuntimeTaskState = {
+        ...seen,
+        ...(exited?.wasSignalled === true && { wasSignalled: true }),
+        ...(exited?.wasInterrupted === true && { wasInterrupted: true }),
+      };
       if (container && namedVolumes(container).some(({ target }) => target === ANONYMOUS_PATH))
         return { ...state, container: { ...state.container, hasLastingVolumes: true } };
       const shape = container?.pod?.shape;
@@ -295,8 +311,9 @@ export class Engine {
           await fake.revive(task, setup, signal);
           if (container === undefined || exitCode === undefined) return;
           container.mayRestart = true;
-          container.revivedAfter = container.stopped === undefined ? exitCode : 'stop';
-          if (container.stopped === undefined) container.hasFailed = true;
+          const exit = container.wasInterrupted === true ? 'reboot' : exitCode;
+          container.revivedAfter = container.stopped === undefined ? exit : 'stop';
+          if (typeof container.revivedAfter === 'number') container.hasFailed = true;
           delete container.stopped;
         }),
       stop: (taskId, signal) => around('stop', () => fake.stop(taskId, signal)),
@@ -349,7 +366,7 @@ export class Engine {
     if (container === undefined) throw new SwarmdError('FAILED_PRECONDITION', 'the container is not running');
     if (action.kind === 'signal') {
       container.wasSignalled = action.signal !== 'SIGHUP';
-      if (container.wasSignalled) this.fake.exit(id, action.signal === 'SIGTERM' ? 0 : 137);
+      if (container.wasSignalled) this.fake.exit(id, action.signal === 'SIGTERM' ? 0 : KILLED_EXIT_CODE);
       return;
     }
     this.fake.setPaused(id, action.kind === 'pause');
@@ -366,6 +383,7 @@ export class Engine {
     container.isHealthy = healthCheck === undefined;
     container.mayRestart = false;
     container.wasSignalled = false;
+    container.wasInterrupted = false;
     this.observer?.started(container);
     for (const { source, readOnly } of namedVolumes(container))
       if (!readOnly) this.volumes.get(source)?.writers.add(container.taskId);
@@ -380,8 +398,9 @@ export class Engine {
     if (this.observer === null || container === undefined) return undefined;
     if (container.stopped !== undefined) return container.stopped;
     this.observer.stopping(container);
-    const { stopGraceMs } = container.member.spec.container;
-    const stopMs = this.#dice.oneOf(0, this.#dice.below(stopGraceMs), stopGraceMs);
+    const { stopGraceMs, env } = container.member.spec.container;
+    const isSlow = env.includes(SLOW_STOP) === true && this.#dice.chance(500);
+    const stopMs = isSlow ? stopGraceMs : this.#dice.oneOf(0, this.#dice.below(stopGraceMs), stopGraceMs);
     container.stopped = this.#time.sleep(stopMs, null, `exit ${id.slice(0, 5)}`);
     return container.stopped;
   }

@@ -4,7 +4,7 @@ import type { Captured, StepRequest } from '../../../src/model/volumes/steps.ts'
 import { type StepRunner, volumesOf } from '../../../src/worker/volumes/step-server.ts';
 import { FakeDisk, FakeVolumeNodes } from '../../support/fakes/volume-nodes.ts';
 import type { Machine, World } from './manager-host.ts';
-import { namedVolumes, type Volume, type Wipe } from './runtime.ts';
+import { namedVolumes, type Volume, type Wipe, writes } from './runtime.ts';
 import { EPOCH_MS, type Process } from './virtual-time.ts';
 
 type Content = readonly string[];
@@ -68,10 +68,7 @@ class EngineDisk extends FakeDisk<Content> {
 
 /** Whether a container runs on the volume, and may write it. */
 export function isWritten({ engine }: Machine, name: string): boolean {
-  return engine
-    .running()
-    .flatMap(namedVolumes)
-    .some(({ source, readOnly }) => source === name && !readOnly);
+  return engine.running().some((container) => writes(container, name));
 }
 
 export class VolumeSteps extends FakeVolumeNodes<Content> {

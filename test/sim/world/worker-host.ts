@@ -37,7 +37,7 @@ class Records {
 }
 
 /** An in-memory worker store. A write becomes durable after a delay, unless the process dies first. */
-class SimWorkerStore extends WorkerStore {
+export class SimWorkerStore extends WorkerStore {
   readonly #records: Records;
   readonly #later: (write: () => void) => void;
   readonly #onPut: (record: StoredTask) => void;
@@ -104,6 +104,7 @@ export class WorkerHost {
   isKeptOff = false;
   /** Until then it reaches no manager. */
   aloneUntilMs = 0;
+  hasMetLeader = false;
   agent: Agent | null = null;
   /** The tasks whose endpoints it last received. */
   endpoints: readonly string[] = [];
@@ -292,6 +293,7 @@ export class WorkerHost {
         },
         onRole: (role, raftId) => {
           hasHadSession = true;
+          this.hasMetLeader ||= process.alive;
           if (process.alive && !this.isRetired) this.onRole(role, raftId);
         },
         onManagers: (managers) => {
@@ -342,6 +344,7 @@ export class WorkerHost {
   reboot(): void {
     this.crash();
     this.engine.reboot();
+    this.hasMetLeader = false;
     this.#restartWatchdog();
   }
 

@@ -4,6 +4,7 @@ import { exclusiveMutants } from './exclusive.ts';
 import { lifecycleMutants } from './lifecycle.ts';
 import { updateMutants } from './updates.ts';
 import type { Mutant } from './mutant.ts';
+import { ordinaryMutants } from './ordinary.ts';
 import { progressMutants } from './progress.ts';
 
 export const mutants = {
@@ -12,6 +13,7 @@ export const mutants = {
   ...lifecycleMutants,
   ...dataMutants,
   ...progressMutants,
+  ...ordinaryMutants,
 };
 
 export type MutantName = keyof typeof mutants;

@@ -13,8 +13,11 @@ export interface Mutant {
   readonly skipsHealing?: true;
   /** Patches the defect in, and returns the undo function. `patches.ts` has the means. */
   readonly patch: () => () => void;
-  /** Overrides of every seed's draws that put the promise at stake, above all a `theme` of features. */
-  readonly stake: Partial<Draws>;
+  /**
+   * Overrides of every seed's draws that put the promise at stake, above all a `theme` of features. Without
+   * them, plain seeds must catch the mutant.
+   */
+  readonly stake?: Partial<Draws>;
 }
 
 /** A stake without faults and with one manager, so that nearly all events go to the theme. */

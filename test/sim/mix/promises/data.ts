@@ -4,6 +4,7 @@
  * - No fork: nothing starts on a former owner's data or on data that is not switched to yet, and only a person's word
  *   lets a volume go on beside a writer.
  * - Data that tasks are sent to is replaced only by a restore, and every recorded backup and copy exists.
+ * - A backup stays while it is being restored.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Change } from '../../../../src/manager/state/actions.ts';
@@ -11,7 +12,7 @@ import type { Store } from '../../../../src/manager/state/store.ts';
 import { hasEnded, type VolumeBackup, type VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import type { Conditions } from '../../exemptions.ts';
 import type { Machine } from '../../world/manager-host.ts';
-import { namedVolumes } from '../../world/runtime.ts';
+import { namedVolumes, writes } from '../../world/runtime.ts';
 import { isWritten, type VolumeSteps } from '../../world/volume-steps.ts';
 import { isWanted } from '../../model/state.ts';
 import { describeRun, type Ledger, type PromiseCheck } from '../ledger.ts';
@@ -77,6 +78,26 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
     }
   }
 
+  const wereWritersLost = (host: Machine, name: string): boolean =>
+    ledger
+      .runs()
+      .filter(({ machine, container }) => machine === host && writes(container, name))
+      .every(({ record }) => record.wasLost);
+
+  function checkRestoredBackups(store: Store, changes: readonly Change[]): void {
+    for (const { table, id, before, after } of changes) {
+      if (table !== 'volumeBackup') continue;
+      const restored = store
+        .all('volumeOperation')
+        .filter((one) => one.kind === 'restore' && !hasEnded(one))
+        .flatMap(({ volumes }) => volumes.map(({ backupId }) => backupId));
+      if (before === null && restored.length > 0) ledger.count('check.backupDuringRestore');
+      // The forced removal of a target takes its backups along.
+      if (after === null && restored.includes(id) && store.get('backupTarget', TARGET.id) !== undefined)
+        breach(`backup ${id} is deleted while it is being restored`);
+    }
+  }
+
   function checkSwitch(
     { id: operationId, kind, cause, volumes, isInPlace }: VolumeOperation,
     from: Machine,
@@ -92,7 +113,8 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
       if (isWritten(from, name))
         breach(`the ${kind} of ${name} is done while ${from.name} writes it`, {
           operationOfLostEntries,
-          writerFailedOver: kind !== 'move' && cause !== 'policy' && from !== to,
+          writerFailedOver:
+            kind !== 'move' && cause !== 'policy' && from !== to && wereWritersLost(from, name),
         });
       const expected = kind === 'move' ? old && [...old.writers] : saved.get(backupId ?? `${id} ${toNode}`);
       const volumePruned =
@@ -129,6 +151,7 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
             record.isVouchedFor = true;
       }
       checkRecords(store);
+      checkRestoredBackups(store, changes);
     },
     started(run) {
       for (const { source } of namedVolumes(run.container)) {

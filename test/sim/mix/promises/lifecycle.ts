@@ -117,7 +117,7 @@ export function restartsInPlace(ledger: Ledger): PromiseCheck {
       if (container.revivedAfter === 'stop') ledger.count('check.restartAfterStop');
       if (hasOtherCause) return;
       const { condition, maxAttempts, windowMs } = spec.restart;
-      const count = (attempts.get(id) ?? 0) + 1;
+      const count = (attempts.get(id) ?? 0) + (container.revivedAfter === 'reboot' ? 0 : 1);
       attempts.set(id, count);
       const isAllowed = condition === 'any' || (condition === 'on-failure' && container.revivedAfter !== 0);
       if (!isAllowed || (maxAttempts > 0 && windowMs === 0 && count > maxAttempts))

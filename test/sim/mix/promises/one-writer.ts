@@ -4,11 +4,14 @@
  *   whose node was removed.
  * - Nor does a task with stable identity, unless the other's node was lost and no volume binds the slot.
  * - The per-slot volume of such a task has one such writer, whatever their services are, unless one of them shares.
+ * - Two tasks of any slot never write one local volume, unless their service asks for an overlap.
  * - A fenced task starts under a lease that any recovery outwaits: 30 of the longest period that was set.
  */
 import { containersOf } from '../../../../src/model/pod.ts';
+import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import type { Conditions } from '../../exemptions.ts';
-import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
+import { startsFirst } from '../../model/stops.ts';
+import { ANONYMOUS_PATH, namedVolumes, writes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { SLOT_PATH } from '../service-settings.ts';
 
@@ -42,6 +45,17 @@ function slotVolumes({ container, machine }: Run): string[] {
     );
 }
 
+function writtenLocalVolumes({ container, machine }: Run): string[] {
+  return namedVolumes(container).flatMap(({ source, readOnly }) =>
+    !readOnly && machine.engine.volumes.get(source)?.isLocal ? source : [],
+  );
+}
+
+function asksForOverlap(spec: ServiceSpec): boolean {
+  if (spec.canary !== undefined || spec.job?.overlap === true) return true;
+  return [spec.update, spec.rollback].some((update) => startsFirst({ spec: { ...spec, update } }));
+}
+
 /** The rules that forbid the two tasks to run at once, each with its own exemptions. */
 function brokenRules(old: Run, next: Run): Map<string, Conditions> {
   const rules = new Map<string, Conditions>();
@@ -62,6 +76,11 @@ function brokenRules(old: Run, next: Run): Map<string, Conditions> {
       globalOrdinal:
         /-0( |$)/.test(volume) && pair.some(({ specs }) => specs[0].mode.kind.startsWith('global')),
     });
+  if (isOneSlot && old.machine === next.machine)
+    for (const volume of writtenLocalVolumes(old).filter((one) => writes(next.container, one)))
+      rules.set(`ordinary volume ${volume}`, {
+        overlapAsked: pair.some(({ specs }) => specs.some(asksForOverlap)),
+      });
   return rules;
 }
 
@@ -109,6 +128,8 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
       if (isExclusive(record))
         take(slotOf(record), record, isFenced(record) ? 'check.fencedSlot' : 'check.identitySlot');
       for (const volume of volumes) take(volume, record, 'check.slotVolume');
+      for (const volume of isExclusive(record) ? [] : writtenLocalVolumes(run))
+        take(`${slotOf(record)} ${volume} ${run.machine.engineId}`, record, 'check.ordinaryVolume');
       for (const other of ledger.runs()) {
         // A recovered cluster could place one task a second time.
         if (other.record === record && other.machine === run.machine) continue;
