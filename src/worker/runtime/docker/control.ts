@@ -6,6 +6,7 @@ import type { TaskId } from '../../../model/ids.ts';
 import type { ContainerAction, TaskImage, TaskProcesses } from '../../../model/task-io.ts';
 import type { ContainerDetails, RuntimeTaskState } from '../../types.ts';
 import type { DockerEngine } from './engine.ts';
+import { requestPause } from './pause-request.ts';
 import { withoutDeadlock } from '../../volumes/stores/freezer.ts';
 import { signalEffectMs } from '../../../model/status/exits.ts';
 
@@ -33,8 +34,6 @@ export class DockerControl implements ContainerDetails {
     const { Id, State, Config } = await this.#inspect(taskId, signal);
     const refusal = (state: string): Error =>
       failedPrecondition(`the container of task ${taskId} is ${state}`);
-    const post = (path: string): Promise<unknown> =>
-      this.#engine.json('POST', `/containers/${Id}/${path}`, signal);
     if (!State.Running) throw refusal('not running');
     if (action.kind === 'signal') {
       const { StopSignal: stopSignal = '', StopTimeout = 10 } = Config as {
@@ -43,13 +42,14 @@ export class DockerControl implements ContainerDetails {
       };
       const effectMs = signalEffectMs(action.signal, { stopSignal, stopGraceMs: StopTimeout * 1_000 });
       this.#signalled.set(taskId, { startedAt: State.StartedAt, untilMs: this.#clock.nowMs() + effectMs });
-      return void (await post(`kill?signal=${encodeURIComponent(action.signal)}`));
+      const path = `/containers/${Id}/kill?signal=${encodeURIComponent(action.signal)}`;
+      return void (await this.#engine.json('POST', path, signal));
     }
     const pauses = action.kind === 'pause';
     if (State.Paused === pauses) throw refusal(pauses ? 'already paused' : 'not paused');
     if (pauses) this.#isPausedByUser.set(taskId, 'pausing');
     // Only an inspection shows the deadlock.
-    const calls = post(action.kind).then(() => this.#inspect(taskId, signal));
+    const calls = requestPause(this.#engine, Id, pauses, signal).then(() => this.#inspect(taskId, signal));
     await withoutDeadlock(Id, calls, this.#clock).finally(
       () => pauses && this.#isPausedByUser.set(taskId, true),
     );

@@ -15,6 +15,7 @@ import { requestText } from '../../images/engine.ts';
 import { taskOfListed, ownName, shapeOfContainer } from '../../runtime/docker/ownership.ts';
 import { DockerContainers } from '../../runtime/docker/containers.ts';
 import { DockerEngine, engineAddress } from '../../runtime/docker/engine.ts';
+import { requestPause } from '../../runtime/docker/pause-request.ts';
 import { SUBPATHS_ROOT } from '../../runtime/docker/storage/host-mounts.ts';
 import { DockerVolumes, type EngineVolume, SCRATCH_VOLUME_PREFIX } from '../../runtime/docker/volumes.ts';
 import { isEmpty, NEVER, removeTree } from '../disk.ts';
@@ -80,7 +81,7 @@ export function engineStore(
   /** The engine refuses a change that is needless, or whose container has ended. */
   const setPaused = async (id: string, isPaused: boolean): Promise<void> => {
     try {
-      await engine.json('POST', `/containers/${id}/${isPaused ? 'pause' : 'unpause'}`, NEVER);
+      await requestPause(engine, id, isPaused, NEVER);
     } catch (error) {
       const state = (await containers.inspect(id, NEVER))?.State;
       if (state?.Status === (isPaused ? 'running' : 'paused')) throw error;
