@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import { projectRoot } from '../../tools/imports/check.ts';
 import type { Group } from './files.ts';
 
-/** Seconds by path. Files that share a process have one entry, under the first of them. */
+/** Seconds by path. */
 export type Times = Readonly<Record<string, number>>;
 
 const TIMES_PATH = join(import.meta.dirname, 'times.json');
@@ -20,12 +20,17 @@ export function timeLine(title: string, ms: number): string {
 }
 
 export function parseTimes(log: string): Times {
-  const lines = log.matchAll(/took (\d+) s: (test\/\S+\.test\.ts)/g);
-  return Object.fromEntries(lines.map(([, seconds, path = '']) => [path, Number(seconds)]));
+  const alone = [...log.matchAll(/took (\d+) s: (test\/\S+\.test\.ts)(?! and)/g)];
+  // A file in a shared process is reported as a suite.
+  const shared = [...log.matchAll(/✔ (test\/\S+\.test\.ts) \(([\d.]+)ms\)/g)];
+  return Object.fromEntries([
+    ...shared.map(([, path = '', ms]) => [path, Math.ceil(Number(ms) / 100) / 10] as const),
+    ...alone.map(([, seconds, path = '']) => [path, Number(seconds)] as const),
+  ]);
 }
 
 function secondsOf(group: Group, times: Times): number {
-  return Math.max(...group.map(({ path }) => times[path] ?? 0)) || group[0].suite.assumedSeconds;
+  return group.reduce((sum, { path, suite }) => sum + (times[path] ?? suite.assumedSeconds), 0);
 }
 
 /**

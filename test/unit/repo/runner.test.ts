@@ -27,6 +27,11 @@ test('every file runs once, and only unit tests without side effects share a pro
   assert.ok(canShareProcess("test('x', async (t) => {\n  t.after(await start());\n});"));
 });
 
+test('each file of a shared process has its own time', () => {
+  const log = `✔ test/unit/a.test.ts (1234.5ms)\n${timeLine('test/unit/a.test.ts and 1 more', 9000)}`;
+  assert.deepEqual(parseTimes(log), { 'test/unit/a.test.ts': 1.3 });
+});
+
 test('shards have about the same time, and start with their longest file', () => {
   const groups = groupsOf(filesOf(suites.find(({ name }) => name === 'e2e'))).slice(0, 5);
   // The last has no recorded time.
