@@ -63,6 +63,7 @@ export const slowSuites: ProgramTable = {
       "a single writer on rclone's volume plugin",
       'root, engine, fuse3, rclone, SeaweedFS',
     ],
+    'sim-mutants': ['sim/all-hunts', 'the simulator catches each deliberate defect', 'only Node'],
     'small-host': [
       'programs/small-host/run',
       'WordPress with HTTPS and backups in 800 MiB',
@@ -74,6 +75,7 @@ export const slowSuites: ProgramTable = {
       'real managers under kills and disk faults',
       'root and a C compiler for some faults',
     ],
+    upgrades: ['programs/upgrades/run', 'live upgrades from the releases before the last', 'root, engine'],
     vm: [
       'vm/run',
       'the .deb under systemd, through a reboot',
@@ -83,6 +85,11 @@ export const slowSuites: ProgramTable = {
       'programs/volume-faults/run',
       '50 moves and backups, each with a fault',
       'root, engine, docker, PostgreSQL, restic, SeaweedFS, xfsprogs',
+    ],
+    workday: [
+      'workday/run',
+      "a team's everyday acts, drawn from a seed",
+      'root, engine, sshd, docker-registry, Compose 5, buildx, restic',
     ],
   },
 };

@@ -1,7 +1,7 @@
 /**
  * This only imitates an upgrade: "0.3.0" is today's executable with another version number. It checks the
  * page's commands and the restarts. The feature level never rises and no old data is read, so the page's
- * "up to date" says nothing about a real 0.3.0. test/e2e/upgrade.test.ts runs the real releases.
+ * "up to date" says nothing about a real 0.3.0. test/e2e/upgrade.test.ts runs a real release.
  */
 import { join } from 'node:path';
 import { copyWithVersion } from '../../e2e/lib/ssh-hosts.ts';
