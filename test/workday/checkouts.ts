@@ -85,7 +85,7 @@ export async function edit(
   turn: Turn,
   at: Terminal,
   change: Partial<Version>,
-  { amends = false } = {},
+  publishing = 'git commit -qam Edit; git push -q',
 ): Promise<void> {
   const { env } = turn;
   const before = env.head;
@@ -94,8 +94,7 @@ export async function edit(
   if (after.code > before.code) await publish(turn, after);
   env.head = checkoutOf(turn, at).version = after;
   await writeValues(turn, at);
-  if (await write(at, trackedFiles(before), trackedFiles(after)))
-    await at.sh(amends ? 'git commit -qam Edit --amend; git push -qf' : 'git commit -qam Edit; git push -q');
+  if (await write(at, trackedFiles(before), trackedFiles(after))) await at.sh(publishing);
 }
 
 export async function createRepository(turn: Turn): Promise<void> {

@@ -13,7 +13,7 @@ import {
   SIMPLEST_SETTING,
   type Step,
 } from './plan.ts';
-import { type Check, type Rule, RULES } from './promises.ts';
+import { type Check, keyOf, type Rule, RULES } from './promises.ts';
 import { settle } from './settle.ts';
 import { Abandoned, type Stage, Turn } from './turn.ts';
 import { Observer } from './world/observer.ts';
@@ -21,7 +21,8 @@ import { createWorld } from './world/world.ts';
 
 export interface Fault {
   readonly rule: Rule;
-  readonly subject: string;
+  /** Tells it from the day's other faults. */
+  readonly key: string;
   readonly detail: string;
   /** Its name in the list of known faults. */
   readonly known: string | undefined;
@@ -36,6 +37,8 @@ export interface Day {
   refusals: number;
   readonly checks: Rule[];
   readonly faults: Fault[];
+  /** The keys of breaches that last, such as a missing file. Each counts once. */
+  readonly lasting: Set<string>;
 }
 
 /** `watch` gets every command and its output. Rejects if the test itself fails. */
@@ -67,7 +70,7 @@ export async function playDay(plan: Plan, watch: (text: string) => void = () => 
       `# ${model.servers.join(', ')} form a cluster. The laptops reach server1 by ssh.`,
     );
     await createRepository(morning);
-    return await playActs(plan, stage, transcript);
+    return await playSteps(plan, stage, transcript);
   } finally {
     closing.abort();
     await visits;
@@ -75,52 +78,67 @@ export async function playDay(plan: Plan, watch: (text: string) => void = () => 
   }
 }
 
-async function playActs(plan: Plan, stage: Stage, transcript: readonly string[]): Promise<Day> {
-  const { model } = stage;
-  const day: Day = { steps: [], refusals: 0, checks: [], faults: [] };
-  const isNew = ({ holds, rule, subject = '' }: Check): boolean =>
-    !holds && !day.faults.some((fault) => fault.rule === rule && fault.subject === subject);
-  let before: readonly Container[] = [];
-  for (const step of plan.steps(model)) {
-    const env = environmentOf(step, model);
-    const turn = new Turn(stage, env, `${step.act} ${step.seed}`, before);
-    const trouble = model.trouble;
+/** Plays a step, and returns what runs afterwards. It returns null if the day cannot go on. */
+async function playStep(
+  { act }: Step,
+  turn: Turn,
+  day: Day,
+  report: (breach: Omit<Fault, 'script' | 'transcript'>) => void,
+): Promise<readonly Container[] | null> {
+  const { model } = turn;
+  const troubleBefore = model.trouble;
+  const knownAs = ({ rule, subject = '', detail, env = turn.env }: Check): string | undefined =>
+    knownFaultOf({ rule, subject, detail, env, act, turn, trouble: (troubleBefore ?? model.trouble)?.kind });
+  const isNew = (check: Check): boolean => !check.holds && !day.lasting.has(keyOf(check));
+  let containers = null;
+  try {
+    await ACTS[act]?.play(turn, turn.env);
+    if (!model.isOver) containers = await settle(turn, isNew);
+  } catch (error) {
+    if (!(error instanceof Abandoned)) throw error;
+  }
+  if (turn.wasRefused) day.refusals++;
+  day.checks.push(...turn.checks.map(({ rule }) => rule));
+  if (turn.remedy !== null) day.checks.push('bad remedy');
+  const breaches = turn.checks.filter(isNew);
+  for (const check of breaches) if (RULES[check.rule].after === 'lasts') day.lasting.add(keyOf(check));
+  // After a breach that ends the day, the environment's other breaches may only be its effects.
+  const fatal = breaches.filter(({ rule }) => RULES[rule].after === 'ends');
+  const groups =
+    fatal.length > 0
+      ? Map.groupBy(fatal, ({ env = turn.env }) => env.branch)
+      : Map.groupBy(breaches, (check) => knownAs(check) ?? keyOf(check));
+  for (const [first] of groups.values()) {
+    const check = first as Check;
+    const rule = fatal.length > 0 && turn.remedy !== null ? 'bad remedy' : check.rule;
+    report({
+      rule,
+      key: keyOf(check),
+      detail: check.detail,
+      known: knownAs(check) ?? knownAs({ ...check, rule }),
+    });
+  }
+  if (fatal.length === 0) return containers;
+  turn.stage.trace((await turn.stage.observer.reports()).status.output);
+  return null;
+}
+
+async function playSteps(plan: Plan, stage: Stage, transcript: readonly string[]): Promise<Day> {
+  const day: Day = { steps: [], refusals: 0, checks: [], faults: [], lasting: new Set() };
+  let running: readonly Container[] | null = [];
+  for (const step of plan.steps(stage.model)) {
+    const turn: Turn = new Turn(stage, environmentOf(step, stage.model), `${step.act} ${step.seed}`, running);
     day.steps.push(step);
-    env.acts.push(step.act);
+    turn.env.acts.push(step.act);
     stage.record(`\n# ${day.steps.length}. ${step.act}`);
-    try {
-      await ACTS[step.act]?.play(turn, env);
-      if (!model.isOver) before = await settle(turn, isNew);
-    } catch (error) {
-      if (!(error instanceof Abandoned)) throw error;
-    }
-    if (turn.wasRefused) day.refusals++;
-    day.checks.push(
-      ...turn.checks.map(({ rule }) => rule),
-      ...(turn.remedy === null ? [] : ['bad remedy' as const]),
-    );
-    // The other breaches of this act may only be effects of the one that ends the day.
-    const last = turn.checks.find((check) => isNew(check) && RULES[check.rule].ends);
-    const breaches =
-      last === undefined
-        ? turn.checks
-        : [{ ...last, rule: turn.remedy === null ? last.rule : 'bad remedy' } as const];
-    for (const { rule, subject = '', detail, env: harmed = env } of breaches.values().filter(isNew)) {
-      const known = knownFaultOf({
-        rule,
-        subject,
-        detail,
-        env: harmed,
-        act: step.act,
-        turn,
-        trouble: (trouble ?? model.trouble)?.kind,
-      });
-      const script = { parts: plan.parts, steps: [...day.steps] };
-      day.faults.push({ rule, subject, detail, known, script, transcript: [...transcript] });
-      stage.trace(`BREACH (${known ?? 'new'}) ${rule}: ${detail}\nscript: ${formatScript(script)}`);
-    }
-    if (last !== undefined) await turn.manager.try('swarmd status --all; swarmd ps -a');
-    if (last !== undefined || model.isOver) break;
+    const script = { parts: plan.parts, steps: [...day.steps] };
+    running = await playStep(step, turn, day, (breach) => {
+      day.faults.push({ ...breach, script, transcript: [...transcript] });
+      stage.trace(
+        `BREACH (${breach.known ?? 'new'}) ${breach.rule}: ${breach.detail}\nscript: ${formatScript(script)}`,
+      );
+    });
+    if (running === null) break;
   }
   return day;
 }

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { edit, open } from './checkouts.ts';
 import { type Environment, isFollowed, type Release } from './model.ts';
-import { containersOf, nameOf } from './observation.ts';
+import { containersOf, firstRemedy, nameOf } from './observation.ts';
 import { factsOf, isBuilt, type Role, ROLES, rolesOf, type Version } from './project.ts';
 import type { Terminal, Turn } from './turn.ts';
 
@@ -67,6 +67,18 @@ function conflictsWithNode({ env }: Turn, way: Release['way']): boolean {
     .some(([machine, { version }]) => machine.startsWith('server') && version.page !== head.page);
 }
 
+/** If a refusal names a remedy, the team follows it, and the command must then succeed. */
+async function tryWithAdvice(turn: Turn, at: Terminal, command: string): Promise<boolean> {
+  const { ok, output } = await at.try(command);
+  const remedy = firstRemedy(output.slice(output.indexOf('Error: ')));
+  // Advice on a trouble is an act of its own.
+  if (ok || remedy === undefined || turn.model.trouble !== null) return ok;
+  turn.remedy = remedy;
+  await at.must(remedy);
+  await at.must(command);
+  return true;
+}
+
 /** Types a command that deploys the head. Returns false after a refusal that is allowed. */
 export async function deployWith(
   turn: Turn,
@@ -77,7 +89,7 @@ export async function deployWith(
 ): Promise<boolean> {
   turn.way = way;
   if (!(mayRefuse || conflictsWithNode(turn, way))) await at.must(command);
-  else if (!(await at.try(command)).ok) return false;
+  else if (!(await tryWithAdvice(turn, at, command))) return false;
   deployed(turn, { ...turn.env.head, way });
   if (/--remove-orphans|--prune/.test(command)) turn.env.orphans.clear();
   return true;

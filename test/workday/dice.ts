@@ -1,4 +1,4 @@
-/** Random choices that a seed repeats. */
+/** Random choices that a seed repeats. The simulator's dice would import the source. */
 import assert from 'node:assert/strict';
 import { hash } from 'node:crypto';
 

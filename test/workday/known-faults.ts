@@ -5,6 +5,7 @@
 import { type Environment, isFollowed, type TroubleKind } from './model.ts';
 import type { Rule } from './promises.ts';
 import type { Turn } from './turn.ts';
+import { imageOf } from './world/images.ts';
 
 export interface Breach {
   readonly rule: Rule;
@@ -24,12 +25,6 @@ interface KnownFault {
   readonly when: (breach: Breach) => boolean;
 }
 
-/** Whether the database's directory was in a checkout that the team has moved or replaced. */
-function hasLeftItsPath({ env: { release, acts } }: Breach): boolean {
-  const moves = ['clone-again', 'move-checkout', 'release-directory'];
-  return release.storage === 'bind' && acts.some((act) => moves.includes(act));
-}
-
 export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
   'a renamed service starts beside its old container': {
     issue: 75,
@@ -39,7 +34,10 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
   'a renamed project or volume starts empty': {
     issue: 75,
     rules: ['lost rows'],
-    when: ({ act }) => act === 'rename-project' || act === 'rename-volume',
+    when: ({ act, env, turn }) =>
+      ['rename-project', 'rename-volume'].includes(act) &&
+      env === turn.env &&
+      ['named', 'bind'].includes(env.head.storage),
   },
   'Compose starts a second writer': {
     issue: 75,
@@ -49,7 +47,11 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
   'a link to a release renames the project': {
     issue: 75,
     rules: ['refused', 'wrong containers'],
-    when: ({ act, env }) => act === 'release-directory' && env.head.name === null && env.branch === 'main',
+    when: ({ act, env, turn, detail }) =>
+      act === 'release-directory' &&
+      detail.includes(`release${turn.model.counter}`) &&
+      env.head.name === null &&
+      env.branch === 'main',
   },
   'a deleted directory goes unnoticed': {
     issue: 75,
@@ -59,17 +61,26 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
   'a moved directory is taken for other data': {
     issue: 75,
     rules: ['lost rows', 'incomplete backup'],
-    when: hasLeftItsPath,
+    when: ({ env }) => env.directory === 'moved',
   },
   'the relative device of a volume is not resolved': {
     issue: 75,
     rules: ['refused'],
     when: ({ env }) => env.head.storage === 'device' && env.state === 'new',
   },
+  'a new absolute bind is created only by up on the node': {
+    issue: 75,
+    rules: ['refused'],
+    when: ({ env, turn }) =>
+      env.head.storage === 'absolute' &&
+      env.state === 'new' &&
+      env.directory !== 'created' &&
+      turn.way !== 'node',
+  },
   'a backup over SFTP opens too many connections': {
     issue: 75,
     rules: ['refused', 'incomplete backup'],
-    when: ({ act, turn }) => act === 'backup' && turn.model.target === 'rate-limited-sftp',
+    when: ({ act, turn }) => act === 'backup' && turn.wasRefused && turn.model.target === 'rate-limited-sftp',
   },
   'an edit in a directory named data is not sent': {
     issue: 75,
@@ -103,7 +114,11 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
   'ps shows an image that does not run': {
     issue: 76,
     rules: ['wrong ps'],
-    when: ({ trouble }) => trouble === 'bad-release',
+    when: ({ trouble, subject, env, detail }) =>
+      trouble === 'bad-release' &&
+      subject !== 'db' &&
+      env.head.defect !== null &&
+      detail.endsWith(imageOf(env.head)),
   },
   'a second branch replaces production': {
     issue: 76,
@@ -113,12 +128,14 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
   'an image for another processor stops the service': {
     issue: 76,
     rules: ['touched', 'wrong containers'],
-    when: ({ act, env }) => act === 'bad-release' && env.head.defect === 'processor',
+    when: ({ act, subject, env }) =>
+      act === 'bad-release' && subject !== 'db' && env.head.defect === 'processor',
   },
   'a new service lacks the registry login': {
     issue: 76,
     rules: ['refused'],
-    when: ({ act, env }) => act === 'add-service' && env.head.image === 'private',
+    when: ({ act, env, detail }) =>
+      act === 'add-service' && detail.includes('no basic auth credentials') && env.head.image === 'private',
   },
   'a superseded up reports success': {
     issue: 76,

@@ -1,6 +1,6 @@
 /** What the team believes about its cluster. Acts change it, and the promises compare it with what is observed. */
 import type { Files } from './files.ts';
-import type { Project, Role, Version } from './project.ts';
+import type { Project, Version } from './project.ts';
 
 /** A version, and how it was deployed: by `up` on a node or a laptop, from git, or by `stack deploy`. */
 export type Release = Version & { readonly way: 'node' | 'laptop' | 'git' | 'stack' };
@@ -16,7 +16,7 @@ export interface Backup {
   /** The rows that were acknowledged before it began. */
   readonly rows: readonly number[];
   /** The command that swarmd gave for restoring it. */
-  readonly advice: string;
+  readonly advice: string | null;
 }
 
 export interface Environment {
@@ -37,6 +37,8 @@ export interface Environment {
   readonly checkouts: Map<string, Checkout>;
   /** The acts that were played on it, the current one included. */
   readonly acts: string[];
+  /** What the team has done to the database's directory on its server. */
+  directory: 'untouched' | 'created' | 'moved';
 }
 
 export type TroubleKind =
@@ -51,8 +53,8 @@ export type TroubleKind =
 export interface Trouble {
   readonly kind: TroubleKind;
   readonly environments: readonly Environment[];
-  /** The services that need not run as deployed. */
-  readonly roles: readonly Role[];
+  /** The services that need not run as deployed, such as `shop_db`. */
+  readonly services: readonly string[];
   readonly server: string;
   readonly sinceMs: number;
   /** Set once the team has waited long enough for an alert. */
@@ -93,6 +95,7 @@ export function newModel(project: Project): Model {
       backup: null,
       checkouts: new Map(),
       acts: [],
+      directory: 'untouched',
     };
   };
   return {
@@ -117,6 +120,10 @@ export function troubleOf(env: Environment, { trouble }: Model): Trouble | null 
 
 export function isFollowed({ state, release }: Environment): boolean {
   return release.way === 'git' && (state === 'serving' || state === 'stopped');
+}
+
+export function isProject({ release }: Environment): boolean {
+  return release.way !== 'stack';
 }
 
 /** Whether the release is the branch's head, and not a rollback or a change by hand. */

@@ -49,7 +49,8 @@ export interface Plan {
 
 export const SIMPLEST_SETTING: Setting = { ...SIMPLEST, managers: 1 };
 
-function applies({ states = ['serving'], when }: Act, env: Environment, model: Model): boolean {
+function applies({ states = ['serving'], needsCalm, when }: Act, env: Environment, model: Model): boolean {
+  if (needsCalm && model.trouble !== null) return false;
   return (
     states.includes(troubleOf(env, model) === null ? env.state : 'troubled') && (when?.(env, model) ?? true)
   );

@@ -20,25 +20,29 @@ export const PROMISES = {
   7: 'advice works',
 };
 
-/** The ways to break a promise. After a breach that `ends` the day, the model no longer describes the world. */
+/**
+ * The ways to break a promise. A breach `ends` the day if the model no longer describes the world. Otherwise it
+ * `passes` with its act, or `lasts` through later acts.
+ */
 export const RULES = {
-  'lost rows': { promise: 1, ends: true },
-  'second writer': { promise: 2, ends: true },
-  refused: { promise: 3, ends: true },
-  'wrong containers': { promise: 3, ends: true },
-  'wrong version': { promise: 3, ends: true },
-  'not serving': { promise: 3, ends: true },
-  'wrong files': { promise: 3, ends: false },
-  'wrong result': { promise: 3, ends: false },
-  touched: { promise: 4, ends: false },
-  'incomplete backup': { promise: 5, ends: true },
-  'wrong ps': { promise: 6, ends: false },
-  'false alarm': { promise: 6, ends: false },
-  'no alarm': { promise: 6, ends: false },
-  'false alert': { promise: 6, ends: false },
-  'no alert': { promise: 6, ends: false },
-  'no remedy': { promise: 7, ends: false },
-  'bad remedy': { promise: 7, ends: true },
+  'lost rows': { promise: 1, after: 'ends' },
+  'second writer': { promise: 2, after: 'ends' },
+  hung: { promise: 3, after: 'ends' },
+  refused: { promise: 3, after: 'ends' },
+  'wrong containers': { promise: 3, after: 'ends' },
+  'wrong version': { promise: 3, after: 'ends' },
+  'not serving': { promise: 3, after: 'ends' },
+  'wrong files': { promise: 3, after: 'lasts' },
+  'wrong result': { promise: 3, after: 'passes' },
+  touched: { promise: 4, after: 'passes' },
+  'incomplete backup': { promise: 5, after: 'ends' },
+  'wrong ps': { promise: 6, after: 'lasts' },
+  'false alarm': { promise: 6, after: 'lasts' },
+  'no alarm': { promise: 6, after: 'lasts' },
+  'false alert': { promise: 6, after: 'passes' },
+  'no alert': { promise: 6, after: 'lasts' },
+  'no remedy': { promise: 7, after: 'passes' },
+  'bad remedy': { promise: 7, after: 'ends' },
 } as const;
 export type Rule = keyof typeof RULES;
 
@@ -46,10 +50,14 @@ export interface Check {
   readonly rule: Rule;
   readonly holds: boolean;
   readonly env?: Environment;
-  /** A role, a fact or a kind of trouble. A day reports a rule once for each. */
+  /** A role, a fact or a kind of trouble. */
   readonly subject?: string;
   /** What is wrong if the check does not hold. */
   readonly detail: string;
+}
+
+export function keyOf({ rule, env, subject }: Check): string {
+  return `${rule} ${env?.branch} ${subject}`;
 }
 
 /** The minute that the manual gives `status`, and a margin. */
@@ -57,6 +65,15 @@ export const REPORT_WITHIN_MS = 75_000;
 export const ALERT_WITHIN_MS = 180_000;
 
 const FILE_FACTS = ['page', 'logs', 'baked', 'leaked'];
+
+/** Such a container has a copy of its read-only files. swarmd moves it back to the checkout in its own time. */
+function isAwayFromFiles(
+  { server, mounts }: Container,
+  { release }: Environment,
+  { servers }: Model,
+): boolean {
+  return release.way === 'node' && release.site === 'conf' && '/site' in mounts && server !== servers[0];
+}
 
 /** What no later observation can make right. `touched` has the services whose containers the act may replace. */
 export function* safetyChecks(
@@ -84,7 +101,9 @@ export function* safetyChecks(
       };
     }
     for (const role of rolesOf(env.release).filter((one) => !touched.has(nameOf(env, one))))
-      for (const { id, startedAt, service } of containersOf(before, env, role))
+      for (const { id, startedAt, service } of containersOf(before, env, role).filter(
+        (one) => !isAwayFromFiles(one, env, model),
+      ))
         yield {
           rule: 'touched',
           env,
@@ -132,7 +151,7 @@ export function* releaseChecks(model: Model, { containers, serving }: Observatio
     for (const orphan of env.orphans) known.add(orphan);
     for (const role of rolesOf(env.release)) {
       known.add(nameOf(env, role));
-      if (trouble?.roles.includes(role)) continue;
+      if (trouble?.services.includes(nameOf(env, role))) continue;
       const own = containersOf(containers, env, role);
       const replicas = role === 'web' ? env.release.replicas : 1;
       const wanted = env.state === 'serving' ? replicas : 0;
@@ -140,7 +159,7 @@ export function* releaseChecks(model: Model, { containers, serving }: Observatio
       yield { rule: 'wrong containers', env, subject: role, holds: own.length === wanted, detail };
       for (const container of own) yield* versionChecks(env, role, container);
     }
-    if (env.state === 'serving' && trouble === null)
+    if (env.state === 'serving' && !trouble?.services.some((name) => name.startsWith(`${env.stack}_`)))
       yield { rule: 'not serving', env, holds: serving.includes(env), detail: `${env.stack} takes no order` };
   }
   for (const { service } of containers)
@@ -189,7 +208,7 @@ export function* reportChecks(
       holds: status.code === 0,
       detail: `all is well, but status says:\n${status.output}`,
     };
-    const stray = alertsSince(Math.max(actStartedMs, disturbedMs + REPORT_WITHIN_MS));
+    const stray = alertsSince(Math.max(actStartedMs, disturbedMs + ALERT_WITHIN_MS));
     yield {
       rule: 'false alert',
       holds: stray.length === 0,
@@ -198,20 +217,22 @@ export function* reportChecks(
     return;
   }
   const subject = trouble.kind;
+  const names = subject === 'server-off' ? [trouble.server] : trouble.environments.map(({ stack }) => stack);
+  const namesIt = (text: string): boolean => names.some((name) => text.includes(name));
   const isOutage = trouble.environments.some((env) => env.state === 'serving' && !now.serving.includes(env));
   // The team has asked for a drain, and was told what would stop.
   if (subject === 'drained' || !(isOutage || subject === 'server-off')) return;
   yield {
     rule: 'no alarm',
     subject,
-    holds: status.code === 1,
+    holds: status.code === 1 && namesIt(status.output),
     detail: `${subject}, but status says:\n${status.output}`,
   };
   if (trouble.isAlertDue)
     yield {
       rule: 'no alert',
       subject,
-      holds: alertsSince(trouble.sinceMs).length > 0,
+      holds: alertsSince(trouble.sinceMs).some(namesIt),
       detail: `${subject}, but no alert came`,
     };
 }

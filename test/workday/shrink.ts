@@ -26,7 +26,7 @@ export async function shrink(
     if (tried.size >= triesMax || tried.has(text)) return false;
     tried.add(text);
     const same = (await play(script)).find(
-      ({ rule, subject, known }) => rule === fault.rule && subject === fault.subject && known === fault.known,
+      ({ rule, key, known }) => rule === fault.rule && key === fault.key && known === fault.known,
     );
     best = same ?? best;
     return same !== undefined;

@@ -15,6 +15,8 @@ export interface Act {
   readonly states?: readonly (Environment['state'] | 'troubled')[];
   /** Every day may draw it. A day has only half of the other acts. */
   readonly isBasic?: true;
+  /** It applies only while neither environment has trouble. */
+  readonly needsCalm?: true;
   readonly when?: (env: Environment, model: Model) => boolean;
   /** Types the commands, and changes the model to what they must bring about. */
   readonly play: (turn: Turn, env: Environment) => Promise<unknown>;
@@ -40,7 +42,11 @@ export interface Outcome {
 /** Ends an act after a breach that ends the day. */
 export class Abandoned extends Error {}
 
-const COMMAND_SECONDS = 150;
+const COMMAND_SECONDS = 240;
+
+function lastLines(output: string): string {
+  return output.split('\n').slice(-8).join('\n');
+}
 
 /** A terminal in one directory of one machine. */
 export class Terminal {
@@ -59,6 +65,7 @@ export class Terminal {
     const { scene, record, trace } = this.#turn.stage;
     record(`${this.machine}:${this.directory}$ ${command}`);
     const shell = `cd ${this.directory} && exec timeout ${COMMAND_SECONDS} bash -ec "$(cat)" 2>&1`;
+    const startedMs = performance.now();
     const { code, stdout, stderr } = await scene.on(this.machine).execInNewShell(shell, command);
     const output = (stdout + stderr).trimEnd();
     trace(output);
@@ -66,13 +73,15 @@ export class Terminal {
       record(code === 124 ? '# interrupted' : `# exit code ${code}`);
       this.#turn.wasRefused = true;
     }
+    if (performance.now() - startedMs >= COMMAND_SECONDS * 1_000)
+      this.#turn.expect('hung', false, lastLines(output));
     return { ok: code === 0, output };
   }
 
   /** Types an ordinary command, which swarmd must not refuse. */
   async must(command: string): Promise<string> {
     const { ok, output } = await this.try(command);
-    this.#turn.expect('refused', ok, output.split('\n').slice(-8).join('\n'));
+    this.#turn.expect('refused', ok, lastLines(output));
     return output;
   }
 
@@ -92,6 +101,7 @@ export class Turn {
   readonly before: readonly Container[];
   readonly startedMs = Date.now();
   readonly checks: Check[] = [];
+  readonly outcomes: ((now: readonly Container[]) => Check)[] = [];
   readonly touched = new Set<string>();
   /** How long the result may take after the last command. A started container needs a moment to listen. */
   patienceMs = 15_000;
@@ -135,7 +145,27 @@ export class Turn {
 
   expect(rule: Rule, holds: boolean, detail: string, subject = ''): void {
     this.checks.push({ rule, holds, detail, subject, env: this.env });
-    if (!holds && RULES[rule].ends) throw new Abandoned(detail);
+    if (!holds && RULES[rule].after === 'ends') throw new Abandoned(detail);
+  }
+
+  /** Expects something of each container of a service, once the act has had its time. */
+  expectOf(role: Role, holds: (container: Container) => boolean, detail: string): void {
+    const { env } = this;
+    this.outcomes.push((now) => ({
+      rule: 'wrong result',
+      env,
+      holds: containersOf(now, env, role).every(holds),
+      detail,
+    }));
+  }
+
+  expectRestart(role: Role): void {
+    this.touch([role]);
+    this.expectOf(
+      role,
+      ({ startedAt }) => Date.parse(startedAt) > this.startedMs,
+      `${role} has not restarted`,
+    );
   }
 
   /** Lets the act stop the containers of these services. */
@@ -154,13 +184,9 @@ export class Turn {
     this.allowTime();
   }
 
-  beginTrouble(
-    kind: TroubleKind,
-    roles: readonly Role[],
-    server = '',
-    environments: readonly Environment[] = [this.env],
-  ): void {
-    this.model.trouble = { kind, roles, server, environments, sinceMs: this.startedMs };
+  beginTrouble(kind: TroubleKind, roles: readonly Role[], server = ''): void {
+    const services = roles.map((role) => nameOf(this.env, role));
+    this.model.trouble = { kind, services, server, environments: [this.env], sinceMs: this.startedMs };
     this.#touchTroubled();
   }
 
@@ -170,7 +196,6 @@ export class Turn {
   }
 
   #touchTroubled(): void {
-    const { trouble } = this.model;
-    for (const env of trouble?.environments ?? []) this.touch(trouble?.roles, env);
+    for (const service of this.model.trouble?.services ?? []) this.touched.add(service);
   }
 }

@@ -28,8 +28,8 @@ function container(role: Role, facts = {}): Container {
 }
 
 const [web, db] = [container('web'), container('db')];
-const alerts = [{ timestamp: new Date(100_000).toISOString(), text: 'Node lost' }];
-const status = { code: 1, output: '' };
+const alerts = [{ timestamp: new Date(200_000).toISOString(), text: 'shop_db is unhealthy' }];
+const status = { code: 1, output: 'shop_db is unhealthy' };
 
 type Seen = Partial<Reports & { containers: Container[]; isServing: boolean; trouble: Partial<Trouble> }>;
 
@@ -41,7 +41,7 @@ function breaches({ containers = [web, db], isServing = true, trouble, ...report
     model.trouble = {
       kind: 'sick-database',
       environments: [env],
-      roles: ['db'],
+      services: ['shop_db'],
       server: '',
       sinceMs: 5,
       ...trouble,
@@ -113,7 +113,7 @@ test('a failure shrinks to the acts and parts that it needs, within the limit of
   );
   const fault: Fault = {
     rule: 'incomplete backup',
-    subject: '',
+    key: '',
     detail: '',
     known: undefined,
     script,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { startSftp } from '../../support/backup-servers.ts';
 import { deployed, volumeOf } from '../deployments.ts';
 import { type Backup, type Environment } from '../model.ts';
-import { containersOf, firstRemedy, missingRows } from '../observation.ts';
+import { firstRemedy, missingRows } from '../observation.ts';
 import { ROLES } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
 import { NETWORK_DRIVE, OUTSIDE_PORTS } from '../world/world.ts';
@@ -32,7 +32,7 @@ async function createTarget(turn: Turn): Promise<void> {
 }
 
 /** A stack's backup leaves out host paths. */
-export function canBeBackedUp({ release }: Environment): boolean {
+function canBeBackedUp({ release }: Environment): boolean {
   return release.storage !== 'absolute';
 }
 
@@ -40,7 +40,8 @@ export async function backUp(turn: Turn): Promise<void> {
   const { env, manager } = turn;
   if (turn.model.target === null) await createTarget(turn);
   const rows = [...env.rows];
-  const advice = firstRemedy(await manager.must(`swarmd stack backup ${env.stack}`)) ?? '';
+  const advice = firstRemedy(await manager.must(`swarmd stack backup ${env.stack}`)) ?? null;
+  turn.expect('no remedy', advice !== null, 'the backup does not say how to restore it');
   const { output } = await manager.try(`rm -f rows; swarmd volume cp ${volumeOf(turn)}:rows .; cat rows`);
   const lost = missingRows(rows, output).length;
   turn.expect(
@@ -51,7 +52,16 @@ export async function backUp(turn: Turn): Promise<void> {
   env.backup = { release: env.release, rows, advice };
 }
 
-export function backupOf({ backup }: Environment): Backup {
+function expectReplacedData(turn: Turn): void {
+  const newest = turn.env.rows.slice(-1);
+  turn.expectOf(
+    'db',
+    ({ facts }) => missingRows(newest, facts?.['rows'] ?? '').length > 0,
+    'the restore has not replaced the data',
+  );
+}
+
+function backupOf({ backup }: Environment): Backup {
   return backup ?? assert.fail('there is no backup');
 }
 
@@ -62,34 +72,29 @@ export const backupActs: Acts = {
     // A restore neither starts nor ends the following of a repository.
     when: ({ backup, release }) => backup?.release.way === release.way,
     async play(turn, env) {
-      const { release, rows, advice } = backupOf(env);
-      const newest = env.rows.slice(-1);
+      const { release, advice } = backupOf(env);
+      expectReplacedData(turn);
       if (turn.dice.oneIn(2)) turn.remedy = advice;
       await turn.manager.must(turn.remedy ?? `swarmd stack restore ${env.stack}`);
       turn.touch();
       deployed(turn, release);
-      Object.assign(env, { rows: [...rows], previous: null });
-      for (const { facts } of containersOf(await turn.stage.observer.containers(), env, 'db'))
-        turn.expect(
-          'wrong result',
-          missingRows(newest, facts?.['rows'] ?? '').length > 0,
-          'the restore has not replaced the data',
-        );
+      Object.assign(env, { rows: [...backupOf(env).rows], previous: null });
     },
   },
   'restore-volume': {
     weight: 3,
     when: ({ backup }) => backup !== null,
     async play(turn, env) {
+      expectReplacedData(turn);
       await turn.manager.must(`swarmd volume restore ${volumeOf(turn)}`);
       env.rows = [...backupOf(env).rows];
       turn.touch(['db']);
     },
   },
   recover: {
-    when: (_, { environments, target, spares, trouble }) =>
+    needsCalm: true,
+    when: (_, { environments, target, spares }) =>
       target === 'drive' &&
-      trouble === null &&
       spares.length > 0 &&
       environments.every(
         ({ state, backup, release }) =>

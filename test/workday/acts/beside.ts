@@ -1,15 +1,11 @@
 /** What happens beside swarmd: commands on the engine itself, and outside services that are away. */
 import { edit, open } from '../checkouts.ts';
 import { compose, deployWith, nameFlag, usualCommand, volumeOf } from '../deployments.ts';
-import { type Environment, isCurrent, isFollowed, type Model } from '../model.ts';
+import { isCurrent, isFollowed, isProject } from '../model.ts';
 import { rolesOf } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
 import { OUTSIDE_PORTS } from '../world/world.ts';
 import { backUp } from './backups.ts';
-
-function hasNoTrouble(_: Environment, { trouble }: Model): boolean {
-  return trouble === null;
-}
 
 async function whileAway<T>(
   turn: Turn,
@@ -60,7 +56,8 @@ export const besideActs: Acts = {
   'docker-pause': {
     weight: 1,
     // A backup pauses and unpauses the database too.
-    when: (_, { trouble, target }) => trouble === null && target === null,
+    when: (_, { target }) => target === null,
+    needsCalm: true,
     async play(turn) {
       const { server, id } = turn.container('db');
       await turn.on(server).sh(`docker pause ${id}   # the database`);
@@ -73,11 +70,8 @@ export const besideActs: Acts = {
   },
   'delete-volume': {
     weight: 6,
-    when: (env, model) =>
-      hasNoTrouble(env, model) &&
-      env.release.storage === 'named' &&
-      env.release.way !== 'stack' &&
-      env.backup !== null,
+    needsCalm: true,
+    when: (env) => env.release.storage === 'named' && isProject(env) && env.backup !== null,
     async play(turn, env) {
       const { server } = turn.container('db');
       const at = await open(turn);
@@ -89,7 +83,8 @@ export const besideActs: Acts = {
     },
   },
   'sick-database': {
-    when: (env, model) => hasNoTrouble(env, model) && env.release.healthchecks && env.release.way !== 'stack',
+    needsCalm: true,
+    when: (env) => env.release.healthchecks && isProject(env),
     async play(turn, env) {
       await (await open(turn)).must(compose(env, `exec -T ${env.release.db} touch /tmp/sick`));
       turn.beginTrouble('sick-database', ['db']);

@@ -1,6 +1,6 @@
 /** What people do to a checkout before they deploy from it again. */
 import { dirname } from 'node:path';
-import { checkoutOf, clone, open } from '../checkouts.ts';
+import { checkoutOf, clone, edit, open } from '../checkouts.ts';
 import { deployWith, upCommand, wayAt } from '../deployments.ts';
 import { isFollowed } from '../model.ts';
 import type { Act, Acts, Terminal, Turn } from '../turn.ts';
@@ -16,14 +16,20 @@ function holdsData(turn: Turn, { machine }: Terminal): boolean {
 
 function thenUp(change: (turn: Turn, at: Terminal) => Promise<unknown>): Act {
   return {
-    when: (env, { trouble }) => !isFollowed(env) && trouble === null,
+    needsCalm: true,
+    when: (env) => !isFollowed(env),
     async play(turn, env) {
       const old = await open(turn);
+      const checkout = checkoutOf(turn, old);
       await change(turn, old);
       const at = await open(turn, old.machine);
       // The binds may have new paths.
       if (wayAt(turn, at) === 'node' && (env.head.site ?? env.head.logs)) turn.touch(['web']);
-      if (holdsData(turn, at)) turn.touch(['db']);
+      const hasMoved = checkoutOf(turn, at) !== checkout || at.directory !== old.directory;
+      if (hasMoved && holdsData(turn, at)) {
+        env.directory = 'moved';
+        turn.touch(['db']);
+      }
       await deployWith(turn, at, upCommand(env), wayAt(turn, at), holdsData(turn, at));
     },
   };
@@ -53,7 +59,14 @@ export const checkoutActs: Acts = {
       await turn.on(machine).sh(`mv ${directory} ${release}.before; ln -s ${release} ${directory}`);
     }),
   },
-  'switch-branch': thenUp((turn, at) =>
-    at.sh(`git switch -q ${turn.env.branch === 'main' ? 'staging' : 'main'}; git switch -q -`),
-  ),
+  'switch-branch': {
+    when: (env) => !isFollowed(env),
+    async play(turn, env) {
+      const at = await open(turn);
+      const branch = `hotfix${turn.fresh()}`;
+      await edit(turn, at, { code: turn.fresh() }, `git switch -qc ${branch}; git commit -qam Edit`);
+      await deployWith(turn, at, upCommand(env), wayAt(turn, at));
+      await at.sh(`git switch -q -; git merge -q ${branch}; git push -q`);
+    },
+  },
 };

@@ -19,18 +19,18 @@ async function prepare(turn: Turn): Promise<Terminal> {
   const { state, head } = turn.env;
   if (state === 'new' && head.storage === 'external')
     await turn.manager.sh(`docker volume create ${head.environment}-rows`);
+  if (state === 'new' && head.storage === 'absolute' && !turn.dice.oneIn(4)) {
+    await turn.manager.sh(`mkdir -p /srv/rows/${head.environment}`);
+    turn.env.directory = 'created';
+  }
   return await open(turn);
-}
-
-function isByHand(env: Environment): boolean {
-  return !isFollowed(env);
 }
 
 export const deployActs: Acts = {
   up: {
     isBasic: true,
     states: ['new', 'serving', 'stopped', 'down'],
-    when: isByHand,
+    when: (env) => !isFollowed(env),
     async play(turn, env) {
       const at = await prepare(turn);
       await deployWith(turn, at, upCommand(env), wayAt(turn, at));
@@ -39,7 +39,7 @@ export const deployActs: Acts = {
   follow: {
     weight: 4,
     states: ['new', 'serving', 'down'],
-    when: (env) => isByHand(env) && isCurrent(env) && env.head.storage !== 'device',
+    when: (env) => !isFollowed(env) && isCurrent(env) && env.head.storage !== 'device',
     play: async (turn, env) => deployWith(turn, await prepare(turn), upCommand(env, followFlags(env)), 'git'),
   },
   push: {
@@ -55,7 +55,7 @@ export const deployActs: Acts = {
     when: isFollowed,
     async play(turn, env) {
       const at = await open(turn);
-      await edit(turn, at, { code: turn.fresh() }, { amends: true });
+      await edit(turn, at, { code: turn.fresh() }, 'git commit -qam Edit --amend; git push -qf');
       await deployWith(turn, at, `swarmd stack sync --force ${env.stack}`, 'git');
       // A poll may have seen the rewritten history first.
       turn.disturb();
@@ -64,13 +64,14 @@ export const deployActs: Acts = {
   'follow-without-name': {
     weight: 1,
     states: ['new', 'serving'],
-    when: (env, { environments: [production], trouble }) =>
-      env !== production && trouble === null && isFollowed(production) && production.stack === 'shop',
+    needsCalm: true,
+    when: (env, { environments: [production] }) =>
+      env !== production && isFollowed(production) && production.stack === 'shop',
     // The directory has the name of production, which must stay as it is.
     play: async (turn, env) => (await open(turn)).try(`swarmd up ${followFlags(env)}`),
   },
   interrupt: {
-    when: isByHand,
+    when: (env) => !isFollowed(env),
     async play(turn, env) {
       const at = await open(turn);
       await edit(turn, at, { code: turn.fresh() });
@@ -80,7 +81,7 @@ export const deployActs: Acts = {
     },
   },
   'two-at-once': {
-    when: (env) => isByHand(env) && env.head.storage !== 'device',
+    when: (env) => !isFollowed(env) && env.head.storage !== 'device',
     async play(turn, env) {
       const { observer } = turn.stage;
       const [firstCode, secondCode] = [turn.fresh(), turn.fresh()];

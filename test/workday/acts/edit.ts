@@ -1,7 +1,7 @@
 /** Someone edits the project, and deploys it in the usual way. */
 import { edit, open } from '../checkouts.ts';
 import { compose, deployWith, ship, usualCommand } from '../deployments.ts';
-import { type Environment, isCurrent, isFollowed } from '../model.ts';
+import { type Environment, isCurrent, isFollowed, isProject } from '../model.ts';
 import { isBuilt, type Project, type Values } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
 
@@ -81,7 +81,8 @@ export const editActs: Acts = {
   },
   'bad-release': {
     weight: 4,
-    when: (env, { trouble }) => trouble === null && isCurrent(env) && env.release.way !== 'stack',
+    needsCalm: true,
+    when: (env) => isCurrent(env) && isProject(env),
     async play(turn, env) {
       const defect = turn.dice.pick(defectsOf(env));
       const at = await open(turn);

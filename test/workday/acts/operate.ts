@@ -1,14 +1,10 @@
 /** The daily verbs of a project. */
 import { open, writeValues } from '../checkouts.ts';
 import { compose, deployed, upCommand, wayAt } from '../deployments.ts';
-import { type Environment, isCurrent, isFollowed } from '../model.ts';
-import { parseFacts } from '../observation.ts';
+import { isCurrent, isFollowed, isProject } from '../model.ts';
+import { containersOf, parseFacts } from '../observation.ts';
 import { factsOf, rolesOf, serviceOf } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
-
-function isProject({ release }: Environment): boolean {
-  return release.way !== 'stack';
-}
 
 async function type(turn: Turn, words: string): Promise<string> {
   return await (await open(turn)).must(compose(turn.env, words));
@@ -45,6 +41,13 @@ export const operateActs: Acts = {
       turn.expect('wrong result', (await type(turn, 'logs web')).includes(line), `the log lacks "${line}"`);
     },
   },
+  'await-schedule': {
+    when: ({ release }) => release.schedule,
+    play: async (turn, env) =>
+      (await open(turn)).must(
+        `until ${compose(env, 'logs mail')} | grep -w code=${env.release.code}; do sleep 15; done`,
+      ),
+  },
   cp: {
     async play(turn, { release }) {
       const { CODE: code } = parseFacts(await type(turn, 'cp web:/app/version ~/version; cat ~/version'));
@@ -59,14 +62,20 @@ export const operateActs: Acts = {
     async play(turn, env) {
       const role = turn.dice.pick(rolesOf(env.release));
       await type(turn, `restart ${serviceOf(env.release, role)}`);
-      turn.touch([role]);
+      turn.expectRestart(role);
       env.previous = null;
     },
   },
   pause: {
     weight: 1,
-    async play(turn) {
+    async play(turn, env) {
       await type(turn, 'pause web');
+      const paused = containersOf(await turn.stage.observer.containers(), env, 'web');
+      turn.expect(
+        'wrong result',
+        paused.every(({ facts }) => facts === null),
+        'web answers although it is paused',
+      );
       await type(turn, 'unpause web');
     },
   },
@@ -103,7 +112,15 @@ export const operateActs: Acts = {
       Object.assign(env, { state: 'down', previous: null });
       env.orphans.clear();
       turn.touch();
-      const { storage } = env.release;
+      const { storage, volume } = env.release;
+      for (const server of deletes && storage === 'named' ? turn.model.servers : []) {
+        const left = (await turn.on(server).sh('docker volume ls -q')).split('\n');
+        turn.expect(
+          'wrong result',
+          !left.includes(`${env.stack}_${volume}`),
+          `${server} still has the volume`,
+        );
+      }
       if (storage === 'anonymous' || (deletes && storage === 'named'))
         Object.assign(env, { rows: [], backup: null });
     },

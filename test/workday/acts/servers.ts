@@ -1,7 +1,8 @@
 /** Servers come, go and restart. */
 import assert from 'node:assert/strict';
 import { volumeOf } from '../deployments.ts';
-import { type Environment, LAPTOPS, type Model } from '../model.ts';
+import { type Environment, LAPTOPS, type Model, type TroubleKind } from '../model.ts';
+import { containersOf } from '../observation.ts';
 import { ROLES } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
 import { CHAT, powerOff, powerOn } from '../world/world.ts';
@@ -41,13 +42,30 @@ export async function createCluster(turn: Turn, managers: number): Promise<void>
   await pointLaptops(turn);
 }
 
-/** An act on a server concerns every environment. */
-function isCalm(_: Environment, { trouble, servers }: Model): boolean {
-  return trouble === null && servers.length > 1;
+function hasOtherServers(_: Environment, { servers }: Model): boolean {
+  return servers.length > 1;
 }
 
 function touchServer(turn: Turn, name: string): void {
   for (const { server, service } of turn.before) if (server === name) turn.touched.add(service);
+}
+
+/** Services with data on the server may wait for it, and so may the services that depend on them. The others must move. */
+function beginAbsence(turn: Turn, kind: TroubleKind, server: string): void {
+  const { model, before, startedMs: sinceMs } = turn;
+  const there = before.filter((one) => one.server === server);
+  const services = model.environments.flatMap((env) =>
+    (['db', 'web'] as const)
+      .flatMap((role) => containersOf(there, env, role))
+      .filter(
+        ({ mounts }) =>
+          '/site' in mounts || '/storage' in mounts || containersOf(there, env, 'db').length > 0,
+      )
+      .map(({ service }) => service),
+  );
+  model.trouble = { kind, server, services, environments: model.environments, sinceMs };
+  touchServer(turn, server);
+  turn.allowTime();
 }
 
 export const serverActs: Acts = {
@@ -58,7 +76,8 @@ export const serverActs: Acts = {
   },
   leave: {
     weight: 1,
-    when: (env, model) => isCalm(env, model) && !model.managers.has(model.servers.at(-1) ?? ''),
+    needsCalm: true,
+    when: (env, model) => hasOtherServers(env, model) && !model.managers.has(model.servers.at(-1) ?? ''),
     async play(turn) {
       const server = turn.model.servers.pop() ?? '';
       await turn.manager.must(`swarmd node update --availability drain --move-volumes --wait ${server}`);
@@ -69,23 +88,31 @@ export const serverActs: Acts = {
     },
   },
   move: {
-    when: (env, model) => isCalm(env, model) && !['absolute', 'device'].includes(env.release.storage),
+    needsCalm: true,
+    when: (env, model) =>
+      hasOtherServers(env, model) && !['absolute', 'device'].includes(env.release.storage),
     async play(turn) {
       const others = turn.model.servers.filter((name) => name !== turn.container('db').server);
-      await turn.manager.must(`swarmd volume move ${volumeOf(turn)} ${turn.dice.pick(others)}`);
+      const target = turn.dice.pick(others);
+      await turn.manager.must(`swarmd volume move ${volumeOf(turn)} ${target}`);
+      turn.expectOf('db', ({ server }) => server === target, `the database is not on ${target}`);
       turn.touch(['db']);
     },
   },
   drain: {
-    when: isCalm,
+    needsCalm: true,
+    when: hasOtherServers,
     async play(turn) {
       const server = turn.dice.pick(turn.model.servers);
       await turn.manager.must(`swarmd node update --availability drain --wait ${server}`);
-      turn.beginTrouble('drained', ROLES, server, turn.model.environments);
+      beginAbsence(turn, 'drained', server);
+      for (const role of ROLES)
+        turn.expectOf(role, (one) => one.server !== server, `${role} still runs on ${server}`);
     },
   },
   reboot: {
-    when: isCalm,
+    needsCalm: true,
+    when: hasOtherServers,
     async play(turn) {
       const { scene } = turn.stage;
       const server = turn.dice.pick(turn.model.servers);
@@ -98,17 +125,19 @@ export const serverActs: Acts = {
   },
   'restart-daemon': {
     weight: 1,
-    when: isCalm,
+    needsCalm: true,
+    when: hasOtherServers,
     play: (turn) => turn.on(turn.dice.pick(turn.model.servers)).must('systemctl restart swarmd'),
   },
   'power-off': {
     weight: 1,
-    when: isCalm,
+    needsCalm: true,
+    when: hasOtherServers,
     async play(turn) {
       const server = turn.dice.pick(turn.model.servers.slice(1));
       turn.note(`${server} is switched off`);
       await powerOff(turn.stage.scene.on(server));
-      turn.beginTrouble('server-off', ROLES, server, turn.model.environments);
+      beginAbsence(turn, 'server-off', server);
     },
   },
 };

@@ -48,7 +48,7 @@ export const swarmActs: Acts = {
     async play(turn, env) {
       const role = turn.dice.pick(rolesOf(env.release));
       await turn.manager.must(`${client(turn)} service update -q --force ${nameOf(env, role)}`);
-      turn.touch([role]);
+      turn.expectRestart(role);
       env.previous = null;
     },
   },

@@ -9,7 +9,7 @@ import { domainOf } from '../project.ts';
 import { alertsOf } from './world.ts';
 
 const ORDER_EVERY_MS = 2_000;
-const GET = ['timeout', '4', 'busybox', 'wget', '-Y', 'off', '-qO-'];
+const GET = ['timeout', '10', 'busybox', 'wget', '-Y', 'off', '-qO-'];
 
 interface Inspected {
   readonly State: { Pid: number; StartedAt: string; Running: boolean; Paused: boolean };

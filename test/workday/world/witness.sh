@@ -33,7 +33,7 @@ report() {
 order() {
   if [ "$ROLE" = web ]; then
     echo "code=$CODE"
-    exec timeout 3 wget -qO- "http://$DB_HOST:8000/cgi-bin/witness?$1"
+    exec timeout 8 wget -qO- "http://$DB_HOST:8000/cgi-bin/witness?$1"
   fi
   notice_second_writer
   [ ! -e /tmp/sick ] && echo "$1" >>/data/rows && echo "stored=$1"
