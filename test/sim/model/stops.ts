@@ -174,6 +174,7 @@ export function servesThroughDrain(state: State, task: Task): boolean {
 
 /** The causes for which a plan may stop such a task although no successor is up. */
 export function handoverCuts(before: State, after: State, task: Task): Record<string, boolean> {
+  const service = serviceOf(after, task);
   const stopped = after.tasks.find(({ id }) => id === task.id);
   const node = nodeOf(before, task);
   const successors = slotMates(before, task).filter(({ desiredState }) =>
@@ -189,14 +190,21 @@ export function handoverCuts(before: State, after: State, task: Task): Record<st
   };
   return {
     removed: stopped?.desiredState === 'remove' || task.removedAt !== undefined,
+    serviceStopped: service !== undefined && replicasOf(service) === 0,
+    taskDeadline: isPastDeadline(before, task),
     successorFailed: successors.some(hasFailed),
     successorWithoutNode: successors.some(lacksNode),
     successorLate: successors.some(({ meta }) => Math.abs(before.nowMs - meta.createdAt) >= HANDOVER_MS),
     // An update stops tasks within limits of its own.
-    updated: isUpdated(serviceOf(after, task)) && task.specVersion !== serviceOf(after, task)?.specVersion,
+    updated: isUpdated(service) && task.specVersion !== service?.specVersion,
     unsuited: node !== undefined && !suits(task.spec, node),
     stackRestore: isStackHeld(after.operations, task),
   };
+}
+
+function isPastDeadline(state: State, task: Task): boolean {
+  const deadlineMs = serviceOf(state, task)?.spec.taskDeadlineMs ?? Infinity;
+  return state.nowMs >= (task.activeSince ?? Infinity) + deadlineMs;
 }
 
 function isUpdated(service: Service | undefined): boolean {
@@ -289,7 +297,7 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
       .filter(isWanted)
       .map(({ slot }) => slot),
   );
-  const { mode, job, taskDeadlineMs = Infinity } = service.spec;
+  const { mode, job } = service.spec;
   // The same plan may have moved its pin to the new node of a machine that has rejoined.
   const { spec } = after.tasks.find(({ id }) => id === task.id) ?? task;
   return {
@@ -314,7 +322,7 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
           one.status.state !== 'complete' &&
           mustLeave(before, one),
       ),
-    taskDeadline: before.nowMs >= (task.activeSince ?? Infinity) + taskDeadlineMs,
+    taskDeadline: isPastDeadline(after, task),
     runEnded:
       job?.suspended === true ||
       hasMetSuccessRule(service, task.jobIteration ?? 0, before.tasks, () => [service.spec]) ||
