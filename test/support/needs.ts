@@ -206,7 +206,7 @@ const checks = {
   git: [commands([{ command: 'git', from: 'git' }])],
   docker: [commands([{ command: 'docker', from: 'docker.io' }])],
   packaging: [commands(PACKAGING)],
-  chromium: [commands([{ command: 'chromium', from: 'chromium' }])],
+  chromium: [commands([{ command: 'chromium-headless-shell', from: 'chromium-headless-shell' }])],
   haproxy: [commands([{ command: 'haproxy', from: 'haproxy' }])],
   pebble: [
     commands([

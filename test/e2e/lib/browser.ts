@@ -12,7 +12,8 @@ const PATIENCE_MS = 60_000;
 
 export async function startChromium(host: Host, flags: readonly string[] = []): Promise<Browser> {
   const executablePath = join(host.directory, 'chromium');
-  const command = host.command(['chromium']).map(shellWord).join(' ');
+  // The full browser would also draw its own window, for each profile.
+  const command = host.command(['chromium-headless-shell']).map(shellWord).join(' ');
   writeFileSync(executablePath, `#!/bin/sh\nexec ${command} "$@"\n`, { mode: 0o755 });
   // Playwright's own flags turn off updates and background traffic.
   return await chromium.launch({ executablePath, args: ['--disable-gpu', ...flags], timeout: PATIENCE_MS });
