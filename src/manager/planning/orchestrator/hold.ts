@@ -15,7 +15,11 @@ import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { StateView } from '../../state/view.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
-import { hasRoutes } from '../../../model/routes/task-ports.ts';
+import {
+  type TaskEndpointSpec,
+  taskEndpointSpec,
+  withRoutedPorts,
+} from '../../../model/routes/task-ports.ts';
 import { keepsTargets } from '../../state/task-entrances.ts';
 
 function withHold(service: Service, hold: DependencyHold | undefined): Service {
@@ -34,22 +38,28 @@ export function holdChange(before: Service, after: Service, kind: 'update' | 'ro
   const hold = before.dependencyStatus?.hold;
   if (after.jobIteration !== before.jobIteration || isBetweenRuns(after)) return holdStart(after);
   if (isStoppedService(before.spec)) return holdStart(after);
-  const startsAnew = hasLostTargets(before);
-  if (runSameTasks(before.spec, after.spec)) return withHold(after, hold && startsAnew ? {} : hold);
+  if (runSameTasks(before.spec, after.spec)) return withHold(after, hold && startable(hold, before, after));
   if (holdsNewTasks(before)) return withHold(after, {});
   const released = releasedTemplate(before);
   const isFree = runSameTasks(released, after.spec) || (kind === 'rollback' && hold === undefined);
-  if (isFree) return withHold(after, undefined);
-  return withHold(after, startsAnew ? {} : { released });
+  return withHold(after, isFree ? undefined : startable({ released }, before, after));
 }
 
 /**
- * Only tasks record where the routes and published ports of an earlier version lead (ADR 143). A service
- * without replicas therefore cannot start that version again, and waits as a stopped service does.
+ * The hold, without a released version that traffic might miss. Only tasks record where the routes and published
+ * ports of an earlier version lead (ADR 143). A service that is scaled up from 0 has no such record, so it waits as a
+ * stopped service does, unless both versions have the same single target.
  */
-function hasLostTargets({ spec }: Service): boolean {
-  const hasEntrances = hasRoutes(spec) || spec.endpoint.ports.length > 0;
-  return hasEntrances && keepsTargets(spec) && spec.mode.kind === 'replicated' && spec.mode.replicas === 0;
+function startable(hold: DependencyHold, before: Service, after: Service): DependencyHold {
+  const { released, ...rest } = hold;
+  const isEmpty = ({ spec: { mode } }: Service): boolean => mode.kind === 'replicated' && mode.replicas === 0;
+  if (released === undefined || !isEmpty(before) || isEmpty(after) || !keepsTargets(after.spec)) return hold;
+  const targetsOf = (endpoint: TaskEndpointSpec): number[] =>
+    withRoutedPorts(endpoint.ports, endpoint).map(({ targetPort }) => targetPort);
+  const earlier = new Set(targetsOf(released.endpoint));
+  return targetsOf(taskEndpointSpec(after.spec)).every((port) => earlier.size === 1 && earlier.has(port))
+    ? hold
+    : rest;
 }
 
 /** `after`, which restarts the tasks of `before`, held like an update. */

@@ -106,19 +106,29 @@ test('an old task keeps the targets of published ports, and so does one that rep
   }
 });
 
-test('a service that is scaled up from 0 during a held update starts no task whose targets are unknown', () => {
-  const cluster = site();
+function scaledUpWhileHeld(cluster: FakeCluster, targets: Targets): FakeCluster {
   cluster.create({}, 'db');
   cluster.updateImage('bad', 'db');
   const dependsOn = [{ service: 'db', condition: 'healthy', required: true, restart: false }] as const;
   cluster.update((spec) => ({ ...spec, dependsOn }));
   cluster.scale(0);
   cluster.advance(10_000);
-  deploy(cluster, 'next', { a: 90, b: 80 });
+  deploy(cluster, 'next', targets);
   cluster.scale(1);
   cluster.advance(1_000);
+  return cluster;
+}
+
+test('a service that is scaled up from 0 during a held update starts no task whose targets are unknown', () => {
+  const cluster = scaledUpWhileHeld(site(), { a: 90, b: 80 });
   assert.equal(cluster.up().length, 0);
   cluster.updateImage('good', 'db');
   cluster.advance(30_000);
   assert.deepEqual([serving(cluster).spec.container.image, reached(cluster)], ['next', [90, 80]]);
+});
+
+test('such a service starts its old version if both versions have the same single target', () => {
+  const cluster = scaledUpWhileHeld(site({ routes: routesTo({ a: 80 }) }), { a: 80 });
+  assert.notEqual(serving(cluster).spec.container.image, 'next');
+  assert.deepEqual(reached(cluster), [80]);
 });
