@@ -13,6 +13,7 @@ import { serviceOfPrefix } from '../stack/project.ts';
 import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../task-template.ts';
 import { classifyMount, followsSlot, type MountClass } from '../volumes/mounts.ts';
 import { asVolumes, type Directory } from '../volumes/directories.ts';
+import { traitsOf } from '../workload/traits.ts';
 
 /** How long a task waits for the node that has its data, unless its affinity is `required`. */
 export const VOLUME_WAIT_MS = 5 * 60_000;
@@ -197,6 +198,8 @@ export function deletedVolumeText(name: string, place: string, flags = ''): stri
 
 /** Whether two tasks of one slot use the same volume when they run on the same node. */
 export function sharesLocalVolume(task: Task, old: Task): boolean {
+  const hasAnonymous = old.serviceId === task.serviceId && old.status.container?.hasLastingVolumes === true;
+  if (hasAnonymous && traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return true;
   const sources = localVolumeSources(old.spec);
   return localVolumeSources(task.spec).some((source) => sources.includes(source));
 }

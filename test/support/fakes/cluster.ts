@@ -152,7 +152,15 @@ export class FakeCluster {
     const nodeId = now.nodeId as NodeId;
     const at = this.nowMs + (this.skewMs.get(nodeId) ?? 0);
     const error = state === 'failed' || state === 'rejected' ? `task: ${state}` : '';
-    const status = { state, at, message: state, error, ...(healthy === undefined ? {} : { healthy }) };
+    const { container } = now.status;
+    const status = {
+      state,
+      at,
+      message: state,
+      error,
+      ...(container && { container }),
+      ...(healthy === undefined ? {} : { healthy }),
+    };
     this.apply([{ kind: 'report-task', id: task.id, nodeId, status }]);
   }
 

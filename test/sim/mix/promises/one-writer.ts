@@ -4,7 +4,7 @@
  *   whose node was removed.
  * - Nor does a task with stable identity, unless the other's node was lost and no volume binds the slot.
  * - The per-slot volume of such a task has one such writer, whatever their services are, unless one of them shares.
- * - Two tasks of any slot never write one local volume, unless their service asks for an overlap.
+ * - Two tasks of the same slot never write one local volume, unless their service asks for an overlap.
  * - A fenced task starts under a lease that any recovery outwaits: 30 of the longest period that was set.
  */
 import { containersOf } from '../../../../src/model/pod.ts';

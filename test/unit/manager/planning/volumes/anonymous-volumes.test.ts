@@ -273,3 +273,24 @@ test('it takes no older copy when the former node of their rejoined machine is r
   assert.deepEqual(places(cluster), []);
   assert.match(current(cluster).status.error, /each have a version/);
 });
+
+for (const mode of [
+  { kind: 'replicated', replicas: 1 },
+  { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 1 },
+] as const)
+  test(`the next task of a ${mode.kind} service waits until a slow writer of the volumes has stopped`, () => {
+    const cluster = new FakeCluster({ nodes: 1 });
+    cluster.create({ ...specWith(options), mode });
+    cluster.advance(1_000);
+    const running = () => cluster.tasks().filter(({ status }) => status.state === 'running');
+    const images = () => running().map(({ spec }) => spec.container.image);
+    reportContainer(cluster, running()[0], 'running', { pid: 1 });
+    const before = images();
+    cluster.stopsAtOnce = false;
+    cluster.updateImage('app:2');
+    cluster.advance(300_000);
+    assert.deepEqual(images(), before);
+    cluster.finishStopping();
+    cluster.advance(10_000);
+    assert.deepEqual(images(), ['app:2']);
+  });
