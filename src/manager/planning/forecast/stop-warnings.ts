@@ -59,11 +59,12 @@ function resumeWarnings(view: StateView, { id, spec, updateStatus }: Service): s
   const before = view.get('service', id);
   if (before === undefined || updateStatus !== undefined || !resumesFailure(before, spec)) return [];
   const isDirty = dirtyCheck(view, before);
-  return [...view.tasksOfService(id)].some((task) => isAvailable(view, task) && isDirty(task))
-    ? [
-        `this resumes the failed update of ${spec.name}, which replaces its remaining old tasks; to go back: swarmd service rollback ${spec.name}`,
-      ]
-    : [];
+  if (![...view.tasksOfService(id)].some((task) => isAvailable(view, task) && isDirty(task))) return [];
+  return [
+    before.updateStatus?.state === 'paused'
+      ? `this resumes the failed update of ${spec.name}, which replaces its remaining old tasks; to go back: swarmd service rollback ${spec.name}`
+      : `this resumes the failed rollback of ${spec.name}, which replaces the tasks that still serve; deploy a version that works`,
+  ];
 }
 
 /** Where Kubernetes would keep a Deployment's only pod until the new one is ready, and the updater does not. */

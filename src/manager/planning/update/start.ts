@@ -84,10 +84,11 @@ function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: S
   };
 }
 
-/** Whether `spec` leaves the tasks of a paused update as they failed, as scaling or a label does. */
+/** Whether `spec` leaves the tasks of a paused update or rollback as they failed, as scaling or a label does. */
 export function resumesFailure({ spec: before, updateStatus }: Service, spec: ServiceSpec): boolean {
   const rolledOut = (one: ServiceSpec): unknown => [lastingPart(taskSpecOf(one)), one.endpoint];
-  return updateStatus?.state === 'paused' && deepEqual(rolledOut(before), rolledOut(spec));
+  const isPaused = updateStatus?.state === 'paused' || updateStatus?.state === 'rollback_paused';
+  return isPaused && deepEqual(rolledOut(before), rolledOut(spec));
 }
 
 /** Scaling or resuming an unfinished update keeps its rollback target. Otherwise a rollback would restore the failing spec. */
@@ -96,7 +97,7 @@ function withOpenTarget(service: Service, changed: Service, tasks: Iterable<Task
   const continues =
     updateStatus?.state === 'updating'
       ? isScaling(spec, changed.spec)
-      : resumesFailure(service, changed.spec);
+      : updateStatus?.state === 'paused' && resumesFailure(service, changed.spec);
   if (previousSpec === undefined || isRestart(service)) return changed;
   if (!continues) return isOnTrial(service, tasks) ? withFormerOf(service, changed) : changed;
   return withFormerOf(

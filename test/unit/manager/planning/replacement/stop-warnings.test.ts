@@ -129,6 +129,24 @@ for (const [change, warns, restored] of [
     assert.equal(cluster.service('shop_web').previousSpec?.task.container.image.split(':')[0], restored);
   });
 
+test('scaling during a paused rollback warns too, and names the task that it replaces', async () => {
+  const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+  const deploy = (image: string, replicas = 2) =>
+    cluster.apply(target(`services: {web: {image: '${image}', deploy: {replicas: ${replicas}}}}`));
+  for (const image of ['good', 'crash']) {
+    await deploy(image);
+    await cluster.run(10);
+  }
+  const service = cluster.service('shop_web');
+  const updateStatus = { ...(service.updateStatus ?? assert.fail()), state: 'rollback_paused' } as const;
+  cluster.log.apply([
+    { kind: 'update', table: 'service', object: { ...service, updateStatus }, expect: service.meta.version },
+  ]);
+  const { warnings, changes } = await deploy('crash', 3);
+  assert.match(warnings.join(), /resumes the failed rollback of shop_web/);
+  assert.equal(changes.flatMap(({ restarts = [] }) => restarts).length, 1);
+});
+
 const mounting = { volumeMounts: [{ name: 'data', mountPath: '/data' }] };
 const claimed = { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] };
 const onHost = { ports: [{ containerPort: 80, hostPort: 8080 }] };
