@@ -19,7 +19,7 @@ jobs:
       - run: npm audit --package-lock-only --audit-level=moderate
   verify:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:

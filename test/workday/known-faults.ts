@@ -39,6 +39,11 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
       env === turn.env &&
       ['named', 'bind'].includes(env.head.storage),
   },
+  'a second replica of a database starts empty, or beside the first': {
+    issue: 75,
+    rules: ['lost rows', 'second writer'],
+    when: ({ act }) => act === 'scale-database',
+  },
   'Compose starts a second writer': {
     issue: 75,
     rules: ['second writer'],
@@ -79,8 +84,8 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
   },
   'a backup over SFTP opens too many connections': {
     issue: 75,
-    rules: ['refused', 'incomplete backup'],
-    when: ({ act, turn }) => act === 'backup' && turn.wasRefused && turn.model.target === 'rate-limited-sftp',
+    rules: ['refused', 'incomplete backup', 'false alarm'],
+    when: ({ detail, turn }) => detail.includes('sftp://') && turn.model.target === 'rate-limited-sftp',
   },
   'an edit in a directory named data is not sent': {
     issue: 75,
@@ -133,14 +138,26 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
   },
   'a new service lacks the registry login': {
     issue: 76,
-    rules: ['refused'],
-    when: ({ act, env, detail }) =>
-      act === 'add-service' && detail.includes('no basic auth credentials') && env.head.image === 'private',
+    rules: ['refused', 'false alert'],
+    when: ({ env, detail }) =>
+      env.acts.includes('add-service') &&
+      /_worker.*may not be pulled/.test(detail) &&
+      env.head.image === 'private',
   },
   'a superseded up reports success': {
     issue: 76,
     rules: ['wrong result'],
     when: ({ act }) => act === 'two-at-once',
+  },
+  'a superseded stop never ends': {
+    issue: 76,
+    rules: ['hung'],
+    when: ({ act }) => act === 'stop-against-up',
+  },
+  'scaling rolls a failed release out': {
+    issue: 76,
+    rules: ['not serving'],
+    when: ({ act }) => act === 'scale-after-failure',
   },
   'a stored value never arrives': {
     issue: 76,

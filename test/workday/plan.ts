@@ -1,4 +1,5 @@
 /** What a seed decides: the project, the cluster, and the next act. */
+import { InvalidArgumentError } from 'commander';
 import { backupActs } from './acts/backups.ts';
 import { besideActs } from './acts/beside.ts';
 import { checkoutActs } from './acts/checkout.ts';
@@ -10,7 +11,7 @@ import { swarmActs } from './acts/swarm.ts';
 import { troubleActs } from './acts/trouble.ts';
 import { Dice } from './dice.ts';
 import { type Environment, type Model, troubleOf } from './model.ts';
-import { drawProject, type Project, SIMPLEST } from './project.ts';
+import { CHOICES, drawProject, type Project, SIMPLEST } from './project.ts';
 import type { Act, Acts } from './turn.ts';
 
 export const ACTS: Acts = {
@@ -60,13 +61,21 @@ export function environmentOf({ branch }: Step, { environments: [production, sta
   return branch === production.branch ? production : staging;
 }
 
+export interface Selection {
+  readonly without?: readonly string[];
+  /** Fixes these parts. If it has acts, the day draws only those and the basic acts. */
+  readonly focus?: Script;
+}
+
 /** Each day has a random half of the acts, so that rare pairs meet (swarm testing; Groce and others, 2012). */
-export function drawPlan(seed: number, length: number, without: readonly string[] = []): Plan {
+export function drawPlan(seed: number, length: number, { without = [], focus }: Selection = {}): Plan {
   const dice = new Dice(`${seed}`);
-  const setting: Setting = { ...drawProject(dice), managers: dice.oneIn(6) ? 3 : 1 };
+  const setting: Setting = { ...drawProject(dice), managers: dice.oneIn(6) ? 3 : 1, ...focus?.parts };
   const hasStaging = dice.oneIn(2);
+  const isDrawn = (name: string): boolean =>
+    focus?.steps.length ? focus.steps.some(({ act }) => act === name) : new Dice(`${seed} ${name}`).oneIn(2);
   const acts = Object.entries(ACTS).filter(
-    ([name, { isBasic }]) => isBasic ?? (!without.includes(name) && new Dice(`${seed} ${name}`).oneIn(2)),
+    ([name, { isBasic }]) => isBasic ?? (!without.includes(name) && isDrawn(name)),
   );
   return {
     parts: Object.fromEntries(
@@ -103,19 +112,32 @@ export function formatScript({ parts, steps }: Script): string {
   ].join(' ');
 }
 
+function parsePart(word: string): [string, unknown] {
+  const [key = '', text = ''] = word.split('=');
+  if (!Object.hasOwn(SIMPLEST_SETTING, key))
+    throw new InvalidArgumentError(
+      `"${key}" is no part; the parts are ${Object.keys(SIMPLEST_SETTING).join(', ')}`,
+    );
+  const value: unknown = /^(0|[1-9]\d*|true|false|null)$/.test(text) ? JSON.parse(text) : text;
+  const choices = ({ ...CHOICES, managers: [1, 3] } as Record<string, readonly unknown[]>)[key];
+  const type = typeof SIMPLEST_SETTING[key as keyof Setting];
+  if (choices?.includes(value) ?? typeof value === type) return [key, value];
+  throw new InvalidArgumentError(
+    `${key} must be ${choices ? `one of ${[...new Set(choices.map(String))].join(', ')}` : `a ${type}`}`,
+  );
+}
+
+function parseStep(word: string): Step {
+  const [, act = '', seed = '0', branch = 'main'] = /^([\w-]+)(?::(\d+))?(?::(staging))?$/.exec(word) ?? [];
+  if (Object.hasOwn(ACTS, act)) return { act, seed: Number(seed), branch };
+  throw new InvalidArgumentError(
+    `"${word}" is not ACT[:SEED][:staging]; the acts are ${Object.keys(ACTS).join(', ')}`,
+  );
+}
+
 export function parseScript(text: string): Script {
-  const parts: Record<string, unknown> = {};
-  const steps: Step[] = [];
-  for (const word of text.trim().split(/\s+/)) {
-    const [, key = '', value = ''] = /^(\w+)=(.+)$/.exec(word) ?? [];
-    const [, act = '', seed = '0', branch = 'main'] = /^([\w-]+)(?::(\d+))?(?::(staging))?$/.exec(word) ?? [];
-    if (Object.hasOwn(SIMPLEST_SETTING, key))
-      parts[key] = /^(\d+|true|false|null)$/.test(value) ? JSON.parse(value) : value;
-    else if (Object.hasOwn(ACTS, act)) steps.push({ act, seed: Number(seed), branch });
-    else
-      throw new Error(
-        `"${word}" is neither a part of the project nor an act; the acts are ${Object.keys(ACTS).join(', ')}`,
-      );
-  }
-  return { parts, steps };
+  const { parts = [], steps = [] } = Object.groupBy(text.trim().split(/\s+/), (word) =>
+    word.includes('=') ? 'parts' : 'steps',
+  );
+  return { parts: Object.fromEntries(parts.map(parsePart)), steps: steps.map(parseStep) };
 }

@@ -81,6 +81,17 @@ export const SIMPLEST: Project = {
   override: false,
 };
 
+/** The values of the parts that are neither a number nor a switch. */
+export const CHOICES = {
+  name: [null, 'shop'],
+  image: ['public', 'private', 'built', 'built-and-named'],
+  ignored: ['**/*.pem', '**.pem'],
+  entrance: ['port', 'route'],
+  site: [null, 'conf', 'content', 'data'],
+  logs: [null, null, 'skeleton', 'with-file'],
+  storage: ['named', 'bind', 'external', 'anonymous', 'absolute', 'device'],
+} as const;
+
 /** One project in five has only what Swarm understands. */
 export function drawProject(dice: Dice): Project {
   const plain: Project = {
@@ -96,16 +107,14 @@ export function drawProject(dice: Dice): Project {
   if (dice.oneIn(5)) return plain;
   return {
     ...plain,
-    name: dice.pick([null, 'shop']),
-    image: dice.pick(['public', 'private', 'built', 'built-and-named']),
-    ignored: dice.pick(['**/*.pem', '**.pem']),
+    name: dice.pick(CHOICES.name),
+    image: dice.pick(CHOICES.image),
+    ignored: dice.pick(CHOICES.ignored),
     bakes: dice.oneIn(3),
-    entrance: dice.pick(['port', 'route']),
-    site: dice.pick([null, 'conf', 'content', 'data']),
-    logs: dice.pick([null, null, 'skeleton', 'with-file']),
-    storage: dice.oneIn(3)
-      ? dice.pick(['external', 'anonymous', 'absolute', 'device'])
-      : dice.pick(['named', 'bind']),
+    entrance: dice.pick(CHOICES.entrance),
+    site: dice.pick(CHOICES.site),
+    logs: dice.pick(CHOICES.logs),
+    storage: dice.pick(dice.oneIn(3) ? CHOICES.storage.slice(2) : CHOICES.storage.slice(0, 2)),
     migration: dice.oneIn(2),
     schedule: dice.oneIn(6),
     override: dice.oneIn(3),

@@ -101,7 +101,7 @@ export function* safetyChecks(
       };
     }
     for (const role of rolesOf(env.release).filter((one) => !touched.has(nameOf(env, one))))
-      for (const { id, startedAt, service } of containersOf(before, env, role).filter(
+      for (const { id, startedAt, service, server } of containersOf(before, env, role).filter(
         (one) => !isAwayFromFiles(one, env, model),
       ))
         yield {
@@ -109,7 +109,7 @@ export function* safetyChecks(
           env,
           subject: role,
           holds: now.containers.some((one) => one.id === id && one.startedAt === startedAt),
-          detail: `a container of ${service} was stopped`,
+          detail: `a container of ${service} on ${server} was stopped`,
         };
   }
 }

@@ -11,7 +11,7 @@ import { buildExecutable } from '../../bench/lib/bed.ts';
 import { missingFor, thisMachine } from '../support/needs.ts';
 import { type Release, releases, releaseTree } from '../support/release.ts';
 import { type Day, playDay } from './day.ts';
-import { ACTS, drawPlan, parseScript, type Plan, replayPlan, type Script } from './plan.ts';
+import { ACTS, drawPlan, parseScript, type Plan, replayPlan, type Script, type Selection } from './plan.ts';
 import { shrink } from './shrink.ts';
 import { describeFault, summaryOf, titleOf } from './summary.ts';
 import { NEEDS } from './world/world.ts';
@@ -29,11 +29,12 @@ const options = program
   .name('npm run test:slow -- workday')
   .option('--seeds <count>', 'days to play', atLeast(1), 1)
   .option('--from <seed>', 'the first seed (default: a new one)', atLeast(0))
-  .option('--minutes <count>', 'begin no act after this time', atLeast(1), Infinity)
+  .option('--minutes <count>', 'begin no act after this time', atLeast(1))
   .option('--acts <count>', 'acts of a day', atLeast(1), 25)
   .option('--jobs <count>', 'days at a time', atLeast(1), 3 * availableParallelism())
   .option('--shrink <tries>', 'days to spend on shrinking each new kind of fault', atLeast(0), 12)
   .option('--play <script>', 'play these acts instead of a seed, and show all output', parseScript)
+  .option('--focus <script>', 'fix these parts, and draw only these acts and the basic ones', parseScript)
   .option('--logs <directory>', "write each day's commands and their output there")
   .addOption(
     new Option('--release <version>', 'test a release instead of the checkout').choices(
@@ -47,13 +48,14 @@ const options = program
   )
   .parse()
   .opts<
-    Record<'seeds' | 'minutes' | 'acts' | 'jobs' | 'shrink', number> & {
-      from?: number;
-      play?: Script;
-      logs?: string;
-      without?: string[];
-      release?: Release;
-    }
+    Selection &
+      Record<'seeds' | 'acts' | 'jobs' | 'shrink', number> & {
+        from?: number;
+        play?: Script;
+        logs?: string;
+        minutes?: number;
+        release?: Release;
+      }
   >();
 
 async function inParallel<T>(items: Iterable<T>, work: (item: T) => Promise<void>): Promise<void> {
@@ -99,12 +101,10 @@ if (options.release !== undefined || !process.env['SWARMD_TEST_BINARY']) {
 const from = options.from ?? randomInt(1e6, 1e9);
 const days: Day[] = [];
 const startedMs = performance.now();
-const hasTime = (): boolean => performance.now() - startedMs < options.minutes * 60_000;
+const hasTime = (): boolean => performance.now() - startedMs < (options.minutes ?? Infinity) * 60_000;
 
 function planOf(seed: number): Plan {
-  const { parts, steps } = options.play
-    ? replayPlan(options.play)
-    : drawPlan(seed, options.acts, options.without);
+  const { parts, steps } = options.play ? replayPlan(options.play) : drawPlan(seed, options.acts, options);
   return { parts, steps: (model) => Iterator.from(steps(model)).filter(hasTime) };
 }
 

@@ -104,7 +104,9 @@ test('a seed repeats its day, and so does the printed script', () => {
   for (let seed = 0; seed < 50; seed++)
     assert.deepEqual(parseScript(formatScript(scriptOf(seed))), scriptOf(seed));
   assert.notDeepEqual(scriptOf(1), scriptOf(2));
-  assert.throws(() => parseScript('up lunch'), /"lunch" is neither/);
+  assert.throws(() => parseScript('up lunch'), /"lunch" is not ACT/);
+  assert.throws(() => parseScript('storage=floppy up'), /storage must be one of named/);
+  assert.throws(() => parseScript('replicas=two up'), /must be a number/);
 });
 
 test('a failure shrinks to the acts and parts that it needs, within the limit of tries', async () => {

@@ -42,7 +42,7 @@ export async function backUp(turn: Turn): Promise<void> {
   const rows = [...env.rows];
   const advice = firstRemedy(await manager.must(`swarmd stack backup ${env.stack}`)) ?? null;
   turn.expect('no remedy', advice !== null, 'the backup does not say how to restore it');
-  const { output } = await manager.try(`rm -f rows; swarmd volume cp ${volumeOf(turn)}:rows .; cat rows`);
+  const { output } = await manager.try(`rm -f rows; swarmd volume cp ${volumeOf(turn)}:rows .; xargs <rows`);
   const lost = missingRows(rows, output).length;
   turn.expect(
     'incomplete backup',
@@ -66,7 +66,7 @@ function backupOf({ backup }: Environment): Backup {
 }
 
 export const backupActs: Acts = {
-  backup: { weight: 3, when: canBeBackedUp, play: backUp },
+  backup: { isBasic: true, weight: 3, when: canBeBackedUp, play: backUp },
   'restore-stack': {
     weight: 4,
     // A restore neither starts nor ends the following of a repository.

@@ -1,6 +1,6 @@
 /** The daily verbs of a project. */
 import { open, writeValues } from '../checkouts.ts';
-import { compose, deployed, upCommand, wayAt } from '../deployments.ts';
+import { compose, deployed, deployWith, upCommand, wayAt } from '../deployments.ts';
 import { isCurrent, isFollowed, isProject } from '../model.ts';
 import { containersOf, parseFacts } from '../observation.ts';
 import { factsOf, rolesOf, serviceOf } from '../project.ts';
@@ -84,6 +84,32 @@ export const operateActs: Acts = {
       const replicas = (env.release.replicas % 3) + 1;
       await type(turn, `scale web=${replicas}`);
       deployed(turn, { ...env.release, replicas });
+    },
+  },
+  'scale-database': {
+    weight: 1,
+    // As under Compose, each replica has its own anonymous volumes.
+    when: (env) => isProject(env) && env.release.storage !== 'anonymous',
+    play: async (turn, env) => (await open(turn)).try(compose(env, `scale ${env.release.db}=2`)),
+  },
+  'up-while-paused': {
+    weight: 1,
+    when: (env) => isProject(env) && isCurrent(env) && !isFollowed(env),
+    async play(turn, env) {
+      const at = await open(turn);
+      await at.must(compose(env, 'pause web'));
+      if (!(await deployWith(turn, at, upCommand(env), wayAt(turn, at), true)))
+        await at.must(compose(env, 'unpause web'));
+    },
+  },
+  'stop-against-up': {
+    weight: 1,
+    when: (env) => isProject(env) && isCurrent(env) && !isFollowed(env) && env.release.stopSeconds > 2,
+    async play(turn, env) {
+      const at = await open(turn);
+      await at.try(`${compose(env, `stop ${env.release.db}`)} & sleep 2; ${upCommand(env)}; wait`);
+      await deployWith(turn, at, upCommand(env), wayAt(turn, at));
+      turn.touch(['db']);
     },
   },
   stop: {

@@ -64,6 +64,21 @@ export const troubleActs: Acts = {
       else await repair(turn);
     },
   },
+  'scale-after-failure': {
+    weight: 6,
+    states: ['troubled'],
+    when: ({ head }) => head.defect === 'crashes',
+    async play(turn, env) {
+      const { observer } = turn.stage;
+      if (!(await observer.order(env))) return;
+      await turn.manager.try(`swarmd compose -p ${env.stack} scale web=${env.release.replicas + 1}`);
+      turn.expect(
+        'not serving',
+        await observer.order(env),
+        'the old version served until the service was scaled',
+      );
+    },
+  },
   'wait-for-alert': {
     weight: 12,
     states: ['troubled'],
