@@ -85,7 +85,8 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
   'a backup over SFTP opens too many connections': {
     issue: 75,
     rules: ['refused', 'incomplete backup', 'false alarm'],
-    when: ({ detail, turn }) => detail.includes('sftp://') && turn.model.target === 'rate-limited-sftp',
+    when: ({ detail, turn }) =>
+      detail.includes('ssh: connect to host') && turn.model.target === 'rate-limited-sftp',
   },
   'an edit in a directory named data is not sent': {
     issue: 75,
