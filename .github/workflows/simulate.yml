@@ -27,3 +27,5 @@ jobs:
       - run: npm run sim -- ${{ matrix.arguments }}
       - if: ${{ !cancelled() && matrix.arguments == '--hunt' }}
         run: SCOPE_RUNS=100 npx node test/unit/manager/controllers/kubernetes/scope.test.ts
+      - if: ${{ !cancelled() && matrix.arguments == '--hunt' }}
+        run: npm run test:slow -- soak

@@ -5,6 +5,13 @@
 import { registerHooks } from 'node:module';
 
 const SOURCE = /^\.\.?\/.*\.ts$/;
+const SEEDED = new URL('seeded-properties.ts', import.meta.url).href;
+
+if (process.env['SWARMD_TEST_SEED'])
+  registerHooks({
+    resolve: (specifier, context, next) =>
+      next(specifier === 'fast-check' && context.parentURL !== SEEDED ? SEEDED : specifier, context),
+  });
 
 registerHooks({
   resolve: (specifier, context, next) =>
