@@ -64,6 +64,12 @@ const run = (name: string, volume: string): Promise<string> =>
     `docker run -d --network none --name ${name} -v ${volume}:/data ${BUSYBOX_IMAGE} sh -c 'while :; do echo >>/data/log; usleep 20000; done'`,
   );
 
+/** The engine's list of containers can lag behind the end of `docker kill`. */
+async function kill(name: string): Promise<void> {
+  await sh(`docker kill ${name}`);
+  await waitFor(`the end of ${name}`, async () => (await sh(`docker ps -qf name=^${name}$`)) === '');
+}
+
 async function capture(
   name: string,
   policy: Partial<CapturePolicy> = {},
@@ -82,7 +88,7 @@ async function capture(
 async function duringPause(script: string): Promise<void> {
   writeFileSync(join(host.directory, 'node/stall'), '');
   await waitFor('the pause', () => readStat(node.pid ?? 0)?.state === 'T');
-  assert.equal(await paused(), 'slow');
+  await waitFor('the paused container', async () => (await paused()) === 'slow');
   await sh(script).finally(() => node.kill('SIGCONT'));
 }
 
@@ -156,9 +162,8 @@ test('activation waits for containers, keeps what it replaces, and happens once'
     assert.equal(placed?.[0]?.createdAt, await sh('stat -c %.9W $V/db/_data'));
     return rest;
   };
-  await sh(
-    'DOCKER_API_VERSION=1.41 docker volume prune -f; docker kill writer; echo later >$V/db/_data/file',
-  );
+  await kill('writer');
+  await sh('DOCKER_API_VERSION=1.41 docker volume prune -f; echo later >$V/db/_data/file');
   assert.deepEqual(await activate(), { refusal: 'container idle runs on volume db; stop it first' });
   await sh('docker rm -f idle');
   const result = await activate();
@@ -256,7 +261,7 @@ for (const [id, file, setup] of [
     const item = { volume: atPath(id, path, 2), snapshot: captured[0]?.snapshot ?? '' };
     await step('stage', { ...item, source: { key: 'key' }, sizeBytes: 1 });
     assert.match(JSON.stringify(await step('activate', { items: [item] })), /runs on volume/);
-    await sh(`docker kill ${id}`);
+    await kill(id);
     const result = await step('activate', { items: [item] });
     const [kept] = 'keptAs' in result ? result.keptAs : assert.fail(result.refusal);
     assert.equal(
