@@ -10,6 +10,7 @@ import { dataDirError } from '../daemon/data-dir/errors.ts';
 import { createDirectory } from '../daemon/data-dir/create.ts';
 import { type SshSettings, sshSettingsOf } from '../host/remote/ssh.ts';
 import { executable, selfCommand, version } from '../system/program.ts';
+import { keepThreadPoolAwake } from '../system/thread-pool.ts';
 import { Connections } from './connection/connections.ts';
 import type { BackgroundDaemon, CliEnv, Terminal, KeyboardInput } from './context.ts';
 import { BACKGROUND, RESTART_SIGNAL } from './daemon/process-marks.ts';
@@ -31,6 +32,7 @@ export function systemEnv(): { readonly cli: CliEnv; close(): void } {
   };
   for (const signal of signals) process.on(signal, onSignal);
   process.stdout.on('error', exitUnlessClosedPipe);
+  keepThreadPoolAwake();
   const cli: CliEnv = {
     terminal: realTerminal(),
     env: process.env,
