@@ -40,8 +40,11 @@ export const LEVEL_0_3: number = 8;
 /** The level of everything that 0.4.0 adds, such as rows for tasks with more than 32 members. */
 export const LEVEL_0_4: number = 9;
 
+/** The level of everything that 0.5.0 adds, such as the lost directories in a node's description. */
+export const LEVEL_0_5: number = 10;
+
 /** The highest level that this program can apply. Raise it by one in a release that adds to the replicated state. */
-export const SUPPORTED_FEATURE_LEVEL: number = 9;
+export const SUPPORTED_FEATURE_LEVEL: number = 10;
 
 /** A level read from a peer; undefined unless it is a valid one. */
 export function parseFeatureLevel(value: unknown): number | undefined {

@@ -3,6 +3,7 @@ import { withPrerequisites } from '../model/stack/dependencies.ts';
 import { isOneOff } from '../model/stack/one-off.ts';
 import { isReplacedTraefik } from '../model/stack/traefik-labels.ts';
 import type { LoadStackInput, StackPlan } from '../stacks/compose/load-stack.ts';
+import { heirOf } from '../stacks/plan/renames.ts';
 import type { PlannedBackup } from './backup.ts';
 import { prepareBinds } from './binds/prepare.ts';
 import { warnOfUnshared } from './binds/unshared.ts';
@@ -75,12 +76,14 @@ export function orphanPolicy(
   return ignores ? 'ignore' : 'warn';
 }
 
+/** @param plan the whole project, as {@link prepareProject} has placed it. */
 export async function warnOfOrphans(cluster: Cluster, plan: StackPlan): Promise<void> {
   const known = new Set([...plan.services.map(({ name }) => name), ...plan.disabledServices]);
   const existing = await cluster.api.call('service.list', { stack: plan.name });
+  const deployed = existing.map(({ spec }) => spec);
   const orphans = existing
     .filter(({ spec, launch }) => !known.has(spec.name) && launch === undefined && !isOneOff(spec))
-    .filter(({ spec }) => !isReplacedTraefik(spec, plan.services))
+    .filter(({ spec }) => !isReplacedTraefik(spec, plan.services) && !heirOf(spec, plan.services, deployed))
     .map(({ spec }) => spec.name);
   if (orphans.length > 0)
     cluster.report('warning', `no longer in the file: ${orphans.join(', ')}; --remove-orphans removes them`);

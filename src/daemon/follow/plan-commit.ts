@@ -58,14 +58,14 @@ export async function planCommit(
     },
     build: async (plan) => (images = await build(plan, ports)),
   };
-  const { plan, backup } = await prepareProject(planner, written, {
+  const { plan, whole, backup } = await prepareProject(planner, written, {
     dryRun,
     backup: spec.project?.backup === true,
   });
   const digest = digestOf(written, ports.files, images);
   if (spec.project === undefined) return { plan, digest };
   const orphans = orphanPolicy(input, spec.prune || undefined);
-  if (orphans === 'warn') await warnOfOrphans(planner, written);
+  if (orphans === 'warn') await warnOfOrphans(planner, whole);
   await warnOfDisabled(planner, plan);
   const target = {
     prune: orphans === 'remove',

@@ -20,6 +20,7 @@ import { replaceBridges } from './project/bridges.ts';
 import { isSentTo } from '../../model/stack/sent-files.ts';
 import { keepUnreadPolicies } from '../../compat/stacks/volume-policies.ts';
 import { keepVolumeGenerations } from './project/volume-generations.ts';
+import { heirOf } from './renames.ts';
 
 export interface PlanOptions {
   /** The services whose stated replica count replaces what autoscaling has chosen. */
@@ -98,11 +99,11 @@ export function planDeployment(
     secrets: idsOf('secrets'),
     configs: idsOf('configs'),
   };
+  const orphans = isRevision ? [] : servicesToPrune(definition, existing.services);
+  const heirs = heirsOf(prune ? [] : orphans, definition, existing.services);
   const removed = isRevision
     ? servicesToReplace(definition, existing.services)
-    : servicesToPrune(definition, existing.services).filter(
-        ({ spec }) => prune || isReplacedTraefik(spec, definition.services),
-      );
+    : orphans.filter((one) => prune || heirs.has(one) || isReplacedTraefik(one.spec, definition.services));
   const leaving = new Set(removed);
   const staying = existing.services.filter((one) => !leaving.has(one));
   const stranded = isRevision ? [] : strandedServices(definition, staying, removed);
@@ -131,8 +132,28 @@ export function planDeployment(
       ...whole.warnings,
       ...needed.notes,
       ...kept.warnings,
+      ...Array.from(
+        heirs,
+        ([{ spec }, heir]) =>
+          `${spec.name} is removed: it has left the file, and ${heir} takes over its data`,
+      ),
     ],
   });
+}
+
+/** The names of the services that take over the data of orphans. */
+function heirsOf(
+  orphans: readonly Service[],
+  { services }: StackDefinition,
+  existing: readonly Service[],
+): Map<Service, string> {
+  const deployed = existing.flatMap(({ spec, pendingDelete }) => (pendingDelete ? [] : spec));
+  return new Map(
+    orphans.flatMap((orphan) => {
+      const heir = heirOf(orphan.spec, services, deployed);
+      return heir === undefined ? [] : [[orphan, heir.name]];
+    }),
+  );
 }
 
 /** The sent files that the definition no longer has, under any name. */

@@ -163,7 +163,6 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   return await withApi(command, cli, async (api) => {
     const timeout = await timeoutLabels(api, loaded.name, flags.t);
     const planner = plannerOf(cli, command, api);
-    if (orphans === 'warn' && loaded.manifests === undefined) await warnOfOrphans(planner, loaded);
     const prepared = await prepareProject(planner, loaded, {
       names,
       deps: flags.deps,
@@ -172,6 +171,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       backup: flags.backup === true,
     });
     const { plan: built, whole, backup } = prepared;
+    if (orphans === 'warn' && loaded.manifests === undefined) await warnOfOrphans(planner, whole);
     const renewed = flags.renewAnonVolumes === true && built.manifests === undefined ? names : [];
     const plan = await renewVolumes(cli, api, await withSingleRun(api, built, attachment), renewed);
     using _undo =

@@ -26,8 +26,10 @@ import type { StateView } from '../../state/view.ts';
 import { slotInTurn } from '../orchestrator/identity.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { slotKey } from '../../../model/slots/slot.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
 import { mayBeRunning } from '../orchestrator/slots.ts';
 import { formerTasks, goneAt, isExclusive, reachableVolume } from './claims.ts';
+import { type FormerWriter, formerWriters, writersBeside } from './former-writers.ts';
 import { takesTurns, yieldsTo } from './held-rollouts.ts';
 import { recoveryWait } from './recovery.ts';
 import type { Remedy, Wait } from './wait.ts';
@@ -60,6 +62,7 @@ const GATES: readonly ((context: GateContext) => Gate)[] = [
   samePlanGate,
   emptySlotGate,
   claimGate,
+  formerWriterGate,
   recoveryGate,
   backOffGate,
   predecessorGate,
@@ -171,6 +174,21 @@ export function placeOf(service: Service, task: Task): string {
 /** No task starts while another task claims its slot or its volumes. */
 function claimGate(context: GateContext): Gate {
   return (task) => waitForAny(context, task, context.rivalsOf(task), claimWait);
+}
+
+/** No task starts while a task of a service that has given up its data may still write it. */
+function formerWriterGate(context: GateContext): Gate {
+  const { view, service } = context;
+  const bySpec = new Map<TaskSpec, readonly FormerWriter[]>();
+  return (task) => {
+    const writers = bySpec.getOrInsertComputed(task.spec, (spec) =>
+      formerWriters(view, service.spec.name, spec),
+    );
+    return waitForAny(context, task, writersBeside(writers, task), (_service, _task, blocker) => ({
+      reason: 'old-task',
+      blocker,
+    }));
+  };
 }
 
 /** After a recovery of the cluster, a task that the state does not know may have a claim. */

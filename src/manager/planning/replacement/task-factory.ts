@@ -13,6 +13,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { mayMeetClaim } from './claims.ts';
+import { formerWriters } from './former-writers.ts';
 import { takesTurns } from './held-rollouts.ts';
 import { lastingHostname, slotHostname } from './hostnames.ts';
 import { taskLabels } from './version-labels.ts';
@@ -46,7 +47,8 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
     updatePolicy(service).stopsAllFirst ||
     takesTurns(service) ||
     startsNoTask(spec) ||
-    mayMeetClaim(view, service, template.task);
+    mayMeetClaim(view, service, template.task) ||
+    formerWriters(view, spec.name, template.task).length > 0;
   return {
     id: newId<TaskId>(context.random),
     meta: { version: 0, createdAt: context.nowMs, updatedAt: context.nowMs },

@@ -1,0 +1,51 @@
+/**
+ * Orders writers by their data (ADR 169). After `db` is renamed to `database`, the new service's task waits until
+ * the task of `db` has stopped. Services whose present specs all write the data share it, and do not wait.
+ */
+import type { Task } from '../../../model/objects.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
+import { isDesired, mayHaveStarted } from '../../../model/task-state.ts';
+import { nameDependency } from '../../../model/volumes/mounts.ts';
+import { writtenData } from '../../../model/volumes/written-data.ts';
+import type { StateView } from '../../state/view.ts';
+import { writerIndex } from '../../state/writer-index.ts';
+
+export interface FormerWriter {
+  readonly task: Task;
+  /** A key of `writtenData`. */
+  readonly data: string;
+  readonly isLocal: boolean;
+}
+
+/**
+ * The tasks that may still write data of `spec`, although their service is removed or no longer has that data.
+ * A task that an update has yet to stop does not count: that update may itself wait for the new service.
+ * @param name the service of `spec`. The other gates order the tasks of one name.
+ */
+export function formerWriters(view: StateView, name: string, spec: TaskSpec): FormerWriter[] {
+  const found: FormerWriter[] = [];
+  for (const [data, isLocal] of writtenData(spec)) {
+    for (const id of view.derived(writerIndex).writersOf(data)) {
+      const service = view.get('service', id);
+      const isRemoved = service?.pendingDelete !== false;
+      if (!isRemoved && writtenData(service.spec.task).has(data)) continue;
+      for (const task of view.tasksOfService(id))
+        if (
+          task.serviceAnnotations.name !== name &&
+          mayHaveStarted(task) &&
+          (isRemoved || !isDesired(task)) &&
+          writtenData(task.spec).has(data)
+        )
+          found.push({ task, data, isLocal });
+    }
+  }
+  return found;
+}
+
+/** Those of the writers that `task` would meet. A task without a node may get any node. */
+export function writersBeside(writers: readonly FormerWriter[], task: Task, nodeId = task.nodeId): Task[] {
+  return writers
+    .filter(({ task: old, isLocal }) => !isLocal || nodeId === '' || nodeId === old.nodeId)
+    .filter(({ task: old, data }) => nameDependency(data) === 'nothing' || old.slot === task.slot)
+    .map((one) => one.task);
+}

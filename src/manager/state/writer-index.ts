@@ -1,0 +1,42 @@
+/** An index of the services whose tasks may be writing each volume or host path. */
+import type { ServiceId } from '../../model/ids.ts';
+import type { Task } from '../../model/objects.ts';
+import { mayHaveStarted } from '../../model/task-state.ts';
+import { writtenData } from '../../model/volumes/written-data.ts';
+import type { Change } from './actions.ts';
+import type { Follower, StateView } from './view.ts';
+
+/** Obtain with `view.derived(writerIndex)`. */
+export class WriterIndex implements Follower {
+  /** The number of tasks, by data and service. */
+  readonly #counts = new Map<string, Map<ServiceId, number>>();
+
+  constructor(view: StateView) {
+    for (const task of view.all('task')) this.#count(task, 1);
+  }
+
+  /** @param data a key of `writtenData`. */
+  writersOf(data: string): Iterable<ServiceId> {
+    return this.#counts.get(data)?.keys() ?? [];
+  }
+
+  changed({ table, before, after }: Change): void {
+    if (table !== 'task') return;
+    if (before !== null) this.#count(before, -1);
+    if (after !== null) this.#count(after, 1);
+  }
+
+  #count(task: Task, step: number): void {
+    if (!mayHaveStarted(task)) return;
+    for (const data of writtenData(task.spec).keys()) {
+      const counts = this.#counts.getOrInsertComputed(data, () => new Map());
+      const count = (counts.get(task.serviceId) ?? 0) + step;
+      if (count > 0) counts.set(task.serviceId, count);
+      else if (counts.delete(task.serviceId) && counts.size === 0) this.#counts.delete(data);
+    }
+  }
+}
+
+export function writerIndex(view: StateView): WriterIndex {
+  return new WriterIndex(view);
+}

@@ -1,0 +1,30 @@
+/** What a spec writes, in a form that is the same for every service that writes it. */
+import { writtenSources } from '../placement/local-volumes.ts';
+import type { Mount } from '../container-spec.ts';
+import type { TaskSpec } from '../spec.ts';
+import { allMounts } from '../pod.ts';
+import { boundPath, isOfSystem } from './directories.ts';
+
+const NONE: ReadonlyMap<string, boolean> = new Map();
+const known = new WeakMap<TaskSpec, ReadonlyMap<string, boolean>>();
+
+/** The host path that the mount may write, unless it belongs to the system. */
+export function writtenPath(mount: Mount): string | undefined {
+  const path = mount.readOnly ? undefined : boundPath(mount);
+  return path === undefined || isOfSystem(path) ? undefined : path;
+}
+
+/** The names of volumes, which may be templates, and host paths. The value is whether each node has its own. */
+export function writtenData(spec: TaskSpec): ReadonlyMap<string, boolean> {
+  if (allMounts(spec).length === 0) return NONE;
+  return known.getOrInsertComputed(
+    spec,
+    () =>
+      new Map([
+        ...writtenSources(spec).map(({ name, isLocal }) => [name, isLocal] as const),
+        ...allMounts(spec)
+          .flatMap((mount) => writtenPath(mount) ?? [])
+          .map((path) => [path, true] as const),
+      ]),
+  );
+}
