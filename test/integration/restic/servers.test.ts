@@ -140,12 +140,18 @@ it('uses SFTP, but only with the pinned host key', async () => {
   );
   assert.deepEqual(
     seen,
-    ['config', 'connect', 'known_hosts'],
+    ['config', 'connect', 'known_hosts', 'login', 'shared'],
     'the private key is gone while the volume is read',
   );
   await requireDamageFound(server, () =>
     sh(root, 'truncate -s 100 $(ls -Sr sftp/backups/volumes/v/1/data/*/* | head -1)'),
   );
+  // sshd's sessions outlast it, and the shared connection has one.
+  await host.run([
+    'sh',
+    '-c',
+    'ss -Htnp sport = :2222 | grep -o "pid=[0-9]*" | cut -c5- | xargs -r kill || :',
+  ]);
   await server.process.stop(0);
   await assert.rejects(restic.exists(repositoryAt(server), plain), { code: 'UNAVAILABLE' });
 });

@@ -174,7 +174,7 @@ function sftpNeeds({ user, host, port }: TargetAddress & { kind: 'sftp' }, crede
     files: {
       '/ssh/config': `HostName ${host.replace(/^\[|\]$/g, '')}\nPort ${port}\nUser ${user}\n${SSH_CONFIG}`,
       // restic can lose the error message of a command that exits at once.
-      '/ssh/connect': 'ssh -F /ssh/config -s target sftp || { sleep 1; exit 255; }',
+      '/ssh/login': 'ssh -F /ssh/config -s target sftp || { sleep 1; exit 255; }',
       '/ssh/key': credentials['SSH_PRIVATE_KEY'] ?? '',
       '/ssh/known_hosts': credentials['SSH_KNOWN_HOSTS'] ?? '',
     },

@@ -47,6 +47,7 @@ import {
 import { requireConfinement, runRestic } from './run.ts';
 import { CHANGES_MAX, deleteSparse, markChanged, unlinkShared } from './staging.ts';
 import { exclusionPattern } from '../../../model/volumes/exclusions.ts';
+import { sharedSshNeeds } from './shared-ssh.ts';
 
 export type { Repository };
 
@@ -399,7 +400,10 @@ export class Restic {
     // Of two repositories, that at a target is the one that fails.
     const remote = 'directory' in repository ? (source ?? repository) : repository;
     const name = `repository ${nameOf(remote)}`;
-    needs.push(await authorityNeeds(remote, directory));
+    needs.push(
+      await authorityNeeds(remote, directory),
+      await sharedSshNeeds(remote, directory, clock, signal),
+    );
     const secrets = [repository, source ?? repository].flatMap(secretsOf);
     const run = {
       program: this.#program,
