@@ -34,6 +34,8 @@ export interface ProjectFiles {
   readonly native?: {
     realPath(path: string): string;
     statTarget(path: string): FileStat | undefined;
+    /** The files in the directory that git tracks, relative to it. */
+    tracked?(directory: string): readonly string[];
   };
 }
 
@@ -86,6 +88,8 @@ export interface Planner extends Cluster {
   readonly registries?: Registries;
   /** Builds all of `plan.builds` as cluster images. Without it, services get the images that were built last. */
   readonly build?: (plan: StackPlan) => Promise<readonly NamedImage[]>;
+  /** What identifies the checkout in `directory`, also after a move or a new clone. `file` is its compose file. */
+  readonly checkoutMarks?: (directory: string, file: string) => readonly string[];
   /** Asks the manager's own engine, for a cluster that cannot ask its nodes. */
   readonly isRunByCompose?: (project: string) => Promise<boolean>;
 }

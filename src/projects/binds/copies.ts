@@ -16,6 +16,7 @@ import {
   COPY_LABEL,
 } from '../../model/stack/file-copies.ts';
 import { COPY_HINT, SENT_LABEL } from '../../model/stack/sent-files.ts';
+import { isPlaceholder } from '../../model/volumes/databases.ts';
 import {
   directoryAt,
   type Home,
@@ -29,7 +30,7 @@ import { isDeclaredData } from '../../model/volumes/policy-rules.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { realPath, exists, statTarget } from '../files.ts';
 import type { ProjectFiles } from '../ports.ts';
-import { bindReader, isPlaceholder } from './reader.ts';
+import { bindReader } from './reader.ts';
 import { isLent, requireDispensable } from './refusals.ts';
 import { bundleSecrets, type SentSecret } from './secrets.ts';
 import { changingFile, isOnlyRead } from './settled.ts';

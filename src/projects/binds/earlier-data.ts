@@ -48,7 +48,7 @@ interface EarlierFacts extends DirectoryFacts {
 }
 
 /** People commit an empty file so that the engine does not make a directory of it. */
-function isVacant(files: ProjectFiles, path: string): boolean {
+export function isVacant(files: ProjectFiles, path: string): boolean {
   try {
     const stat = statTarget(files, path);
     return (
@@ -66,7 +66,6 @@ function isSeed(files: ProjectFiles, use: BindUse): boolean {
   try {
     const names = files.list(realPath(files, use.bind.source), SENT_FILES_MAX);
     return seedsOf(
-      '',
       [],
       names.map((name) => ({ name, type: 'file', data: '' })),
     ).includes('');

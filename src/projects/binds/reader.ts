@@ -1,18 +1,12 @@
 /** Reads the sources of relative binds. It stops at the first limit, and stays inside the project. */
 import { basename, dirname, join, relative } from 'node:path/posix';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
-import { type BundleEntry, SENT_BYTES_MAX, SENT_FILES_MAX } from '../../model/stack/bundle.ts';
+import { type BundleEntry, parentsOf, SENT_BYTES_MAX, SENT_FILES_MAX } from '../../model/stack/bundle.ts';
+import { isPlaceholder } from '../../model/volumes/databases.ts';
 import { pathInside } from '../../model/volumes/directories.ts';
 import { realPath, statTarget } from '../files.ts';
 import type { FileStat, ProjectFiles } from '../ports.ts';
 import { type BindContent, bindError, type BindReader, type BindUse } from './uses.ts';
-
-/** Files that do not make a directory full. */
-const PLACEHOLDERS: ReadonlySet<string> = new Set(['.gitkeep', '.keep', '.gitignore', '.DS_Store']);
-
-export function isPlaceholder(name: string): boolean {
-  return PLACEHOLDERS.has(basename(name));
-}
 
 /** For all that one reader reads. */
 interface Limits {
@@ -30,7 +24,8 @@ const SENT_LIMITS: Limits = {
 };
 
 export function bindReader(files: ProjectFiles, limits = SENT_LIMITS): BindReader {
-  const sizes = new Map<string, number>();
+  let sizes = new Map<string, number>();
+  const tracked = new Map<string, ReadonlySet<string>>();
   let totalBytes = 0;
   const count = (use: BindUse, path: string, stats: FileStat): void => {
     const size = stats.type === 'file' ? stats.size : 0;
@@ -38,7 +33,7 @@ export function bindReader(files: ProjectFiles, limits = SENT_LIMITS): BindReade
     sizes.set(path, size);
     if (totalBytes > limits.bytes || sizes.size > limits.files) throw bindError(use, limits.text(path));
   };
-  const read: BindReader['read'] = (use, isCovered) => {
+  const read: BindReader['read'] = (use, isCovered, only) => {
     const root = realInside(files, use, files.root ?? realPath(files, use.bind.directory), use.bind.source);
     const content: BindContent = { entries: [], mountPoints: [], omitted: [] };
     const visit = (name: string): void => {
@@ -74,7 +69,7 @@ export function bindReader(files: ProjectFiles, limits = SENT_LIMITS): BindReade
       if (children.length > limits.files) throw bindError(use, limits.text(path));
       for (const child of children) {
         if (child === '.git') content.omitted.push(join(name, child));
-        else visit(join(name, child));
+        else if (only?.has(join(name, child)) !== false) visit(join(name, child));
       }
     };
     visit('');
@@ -88,8 +83,24 @@ export function bindReader(files: ProjectFiles, limits = SENT_LIMITS): BindReade
   };
   return {
     kindOf: (use) => reading(use, () => kindOf(files, use)),
-    read: (use, isCovered) => reading(use, () => read(use, isCovered)),
+    read: (use, ...rest) => {
+      const before = { sizes: new Map(sizes), totalBytes };
+      try {
+        return reading(use, () => read(use, ...rest));
+      } catch (error) {
+        // What is not sent takes no room.
+        ({ sizes, totalBytes } = before);
+        throw error;
+      }
+    },
+    tracked: ({ bind }) => tracked.getOrInsertComputed(bind.source, (source) => trackedNames(files, source)),
   };
+}
+
+function trackedNames(files: ProjectFiles, directory: string): ReadonlySet<string> {
+  const names = files.native?.tracked?.(directory) ?? [];
+  if (names.every((name) => isPlaceholder(name) && !name.includes('/'))) return new Set();
+  return new Set(names.flatMap((name) => [...parentsOf(name), name]));
 }
 
 function reading<T>(use: BindUse, work: () => T): T {
@@ -114,7 +125,8 @@ function kindOf(files: ProjectFiles, use: BindUse): ReturnType<BindReader['kindO
   const real = realInside(files, use, files.root ?? realPath(files, use.bind.directory), existing);
   if (existing !== source) return 'missing';
   if (files.stat(real)?.type !== 'directory') return 'file';
-  return isEmpty(files, real) ? 'empty' : 'directory';
+  if (!isEmpty(files, real)) return 'directory';
+  return files.list(real, SENT_FILES_MAX).every(isPlaceholder) ? 'empty' : 'skeleton';
 }
 
 /** False if that cannot be told, as for the directory of a database that ran here. */
@@ -124,9 +136,7 @@ export function isEmpty(files: ProjectFiles, directory: string): boolean {
     for (const path of paths) {
       if (paths.length > SENT_FILES_MAX || files.stat(path)?.type !== 'directory') return false;
       paths.push(
-        ...files
-          .list(path, SENT_FILES_MAX)
-          .flatMap((name) => (PLACEHOLDERS.has(name) ? [] : join(path, name))),
+        ...files.list(path, SENT_FILES_MAX).flatMap((name) => (isPlaceholder(name) ? [] : join(path, name))),
       );
     }
   } catch {

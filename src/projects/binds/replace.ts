@@ -4,6 +4,7 @@
  * What is only read becomes a copy for each task. What may be written lives in a volume on its node.
  */
 import { join } from 'node:path/posix';
+import { hasCode } from '../../base/errors.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import { payloadFields } from '../../model/payloads.ts';
 import { mapContainers } from '../../model/pod.ts';
@@ -30,7 +31,7 @@ import { engineVolumes } from '../../stacks/plan/project/ties.ts';
 import { isLent, requireInProject, requireNoEarlierData, writtenOnNode } from './refusals.ts';
 import { type BindFacts, chooseRoots, heldRoots, type Root, rootOf } from './roots.ts';
 import { bundleSecrets, copyVolume, fitsSingleSecrets, type SentSecret, singleSecrets } from './secrets.ts';
-import { looksLikeData, seedsOf } from './seeds.ts';
+import { looksLikeData, seedsOf, untrackedNames } from './seeds.ts';
 import { isOnlyRead } from './settled.ts';
 import {
   type BindContent,
@@ -44,6 +45,7 @@ import {
 
 /** The engine names a directory after it. */
 const VOLUME_NAME_MAX = 255;
+const LISTED_MAX = 10;
 
 interface Scene extends BindFacts {
   readonly plan: StackPlan;
@@ -169,7 +171,8 @@ function asVolume(scene: Scene, use: BindUse, root: Root, inner: readonly Mount[
       `is a file here, but lives on its node, in volume ${root.volume}`,
       'Give the file another path',
     );
-  if (scene.commit !== undefined && !root.isNew) return withBundle(scene, use, root, [mount, ...inner]);
+  if ((scene.commit !== undefined && !root.isNew) || sendersOf(scene, root).length > 0)
+    return withBundle(scene, use, root, [mount, ...inner]);
   const base = { use, mounts: [mount, ...inner], secrets: [] };
   if (root.isNew) {
     const text =
@@ -183,9 +186,32 @@ function asVolume(scene: Scene, use: BindUse, root: Root, inner: readonly Mount[
 
 const KEPT = 'kept on the node, in a volume';
 
-function contentOf({ reader, roots }: Scene, use: BindUse): BindContent {
+/** The binds whose files go into the root's volume. One that services have filled gets only what git has, and directories. */
+function sendersOf(scene: Scene, root: Root): BindUse[] {
+  const { uses, roots, reader, commit, isRemote, marksBlank } = scene;
+  return uses.filter((use) => {
+    if (rootOf(roots, use) !== root) return false;
+    if (root.isSent) return !isBlank(reader.kindOf(use));
+    if (!isRemote || !marksBlank) return false;
+    const kind = reader.kindOf(use);
+    return kind === 'skeleton' || (!isBlank(kind) && (commit !== undefined || canSendTracked(scene, use)));
+  });
+}
+
+/** The service has its volume without them, so files that cannot be sent fail nothing. */
+function canSendTracked(scene: Scene, use: BindUse): boolean {
+  const tracked = scene.reader.tracked(use);
+  try {
+    return tracked.size > 0 && contentOf(scene, use, tracked).entries.length > 0;
+  } catch (error) {
+    if (hasCode(error, 'COMPOSE')) return false;
+    throw error;
+  }
+}
+
+function contentOf({ reader, roots }: Scene, use: BindUse, only?: ReadonlySet<string>): BindContent {
   const inner = roots.flatMap(({ path }) => pathInside(use.path, path) || []);
-  const content = reader.read(use, (name) => isCovered(use, name) || inner.includes(name));
+  const content = reader.read(use, (name) => isCovered(use, name) || inner.includes(name), only);
   // The engine cannot create a mount point in a read-only volume.
   for (const name of inner)
     if (!content.mountPoints.some((one) => one.name === name)) content.mountPoints.push(directoryEntry(name));
@@ -199,7 +225,7 @@ function contentOf({ reader, roots }: Scene, use: BindUse): BindContent {
  * restart nothing, so they would vanish only with some later, unrelated change.
  */
 function isBlankRoot({ marksBlank, commit, deployed, bundles, uses }: Scene, root: Root): boolean {
-  if (root.isSent || !marksBlank) return false;
+  if (root.isSent || !marksBlank || (bundles.get(root)?.secrets.length ?? 0) > 0) return false;
   if (root.isNew) return true;
   const versions = deployed.flatMap((spec) => sentVersions(spec).get(root.volume) ?? []);
   if (commit === undefined) return versions.length > 0 && versions.every((version) => version === '');
@@ -219,13 +245,13 @@ function inheritsFiles({ commit, deployed }: Scene, { isSent, volume }: Root): b
 
 /** All binds of a root get the same bundle, which has only what one of them shows. */
 function bundleFor(scene: Scene, root: Root): Bundle {
-  const uses = scene.uses
-    .filter((use) => rootOf(scene.roots, use) === root && !isBlank(scene.reader.kindOf(use)))
-    .sort((a, b) => a.path.length - b.path.length);
+  const { reader, commit } = scene;
+  const uses = sendersOf(scene, root).sort((a, b) => a.path.length - b.path.length);
   const byName = new Map<string, BundleEntry>();
   const omitted: string[] = [];
   for (const use of uses) {
-    const content = contentOf(scene, use);
+    const isPartial = !root.isSent && commit === undefined && reader.kindOf(use) !== 'skeleton';
+    const content = contentOf(scene, use, isPartial ? reader.tracked(use) : undefined);
     const owner = { ...ownerOf(scene, root.path), ...ownerOf(scene, use.path) };
     const moved = (one: BundleEntry): BundleEntry => ({
       ...one,
@@ -242,8 +268,12 @@ function bundleFor(scene: Scene, root: Root): Bundle {
     throw bindError(first, `has ${BUNDLE_RECORDS}, where the node keeps its records`, 'Remove it from git');
   // After `git rm -r conf`, an empty bundle makes the node remove the files. As a seed, its root replaces nothing.
   if (uses.length === 0) byName.set('', directoryEntry(''));
-  // A laptop's ./data has what its own containers wrote, but a commit's has what somebody meant to deploy.
-  const seeds = uses.length === 0 ? [''] : seedsOf(root.path, scene.commit ? [] : uses, [...byName.values()]);
+  // A laptop's ./data has what its own containers wrote, but what git tracks is meant to be deployed.
+  const named = commit === undefined && root.isSent ? uses.filter(looksLikeData) : [];
+  const untracked = named.flatMap((use) =>
+    untrackedNames(pathInside(root.path, use.path) ?? '', reader.tracked(use), byName.keys()),
+  );
+  const seeds = uses.length === 0 ? [''] : seedsOf(untracked, [...byName.values()]);
   const ofData = new Set(seeds);
   const entries = Array.from(byName.values(), (one) => ({
     ...one,
@@ -272,7 +302,7 @@ function withBundle(scene: Scene, use: BindUse, root: Root, mounts: readonly Mou
     return { ...base, text, isWarning: true };
   }
   const below = (paths: readonly string[]): string =>
-    listed(paths.flatMap((path) => pathInside(use.path, path) ?? []));
+    listed(paths.flatMap((path) => pathInside(use.path, path) ?? []).slice(0, LISTED_MAX));
   const differences = [
     below(seeds) && `only the first "up" copies the data in ${below(seeds)}`,
     below(omitted) && `it lacks ${below(omitted)}`,

@@ -27,5 +27,5 @@ export function isOnlyRead({ mount, target }: BindUse): boolean {
 export function changingFile({ path, target }: BindUse, entries: readonly BundleEntry[]): string | undefined {
   const named = entries.map((one) => ({ ...one, name: join(path, one.name) }));
   if (CHANGING.test(basename(target))) return path;
-  return named.find(({ name }) => CHANGING.test(name))?.name ?? seedsOf('', [], named)[0];
+  return named.find(({ name }) => CHANGING.test(name))?.name ?? seedsOf([], named)[0];
 }

@@ -29,10 +29,14 @@ export interface BindContent {
   readonly omitted: string[];
 }
 
-/** Reads the project's directory. Both methods throw a {@link bindError} for what cannot be sent. */
+/** Reads the project's directory. `kindOf` and `read` throw a {@link bindError} for what cannot be sent. */
 export interface BindReader {
-  kindOf(use: BindUse): 'missing' | 'empty' | 'directory' | 'file';
-  read(use: BindUse, isCovered: (name: string) => boolean): BindContent;
+  /** A `skeleton` has subdirectories, but no files other than placeholders. */
+  kindOf(use: BindUse): 'missing' | 'empty' | 'skeleton' | 'directory' | 'file';
+  /** @param only the names to read, if not all. */
+  read(use: BindUse, isCovered: (name: string) => boolean, only?: ReadonlySet<string>): BindContent;
+  /** The names in a directory that git tracks, with their parents. A lone `.gitkeep` does not count. */
+  tracked(use: BindUse): ReadonlySet<string>;
 }
 
 export function bindUses({ services, relativeBinds }: StackPlan): BindUse[] {
@@ -59,7 +63,7 @@ export function isCovered(use: BindUse, name: string): boolean {
 }
 
 export function isBlank(kind: ReturnType<BindReader['kindOf']>): boolean {
-  return kind === 'missing' || kind === 'empty';
+  return kind === 'missing' || kind === 'empty' || kind === 'skeleton';
 }
 
 export function isOutside({ path }: BindUse): boolean {

@@ -1,5 +1,6 @@
 /** A project means the same by every way in, and a change of the way keeps its data. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -427,4 +428,29 @@ test('commits do not empty a directory that only a laptop has', async () => {
     await site.deploy(way, files);
     assert.deepEqual(await bundled(site), []);
   }
+});
+
+test('from a laptop, tracked files and empty subdirectories are sent, and untracked data is not replaced', async () => {
+  await using site = await startSite();
+  const checkout = join(site.root, 'laptop0', 'shop');
+  const sent = async (volume: string) => {
+    const { secrets } = site.specs()[0].task.container;
+    const parts = secrets
+      .filter((one) => bundleOf(one) === volume)
+      .map(({ id }) => Buffer.from(site.store.get('secret', id).spec.data, 'base64'));
+    return (await readBundle(parts)).flatMap(({ name, isSeed }) =>
+      name ? name + (isSeed ? ' once' : '') : [],
+    );
+  };
+  const deploy = async (tracked: Files, untracked: Files): Promise<void> => {
+    writeFiles(checkout, tracked);
+    execFileSync('git', ['init', '-q'], { cwd: checkout });
+    execFileSync('git', ['add', ...Object.keys(tracked)], { cwd: checkout });
+    await site.deploy('laptop', projectOf([{ volumes: ['./data:/data', './storage:/storage'] }], untracked));
+  };
+  await deploy({ 'data/prices': '1', 'storage/logs/.gitkeep': '' }, { 'data/orders': '1' });
+  assert.deepEqual(await sent('shop_files.data'), ['orders once', 'prices']);
+  assert.deepEqual(await sent('shop_bind.storage'), ['logs', 'logs/.gitkeep']);
+  await deploy({ 'storage/terms': '1' }, { 'storage/logs/app.log': '1' });
+  assert.deepEqual(await sent('shop_bind.storage'), ['logs', 'logs/.gitkeep', 'terms']);
 });

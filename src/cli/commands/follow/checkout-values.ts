@@ -12,7 +12,7 @@ import {
 } from '../../../model/follow/values.ts';
 import type { Service } from '../../../model/objects.ts';
 import { allMounts } from '../../../model/pod.ts';
-import { DATABASE_FILE } from '../../../projects/binds/seeds.ts';
+import { DATABASE_FILE } from '../../../model/volumes/databases.ts';
 import { isWrittenBind, KEY_FILE, withKeptVariables } from '../../../projects/values.ts';
 import type { ReadFile } from '../../../stacks/compose/load-context.ts';
 import { loadStack, type LoadStackInput, type StackPlan } from '../../../stacks/compose/load-stack.ts';

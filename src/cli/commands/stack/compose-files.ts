@@ -1,4 +1,5 @@
 /** The files of this machine, as the loaders and the planner of projects read them. */
+import { spawnSync } from 'node:child_process';
 import {
   lstatSync,
   opendirSync,
@@ -63,6 +64,11 @@ export const diskFiles: ProjectFiles = {
   read: (path) => readFileSync(path),
   readlink: (path) => readlinkSync(path),
   native: {
+    tracked: (cwd) => {
+      const args = ['-c', 'core.fsmonitor=false', 'ls-files', '-z'];
+      const { status, stdout } = spawnSync('git', args, { cwd, encoding: 'utf8', maxBuffer: Infinity });
+      return status === 0 ? stdout.split('\0').slice(0, -1) : [];
+    },
     realPath: (path) => realpathSync.native(path),
     statTarget: (path) => described(statSync(path, { throwIfNoEntry: false })),
   },
