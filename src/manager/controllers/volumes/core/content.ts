@@ -60,7 +60,10 @@ export function afterCapture(
 /** A refilled volume's backups go on, and a restore ends its condition whichever it takes. */
 export function refillNotes(view: StateView, volume: ManagedVolume, backup: VolumeBackup): string[] {
   const kept = view.get('volumeBackup', volume.keptBackup ?? '');
-  if (!hasBackupsAfterLoss(volume) || (kept && backup.at <= kept.at)) return [];
+  // Under the default policy it counts as no loss, because the volume may be a cache.
+  const isRecent = volume.refill && backup.at - volume.refill.alertedAt < REFILL_ROUTINE_DAYS * 86_400_000;
+  const isDoubtful = hasBackupsAfterLoss(volume) || (kept && (backup.sizeBytes === 0 || isRecent));
+  if (!isDoubtful || (kept && backup.at <= kept.at)) return [];
   const advice = kept
     ? `; to get the earlier files back and lose newer writes, run "swarmd volume restore ${volumeArgument(view, volume)} --backup ${kept.id}"`
     : '';
