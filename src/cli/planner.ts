@@ -1,6 +1,9 @@
 /** The ports through which the planner of projects reaches this machine and its daemon. */
 import { mkdirSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { UNOWNED_MODE } from '../model/volumes/whereabouts.ts';
 import type { Planner } from '../projects/ports.ts';
+import { checkoutMarks } from './checkout-marks.ts';
 import type { SwarmdCommand } from './command.ts';
 import { diskFiles } from './commands/stack/compose-files.ts';
 import { endpointOf, isRemote } from './connection/host.ts';
@@ -14,8 +17,9 @@ export function plannerOf(cli: CliEnv, command: SwarmdCommand, api: ApiConnectio
   return {
     ...clusterOf(cli, api),
     files: diskFiles,
+    checkoutMarks,
     ...(!isRemote(endpoint) && {
-      onNode: { createDirectory: (path) => void mkdirSync(path, { recursive: true }) },
+      onNode: { createDirectory },
     }),
     registries: registriesOf(cli, command, api),
     build: async (plan) =>
@@ -29,4 +33,10 @@ export function plannerOf(cli: CliEnv, command: SwarmdCommand, api: ApiConnectio
       return status === 200 && Array.isArray(body) && body.length > 0;
     },
   };
+}
+
+/** The node gives the directory to the user of the first container that writes there. */
+function createDirectory(path: string): void {
+  mkdirSync(dirname(path), { recursive: true });
+  mkdirSync(path, { recursive: true, mode: UNOWNED_MODE });
 }

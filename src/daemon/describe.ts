@@ -119,10 +119,16 @@ export function canLinkPods(capabilities: NetworkCapabilities, engineHost: strin
   return canEnter && capabilities.features?.policyRouting === true;
 }
 
-export function withDirectories(description: NodeDescription, local: readonly string[]): NodeDescription {
+export type DirectoryReport = Pick<NodeVolumes, 'local' | 'lost'>;
+
+export function withDirectories(
+  description: NodeDescription,
+  { local, lost }: DirectoryReport,
+): NodeDescription {
   const { volumes } = description;
-  if (volumes === undefined || local.length === 0) return description;
-  return { ...description, volumes: mergedVolumes([volumes, { engineId: '', local, other: [] }]) };
+  if (volumes === undefined || (local.length === 0 && lost === undefined)) return description;
+  const merged = mergedVolumes([volumes, { engineId: '', local, other: [] }]);
+  return { ...description, volumes: { ...merged, ...(lost && { lost }) } };
 }
 
 /** The engine's volumes and those of processes. */

@@ -23,8 +23,6 @@ export function withSessionCalls(
   { nodeId, options, images, volumes, doctorParts, onFatal }: CallParts,
 ): RpcHandlers {
   const withImages = withImageLookup(withImageCalls(handlers, images), options.engineHost);
-  const withInventory = withInventoryCalls(withImages, nodeId, options, (name) =>
-    volumes.directories.set(name),
-  );
+  const withInventory = withInventoryCalls(withImages, nodeId, options, volumes);
   return withIdentityCalls(withDoctorCalls(withInventory, doctorParts), nodeId, onFatal);
 }

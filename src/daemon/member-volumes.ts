@@ -3,8 +3,12 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { abortable } from '../base/abort.ts';
 import { errorMessage } from '../base/errors.ts';
+import { isLive } from '../model/task-state.ts';
 import { ADMIT_READER_METHOD } from '../model/volumes/steps.ts';
+import { boundData } from '../model/volumes/written-data.ts';
 import type { RpcStreamHandler } from '../rpc/types.ts';
+import type { LocalTask } from '../worker/core/local-task.ts';
+import { seesProcessesOf } from '../worker/runtime/docker/liveness.ts';
 import { killHook } from '../worker/volumes/capture/hook-processes.ts';
 import { OwedHooks, type OwedHooksDependencies } from '../worker/volumes/capture/owed-hooks.ts';
 import type { NodeVolumes, NodeVolumesDependencies } from '../worker/volumes/node-volumes.ts';
@@ -12,6 +16,8 @@ import { callManagers } from './manager-client.ts';
 import { connectForTransfer, type MemberImagesDependencies } from './member-images.ts';
 import type { NodeOptions } from './types.ts';
 import { KnownDirectories } from '../worker/volumes/paths/known.ts';
+import { Sightings } from '../worker/volumes/paths/sightings.ts';
+import type { DirectoryReport } from './describe.ts';
 
 /** How long a stopping daemon waits for aborted steps and their hooks. */
 const STOP_STEPS_MS = 10_000;
@@ -23,6 +29,7 @@ type Dependencies = MemberImagesDependencies &
 export class MemberVolumes {
   readonly hooks: OwedHooks;
   readonly directories: KnownDirectories;
+  readonly sightings: Sightings;
   readonly #options: NodeOptions;
   readonly #member: Dependencies;
   readonly #root: string;
@@ -33,6 +40,7 @@ export class MemberVolumes {
     this.#member = member;
     this.#root = join(options.dataDir, 'volume-data');
     this.directories = new KnownDirectories(options.dataDir);
+    this.sightings = new Sightings(options.dataDir, member.clock);
     this.hooks = new OwedHooks(join(this.#root, 'hooks'), {
       ...member,
       killHook: (runId, signal) => killHook(runId, member.clock, signal),
@@ -48,9 +56,27 @@ export class MemberVolumes {
   readonly serveMirror: RpcStreamHandler = async (...request) =>
     (await this.#load()).mirror.serve(...request);
 
+  /** The directories that are at home here, and those that tasks have lost. It never rejects. */
+  async report(tasks: readonly LocalTask[]): Promise<DirectoryReport> {
+    const { sightings } = this;
+    const live = tasks.flatMap(({ task, status, assigned }) =>
+      task !== null && assigned && boundData(task).length > 0 && isLive({ ...task, status })
+        ? { ...task, status }
+        : [],
+    );
+    if (seesProcessesOf(this.#options.engineHost ?? '')) void sightings.check(live);
+    const local = await this.directories.report(tasks, async (data) => {
+      const now = await sightings.inUse(data).catch(() => null);
+      return now !== null && 'found' in now && now.found !== data.path;
+    });
+    const { lost } = sightings;
+    return { local, ...(lost.length > 0 && { lost }) };
+  }
+
   /** Undoes what a crash interrupted. It must end before the worker starts a task. */
   async start(): Promise<void> {
     await this.directories.load();
+    await this.sightings.load();
     if (existsSync(this.#root)) await this.#load();
   }
 
@@ -78,6 +104,7 @@ export class MemberVolumes {
           dataDir,
           root: this.#root,
           directories: this.directories,
+          sightings: this.sightings,
           runHooks: this.hooks.run,
           engineHost: runtimes.includes('docker') ? engineHost : null,
           connect: (source, signal) => connectForTransfer(member, source, signal),

@@ -291,7 +291,8 @@ export class Member {
         taskApi: this.#dependencies.taskApi,
         readSyncs: async (signal) => await this.#manager?.metrics.logWrites(signal),
         clusterImages: this.images,
-        directories: () => this.#volumes.directories.report(this.#worker?.agent.tasks() ?? []),
+        directories: () => this.#volumes.report(this.#worker?.agent.tasks() ?? []),
+        sightings: this.#volumes.sightings,
         sessionStreams: {
           [STEP_METHOD]: this.#volumes.serveStep,
           ...buildStreams(this.#options, this.images, this.#dependencies),

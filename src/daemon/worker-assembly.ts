@@ -51,7 +51,13 @@ import { readBindings } from '../worker/tasks/port-faults.ts';
 import type { RoutingState, Runtime } from '../worker/types.ts';
 import { askHelper } from './credential-helpers.ts';
 import { hostNetworks } from './addresses.ts';
-import { canLinkPods, listenersOf, nodeDescriber, withDirectories } from './describe.ts';
+import {
+  canLinkPods,
+  type DirectoryReport,
+  listenersOf,
+  nodeDescriber,
+  withDirectories,
+} from './describe.ts';
 import { emulatedArchitectures } from './emulators.ts';
 import type { Identity } from './identity/identity.ts';
 import { Predecessors } from './recovery/predecessors.ts';
@@ -68,8 +74,11 @@ import { hostMetrics } from '../worker/core/host-metrics.ts';
 import { isLoopback } from '../model/network/ip-address.ts';
 import { type ReadSyncs, SlownessMonitor } from '../worker/slowness-monitor.ts';
 import { parseTarget, socketAddressOf } from '../http/target.ts';
+import type { NetworkId } from '../model/ids.ts';
 import type { NodeNetworks } from '../model/network/node-networks.ts';
 import { NetworkWarnings } from '../network/status.ts';
+import { Outsiders } from '../worker/runtime/docker/outsiders.ts';
+import type { Sightings } from '../worker/volumes/paths/sightings.ts';
 
 export interface WorkerAssemblyDependencies {
   readonly clock: Clock;
@@ -79,8 +88,8 @@ export interface WorkerAssemblyDependencies {
   readonly clusterImages?: NodeImages;
   readonly sessionStreams?: RpcHandlers['streams'];
   readonly readSyncs?: ReadSyncs;
-  /** The names of the projects' directories that are at home here. */
-  directories?(): Promise<readonly string[]>;
+  directories?(): Promise<DirectoryReport>;
+  readonly sightings?: Sightings;
   /** The problems of the node's other parts. */
   warnings?(): readonly string[];
   connect(
@@ -115,6 +124,7 @@ export class WorkerAssembly {
   readonly #resolvers: TaskResolvers;
   readonly #agent: Agent;
   readonly #predecessors: Predecessors;
+  readonly #outsiders: Outsiders | null;
   readonly #startRecorder: () => Promise<void>;
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
   /** Whether the networks have applied a routing state, so that it is known whether virtual IPs work. */
@@ -170,6 +180,15 @@ export class WorkerAssembly {
     const engineHost = options.runtimes.includes('docker') ? options.engineHost : null;
     this.#predecessors = new Predecessors(options, identity, dependencies);
     this.#startRecorder = () => startRecorder(engineHost ?? '', nodeId, eventLogPath(options.dataDir));
+    this.#outsiders =
+      engineHost === null
+        ? null
+        : new Outsiders(engineHost, options.dataDir, {
+            clock,
+            log,
+            tasks: () => this.#agent.tasks(),
+            networkName: (id) => this.#routing.networks.get(id as NetworkId)?.name,
+          });
     const watchdog = new ShellWatchdog(options.dataDir, { clock, log });
     this.#runtimes = [
       ...(engineHost === null
@@ -330,7 +349,10 @@ export class WorkerAssembly {
           const certificateAuthority = dependencies.certificateAuthority();
           const goneContainers = this.#networks.containers?.gone ?? [];
           const emulates = await emulatedArchitectures();
-          const description = withDirectories(await describe(), (await dependencies.directories?.()) ?? []);
+          const description = withDirectories(
+            await describe(),
+            (await dependencies.directories?.()) ?? { local: [] },
+          );
           this.#hadEngine ||= description.runtimes.includes('docker');
           await this.#host.refresh();
           const slowness = await this.#slowness.read();
@@ -358,6 +380,7 @@ export class WorkerAssembly {
         traffic: async (query, signal) => (await this.#dataPlane.count(query, signal))?.services ?? [],
         routeCounters: async (signal) =>
           (await this.#dataPlane.count({ withRoutes: true }, signal))?.routes ?? null,
+        onTasks: () => this.#outsiders?.refresh(),
         onRouting: (routing, isCurrent) => this.#route(routing, isCurrent),
         onRestored: ({ networks }) => this.#monitor.resume([...networks.values()]),
         onObserved: (address) => {
@@ -402,6 +425,7 @@ export class WorkerAssembly {
     }
     await this.#agent.start();
     this.#predecessors.start();
+    this.#outsiders?.start();
     this.#slowness.start();
   }
 
@@ -471,7 +495,7 @@ export class WorkerAssembly {
   async #stopTasks(leaves = false): Promise<void> {
     await this.#dataPlane.leaveBalancers();
     const left = await this.#agent.leave(AbortSignal.timeout(LEAVE_TIMEOUT_MS), leaves);
-    if (left.length === 0) return;
+    if (left.length === 0) return await this.#outsiders?.release();
     this.#dependencies.log.warn('tasks could not be stopped', { node: this.#identity.nodeId, tasks: left });
   }
 
@@ -505,6 +529,7 @@ export class WorkerAssembly {
       ),
       ...this.#networks.problems,
       ...this.#monitor.warnings,
+      ...(this.#outsiders?.warnings ?? []),
       stuckWarning(this.#agent.tasks()),
       unfencedWarning(this.#agent.tasks(), this.#runtimes),
     ];
@@ -535,6 +560,7 @@ export class WorkerAssembly {
 
   async #close(): Promise<void> {
     this.#slowness.stop();
+    await this.#outsiders?.close();
     await this.#predecessors.close();
     await this.#monitor.close();
     if (this.#capabilities.mode === 'overlay') await this.vxlanProbe.clear();

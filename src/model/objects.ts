@@ -259,6 +259,8 @@ export interface VolumeLocation {
   };
   /** The project's directory that the volume stands for. */
   readonly directory?: Directory;
+  /** The removed stack whose data this is, with its `checkouts`. Since feature level 10. */
+  readonly leftBy?: { readonly stack: string; readonly checkouts: readonly string[] };
   /** No task has started on the volume yet, so it has no data. */
   readonly unused?: true;
   /** The last task that was placed away from its data. */

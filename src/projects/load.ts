@@ -1,4 +1,5 @@
 /** Loads a project for a command that names some of its services. */
+import { compact } from '../base/compact.ts';
 import { hasCode } from '../base/errors.ts';
 import type { StackBind } from '../stacks/compose/load-context.ts';
 import type { LoadStackInput, StackPlan } from '../stacks/compose/load-stack.ts';
@@ -11,6 +12,8 @@ export interface ProjectPlan extends StackPlan {
   readonly inactive?: StackPlan;
   /** The project's directory, and whether its files use the variable PWD. */
   readonly checkout?: { readonly directory: string; readonly usesPwd: boolean };
+  /** The first compose file, if neither a flag nor a variable has chosen the project's name. */
+  readonly namingFile?: string;
 }
 
 export interface Selection extends Project {
@@ -59,7 +62,13 @@ async function asProject(
       ? one
       : withRelativeBinds(one, ({ source }) => source.split('/')[1] === root.split('/')[1]);
   const usesPwd = input.sources.some(({ text }) => /\$\{?PWD\b/.test(text));
-  const plan = { ...withPwdBinds(loaded), checkout: { directory: input.directory, usesPwd } };
+  const isChosen = input.stack !== null || input.sources.some(({ text }) => /^name:.*\$/m.test(text));
+  const namingFile = isChosen ? undefined : input.sources[0]?.file;
+  const plan = {
+    ...withPwdBinds(loaded),
+    checkout: { directory: input.directory, usesPwd },
+    ...compact({ namingFile }),
+  };
   if (plan.disabledServices.length === 0) return plan;
   const { loadStack } = await import('../stacks/compose/load-stack.ts');
   try {

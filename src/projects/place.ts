@@ -1,14 +1,15 @@
 /** Fits a Compose project, which is written for one machine, to what the nodes hold. */
+import { compact } from '../base/compact.ts';
 import { escapeValue } from '../base/control-characters.ts';
 import { failedPrecondition, SwarmdError, hasCode } from '../base/errors.ts';
-import { LEVEL_0_4, reportedLevel } from '../base/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5, reportedLevel } from '../base/feature-level.ts';
 import type { NodeView } from '../model/api.ts';
 import { imagesOfServices, withExactImages, withExactMounts } from '../model/images/resolve.ts';
 import { isNodeUp } from '../model/objects.ts';
 import { type ConstraintNode, parseConstraint } from '../model/placement/constraint.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { HOME_LABEL, pinsOf } from '../model/stack/project.ts';
-import { homeAt } from '../model/volumes/directories.ts';
+import { homeAt, pathInside } from '../model/volumes/directories.ts';
 import { toDefinition } from '../stacks/compose/definition.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
 import { composeRunsText, inventoryQuery } from '../stacks/plan/project/data-checks.ts';
@@ -20,11 +21,13 @@ import { fitReachability } from '../stacks/plan/project/reachability.ts';
 import { stayWithData } from '../stacks/plan/project/stay-with-data.ts';
 import { withCopies } from './binds/copies.ts';
 import { withDirectories } from './binds/directories.ts';
+import { isVacant } from './binds/earlier-data.ts';
 import { outdatedPathWarnings } from './binds/moved-notes.ts';
 import { newVolumeLines } from './binds/new-volumes.ts';
 import { pathKind } from './binds/path-kind.ts';
 import { resolveBinds } from './binds/resolve.ts';
 import { bindUses } from './binds/uses.ts';
+import { dataRisks, movedData } from './data-risks.ts';
 import { registriesThrough } from './images.ts';
 import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
 import { clusterLevel } from './level.ts';
@@ -39,7 +42,7 @@ const NO_ROOM =
   "warning: other nodes get no copy of the project's read-only files, because the cluster has no room for more secrets; remove unused secrets and configs";
 
 export interface PlacedPlan extends StackPlan {
-  /** The services whose containers have an image that has lost its name. Their specs may not show that. */
+  /** The services whose containers have a former image or directory. Their specs may not show that. */
   readonly outdated?: ReadonlySet<string>;
 }
 
@@ -67,6 +70,12 @@ export async function keepWithData(
   const explains = dryRun || readOnly;
   const { name: stack, inactive } = loaded;
   const level = await clusterLevel(api);
+  const { checkout, namingFile } = loaded;
+  const checkoutMarks =
+    level >= LEVEL_0_5 && checkout && namingFile
+      ? planner.checkoutMarks?.(checkout.directory, namingFile)
+      : undefined;
+  const marked = compact({ checkoutMarks });
   const [connected, nodes, deployed, tasks, networks, pushed, taken] = await Promise.all([
     files.native || !isRemote ? api.call('info', {}) : undefined,
     api.call('node.list', {}),
@@ -74,7 +83,7 @@ export async function keepWithData(
     api.call('task.list', { service: null, node: null, stack }),
     api.call('network.list', { stack }),
     listPushed(api, imagesOfServices(loaded.services)),
-    inventoryFor(api, loaded, level),
+    inventoryFor(api, { ...loaded, ...marked }, level),
   ]);
   const specs = deployed.map(({ spec }) => spec);
   const here = connected?.nodeId ?? defaultNode(nodes, specs);
@@ -136,8 +145,18 @@ export async function keepWithData(
     (await planner.isRunByCompose?.(stack))
   )
     throw failedPrecondition(composeRunsText(stack, 'this node'));
-  if (!dryRun && errors.length > 0) refuse(failedPrecondition(errors.map(escapeValue).join('\n')));
-  warnOf(planner, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
+  const data = {
+    stack,
+    services: level < LEVEL_0_4 ? services : withDirectories({ ...plan, services }, paths),
+    inactive: facts.inactive,
+    deployed: specs,
+    inventory: found,
+    isVacant: (path: string) => (isRemote ? undefined : isVacant(files, path)),
+  };
+  const risks = dataRisks(data);
+  const refusals = [...errors, ...risks.errors];
+  if (!dryRun && refusals.length > 0) refuse(failedPrecondition(refusals.map(escapeValue).join('\n')));
+  warnOf(planner, [...refusals.map((text) => `would be refused: ${text}`), ...warnings, ...risks.warnings]);
   reportLines(planner, [...lines, ...newVolumeLines(roots, services, found, explains)]);
   if (explains) for (const note of [...bindNotes(plan), ...notes]) planner.report('note', note);
   await forgetDeleted(planner, found, dryRun, readOnly);
@@ -150,7 +169,12 @@ export async function keepWithData(
     return withExactImages(withExactMounts(spec, images), images);
   });
   const described = level < LEVEL_0_4 ? exact : withDirectories({ ...plan, services: exact }, paths);
-  return { ...fitted.plan, services: described, outdated: outdatedServices(known) };
+  // An empty directory would be in the way of the data's return.
+  const moved = movedData(data);
+  const binds = fitted.plan.binds.filter(({ source }) =>
+    moved.every(({ path }) => pathInside(path, source) === null),
+  );
+  return { ...fitted.plan, ...marked, binds, services: described, outdated: outdatedServices(known) };
 }
 
 function bindNotes({ relativeBinds }: StackPlan): string[] {
@@ -194,7 +218,8 @@ function inventoryFor(api: ApiCaller, loaded: StackPlan, level: number): ReturnT
   const query = inventoryQuery(stack, loaded.services);
   // A node that does not answer is only searched for the volumes that the query names.
   const ofBinds = bindUses(loaded).flatMap(({ path }) => volumesAbove(stack, path));
-  return takeInventory(api, { ...query, volumes: [...new Set([...query.volumes, ...ofBinds])] }, level);
+  const volumes = [...new Set([...query.volumes, ...ofBinds])];
+  return takeInventory(api, { ...query, volumes, ...compact({ checkout: loaded.checkoutMarks }) }, level);
 }
 
 /** The plan with the files that an `up` from a laptop would send. */

@@ -58,6 +58,7 @@ export async function targetOf(
     ...(retries && { retry: true }),
     ...(skipDependencies && { skipDependencies }),
     ...(skipDependants && { skipDependants }),
+    ...(plan.checkoutMarks && { checkout: plan.checkoutMarks }),
   };
   if (plan.manifests !== undefined)
     return { ...target, definition: null, manifests: withChoices(plan.manifests, services) };

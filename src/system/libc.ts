@@ -63,6 +63,8 @@ const definitions = {
   sendmmsg: { arguments: ['i32', 'pointer', 'u32', 'i32'], return: 'i32' },
   // For system calls that older C libraries have no wrapper for.
   syscall: { arguments: ['i64', 'i64', 'i64', 'i64', 'i64', 'i64', 'i64'], return: 'i64' },
+  name_to_handle_at: { arguments: ['i32', 'pointer', 'pointer', 'pointer', 'i32'], return: 'i32' },
+  open_by_handle_at: { arguments: ['i32', 'pointer', 'i32'], return: 'i32' },
   madvise: { arguments: ['pointer', 'u64', 'i32'], return: 'i32' },
   uv_ip4_addr: { arguments: ['pointer', 'i32', 'pointer'], return: 'i32' },
   uv_ip6_addr: { arguments: ['pointer', 'i32', 'pointer'], return: 'i32' },

@@ -58,6 +58,8 @@ export interface AgentDependencies {
   readonly routeCounters?: SamplerDependencies['routeCounters'];
   /** The routing state on the disk, before the node first describes itself. */
   onRestored?(routing: RoutingState): void;
+  /** A task has arrived, changed its state or gone. */
+  onTasks?(): void;
   onManagers(peers: readonly ManagerPeer[]): void;
   /** The address from which the leader sees this node. */
   onObserved?(address: string): void;

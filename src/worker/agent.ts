@@ -451,6 +451,7 @@ export class Agent {
     );
     this.#state = step.state;
     for (const effect of step.effects) this.#runEffect(effect);
+    if (step.effects.length > 0) this.#dependencies.onTasks?.();
     if (this.#state.isLeaderless) {
       this.#leaderless.log(this.#state);
       if (this.#hasRouting && step.effects.some(({ kind }) => kind === 'persist')) this.#publishRouting();

@@ -10,7 +10,7 @@ import { hasCode, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { TaskId } from '../model/ids.ts';
 import { registryOf } from '../model/image-reference.ts';
 import type { Platform, Task } from '../model/objects.ts';
-import { type MemberStatus, stopTimeMs } from '../model/pod.ts';
+import { allMounts, type MemberStatus, stopTimeMs } from '../model/pod.ts';
 import type { RuntimeKind } from '../model/spec.ts';
 import { AWAITS_SUBNET_ERROR } from '../model/status/texts.ts';
 import { isTerminalState } from '../model/task-state.ts';
@@ -293,6 +293,11 @@ export class OperationRunner {
         break;
       case 'start':
         this.#stopHooks.forget(taskId);
+        if (task !== null && allMounts(task.spec).length > 0)
+          await runtime.admitToData?.(
+            splitPod(task).map((member) => member.task),
+            signal,
+          );
         if (task?.spec.pod !== undefined && mayBeginAnew(this.#local(taskId)))
           await this.#forContainers(runtime, task, signal, 'restoreFiles');
         if (task !== null && isDown(this.#local(taskId))) {

@@ -211,6 +211,8 @@ export interface Runtime {
   changeImage?(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void>;
   /** Gives the volumes of a task's containers to the groups that their mounts name, unless it has done so. */
   groupVolumes?(taskId: TaskId, members: readonly Task[], signal: AbortSignal): Promise<void>;
+  /** Throws unless these containers of a task, which are about to start, have their data to themselves. */
+  admitToData?(members: readonly Task[], signal: AbortSignal): Promise<void>;
   /** Connects a running task to the networks in `names`. Idempotent. */
   join?(
     taskId: TaskId,

@@ -26,85 +26,14 @@ interface KnownFault {
 }
 
 export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
-  'a renamed service starts beside its old container': {
-    issue: 75,
-    rules: ['second writer'],
-    when: ({ act }) => act === 'rename-service',
-  },
-  'a renamed project or volume starts empty': {
-    issue: 75,
-    rules: ['lost rows'],
-    when: ({ act, env, turn }) =>
-      ['rename-project', 'rename-volume'].includes(act) &&
-      env === turn.env &&
-      ['named', 'bind'].includes(env.head.storage),
-  },
-  'a second replica of a database starts empty, or beside the first': {
-    issue: 75,
-    rules: ['lost rows', 'second writer'],
-    when: ({ act }) => act === 'scale-database',
-  },
-  'Compose starts a second writer': {
-    issue: 75,
-    rules: ['second writer'],
-    when: ({ act }) => act === 'compose-up',
-  },
-  'a link to a release renames the project': {
-    issue: 75,
-    rules: ['refused', 'wrong containers'],
-    when: ({ act, env, turn, detail }) =>
-      act === 'release-directory' &&
-      detail.includes(`release${turn.model.counter}`) &&
-      env.head.name === null &&
-      env.branch === 'main',
-  },
-  'a deleted directory goes unnoticed': {
-    issue: 75,
-    rules: ['lost rows', 'no alarm', 'no alert'],
-    when: ({ trouble, env }) => trouble === 'deleted-data' && env.release.storage === 'bind',
-  },
-  'a moved directory is taken for other data': {
-    issue: 75,
-    rules: ['lost rows', 'incomplete backup'],
-    when: ({ env }) => env.directory === 'moved',
-  },
-  'the relative device of a volume is not resolved': {
-    issue: 75,
-    rules: ['refused'],
-    when: ({ env }) => env.head.storage === 'device' && env.state === 'new',
-  },
   'a new absolute bind is created only by up on the node': {
-    issue: 75,
+    issue: 76,
     rules: ['refused'],
     when: ({ env, turn }) =>
       env.head.storage === 'absolute' &&
       env.state === 'new' &&
       env.directory !== 'created' &&
       turn.way !== 'node',
-  },
-  'a backup over SFTP opens too many connections': {
-    issue: 75,
-    rules: ['refused', 'incomplete backup', 'false alarm'],
-    when: ({ detail, turn }) =>
-      detail.includes('ssh: connect to host') && turn.model.target === 'rate-limited-sftp',
-  },
-  'an edit in a directory named data is not sent': {
-    issue: 75,
-    rules: ['wrong files'],
-    when: ({ subject, env: { release } }) =>
-      subject === 'page' && release.site === 'data' && release.way !== 'git',
-  },
-  'a sent directory loses its empty subdirectories': {
-    issue: 75,
-    rules: ['wrong files'],
-    when: ({ subject, env: { release } }) =>
-      subject === 'logs' && release.logs === 'skeleton' && release.way !== 'node',
-  },
-  "the image's user cannot write to a sent directory": {
-    issue: 75,
-    rules: ['wrong files'],
-    when: ({ subject, env: { release } }) =>
-      subject === 'logs' && release.user !== 0 && release.way !== 'node',
   },
   'run in a followed stack deploys the checkout': {
     issue: 76,

@@ -330,7 +330,7 @@ export const importRules: readonly ImportRule[] = [
       'registry/**',
       'host/remote/**',
       'host/doctor/**',
-      'system/{oom-score,program}.ts',
+      'system/{oom-score,program,thread-pool}.ts',
       'http/client*.ts',
       'http/docker/{convert/*,errors,exact-json,go-json,schema}.ts',
       'presentation/**',

@@ -19,6 +19,7 @@ export async function rejectNewerData(dataDir: string): Promise<void> {
     join(dataDir, 'leftovers.json'),
     join(dataDir, 'volume-data', 'ledger.json'),
     join(dataDir, 'directories.json'),
+    join(dataDir, 'sightings.json'),
   ];
   for (const path of ofWorker) await rejectNewerFile(path, WORKER_FORMAT);
 }

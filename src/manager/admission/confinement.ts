@@ -101,6 +101,11 @@ function findingsOf(judge: Judge, change: Change): Finding[] {
     return outOfScope(caller, `service ${service.name}`, stackOf(service));
   }
   if (change.table === 'framework') return frameworkFindings(judge, change);
+  if (change.table === 'volume' && change.after?.leftBy) {
+    const { leftBy, meta } = change.after;
+    if (deepEqual({ ...change.before, leftBy, meta }, change.after))
+      return outOfScope(caller, `stack ${leftBy.stack}`, leftBy.stack);
+  }
   if (change.table === 'grant' && isOwnReach(caller, change)) return [];
   // The task of a launch is created with its service, which is checked.
   if (change.table === 'task' && change.before === null) {

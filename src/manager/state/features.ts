@@ -2,6 +2,7 @@
 import {
   LEVEL_0_3,
   LEVEL_0_4,
+  LEVEL_0_5,
   ROUTES_LEVEL,
   SCHEDULING_LEVEL,
   TASK_ORIGIN_LEVEL,
@@ -249,6 +250,11 @@ export const features: readonly Feature[] = [
     level: LEVEL_0_4,
     isUsedBy: (action) =>
       'object' in action && action.table === 'cluster' && action.object.spec.router?.dashboard !== undefined,
+  },
+  {
+    name: "the marks of a stack's checkouts",
+    level: LEVEL_0_5,
+    isUsedBy: (action) => 'object' in action && ('checkouts' in action.object || 'leftBy' in action.object),
   },
   {
     name: 'a choice of the ingress nodes',

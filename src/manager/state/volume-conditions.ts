@@ -35,7 +35,10 @@ import { doubtOf, doubtText } from './volume-doubts.ts';
 import { policyOf, hasOwnProtection, captureOf, dataAt, policyStart } from './volume-policy.ts';
 import { longerPause, policyAdvice } from './policy-advice.ts';
 import { formatDuration } from '../../model/quantities.ts';
-import { failoverCommand, restoreCommand, volumeArgument } from './volume-commands.ts';
+import { isLive } from '../../model/task-state.ts';
+import { lossAdvice, lossText } from '../../model/volumes/whereabouts.ts';
+import { boundData } from '../../model/volumes/written-data.ts';
+import { failoverCommand, nodeFlag, restoreCommand, volumeArgument } from './volume-commands.ts';
 
 /** A backup or copy may be late by one period, within these limits. */
 const GRACE_MS_MIN = 60_000;
@@ -63,14 +66,48 @@ export function targetConditions(target: BackupTarget, nowMs: number): VolumeCon
 
 /** Those of the volumes that the service's tasks mount or wait for. */
 export function serviceVolumeConditions(view: StateView, service: Service, nowMs: number): VolumeCondition[] {
-  if (view.count('managedVolume') === 0) return [];
+  const unmanaged = unmanagedLosses(view, service);
+  if (view.count('managedVolume') === 0) return unmanaged;
   const tasks = [...view.tasksOfService(service.id)];
   const records = view.derived(volumeIndex).ofService.get(service.spec.name);
   const volumes = new Set([
     ...tasks.flatMap((task) => dataOf(view, task)).flatMap((data) => managedBehind(view, data)),
     ...records.flatMap((record) => managedVolume(view, volumeName(record), record.nodeId) ?? []),
   ]);
-  return [...volumes].flatMap((volume) => volumeConditions(view, volume, nowMs));
+  return [...unmanaged, ...[...volumes].flatMap((volume) => volumeConditions(view, volume, nowMs))];
+}
+
+/** The service's lost directories that have no managed volume to report them. */
+function unmanagedLosses(view: StateView, { id, spec }: Service): VolumeCondition[] {
+  const bound = boundData({ spec: spec.task, serviceAnnotations: spec });
+  if (bound.length === 0) return [];
+  const nodeIds = new Set([...view.tasksOfService(id)].filter(isLive).map(({ nodeId }) => nodeId));
+  return [...nodeIds].flatMap((nodeId) =>
+    bound.flatMap(({ name }) =>
+      nodeId === '' || liveVolumesOn(view, name, nodeId).length > 0
+        ? []
+        : (directoryLoss(view, { name, nodeId }) ?? []),
+    ),
+  );
+}
+
+function directoryLoss(
+  view: StateView,
+  place: Pick<ManagedVolume, 'name' | 'nodeId'>,
+): VolumeCondition | undefined {
+  const node = view.get('node', place.nodeId);
+  const lost = node?.description.volumes?.lost?.find(({ name }) => name === place.name);
+  if (node === undefined || lost === undefined || !isNodeUp(node)) return undefined;
+  const [volume] = liveVolumesOn(view, place.name, place.nodeId);
+  const backup = volume && lastGoodBackup(view, volume.id);
+  const restore = backup ? fallbackAdvice('backup', restoreCommand(view, volume, backup)) : '';
+  return {
+    type: 'VolumeLost',
+    reason: 'Missing',
+    // Viewers read this, and a path may have the value of a variable.
+    message: lossText(lost, `of volume ${lost.name} on ${node.description.hostname}`),
+    hint: lossAdvice(lost, restore, nodeFlag(view, place)),
+  };
 }
 
 function managedBehind(view: StateView, { name, place, record }: TaskData): readonly ManagedVolume[] {
@@ -100,7 +137,7 @@ export function volumeRisks(view: StateView, volume: ManagedVolume, nowMs: numbe
     return (volume.awaitsRecovery && volume.recovered?.users) || isWanted(view, volume)
       ? [lossOf(view, volume, nowMs)]
       : [];
-  const condition = contentLoss(view, volume);
+  const condition = directoryLoss(view, volume) ?? contentLoss(view, volume);
   if (condition !== undefined) return [{ fromMs: -Infinity, condition }];
   const { backup, copies } = policyOf(view, volume) ?? {};
   return [

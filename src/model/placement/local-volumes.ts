@@ -178,6 +178,8 @@ export type TaskWithVolumes = Task & {
   readonly existingVolumes?: readonly string[];
   /** The same holds for the anonymous volumes of its slot. */
   readonly hasAnonymousData?: true;
+  /** For a task with bound data: when its stack was created, which tells that stack from an earlier one of its name. */
+  readonly stackCreatedAt?: number;
 };
 
 /** How to continue from a standby copy or a backup. */

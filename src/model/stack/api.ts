@@ -21,6 +21,8 @@ export interface StackTarget {
   readonly skipDependencies?: readonly string[];
   /** The services that `restart` in their dependencies does not restart after this deployment. */
   readonly skipDependants?: readonly string[];
+  /** Marks of the checkout that has the files, if they gave the stack its name. Since feature level 10. */
+  readonly checkout?: readonly string[];
 }
 
 /** One changed setting. An absent value was not set, or is not set any more. */

@@ -19,6 +19,10 @@ export const CONTAINER_NAME_LABEL = 'swarmd.container-name';
 /** `false` on a service: its containers are listed as Swarm's are. `v1`: as `shop_web_1`. */
 export const COMPOSE_NAMES_LABEL = 'swarmd.compose-names';
 
+/** On an engine's network or container that only keeps Compose from using its name (ADR 171). */
+export const GUARD_LABEL = 'swarmd.compose-guard';
+/** On a service with `network_mode: bridge`, which under Compose needs no network of the project. */
+export const BRIDGE_LABEL = 'swarmd.compose-bridge';
 /** How the keys of Compose's labels start. */
 export const COMPOSE_LABEL_PREFIX = 'com.docker.compose.';
 /** Listings shorten ids to this length. A shorter reference, such as `db`, is more likely a name. */

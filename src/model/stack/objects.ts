@@ -14,6 +14,8 @@ export interface Stack {
   readonly revision: number;
   /** Set by a deployment that is rolled back as a whole if one of its services fails. */
   readonly atomic?: AtomicDeployment;
+  /** Marks of the checkouts that took the stack's name from their files, the latest first. Since feature level 10. */
+  readonly checkouts?: readonly string[];
   /** Set once it has had Kubernetes workloads, and so its default `reach`. */
   readonly isReachGiven?: true;
   /**

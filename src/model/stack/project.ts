@@ -3,6 +3,7 @@ import type { ClusterNode, Task } from '../objects.ts';
 import type { Annotations, ServiceSpec } from '../spec.ts';
 import { LEVEL_0_3, reportedLevel } from '../../base/feature-level.ts';
 import type { Directory } from '../volumes/home.ts';
+import type { Whereabouts } from '../volumes/whereabouts.ts';
 
 /** Marks a service that `up` deployed. It is a label of the service, so adding it replaces no task. */
 export const PROJECT_LABEL = 'swarmd.project';
@@ -123,6 +124,8 @@ export function parseAnonymous(name: string): { readonly prefix: string; readonl
 /** The leader's calls to a node. */
 export const INVENTORY_METHOD = 'worker.inventory';
 export const REMOVE_VOLUME_METHOD = 'worker.remove-volume';
+/** With `{ name }`. The result is whether the directory was lost or moved. Since feature level 10. */
+export const ABANDON_DIRECTORY_METHOD = 'worker.abandon-directory';
 
 /** The most volumes, and the most images, that one query names. */
 export const INVENTORY_NAMES_MAX = 2_000;
@@ -134,6 +137,18 @@ export interface InventoryQuery {
   readonly images: readonly string[];
   /** Paths to compare with the project's files. Only an admin gets an answer. Since feature level 9. */
   readonly trees?: readonly TreeQuery[];
+  /** Marks of the checkout that is about to deploy the stack. Since feature level 10. */
+  readonly checkout?: readonly string[];
+}
+
+export const CHECKOUT_MARKS_MAX = 32;
+
+/** Another stack that the query's checkout has deployed. */
+export interface EarlierProject {
+  readonly stack: string;
+  readonly isDeployed: boolean;
+  /** Its volumes. A directory has a `path`. */
+  readonly data: readonly { readonly name: string; readonly path?: string }[];
 }
 
 export const TREES_MAX = 100;
@@ -219,6 +234,10 @@ export interface EngineInventory {
   readonly sameTrees?: readonly SameTree[];
   /** Where the node keeps sent files that a service wrote during or after their replacement. */
   readonly lateWrites?: readonly string[];
+  /** The stack's bound data that is lost, or not at its path. */
+  readonly misplaced?: readonly Whereabouts[];
+  /** Those of `volumes` and `boundPaths` that hold the files of a database server. */
+  readonly databases?: readonly string[];
 }
 
 export interface NodeInventory extends EngineInventory {
@@ -241,6 +260,8 @@ export interface StackInventory {
   /** Set if one deployment could exceed the cluster's limit for secrets and configs. */
   readonly isShortOfRoom?: true;
   readonly directories?: readonly KnownDirectory[];
+  /** Only for a stack that is not deployed. */
+  readonly earlierProjects?: readonly EarlierProject[];
   /** The volumes of the query that the caller may know about. */
   readonly searched: readonly string[];
   readonly nodes: readonly NodeInventory[];

@@ -1,6 +1,7 @@
 /** What a node reports of its machine and its runtimes. */
 import type { OverlayReport } from '../network/overlay-report.ts';
 import type { RuntimeKind } from '../spec.ts';
+import type { LostData } from '../volumes/whereabouts.ts';
 import type { NodeCondition } from './node-conditions.ts';
 import type { Slowness } from './slowness.ts';
 
@@ -22,6 +23,8 @@ export interface NodeVolumes {
    * The names in `local` that the leader has kept from the last list of an engine that does not respond now.
    */
   readonly stale?: readonly string[];
+  /** The bound directories whose data the node's tasks do not find. Since feature level 10. */
+  readonly lost?: readonly LostData[];
 }
 
 /** What a node reports about itself when it connects. */

@@ -90,6 +90,13 @@ export function withoutNodeCounts(text: string): string {
 /** The error of a task whose network needs the subnet that a removed one still has on its node. */
 export const AWAITS_SUBNET_ERROR = 'the tasks of a removed network are still stopping';
 
+/** How the error of a task starts that its node holds back, because two servers would destroy their database. */
+export const AWAITS_SERVER_ERROR = "waiting for the database's other server to stop";
+
+export function awaitsOtherServer({ error }: TaskStatus): boolean {
+  return error.includes(AWAITS_SERVER_ERROR);
+}
+
 /** The status of a pending task whose best node is still occupied by the task it replaces. */
 export const AWAITS_PLACE_MESSAGE = 'waiting for the place of the task that it replaces';
 

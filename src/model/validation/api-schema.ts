@@ -23,7 +23,7 @@ import { frameworkShapes } from './methods/frameworks.ts';
 import { kubernetesShapes } from './methods/kubernetes.ts';
 import { DEPENDENCIES_MAX } from '../stack/dependencies.ts';
 import { quotaShapes } from './methods/quota.ts';
-import { resourceShapes } from './methods/resources.ts';
+import { checkout, resourceShapes } from './methods/resources.ts';
 import { certificateShapes } from './methods/certificate.ts';
 import { backupTargetShapes, recoveryParameters } from './methods/backup-target.ts';
 import { webhookShapes } from './methods/webhook.ts';
@@ -135,6 +135,7 @@ const stackTarget = {
     .optional(),
   skipDependencies,
   skipDependants,
+  checkout,
 };
 
 const override = (about: string): z.ZodType<string | null> =>

@@ -1,8 +1,10 @@
 /** The schema of a node's answer to an inventory query. */
 import * as z from 'zod';
 import type { EngineInventory } from '../stack/project.ts';
+import { LOSSES } from '../volumes/whereabouts.ts';
 
 const name = z.string().max(1_024);
+const path = z.string().max(4_096);
 
 export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
   volumes: z.array(
@@ -32,6 +34,10 @@ export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
   outdatedContainers: z.array(name).exactOptional(),
   addresses: z.array(name),
   runsCompose: z.boolean(),
+  misplaced: z
+    .array(z.union([z.object({ name, path, loss: z.enum(LOSSES) }), z.object({ name, path, found: path })]))
+    .exactOptional(),
+  databases: z.array(path).exactOptional(),
   lateWrites: z.array(z.string().max(4_096)).exactOptional(),
   sameTrees: z
     .array(z.object({ path: z.string().max(4_096), uid: z.uint32(), gid: z.uint32() }))

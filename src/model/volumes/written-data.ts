@@ -1,9 +1,13 @@
 /** What a spec writes, in a form that is the same for every service that writes it. */
 import { writtenSources } from '../placement/local-volumes.ts';
 import type { Mount } from '../container-spec.ts';
+import type { Task } from '../objects.ts';
+import { hostData } from '../placement/host-paths.ts';
 import type { TaskSpec } from '../spec.ts';
 import { allMounts } from '../pod.ts';
+import { traitsOf } from '../workload/traits.ts';
 import { boundPath, isOfSystem } from './directories.ts';
+import type { BoundData } from './whereabouts.ts';
 
 const NONE: ReadonlyMap<string, boolean> = new Map();
 const known = new WeakMap<TaskSpec, ReadonlyMap<string, boolean>>();
@@ -27,4 +31,15 @@ export function writtenData(spec: TaskSpec): ReadonlyMap<string, boolean> {
           .map((path) => [path, true] as const),
       ]),
   );
+}
+
+/** The directories and written host paths of a project's task. Editors replace single files, so those are left out. */
+export function boundData({
+  spec,
+  serviceAnnotations,
+}: Pick<Task, 'spec' | 'serviceAnnotations'>): BoundData[] {
+  const directories = (spec.placement.directories ?? []).filter(({ isFile }) => !isFile);
+  if (!traitsOf(serviceAnnotations).recordsHostPaths) return directories;
+  const written = new Set(allMounts(spec).map(writtenPath));
+  return [...directories, ...hostData(serviceAnnotations, spec).filter(({ path }) => written.has(path))];
 }

@@ -53,6 +53,10 @@ export interface Traits {
   readonly createsHostPaths: boolean;
   /** The node remembers the host paths that tasks could write, so that `up` can find the data later. */
   readonly recordsHostPaths: boolean;
+  /** While it has data on a node, Docker Compose cannot start its project there. */
+  readonly excludesCompose: boolean;
+  /** The command that deploys it has checked for a renamed volume, so the managers do not warn of one. */
+  readonly isCheckedForRenames: boolean;
   /** Commands and the Docker API know its containers by Compose's names and labels. */
   readonly hasComposeNames: boolean;
   /** A mount of a built image names its content, so that another build replaces the tasks. */
@@ -89,6 +93,8 @@ const SWARM: Traits = {
   keepsFirstReplica: false,
   createsHostPaths: false,
   recordsHostPaths: false,
+  excludesCompose: false,
+  isCheckedForRenames: false,
   hasComposeNames: false,
   pinsMountedImages: false,
   stopsOnceIdle: false,
@@ -116,6 +122,8 @@ const PROJECT: Traits = {
   keepsFirstReplica: true,
   createsHostPaths: true,
   recordsHostPaths: true,
+  excludesCompose: true,
+  isCheckedForRenames: true,
   hasComposeNames: true,
   pinsMountedImages: true,
   stopsOnceIdle: true,

@@ -1,5 +1,6 @@
 /** The top-level networks, volumes, secrets and configs of a stack. */
 import { Buffer } from 'node:buffer';
+import { resolve } from 'node:path/posix';
 import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../model/defaults.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec } from '../../model/spec.ts';
@@ -27,6 +28,7 @@ import type { MappingNode, Mark, YamlNode } from './yaml/tree.ts';
 import { PROJECT_LABEL } from '../../model/stack/project.ts';
 import { hasCode } from '../../base/errors.ts';
 import { compact } from '../../base/compact.ts';
+import type { Labels } from '../../model/meta.ts';
 import { projectNetwork } from './project/networks.ts';
 import { readVolumePolicy } from './volume-policies.ts';
 
@@ -211,17 +213,41 @@ export function readVolumes(root: MappingNode, context: LoadContext): Map<string
     checkKeys(node, path, volumeKeys, context.warnings);
     const naming = readNaming(key, node, path, context);
     if (naming.external) warnOfExternalKeys(node, path, context);
+    const driver = optional(node, path, 'driver', text);
     return {
       ...naming,
       place: placeOf(mark, path),
-      driverOptions: optional(node, path, 'driver_opts', textMap) ?? {},
+      driverOptions: withAbsoluteDevice(optional(node, path, 'driver_opts', textMap) ?? {}, driver, context),
       labels: optional(node, path, 'labels', textMap) ?? {},
       ...compact({
-        driver: optional(node, path, 'driver', text),
+        driver,
         policy: readVolumePolicy(naming.name, node, path, context.warnings),
       }),
     };
   });
+}
+
+/** As under Compose, a relative `device` with `o: bind` starts from the project's directory. */
+function withAbsoluteDevice(
+  options: Labels,
+  driver: string | undefined,
+  { isProject, directory, home }: LoadContext,
+): Labels {
+  const { o = '', device = '' } = options;
+  if (
+    !isProject ||
+    (driver ?? 'local') !== 'local' ||
+    !o.split(',').includes('bind') ||
+    /^(?:\/|$)/.test(device)
+  )
+    return options;
+  return {
+    ...options,
+    device: resolve(
+      directory,
+      device.replace(/^~(?=\/|$)/, () => home ?? '~'),
+    ),
+  };
 }
 
 /** Reads top-level `secrets` or `configs`, including the content of their files. */

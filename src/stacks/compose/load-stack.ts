@@ -4,7 +4,7 @@
  *
  * Invariant: every error names the file, line and key, and a setting that a cluster cannot honor produces a warning.
  */
-import { keyOf } from '../../model/stack/compose-names.ts';
+import { BRIDGE_LABEL, keyOf } from '../../model/stack/compose-names.ts';
 import type { PlannedManifests } from '../../model/stack/manifests.ts';
 import { STACK_NAME, STACK_NAME_RULE } from '../../model/stack/definition.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
@@ -62,6 +62,8 @@ import { withAuthServices } from './service/auth-services.ts';
 import { withSelectedPorts } from './service/selector.ts';
 import { withProjectNetworking } from './project/networks.ts';
 import { withTraefikMark } from '../../model/stack/traefik-labels.ts';
+import { writtenData } from '../../model/volumes/written-data.ts';
+import { isJob } from '../../model/workload/service-mode.ts';
 import { withTraefikRoutes } from './traefik/translate.ts';
 import { applyVolumePolicies } from './volume-policies.ts';
 
@@ -126,6 +128,8 @@ export interface StackPlan
   readonly formerValues: readonly FormerValue[];
   readonly formerPayloads: readonly FormerPayload[];
   readonly warnings: readonly StackWarning[];
+  /** See `StackTarget.checkout`. */
+  readonly checkoutMarks?: readonly string[];
   /** Set if the managers derive the services. The plan then has only those, and its warnings. */
   readonly manifests?: PlannedManifests;
 }
@@ -387,7 +391,13 @@ function readServices(
     );
     const spec =
       context.isProject === true
-        ? withProjectNetworking(plain, service, `services.${name}`, context, declared)
+        ? withProjectNetworking(
+            withBridgeMark(plain, service),
+            service,
+            `services.${name}`,
+            context,
+            declared,
+          )
         : plain;
     checkSpec(parseServiceSpec(spec), root, ['services', name], spec.task);
     read.push({ key: name, node: { ...service, mark: entry.mark }, spec });
@@ -405,4 +415,13 @@ function readServices(
     read.map(({ key, node, spec }) => [spec.name, placeOf(node.mark, `services.${key}`)]),
   );
   return { services: named.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0)), binds, places };
+}
+
+/** A new label would run a deployed job again. */
+function withBridgeMark(spec: ServiceSpec, service: MappingNode): ServiceSpec {
+  const mode = get(service, 'network_mode');
+  if (mode?.kind !== 'scalar' || !['bridge', 'default'].includes(mode.text)) return spec;
+  return isJob(spec) || writtenData(spec.task).size === 0
+    ? spec
+    : { ...spec, labels: { ...spec.labels, [BRIDGE_LABEL]: 'true' } };
 }

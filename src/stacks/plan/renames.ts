@@ -16,9 +16,19 @@ export function dataByTarget({ task }: ServiceSpec): Map<string, string> {
   );
 }
 
+/** Enough of the command to tell a server from its client or its worker, but not an edited option. */
+function programOf({ task: { container } }: ServiceSpec): string {
+  return JSON.stringify([...(container.command ?? []), ...(container.args ?? [])].slice(0, 2));
+}
+
+function hasSameImage(a: ServiceSpec, b: ServiceSpec): boolean {
+  return repositoryOf(a.task.container.image) === repositoryOf(b.task.container.image);
+}
+
 /**
  * The service that takes over the data of `orphan`, which has left the file. It has not written that data so
- * far, and has it at the same path or runs the same image. A backup job from a second file does neither.
+ * far, and has it at the same path or runs the same image. A file that has none of the deployed services may
+ * only add to the stack, as with a backup job. Its service must have the path, and run the same program.
  */
 export function heirOf(
   orphan: ServiceSpec,
@@ -28,22 +38,28 @@ export function heirOf(
   const own = writtenData(orphan.task);
   if (own.size === 0) return undefined;
   const targets = dataByTarget(orphan);
+  const earlier = new Map(deployed.map((spec) => [spec.name, spec]));
+  const isVersion = services.some(({ name }) => earlier.has(name));
   return services.find((spec) => {
-    const before = deployed.find(({ name }) => name === spec.name);
+    const before = earlier.get(spec.name);
     const taken = [...writtenData(spec.task).keys()].filter(
       (data) => own.has(data) && !(before && writtenData(before.task).has(data)),
     );
     if (taken.length === 0) return false;
-    return (
-      repositoryOf(spec.task.container.image) === repositoryOf(orphan.task.container.image) ||
-      [...dataByTarget(spec)].some(([target, data]) => taken.includes(data) && targets.get(target) === data)
+    const hasPath = [...dataByTarget(spec)].some(
+      ([target, data]) => taken.includes(data) && targets.get(target) === data,
     );
+    return isVersion
+      ? hasPath || hasSameImage(spec, orphan)
+      : hasPath && programOf(spec) === programOf(orphan);
   });
 }
 
 export interface Replacement {
   readonly service: string;
   readonly target: string;
+  /** The service may be the renamed one that had the data, or a new one. */
+  readonly isGuess: boolean;
   /** Keys of `writtenData`. */
   readonly before: string;
   readonly after: string;
@@ -60,13 +76,17 @@ export function replacedData(
     ),
   );
   const earlier = new Map(deployed.map((spec) => [spec.name, spec]));
+  const names = new Set(services.map(({ name }) => name));
+  const departed = deployed.filter(({ name }) => !names.has(name));
   return services.flatMap((spec) => {
-    const old = earlier.get(spec.name);
+    const old = earlier.get(spec.name) ?? departed.find((one) => hasSameImage(one, spec));
     if (old === undefined) return [];
     const targets = dataByTarget(old);
     return [...dataByTarget(spec)].flatMap(([target, after]) => {
       const before = targets.get(target);
-      return before === undefined || sources.has(before) ? [] : { service: spec.name, target, before, after };
+      return before === undefined || sources.has(before)
+        ? []
+        : { service: spec.name, target, isGuess: old.name !== spec.name, before, after };
     });
   });
 }

@@ -69,6 +69,8 @@ export class PodRuntime implements Runtime {
     await this.#containers.restoreFiles?.(...args);
   readonly groupVolumes: NonNullable<Containers['groupVolumes']> = async (...args) =>
     await this.#containers.groupVolumes?.(...args);
+  readonly admitToData: NonNullable<Containers['admitToData']> = async (...args) =>
+    await this.#containers.admitToData?.(...args);
   readonly addressOf: Containers['addressOf'] = (taskId, ...rest) =>
     this.#containers.addressOf(this.#holder(taskId), ...rest);
   readonly control: NonNullable<Containers['control']> = async (...args) =>

@@ -1,12 +1,13 @@
 /** Work on disks and whole directory trees. It follows no link, and needs no variant of a tool (ADR 147). */
 import { spawn } from 'node:child_process';
-import { lstat, opendir, readFile, realpath, statfs } from 'node:fs/promises';
+import { lstat, opendir, realpath, statfs } from 'node:fs/promises';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { ignoreMissing, SwarmdError } from '../../base/errors.ts';
 import { formatBytes } from '../../model/quantities.ts';
 import type { FileAges } from '../../model/volumes/objects.ts';
 import { RESERVED_BYTES } from '../verified-files.ts';
 import { loadLibc } from '../../system/libc.ts';
+import { mountPoints, readsBirthTimes } from './paths/identity.ts';
 import { runJob } from './trees/run-job.ts';
 
 export const TOOLS_PATH = '/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin:/run/current-system/sw/bin';
@@ -51,15 +52,6 @@ export async function mountBelow(directory: string): Promise<string | undefined>
   return (await mountPoints()).find((point) => point.startsWith(prefix))?.slice(prefix.length);
 }
 
-export async function mountPoints(): Promise<string[]> {
-  return (await readFile('/proc/self/mounts', 'utf8'))
-    .split('\n')
-    .flatMap((line) => line.split(' ')[1] ?? [])
-    .map((point) =>
-      point.replaceAll(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))),
-    );
-}
-
 /** A btrfs subvolume below the directory, relative to it. A walk takes one for another file system. */
 export async function subvolumeBelow(directory: string, signal: AbortSignal): Promise<string | undefined> {
   if ((await statfs(directory)).type >>> 0 !== BTRFS_MAGIC) return undefined;
@@ -94,17 +86,6 @@ export async function usedBytes(path: string, signal: AbortSignal): Promise<numb
 export async function fileAges(path: string, signal: AbortSignal): Promise<{ files?: FileAges }> {
   const files = await runJob('date', path, [3], signal);
   return files.count > 0 && files.oldestAt > 0 && (await readsBirthTimes()) ? { files } : {};
-}
-
-/** In seconds with nine decimals; '' if it is unknown. It identifies a directory, whose inode number is reused. */
-export async function birthTime(path: string): Promise<string> {
-  const { birthtimeNs } = await lstat(path, { bigint: true });
-  return birthtimeNs > 0n && (await readsBirthTimes()) ? String(birthtimeNs).replace(/\d{9}$/, '.$&') : '';
-}
-
-/** Without `statx`, Node reports the ctime instead, and so also for /proc, which has no birth times. */
-async function readsBirthTimes(): Promise<boolean> {
-  return (await lstat('/proc/self')).birthtimeMs === 0;
 }
 
 /** The free bytes, less a reserve for the tasks, which is a tenth of a small file system. */

@@ -13,7 +13,6 @@ import type { Placed, StepHandlers, Steps, VolumeRef } from '../../model/volumes
 import { Capture, type CaptureContext } from './capture/capture.ts';
 import { Pauses } from './capture/pause.ts';
 import {
-  birthTime,
   mountBelow,
   removeTree,
   requireRoom,
@@ -32,8 +31,10 @@ import type { StoredVolume, StoreOf, VolumeStore } from './stores/types.ts';
 import { VolumeSwitch } from './switch.ts';
 import { isHostName } from '../../model/volumes/directories.ts';
 import { HostPaths } from './paths/host-paths.ts';
+import { birthTime } from './paths/identity.ts';
 import type { KnownDirectories } from './paths/known.ts';
 import { isExposed, Scratches, workDirectoryOf } from './paths/scratches.ts';
+import type { Sightings } from './paths/sightings.ts';
 
 const RECOVERY_RETRY_MS = 2_000;
 
@@ -47,6 +48,7 @@ export interface NodeVolumesDependencies extends Pick<MirrorDependencies, 'conne
   readonly clock: Clock;
   readonly log: Logger;
   readonly directories: KnownDirectories;
+  readonly sightings?: Sightings;
   readonly runHooks: CaptureContext['runHooks'];
   /** Volumes were created or removed. It must not reject. */
   onChange(): Promise<void>;
@@ -104,7 +106,7 @@ export class NodeVolumes {
     if (engineHost !== null) add('docker', engineStore(engineHost, dataDir, dependencies));
     this.#restic = new Restic({ directory: join(dataDir, 'restic'), dockerHost: engineHost, clock, log });
     this.mirror = new Mirror({ ...dependencies, directoryOf: this.#repositoriesOf });
-    this.#paths = new HostPaths(dataDir, ledger, this.#storeOf);
+    this.#paths = new HostPaths(dataDir, ledger, this.#storeOf, dependencies.sightings);
     this.#scratches = new Scratches(ledger);
     this.#switch = new VolumeSwitch(ledger, this.#storeOf, clock, this.#paths, this.#scratches);
     this.#runner = serialized(this.#handlers(), ledger);
@@ -191,6 +193,7 @@ export class NodeVolumes {
     const { id, name } = volume;
     const path = await this.#paths.boundPath(volume, signal);
     if (path !== null && !isHostName(name)) await this.#dependencies.directories.set(name, path);
+    if (path !== null) await this.#dependencies.sightings?.refilled(name, path);
     await using held = new AsyncDisposableStack();
     // The activation is committed, so a path that has become unreadable must not fail the answer.
     const found = await this.#paths.open(volume, held, signal).catch(() => null);
@@ -258,6 +261,7 @@ export class NodeVolumes {
       setAside: async ({ volume }, signal) => {
         const keptAs = await this.#switch.setAside(volume, signal);
         await this.#dependencies.directories.set(volume.name);
+        await this.#dependencies.sightings?.forget(volume.name);
         await onChange();
         return { keptAs };
       },

@@ -60,7 +60,7 @@ case $ROLE:$DEFECT in
   web:hangs) sleep 86400 & wait ;;
   db:*)
     export SELF=$(cut -c1-8 /proc/sys/kernel/random/uuid)
-    echo "$SELF" >/data/writer && touch /data/rows || exit 1
+    echo "$SELF" >/data/writer && touch /data/rows /data/PG_VERSION || exit 1
     ;;
 esac
 echo "$ROLE $CODE has started"

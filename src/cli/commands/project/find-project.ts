@@ -1,9 +1,12 @@
 /** The flags that name a project, and the project that they find on this machine. */
+import { hasCode } from '../../../base/errors.ts';
 import type { CliEnv } from '../../context.ts';
 import { type Project, type ProjectFlags, readProject, withPwd } from '../../../projects/find.ts';
 import type { SwarmdCommand } from '../../command.ts';
-import type { Workspace } from '../../../projects/ports.ts';
+import type { ApiCaller, Workspace } from '../../../projects/ports.ts';
+import { withApi } from '../../connection/host.ts';
 import { workspaceOf } from '../stack/compose-files.ts';
+import { inLogicalDirectory } from './logical-directory.ts';
 
 export function withProjectFlags(command: SwarmdCommand, fileFlag = '-f, --file <file>'): SwarmdCommand {
   return command
@@ -16,9 +19,16 @@ export function withProjectFlags(command: SwarmdCommand, fileFlag = '-f, --file 
 export async function findProject(cli: CliEnv, command: SwarmdCommand): Promise<Project> {
   const flags = command.opts<ProjectFlags>();
   const isElsewhere = flags.projectDirectory !== undefined && flags.file.length === 0;
-  if (!isElsewhere && cli.env['PWD'] !== undefined) return await readProject(workspaceOf(cli), flags);
   let stdin: ReturnType<CliEnv['readStdin']> | undefined;
-  const once: Workspace = { ...workspaceOf(cli), readStdin: () => (stdin ??= cli.readStdin()) };
+  const physical: Workspace = { ...workspaceOf(cli), readStdin: () => (stdin ??= cli.readStdin()) };
+  const once = await inLogicalDirectory(physical, flags, (work) =>
+    withApi(command, cli, work).catch((error: unknown) => {
+      // These also work without a daemon, and a caller has nothing deployed in a stack that it may not see.
+      if (['config', 'build'].includes(command.name()) || hasCode(error, 'PERMISSION_DENIED')) return false;
+      throw error;
+    }),
+  );
+  if (!isElsewhere && cli.env['PWD'] !== undefined) return await readProject(once, flags);
   const { chooseReading } = await import('../../../compat/cli/former-scopes.ts');
   return await chooseReading(cli, command, isElsewhere ? 'dotEnv' : 'pwd', (isFormer) =>
     readProject(isFormer ? once : withPwd(once), flags, isFormer),
@@ -26,8 +36,12 @@ export async function findProject(cli: CliEnv, command: SwarmdCommand): Promise<
 }
 
 /** The project of the working directory, for a command without a project's flags. */
-export function findNearestProject(cli: CliEnv): Promise<Project> {
-  return readProject(withPwd(workspaceOf(cli)), { file: [], envFile: [] });
+export async function findNearestProject(cli: CliEnv, api: ApiCaller): Promise<Project> {
+  const flags = { file: [], envFile: [] };
+  return await readProject(
+    withPwd(await inLogicalDirectory(workspaceOf(cli), flags, (work) => work(api))),
+    flags,
+  );
 }
 
 /** Reads no more than the name, so that a project whose variables are missing can still be operated and removed. */

@@ -1,4 +1,5 @@
 /** Lets a volume command take a path, such as `./data`, for a volume's name. */
+import { realpathSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import { pathInside } from '../../../model/volumes/directories.ts';
@@ -11,12 +12,16 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 
 /** The names that the path has in the project of the working directory, and those of its parents. */
-async function projectNames(cli: CliEnv, path: string): Promise<{ own: string[]; parents: string[] }> {
+async function projectNames(
+  cli: CliEnv,
+  api: ApiConnection,
+  path: string,
+): Promise<{ own: string[]; parents: string[] }> {
   const { findNearestProject } = await import('../project/find-project.ts');
   const { readStackName } = await import('../../../stacks/compose/load-stack.ts');
   try {
-    const { input } = await findNearestProject(cli);
-    const [stack, key] = [readStackName(input), relative(input.directory, path)];
+    const { input } = await findNearestProject(cli, api);
+    const [stack, key] = [readStackName(input), relative(realpathSync(input.directory), path)];
     return {
       own: [directoryVolume(stack, key), bundleVolume(stack, key)],
       parents: volumesAbove(stack, key).reverse(),
@@ -42,7 +47,7 @@ export async function volumeNameOf(
   const path = resolve(cli.cwd, text);
   const [{ volumes }, { own, parents }] = await Promise.all([
     api.call('volume.list', { name: null }),
-    projectNames(cli, path),
+    projectNames(cli, api, path),
   ]);
   const isListed = (name: string): boolean => volumes.some((one) => one.name === name);
   const same = volumes.flatMap((one) => (one.path === path ? one.name : []));

@@ -11,6 +11,7 @@ import { NETWORK_LABEL, parseEngineName } from '../../../model/network/engine-na
 import type { NodeNetworks } from '../../../model/network/node-networks.ts';
 import type { Network } from '../../../model/objects.ts';
 import type { AssignedNetwork } from '../../../model/session/messages.ts';
+import { GUARD_LABEL } from '../../../model/stack/compose-names.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError } from '../errors.ts';
 import type { DockerRequest, SwarmCalls } from '../request.ts';
@@ -65,8 +66,9 @@ export function networkPath(ref: string): string {
   return `/networks/${encodeURIComponent(ref)}`;
 }
 
+/** Whether the engine's network stands for a cluster network: it carries that, or guards its name. */
 export function isCarrier({ Labels }: EngineNetwork): boolean {
-  return Labels?.[NETWORK_LABEL] !== undefined;
+  return (Labels?.[NETWORK_LABEL] ?? Labels?.[GUARD_LABEL]) !== undefined;
 }
 
 /** Whether `ref` is the network's name, or the start of its id. */

@@ -12,7 +12,7 @@ import { recordReleasedClaim } from '../../planning/volumes/records.ts';
 import type { Action } from '../../state/actions.ts';
 import { stackDataHandlers } from './stacks.ts';
 import { commitLatest } from '../../calls/commit.ts';
-import type { ApiContext } from '../../calls/context.ts';
+import type { FollowContext } from '../../calls/context.ts';
 import type { Handlers } from '../handler.ts';
 import { listVolumes } from './list.ts';
 import { measureVolumes } from './measure.ts';
@@ -20,13 +20,15 @@ import { operationHandlers } from './operations.ts';
 import { removeVolume } from './remove.ts';
 import { redactedVolume } from './views.ts';
 import { mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { abandonDirectory } from './lost-directories.ts';
 
 async function abandonVolume(
-  context: ApiContext,
+  context: FollowContext,
   { name, node }: ApiParams<'volume.abandon'>,
   signal: AbortSignal,
 ): Promise<null> {
   const { view } = context;
+  if (await abandonDirectory(context, name, node, signal)) return null;
   const build = (): readonly Action[] => {
     const plan = planAbandonment(view, mountKey(name), node);
     if (!plan.ok) throw failedPrecondition(plan.reason);

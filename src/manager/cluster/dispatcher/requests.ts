@@ -34,6 +34,7 @@ import { SLOWNESS_KINDS } from '../../../model/status/slowness.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { IMAGE_VOLUMES_MAX } from '../../../model/volumes/hidden-paths.ts';
 import { mapMessages, MESSAGE_BYTES_MAX } from '../../../model/status/termination-messages.ts';
+import { LOSSES } from '../../../model/volumes/whereabouts.ts';
 
 /** Characters kept of a status message or error; the task's logs have the rest. */
 const STATUS_TEXT_MAX = 1_024;
@@ -109,7 +110,12 @@ const description = openObject<NodeDescription>({
   engineLabels: record(text),
   plugins: list(orEmpty(z.object({ type: text, name: text }))),
   volumes: orEmpty(
-    openObject<Omit<NodeVolumes, 'stale'>>({ engineId: text, local: list(text), other: list(text) }),
+    openObject<Omit<NodeVolumes, 'stale'>>({
+      engineId: text,
+      local: list(text),
+      other: list(text),
+      lost: ifValid(z.array(z.object({ name: text, path: text, loss: z.enum(LOSSES) }))),
+    }),
   ).optional(),
   swarmdVersion: text,
   featureLevel: ifValid(z.int().min(BASE_FEATURE_LEVEL)),

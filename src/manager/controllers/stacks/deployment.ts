@@ -75,6 +75,8 @@ import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.
 import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy-warnings.ts';
 import { adoptionWarnings, withKeysAdopted } from './adopted-keys.ts';
 import { restoredSecurityWarnings } from '../../state/pod-security.ts';
+import { checkoutsAfter } from './checkouts.ts';
+import { leftVolumeWarnings } from './left-volumes.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;
@@ -193,6 +195,9 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     warnings: [
       ...plan.warnings,
       ...adoptionWarnings(view, written.values()),
+      ...(request.definition === null || request.with
+        ? []
+        : leftVolumeWarnings(view, plan.definition.services)),
       ...followWarnings(view, request),
       ...serviceStopWarnings(view, [...written.values()], plan.removed),
       ...left,
@@ -465,6 +470,7 @@ function withRevisions(
   const object: Stack = {
     ...rest,
     ...formerKeysAfter(stack, leaving),
+    ...checkoutsAfter(view, stack, request.checkout),
     ...request.with?.stack,
     revision,
     ...(atomic === undefined ? {} : { atomic }),

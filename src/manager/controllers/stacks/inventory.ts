@@ -3,6 +3,7 @@
  * Invariant: a caller with stack patterns learns only of volumes that the stack may mount, and only an admin learns the
  * names of containers and which images an engine has, apart from versions of those that the stack runs or ran.
  */
+import { compact } from '../../../base/compact.ts';
 import { Semaphore } from '../../../base/semaphore.ts';
 import { isInScope } from '../../../model/access/caller.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
@@ -31,13 +32,14 @@ import type { StateView } from '../../state/view.ts';
 import { payloadsLength } from '../../state/payload-length.ts';
 import { PAYLOADS_BYTES_MAX } from '../../../model/defaults.ts';
 import { STACK_REQUEST_BYTES_MAX } from '../../../model/stack/limits.ts';
+import { earlierProjects } from './checkouts.ts';
 
 const ANSWER_TIMEOUT_MS = 10_000;
 const QUERIES_IN_FLIGHT_MAX = 128;
 
 export async function stackInventory(
   context: FollowContext,
-  { stack, volumes, images, trees }: InventoryQuery,
+  { stack, volumes, images, trees, checkout }: InventoryQuery,
   signal: AbortSignal,
 ): Promise<StackInventory> {
   const { view, caller } = context;
@@ -48,8 +50,10 @@ export async function stackInventory(
       foreignVolume(state, stack, name) === null ||
       state.isGranted(stack, need('volume', name).grant),
   );
+  const stackCreatedAt = view.get('stack', stack)?.meta.createdAt;
   const query = {
     stack,
+    ...compact({ stackCreatedAt }),
     volumes: searched,
     images: images.filter((image) => imageReferenceProblem(image) === null),
     // The answer would confirm a guess at a file's content.
@@ -94,7 +98,17 @@ export async function stackInventory(
       .some(({ service }) => !service.pendingDelete && stackOf(service.spec) !== stack),
   );
   const isShortOfRoom = ((payloadsLength(view) + STACK_REQUEST_BYTES_MAX) / 4) * 3 > PAYLOADS_BYTES_MAX;
-  const inventory = { searched, nodes, records, shared, ...(isShortOfRoom && { isShortOfRoom }) };
+  const earlier = (checkout && stackCreatedAt === undefined ? earlierProjects(view, checkout) : []).filter(
+    (one) => one.stack !== stack && isInScope(caller, one.stack),
+  );
+  const inventory = {
+    searched,
+    nodes,
+    records,
+    shared,
+    ...(isShortOfRoom && { isShortOfRoom }),
+    ...(earlier.length > 0 && { earlierProjects: earlier }),
+  };
   return withKnownDirectories(view, stack, inventory);
 }
 

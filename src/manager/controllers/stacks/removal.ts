@@ -17,12 +17,14 @@ import { routeFileIds } from '../../../model/routes/files.ts';
 import { removal } from '../../calls/service-specs.ts';
 import { dependentClaims, objectRelease, withDeletions } from '../kubernetes/claims/removal.ts';
 import { describeContainer } from '../../../model/attached-container.ts';
+import { keepCheckouts } from './checkouts.ts';
 
 /** Deletes the stack's record, source, revisions and objects of Kubernetes, except claims with data. */
 export function forgetStack(view: StateView, stack: string, nowMs: number): Action[] {
   const objects = view.derived(kubernetesIndex).ofStack(stack);
   return [
     { kind: 'delete', table: 'stack', id: stack, expect: null },
+    ...keepCheckouts(view, stack),
     ...forgetSource(view, stack),
     ...deleteRevisions(view, revisionsOf(view, stack)),
     ...withDeletions(

@@ -14,6 +14,7 @@ import { hasEnded, isHeldBack, isUp } from '../../../model/task-state.ts';
 import { isDue } from '../../state/deadline.ts';
 import type { StateView } from '../../state/view.ts';
 import { wholeMember } from '../../../model/status/restarts.ts';
+import { awaitsOtherServer } from '../../../model/status/texts.ts';
 import { isGuardedFrom, isWorthKeeping } from '../replacement/held-rollouts.ts';
 import { startsAfter, stopTask } from '../replacement/replace.ts';
 import { handoverRules } from '../replacement/rules.ts';
@@ -107,7 +108,8 @@ function earlyStop(
     const reason = reasonToKeep(builder, view, service, old, next);
     return reason === 'unprepared' ? 'waiting' : (reason ?? 'completed');
   }
-  if (order !== 'start-first' || !mayDisplace(builder, view, old, next)) return 'waiting';
+  const sharesDatabase = next.nodeId === old.nodeId && awaitsOtherServer(next.status);
+  if (order !== 'start-first' || !(sharesDatabase || mayDisplace(builder, view, old, next))) return 'waiting';
   builder.notes.push({
     message: 'start-first task cannot be placed beside the old one; stopping the old one first',
     fields: { service: service.spec.name, task: next.id, oldTask: old.id, reason: next.status.error },

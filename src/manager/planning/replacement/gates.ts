@@ -29,7 +29,7 @@ import { slotKey } from '../../../model/slots/slot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { mayBeRunning } from '../orchestrator/slots.ts';
 import { formerTasks, goneAt, isExclusive, reachableVolume } from './claims.ts';
-import { type FormerWriter, formerWriters, writersBeside } from './former-writers.ts';
+import { type FormerWriter, formerWriters, writersBeside } from '../../state/former-writers.ts';
 import { takesTurns, yieldsTo } from './held-rollouts.ts';
 import { recoveryWait } from './recovery.ts';
 import type { Remedy, Wait } from './wait.ts';

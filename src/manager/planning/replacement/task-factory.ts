@@ -13,7 +13,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { mayMeetClaim } from './claims.ts';
-import { formerWriters } from './former-writers.ts';
+import { formerWriters } from '../../state/former-writers.ts';
 import { takesTurns } from './held-rollouts.ts';
 import { lastingHostname, slotHostname } from './hostnames.ts';
 import { taskLabels } from './version-labels.ts';

@@ -51,7 +51,7 @@ import { doubtText } from '../../state/volume-doubts.ts';
 import { awaitsHostsText, isStoppedBySwarmd } from '../../../model/status/texts.ts';
 import { nodeFlag } from '../../state/volume-commands.ts';
 import { unclaimedBy } from '../../state/node-named.ts';
-import { formerWriters, writersBeside } from '../replacement/former-writers.ts';
+import { formerWriters, writersBeside } from '../../state/former-writers.ts';
 
 const CHOICE = 'to choose, constrain the service to one of these nodes';
 

@@ -1,7 +1,7 @@
 /** The parameters of the methods that tell what uses a network, secret, config or volume, and of those that change volumes. */
 import * as z from 'zod';
 import { STACK_NAME } from '../../stack/definition.ts';
-import { INVENTORY_NAMES_MAX, TREES_MAX } from '../../stack/project.ts';
+import { CHECKOUT_MARKS_MAX, INVENTORY_NAMES_MAX, TREES_MAX } from '../../stack/project.ts';
 import { SAFE_VOLUME_NAME } from '../../workload/volumes.ts';
 import { at } from './past.ts';
 import { directorySchema } from '../workload/directories.ts';
@@ -120,6 +120,12 @@ function operationShapes(once: z.ZodType<string | null>) {
   };
 }
 
+export const checkout = z
+  .array(z.string().max(64))
+  .max(CHECKOUT_MARKS_MAX)
+  .describe('Opaque marks of the checkout that has the files, by which `up` notices a renamed project.')
+  .exactOptional();
+
 /** @param once the schema of an idempotency key. */
 export const resourceShapes = (once: z.ZodType<string | null>) => ({
   'reference.list': {
@@ -148,6 +154,7 @@ export const resourceShapes = (once: z.ZodType<string | null>) => ({
       stack,
       volumes: names.describe('Volumes to look for, besides those that were created for the stack.'),
       images: names.describe('Images to look for. A non-admin learns only of digests of the deployed tags.'),
+      checkout,
       trees: z
         .array(
           z.object({

@@ -31,7 +31,7 @@ export interface PlacedProject extends Findings {
   readonly notes: readonly string[];
 }
 
-const START_EMPTY =
+export const START_EMPTY =
   'to leave the data behind and start on an empty volume, set "x-volume-affinity: preferred" under deploy.placement';
 
 type Homes = ReadonlyMap<Member, string>;

@@ -33,7 +33,9 @@ import type { DockerTaskFiles } from './task-files.ts';
 import { recordUsedImage } from './used-images.ts';
 import type { DockerVolumes } from './volumes.ts';
 import type { TaskSetup } from '../../types.ts';
+import type { Sightings } from '../../volumes/paths/sightings.ts';
 import { requireExistingVolumes } from '../existing-volumes.ts';
+import { locateData } from './bound-data.ts';
 import type { DockerFence } from './fence.ts';
 import type { HostsFiles, WithHosts } from './hosts-files.ts';
 import type { ContainerIndex } from './container-index.ts';
@@ -59,6 +61,7 @@ export interface CreationParts {
   readonly apiMounts: ApiMounts | null;
   readonly index: ContainerIndex;
   readonly notes: TaskNotes;
+  readonly sightings: Sightings | undefined;
   remove(taskId: TaskId, signal: AbortSignal): Promise<void>;
 }
 
@@ -156,9 +159,15 @@ export class ContainerCreation {
       task,
       async (name) => (await this.#parts.volumes.find(name, signal)) !== null,
     );
+    const { sightings, volumes } = this.#parts;
+    const located = sightings
+      ? (await locateData(sightings, task, (name) => volumes.find(name, signal))).task
+      : task;
     // A remapped user cannot access the data directory, which holds the socket for tasks.
-    const redirected = this.#parts.engine.remapsUsers ? task : await this.#parts.apiMounts?.redirect(task);
-    const runnable = await this.#parts.images.runnable(redirected ?? task, signal);
+    const redirected = this.#parts.engine.remapsUsers
+      ? located
+      : await this.#parts.apiMounts?.redirect(located);
+    const runnable = await this.#parts.images.runnable(redirected ?? located, signal);
     const storage = await this.#parts.storage.plan(runnable, setup, this.#parts.downloads.directory, signal);
     const nanoCpus = this.#parts.engine.factsNow?.resources?.nanoCpus;
     const bare = containerCreateOptions(storage.task, setup, this.#parts.options, nanoCpus);
@@ -173,9 +182,10 @@ export class ContainerCreation {
     await this.#trackVolumes(task, named);
     if (this.#parts.options.dataDir !== undefined) {
       await recordBoundPaths(this.#parts.options.dataDir, task);
+      if (located !== task) await recordBoundPaths(this.#parts.options.dataDir, located);
       await recordUsedImage(this.#parts.options.dataDir, task);
     }
-    const warnings = await this.#parts.volumes.warnings(task.spec.container.mounts, signal);
+    const warnings = await volumes.warnings(located.spec.container.mounts, signal);
     const mounted = await this.#parts.files.mount({
       taskId: task.id,
       plan: await this.#parts.logRotation.apply(bare, signal),

@@ -29,7 +29,7 @@ export type EngineRequest = (method: 'GET' | 'DELETE', path: string) => Promise<
 /** Reported for one volume. */
 const LATE_WRITES_MAX = 20;
 
-async function find<T>(request: EngineRequest, path: string): Promise<T | null> {
+export async function find<T>(request: EngineRequest, path: string): Promise<T | null> {
   try {
     return JSON.parse(await request('GET', path)) as T;
   } catch (error) {

@@ -64,9 +64,11 @@ import { DockerFence } from './fence.ts';
 import { HostsFiles } from './hosts-files.ts';
 import type { WatchdogTargets } from '../../fence/types.ts';
 import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
+import type { Sightings } from '../../volumes/paths/sightings.ts';
 import { ContainerIndex } from './container-index.ts';
 import { TaskNotes } from './task-notes.ts';
 import { ContainerCreation } from './creation.ts';
+import { type AdmissionParts, Admitted, admitToData } from './data-admission.ts';
 import { ContainerObservation } from './observation.ts';
 import { TerminationLogs } from './termination-logs.ts';
 
@@ -87,6 +89,8 @@ export interface DockerRuntimeDependencies {
   /** If omitted, socket mounts are not redirected. */
   readonly taskApi?: TaskApi;
   readonly watchdog?: WatchdogTargets;
+  /** If omitted, the node does not look at the data on which containers start. */
+  readonly sightings?: Sightings;
   /** If omitted, pulls use only the credentials of their service. */
   readonly askHelper?: AskHelper;
   /** Provides cluster images. They are not tracked as garbage: the managers decide when they go. */
@@ -139,6 +143,7 @@ export class DockerRuntime implements Runtime {
   readonly #index: ContainerIndex;
   readonly #notes = new TaskNotes();
   readonly #creation: ContainerCreation;
+  readonly #admission: AdmissionParts | undefined;
   readonly #observation: ContainerObservation;
   readonly #listeners: ((taskId: TaskId) => void)[] = [];
 
@@ -199,7 +204,10 @@ export class DockerRuntime implements Runtime {
     });
     const { taskApi: api } = dependencies;
     this.#apiMounts = api === undefined ? null : new ApiMounts(options.engineHost, { ...dependencies, api });
+    // The paths of an engine on another machine mean nothing here.
+    const sightings = seesProcessesOf(options.engineHost) ? dependencies.sightings : undefined;
     const parts = {
+      sightings,
       options,
       clock: this.#clock,
       engine: this.#engine,
@@ -227,6 +235,7 @@ export class DockerRuntime implements Runtime {
       details: this.details,
       nodeId: options.nodeId,
     };
+    this.#admission = sightings && { ...parts, sightings, admitted: new Admitted() };
     this.#creation = new ContainerCreation({ ...parts, remove: (...args) => this.remove(...args) });
     this.#observation = new ContainerObservation({ ...parts, stop: (...args) => this.stop(...args) });
   }
@@ -287,6 +296,14 @@ export class DockerRuntime implements Runtime {
 
   async freeSpace(needs: Needs, isLow: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
     await this.#garbage?.freeSpace(needs, isLow, signal);
+  }
+
+  async admitToData(members: readonly Task[], signal: AbortSignal): Promise<void> {
+    if (this.#admission === undefined) return;
+    for (const task of members.filter(({ spec }) => spec.container.mounts.length > 0)) {
+      const info = await this.#index.existing(task.id, signal);
+      if (info !== null && !isUp(info)) await admitToData(this.#admission, task, info, signal);
+    }
   }
 
   async start(taskId: TaskId, signal: AbortSignal): Promise<void> {

@@ -12,7 +12,6 @@ import type { Logger } from '../../../base/log.ts';
 import { damagedPath } from '../../../model/volumes/checks.ts';
 import type { Captured, CaptureItem, Steps, VolumeRef } from '../../../model/volumes/steps.ts';
 import {
-  birthTime,
   BTRFS_MAGIC,
   cloneTree,
   fileAges,
@@ -37,6 +36,7 @@ import { Series, type SeriesContext } from './series.ts';
 import type { HostPaths } from '../paths/host-paths.ts';
 import { isExposed, type Scratches, WORK_DIRECTORY, workDirectoryOf } from '../paths/scratches.ts';
 import { FILE_ENTRY } from '../../../model/volumes/directories.ts';
+import { birthTime } from '../paths/identity.ts';
 
 /** The magic numbers of XFS, btrfs, bcachefs and ZFS. */
 const MAY_HAVE_REFLINKS = [0x58465342, BTRFS_MAGIC, 0xca451a4e, 0x2fc12fc1];

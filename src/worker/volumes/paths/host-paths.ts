@@ -19,6 +19,8 @@ import { type Resolved, resolveLinks, withRealPaths } from './links.ts';
 import { pin } from './pin.ts';
 import { pathRefusal, type PathUse } from './refusal.ts';
 import { DEFAULT_FILES, SOURCE_TREE_MARKS } from '../../../model/stack/file-names.ts';
+import { lossAdvice, lossText, type Whereabouts } from '../../../model/volumes/whereabouts.ts';
+import type { Sightings } from './sightings.ts';
 
 type Ref = Omit<VolumeRef, 'id' | 'epoch'>;
 
@@ -29,27 +31,47 @@ export interface Place extends ReadableVolume {
   readonly stats: Stats | undefined;
 }
 
+/** Where the data is, or where it belongs. */
+function placeOf(now: Whereabouts | null): string | null {
+  return now && ('found' in now ? now.found : now.path);
+}
+
 export class HostPaths {
   readonly #dataDir: string;
   readonly #ledger: Ledger;
   readonly #storeOf: StoreOf;
+  readonly #sightings: Sightings | undefined;
 
-  constructor(dataDir: string, ledger: Ledger, storeOf: StoreOf) {
+  constructor(dataDir: string, ledger: Ledger, storeOf: StoreOf, sightings?: Sightings) {
+    this.#sightings = sightings;
     this.#dataDir = resolve(dataDir);
     this.#ledger = ledger;
     this.#storeOf = storeOf;
   }
 
   /** The path that tasks bind; null for a plain volume. An engine's volume keeps its first options. */
-  async boundPath({ name, runtime, path }: Ref, signal: AbortSignal): Promise<string | null> {
-    if (path === undefined || isBindName(name) || isHostName(name)) return path ?? null;
-    const found = await this.#storeOf(runtime).find(name, signal);
-    return found === null ? path : (found.device ?? null);
+  async boundPath(volume: Ref, signal: AbortSignal): Promise<string | null> {
+    return placeOf(await this.#whereabouts(volume, signal));
+  }
+
+  async #whereabouts({ name, runtime, path }: Ref, signal: AbortSignal): Promise<Whereabouts | null> {
+    if (path === undefined) return null;
+    const found =
+      isBindName(name) || isHostName(name) ? null : await this.#storeOf(runtime).find(name, signal);
+    const first = found === null ? path : found.device;
+    if (first === undefined) return null;
+    return this.#sightings?.has(name)
+      ? await this.#sightings.inUse({ name, path })
+      : { name, path: first, found: first };
   }
 
   /** Null for a plain volume. */
   async findReplaceable(volume: Ref, signal: AbortSignal): Promise<Place | null> {
-    const path = await this.boundPath(volume, signal);
+    const now = await this.#whereabouts(volume, signal);
+    // The restore would fill the disk below the mount point, and vanish with the next mount.
+    if (now !== null && 'loss' in now && now.loss === 'unmounted')
+      throw failedPrecondition(`${lossText(now)}; ${lossAdvice(now, '')}`);
+    const path = placeOf(now);
     const place = path === null ? null : await this.#locate(volume, path, 'replace', signal);
     if (place !== null) await this.settleKind(volume, place);
     return place;
@@ -59,7 +81,10 @@ export class HostPaths {
   async open(volume: Ref, held: AsyncDisposableStack, signal: AbortSignal): Promise<StoredVolume | null> {
     const { name, runtime } = volume;
     const found = await this.#storeOf(runtime).find(name, signal);
-    const path = (await this.boundPath(volume, signal)) ?? found?.device;
+    const now = await this.#whereabouts(volume, signal);
+    if (now !== null && 'loss' in now)
+      throw new SwarmdError('NOT_FOUND', `volume ${name} is not read: ${lossText(now)}`);
+    const path = placeOf(now) ?? found?.device;
     if (path === undefined) return found;
     const isRequested = volume.path === undefined || isHostName(name);
     const place = await this.#locate(volume, path, isRequested ? 'read on request' : 'read', signal);

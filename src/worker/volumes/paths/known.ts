@@ -9,6 +9,7 @@ import type { LocalTask } from '../../core/local-task.ts';
 import { decodeWorkerFile, encodeWorkerFile } from '../../store.ts';
 import { realPathOf } from './links.ts';
 import { movedNoteOf } from '../../../model/volumes/directories.ts';
+import type { BoundData } from '../../../model/volumes/whereabouts.ts';
 
 export class KnownDirectories {
   readonly #file: string;
@@ -49,7 +50,10 @@ export class KnownDirectories {
   }
 
   /** Learns the directories of live tasks, and returns the names of all that exist. It never rejects. */
-  async report(tasks: readonly Pick<LocalTask, 'task' | 'status' | 'assigned'>[]): Promise<string[]> {
+  async report(
+    tasks: readonly Pick<LocalTask, 'task' | 'status' | 'assigned'>[],
+    isElsewhere: (data: BoundData) => Promise<boolean> = () => Promise.resolve(false),
+  ): Promise<string[]> {
     const used = tasks.flatMap(({ task, status, assigned }) =>
       task?.spec.placement.directories && assigned && isLive({ ...task, status })
         ? task.spec.placement.directories.map((one) => ({ ...one, key: `${task.id} ${one.name}` }))
@@ -65,7 +69,7 @@ export class KnownDirectories {
       if (this.#paths.get(name) !== path) this.set(name, path).catch(() => {});
     const names: string[] = [];
     for (const [name, path] of new Map([...this.#paths, ...paths]))
-      if ((await realPathOf(path)) !== null) names.push(name);
+      if ((await realPathOf(path)) !== null || (await isElsewhere({ name, path }))) names.push(name);
     return names;
   }
 }

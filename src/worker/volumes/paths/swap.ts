@@ -24,11 +24,12 @@ import { basename, dirname, join } from 'node:path';
 import { failedPrecondition, ignoreMissing } from '../../../base/errors.ts';
 import { FILE_ENTRY } from '../../../model/volumes/directories.ts';
 import { isWithin } from '../../runtime/process/sandbox/hidden-paths.ts';
-import { inodeOf, mountPoints } from '../disk.ts';
+import { inodeOf } from '../disk.ts';
 import type { Place } from './host-paths.ts';
 import { pin } from './pin.ts';
 import { WORK_DIRECTORY } from './scratches.ts';
 import type { Attributes, Swap } from '../ledger.ts';
+import { mountPoints } from './identity.ts';
 
 export async function planSwap(
   { hostPath: path, isFile, stats }: Place,

@@ -1,6 +1,14 @@
 /** `up` and `down -v` on two nodes, `vm` and `far`, whose engines are lists in memory. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -1146,4 +1154,89 @@ test('a global service requires its named volumes too', async (t) => {
   await up();
   write({ agent: { ...DATA, deploy } });
   assert.doesNotMatch(await up(), /^[~+-] /m);
+});
+
+test('a renamed service replaces the old one, and starts once that has stopped', async (t) => {
+  const { cli, store, write, up, start } = await site(t);
+  write({ db: DATA, dump: { image: 'other', volumes: ['data:/in'] } });
+  await up();
+  start();
+  write({ database: DATA });
+  const output = await up();
+  assert.match(output, /shop_db is removed: it has left the file, and shop_database takes over its data/);
+  assert.match(output, /no longer in the file: shop_dump;/);
+  const tasksOf = (name: string) =>
+    [...store.all('task')].filter((one) => one.serviceAnnotations.name === name);
+  cli.node.plan();
+  assert.deepEqual(
+    tasksOf('shop_database').map(({ desiredState }) => desiredState),
+    ['ready'],
+  );
+  const [{ id, nodeId }] = tasksOf('shop_db');
+  const status = { state: 'shutdown', at: cli.node.log.nowMs, message: '', error: '' };
+  cli.node.log.apply([{ kind: 'report-task', id, nodeId, status }]);
+  cli.node.plan();
+  assert.deepEqual(
+    tasksOf('shop_database').map(({ desiredState }) => desiredState),
+    ['running'],
+  );
+});
+
+test('a renamed volume is refused, until it has the old name or an empty one is wanted', async (t) => {
+  const { vm, write, up, start } = await site(t);
+  write({ db: DATA });
+  await up();
+  start();
+  vm.volumes.set('shop_data', OWN);
+  const renamed = { volumes: ['rows:/data'] };
+  write({ db: renamed }, { rows: {} });
+  assert.match(
+    await up(1),
+    /anew in volume shop_rows, while the earlier data is in volume shop_data.*"name: shop_data"/,
+  );
+  write({ db: renamed }, { rows: { name: 'shop_data' } });
+  await up();
+  write({ db: { ...renamed, deploy: { placement: { 'x-volume-affinity': 'preferred' } } } }, { rows: {} });
+  await up();
+});
+
+test('a renamed project is refused, also after down, unless a flag names it', async (t) => {
+  const { cli, store, vm, write, up, down, start, run } = await site(t);
+  write({ db: { ...DATA, ...on('vm') } });
+  await up();
+  start();
+  vm.volumes.set('shop_data', OWN);
+  const node = store.get('node', cli.node.nodeId);
+  const description = { ...node.description, volumes: { engineId: 'e', local: ['shop_data'], other: [] } };
+  cli.node.log.apply([
+    { kind: 'update', table: 'node', object: { ...node, description }, expect: node.meta.version },
+  ]);
+  const file = join(cli.cwd, 'compose.yaml');
+  writeFileSync(file, readFileSync(file, 'utf8').replace('"shop"', '"store"'));
+  assert.match(await up(1), /have run as project shop, whose data is in volume shop_data/);
+  await down(0, '-p', 'shop');
+  assert.match(await up(1), /set "name: shop"/);
+  await run(0, 'up', '--no-wait', '--resolve-image', 'never', '-p', 'store');
+  await up();
+});
+
+test('a project behind a link has the name of the link, unless it is deployed under that of the target', async (t) => {
+  const { cli, store, up } = await site(t);
+  const root = cli.cwd;
+  const enter = (release: string, link: string): void => {
+    mkdirSync(join(root, release), { recursive: true });
+    writeFileSync(join(root, release, 'compose.yaml'), 'services: { web: { image: x } }');
+    if (link !== release) symlinkSync(release, join(root, link));
+    [cli.cwd, cli.env['PWD']] = [join(root, release), join(root, link)];
+  };
+  for (const [release, link] of [
+    ['r1', 'current'],
+    ['old', 'old'],
+    ['old', 'alias'],
+  ]) {
+    enter(release, link);
+    await up();
+  }
+  cli.cwd = root;
+  assert.deepEqual(Array.from(store.all('stack'), ({ id }) => id).sort(), ['current', 'old']);
 });

@@ -65,6 +65,7 @@ import { hasAnonymousData } from '../../../state/anonymous-records.ts';
 import { isServed, servesAsLast } from '../../../state/last-endpoints.ts';
 import { runningState } from '../../../../model/workload/service-mode.ts';
 import { hasOneAddress } from '../../../../model/network/lasting-addresses.ts';
+import { boundData } from '../../../../model/volumes/written-data.ts';
 import { servedEntrances } from '../../../state/task-entrances.ts';
 import { specOnNode } from '../../../state/directories.ts';
 
@@ -406,8 +407,14 @@ export function assignedTask(view: StateView, task: Task): TaskWithVolumes {
   const spec = specOnNode(view, assigned);
   const local = spec === assigned.spec ? assigned : { ...assigned, spec };
   const names = existingVolumes(view, task);
-  const guarded = names.length === 0 ? local : { ...local, existingVolumes: names };
+  const guarded = withStackAge(view, names.length === 0 ? local : { ...local, existingVolumes: names });
   return hasAnonymousData(view, task) ? { ...guarded, hasAnonymousData: true } : guarded;
+}
+
+function withStackAge(view: StateView, task: TaskWithVolumes): TaskWithVolumes {
+  if (boundData(task).length === 0) return task;
+  const stack = view.get('stack', task.serviceAnnotations.labels[STACK_LABEL] ?? '');
+  return stack === undefined ? task : { ...task, stackCreatedAt: stack.meta.createdAt };
 }
 
 function withInPlace(view: StateView, task: Task): TaskInPlace {

@@ -1,5 +1,5 @@
 /** What the state keeps of a node's engine while that does not answer. */
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../../../../base/feature-level.ts';
 import type { NodeDescription, NodeVolumes } from '../../../../model/objects.ts';
 
 export function nextDescription(
@@ -13,6 +13,10 @@ export function nextDescription(
   const volumes = level >= LEVEL_0_4 && nextVolumes(stored.volumes, reported.volumes);
   const next = { ...reported, ...(volumes && { volumes }) };
   if (level < LEVEL_0_4) delete next.slowness;
+  if (level < LEVEL_0_5 && next.volumes?.lost !== undefined) {
+    const { lost: _unknown, ...rest } = next.volumes;
+    next.volumes = rest;
+  }
   if (reported.isEngineAwaited !== true) return next;
   // The pods that wait for the engine would be replaced for a changed file, or for a constraint.
   const { rewritesFiles, engineLabels } = stored;

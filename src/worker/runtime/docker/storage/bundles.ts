@@ -96,8 +96,12 @@ function recordIn(file: StoredFile | null): Map<string, SentFile> {
   return new Map(sentFilesSchema.safeParse(tryParseJson(file?.content.toString() ?? '')).data);
 }
 
+export function textEntry(name: string, text: string): Entry {
+  return { name, type: 'file', mode: 0o600, content: fileContent(Buffer.from(text)) };
+}
+
 export function recordEntry(name: string, files: Iterable<[string, unknown]>): Entry {
-  return { name, type: 'file', mode: 0o600, content: fileContent(Buffer.from(JSON.stringify([...files]))) };
+  return textEntry(name, JSON.stringify([...files]));
 }
 
 /** `entries` has parents first. `mounted` are the task's subpaths of the volume. Resolves to warnings. */

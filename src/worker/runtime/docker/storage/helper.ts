@@ -21,10 +21,12 @@ import { type DockerEngine, ENGINE_SLOW_CALL_MS } from '../engine.ts';
 import { statusOf } from '../errors.ts';
 import type { StoredFile } from './bundles.ts';
 import { TASK_LABEL } from '../../../../model/slots/kept-container.ts';
+import { imageUser, isRootUser, numericUser, type UserIds } from './users.ts';
 
 /** On task volumes and helpers: the id of the container with which they are removed. */
 export const OWNER_LABEL = 'swarmd.owner';
 const REMOVAL_MS = 30_000;
+const USERS_BYTES_MAX = 2 ** 20;
 
 export type Permissions = Owner & { readonly mode: number };
 
@@ -118,9 +120,24 @@ export class VolumeHelper {
 
   /** Null if there is nothing at `path`. */
   read(volume: string, path: string, bytesMax: number): Promise<StoredFile | null> {
-    return this.#call(`read ${path} of volume ${volume}`, async (abortSignal): Promise<StoredFile | null> => {
+    return this.#read(`${path} of volume ${volume}`, `${pathOf(volume)}/${path}`, bytesMax);
+  }
+
+  /** The ids of `given`, or else of the image's `USER`. Null for root, and for a name that the image lacks. */
+  async user(given = ''): Promise<UserIds | null> {
+    const inspect = (abortSignal: AbortSignal): Promise<Dockerode.ContainerInspectInfo> =>
+      this.#container.inspect({ abortSignal } as object);
+    const user = given || ((await this.#call('inspect', inspect)).Config.User ?? '');
+    if (isRootUser(user)) return null;
+    const text = async (path: string): Promise<string> =>
+      (await this.#read(`${path} of the image`, path, USERS_BYTES_MAX))?.content.toString() ?? '';
+    return numericUser(user) ?? imageUser(user, await text('/etc/passwd'), await text('/etc/group'));
+  }
+
+  #read(what: string, path: string, bytesMax: number): Promise<StoredFile | null> {
+    return this.#call(`read ${what}`, async (abortSignal): Promise<StoredFile | null> => {
       const archive = await this.#container
-        .getArchive({ path: `${pathOf(volume)}/${path}`, abortSignal })
+        .getArchive({ path, abortSignal })
         .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error)));
       if (archive === null) return null;
       try {

@@ -17,6 +17,7 @@ import { SUBPATH_MAJOR, unmetRequirement } from '../../../../model/placement/eng
 import type { Mount } from '../../../../model/spec.ts';
 import {
   BUNDLE_RECORDS,
+  type BundleEntry,
   bundleOf,
   bundlePrefix,
   directoryEntry,
@@ -62,6 +63,7 @@ import {
   withBoundSubpaths,
 } from './plan.ts';
 import { flatVolume, recordsCover, showsRecords } from './bundle-layout.ts';
+import { withWriterAsOwner } from './bundle-owner.ts';
 import { canKeepReplaced, keepingReplaced } from './replaced-files.ts';
 import { isPlain, VolumeGroups } from './volume-groups.ts';
 
@@ -86,6 +88,15 @@ export interface StoragePlan {
   readonly warnings: readonly string[];
   /** Sets owners and writes artifacts once the container exists, and returns warnings. Null if there is nothing to do. */
   readonly fill: (() => Promise<string[]>) | null;
+}
+
+/** How a container uses the volume of a bundle. */
+interface BundleUse {
+  /** Its subpaths. */
+  readonly mounted: readonly string[];
+  readonly service: string;
+  /** The spec's `user`, or '' for that of the image. Null if the container only reads. */
+  readonly writer: string | null;
 }
 
 const hasSubpath = ({ volume }: Mount): boolean => volume?.subpath !== undefined;
@@ -338,8 +349,10 @@ export class TaskStorage {
       if (!isPlain(found)) throw refusal;
       const contents = parts.length === 0 ? null : parts.flatMap(({ id }) => setup.secrets.get(id) ?? []);
       const mounted = mounts.flatMap((one) => (one.source === Name ? (one.volume?.subpath ?? []) : []));
+      const isWritten = !isTaskVolume(mount) && mounts.some((one) => one.source === Name && !one.readOnly);
+      const writer = isWritten ? (container.user ?? '') : null;
       const texts = await this.#unpacking.run(job.signal, () =>
-        this.#unpack(job, found, contents, mounted, task.serviceAnnotations.name),
+        this.#unpack(job, found, contents, { mounted, service: task.serviceAnnotations.name, writer }),
       );
       warnings.push(...texts.map((text) => `volume ${Name}: ${text}`));
     }
@@ -351,10 +364,9 @@ export class TaskStorage {
     job: HelperJob,
     { Name, Mountpoint }: Volume,
     parts: readonly Uint8Array[] | null,
-    mounted: readonly string[],
-    service: string,
+    { mounted, service, writer }: BundleUse,
   ): Promise<string[]> {
-    const entries = parts === null ? [{ ...directoryEntry(''), isSeed: true }] : await readBundle(parts);
+    const sent = parts === null ? [{ ...directoryEntry(''), isSeed: true }] : await readBundle(parts);
     // Half of a file would look like a service's change, so only the reads before it can be cancelled.
     const lasting = { ...job, signal: new AbortController().signal };
     const isLocal = this.#engine.host.startsWith('unix:');
@@ -372,8 +384,14 @@ export class TaskStorage {
         remove: async (path) => isLocal && (await removeBeneath(Mountpoint, path)),
       };
       const volume = isFlat ? await flatVolume(stored) : stored;
-      const unpack = (into: BundleVolume): Promise<string[]> =>
-        unpackBundle(into, entries, isFlat ? [] : mounted, service);
+      const entries = async (): Promise<readonly BundleEntry[]> =>
+        parts === null || Name.startsWith(TASK_VOLUME_PREFIX)
+          ? sent
+          : await withWriterAsOwner(stored, isFlat ? `${BUNDLE_RECORDS}/` : '', sent, async () =>
+              writer === null ? null : await helper.user(writer),
+            );
+      const unpack = async (into: BundleVolume): Promise<string[]> =>
+        await unpackBundle(into, await entries(), isFlat ? [] : mounted, service);
       return canKeep
         ? await keepingReplaced(volume, Mountpoint, writers, unpack, isFlat)
         : await this.#overwrite(Name, lasting.signal, (isBusy) => unpack({ ...volume, isBusy }));

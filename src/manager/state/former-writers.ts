@@ -2,13 +2,13 @@
  * Orders writers by their data (ADR 169). After `db` is renamed to `database`, the new service's task waits until
  * the task of `db` has stopped. Services whose present specs all write the data share it, and do not wait.
  */
-import type { Task } from '../../../model/objects.ts';
-import type { TaskSpec } from '../../../model/spec.ts';
-import { isDesired, mayHaveStarted } from '../../../model/task-state.ts';
-import { nameDependency } from '../../../model/volumes/mounts.ts';
-import { writtenData } from '../../../model/volumes/written-data.ts';
-import type { StateView } from '../../state/view.ts';
-import { writerIndex } from '../../state/writer-index.ts';
+import type { Task } from '../../model/objects.ts';
+import type { TaskSpec } from '../../model/spec.ts';
+import { isDesired, mayHaveStarted } from '../../model/task-state.ts';
+import { nameDependency } from '../../model/volumes/mounts.ts';
+import { writtenData } from '../../model/volumes/written-data.ts';
+import type { StateView } from './view.ts';
+import { writerIndex } from './writer-index.ts';
 
 export interface FormerWriter {
   readonly task: Task;

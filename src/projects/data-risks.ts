@@ -1,0 +1,147 @@
+/** Finds the ways in which a deployment would part services from their data, or give a database two servers (ADR 169). */
+import { abandonAdvice, fallbackAdvice } from '../model/placement/local-volumes.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import type { StackInventory } from '../model/stack/project.ts';
+import { overlaps } from '../model/volumes/directories.ts';
+import { type FoundData, lossAdvice, lossText, type Whereabouts } from '../model/volumes/whereabouts.ts';
+import { boundData } from '../model/volumes/written-data.ts';
+import type { Findings } from '../stacks/plan/project/data-checks.ts';
+import { directoryOf } from '../stacks/plan/project/directory-volumes.ts';
+import { START_EMPTY } from '../stacks/plan/project/stay-with-data.ts';
+import { engineVolumes } from '../stacks/plan/project/ties.ts';
+import { dataByTarget, isDeclaredVolume, replacedData, type Replacement } from '../stacks/plan/renames.ts';
+
+export interface RiskFacts {
+  readonly stack: string;
+  /** With their directories. */
+  readonly services: readonly ServiceSpec[];
+  readonly inactive: readonly ServiceSpec[];
+  readonly deployed: readonly ServiceSpec[];
+  readonly inventory: StackInventory;
+  /** Whether a path of the node has no files; undefined from another machine. */
+  isVacant(path: string): boolean | undefined;
+}
+
+export function dataRisks(facts: RiskFacts): Findings {
+  const { errors, warnings } = replacedVolumes(facts);
+  const lost = misplacedData(facts).flatMap((one) => {
+    if (!('loss' in one)) return [];
+    const restore = fallbackAdvice('backup', `swarmd volume restore ${one.name}`);
+    return `${lossText(one)}; ${lossAdvice(one, restore)}`;
+  });
+  return {
+    errors: [...lost, ...renamedProject(facts), ...errors, ...secondServers(facts)],
+    warnings: [
+      ...movedData(facts).map(
+        ({ name, path, found }) =>
+          `${path} is not used: its data has moved to ${found}, where the services follow it. You may move it back; ${abandonAdvice([name])}`,
+      ),
+      ...warnings,
+    ],
+  };
+}
+
+function misplacedData({ services, inventory }: RiskFacts): Whereabouts[] {
+  const bound = services.flatMap((spec) => boundData({ spec: spec.task, serviceAnnotations: spec }));
+  return inventory.nodes
+    .flatMap(({ misplaced = [] }) => misplaced)
+    .filter(({ name, path }) => bound.some((one) => one.name === name && one.path === path));
+}
+
+export function movedData(facts: RiskFacts): FoundData[] {
+  return misplacedData(facts).filter((one) => 'found' in one);
+}
+
+/** The path of a key of `dataByTarget`; undefined for a volume. */
+function pathOf(data: string, services: readonly ServiceSpec[]): string | undefined {
+  if (data.startsWith('/')) return data;
+  return services.flatMap(({ task }) => task.placement.directories ?? []).find(({ name }) => name === data)
+    ?.path;
+}
+
+function isHeld({ inventory }: RiskFacts, name: string): boolean {
+  return inventory.nodes.some(({ volumes }) => volumes.some((one) => one.name === name));
+}
+
+function startsEmpty(facts: RiskFacts, data: string): boolean {
+  const path = pathOf(data, facts.services);
+  return path === undefined ? !isHeld(facts, data) : facts.isVacant(path) === true;
+}
+
+function isDatabase({ inventory, deployed }: RiskFacts, data: string): boolean {
+  const place = pathOf(data, deployed) ?? data;
+  return inventory.nodes.some(({ databases }) => databases?.includes(place));
+}
+
+function dataOf(services: readonly ServiceSpec[]): string[] {
+  return services.flatMap((spec) => [...dataByTarget(spec).values()]);
+}
+
+function renamedProject(facts: RiskFacts): string[] {
+  const { stack, services, inventory } = facts;
+  const own = dataOf(services).filter((name) => name.startsWith(`${stack}_`));
+  // It has run under this name too.
+  if (own.some((name) => isHeld(facts, name))) return [];
+  return (inventory.earlierProjects ?? []).flatMap(({ stack: earlier, isDeployed, data }) => {
+    const left = data.find(({ name, path }) => {
+      const heir = stack + name.slice(earlier.length);
+      return (
+        own.includes(heir) &&
+        (isDeployed || path === undefined || pathOf(heir, services) === undefined || startsEmpty(facts, heir))
+      );
+    });
+    if (left === undefined) return [];
+    return `these files have run as project ${earlier}, whose data is in ${left.path ?? `volume ${left.name}`}; project ${stack} would be a second one. To go on with that data, set "name: ${earlier}" in the compose file. For a second project, add "-p ${stack}" once`;
+  });
+}
+
+/** After `down`, only the records tell which volumes a service had. */
+function replacedWhileDown(facts: RiskFacts): Omit<Replacement, 'target'>[] {
+  const { services, inactive, deployed, inventory } = facts;
+  const mounted = new Set(engineVolumes([...services, ...inactive]).map(({ name }) => name));
+  return inventory.records.flatMap(({ name, service }) => {
+    const spec = services.find((one) => one.name === service);
+    if (spec === undefined || mounted.has(name) || deployed.some((one) => one.name === service)) return [];
+    const data = dataOf([spec]);
+    const after = data.find(isDeclaredVolume);
+    if (after === undefined || !isDeclaredVolume(name) || !data.every((one) => startsEmpty(facts, one)))
+      return [];
+    return { service, before: name, after, isGuess: !isDatabase(facts, name) };
+  });
+}
+
+function replacedVolumes(facts: RiskFacts): Findings {
+  const { services, inactive, deployed } = facts;
+  const found: Findings = { errors: [], warnings: [] };
+  const replaced = replacedData(
+    services,
+    deployed.filter(({ name }) => inactive.every((one) => one.name !== name)),
+  );
+  for (const { service, before, after, isGuess } of [...replaced, ...replacedWhileDown(facts)]) {
+    const isMeant =
+      services.find(({ name }) => name === service)?.task.placement.volumeAffinity === 'preferred';
+    const path = pathOf(before, deployed);
+    const hasData = path === undefined ? isHeld(facts, before) : facts.isVacant(path) === false;
+    // Another way of deploying may keep the same files in another volume.
+    const [from, to] = [directoryOf(facts.stack, before), directoryOf(facts.stack, after)];
+    const isSame = from !== null && to !== null && overlaps(from, to);
+    if (isMeant || !(isDatabase(facts, before) || (hasData && !isSame)) || !startsEmpty(facts, after))
+      continue;
+    const isRenamed = path === undefined && isDeclaredVolume(before) && isDeclaredVolume(after);
+    const text = `${service} would start anew in ${pathOf(after, services) ?? `volume ${after}`}, while the earlier data is in ${path ?? `volume ${before}`}. To keep the data, ${isRenamed ? `give the volume "name: ${before}"` : 'mount that again, or copy it first'}`;
+    if (!isGuess && (isRenamed || isDatabase(facts, before))) found.errors.push(`${text}; ${START_EMPTY}`);
+    else found.warnings.push(text);
+  }
+  return found;
+}
+
+function secondServers(facts: RiskFacts): string[] {
+  return facts.services.flatMap((spec) => {
+    const before = facts.deployed.find(({ name }) => name === spec.name);
+    const data = dataOf([spec]).find((one) => isDatabase(facts, one));
+    if (data === undefined || spec.mode.kind !== 'replicated' || spec.mode.replicas < 2) return [];
+    if (before?.mode.kind !== 'replicated' || before.mode.replicas > 1 || !dataOf([before]).includes(data))
+      return [];
+    return `${spec.name} cannot have ${spec.mode.replicas} replicas: ${data} has a database, which a second server would destroy or start without. Give each server a service and a volume of its own`;
+  });
+}

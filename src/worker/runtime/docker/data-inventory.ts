@@ -1,0 +1,73 @@
+/** What a node can tell of a stack's data only by looking at its own files (ADR 170). */
+import { lstat } from 'node:fs/promises';
+import type Dockerode from 'dockerode';
+import { STACK_LABEL } from '../../../model/objects.ts';
+import { isServerDirectory } from '../../../model/volumes/databases.ts';
+import { isOfSystem, pathInside } from '../../../model/volumes/directories.ts';
+import type { Whereabouts } from '../../../model/volumes/whereabouts.ts';
+import { idOf, sampleFiles } from '../../volumes/paths/identity.ts';
+import { NODE_LABEL } from './container-options.ts';
+import { type EngineRequest, find } from './inventory.ts';
+import type { EngineVolume } from './volumes.ts';
+
+/** Those of the volumes and paths that hold the files of a database server. */
+export async function databasesAmong(
+  request: EngineRequest,
+  volumes: readonly string[],
+  paths: readonly string[],
+): Promise<string[]> {
+  const places = new Map(paths.map((path) => [path, path]));
+  const all =
+    volumes.length === 0 ? null : await find<{ Volumes: EngineVolume[] | null }>(request, '/volumes');
+  for (const { Name, Driver, Options, Mountpoint } of all?.Volumes ?? [])
+    if (volumes.includes(Name) && Driver === 'local' && Mountpoint)
+      places.set(Name, Options?.['device'] ?? Mountpoint);
+  const found: string[] = [];
+  for (const [data, path] of places) if (isServerDirectory(await sampleFiles(path))) found.push(data);
+  return found;
+}
+
+/**
+ * The stack's running containers that have another directory than a new container would get. After a fresh clone,
+ * a container still has the old checkout's files, although its path is the same.
+ */
+export async function onFormerDirectories(
+  request: EngineRequest,
+  { nodeId, stack }: { readonly nodeId: string; readonly stack: string },
+  misplaced: readonly Whereabouts[],
+): Promise<string[]> {
+  const filters = encodeURIComponent(
+    JSON.stringify({ label: [`${STACK_LABEL}=${stack}`, `${NODE_LABEL}=${nodeId}`] }),
+  );
+  const ids: string[] = [];
+  for (const { Id, Mounts } of (await find<Dockerode.ContainerInfo[]>(
+    request,
+    `/containers/json?filters=${filters}`,
+  )) ?? []) {
+    const binds = Mounts.filter(
+      ({ Type, Source }) =>
+        Type === 'bind' &&
+        !isOfSystem(Source) &&
+        !misplaced.some(({ path }) => pathInside(path, Source) !== null),
+    );
+    let pid: number | undefined;
+    for (const { Source, Destination } of binds) {
+      const now = await idOf(Source);
+      if (now === null) continue;
+      pid ??= (await find<Dockerode.ContainerInspectInfo>(request, `/containers/${Id}/json`))?.State.Pid ?? 0;
+      const seen = await idInContainer(pid, Destination);
+      if (seen !== null && seen !== now && !ids.includes(Id)) ids.push(Id);
+    }
+  }
+  return ids;
+}
+
+/** Null if the path has a link, which this process would resolve among the host's files. */
+async function idInContainer(pid: number, path: string): Promise<string | null> {
+  let at = `/proc/${pid}/root`;
+  for (const name of path.split('/').filter(Boolean)) {
+    at += `/${name}`;
+    if (!(await lstat(at).catch(() => null))?.isDirectory()) return null;
+  }
+  return await idOf(at);
+}

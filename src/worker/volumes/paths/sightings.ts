@@ -1,0 +1,177 @@
+/** Remembers the directory behind each path that a project writes on this node, and finds it again (ADR 170). */
+import { readFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { Clock } from '../../../base/clock.ts';
+import { compact } from '../../../base/compact.ts';
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { syncDirectory, writeFileAtomically } from '../../../base/durable-files.ts';
+import { Semaphore } from '../../../base/semaphore.ts';
+import { STACK_LABEL } from '../../../model/objects.ts';
+import { REPORTED_VOLUMES_MAX, type TaskWithVolumes } from '../../../model/placement/local-volumes.ts';
+import type { BoundData, LostData, Whereabouts } from '../../../model/volumes/whereabouts.ts';
+import { boundData } from '../../../model/volumes/written-data.ts';
+import { decodeWorkerFile, encodeWorkerFile } from '../../store.ts';
+import { findDirectory, identityOf, sampleFiles } from './identity.ts';
+import { search, type Sighting } from './search.ts';
+
+/** A directory is sampled at every report until it has files, or is this old. From then on this is the interval. */
+const SAMPLE_MS = 60_000;
+
+type Owner = Pick<Sighting, 'stack' | 'stackCreatedAt'>;
+
+function ownerOf({ serviceAnnotations, stackCreatedAt }: TaskWithVolumes): Owner {
+  return { stack: serviceAnnotations.labels[STACK_LABEL] ?? '', ...compact({ stackCreatedAt }) };
+}
+
+export class Sightings {
+  readonly #file: string;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #writes = new Semaphore(1);
+  /** By name. */
+  #seen = new Map<string, Sighting>();
+  readonly #sampledMs = new Map<string, number>();
+  readonly #lost = new Map<string, LostData>();
+  /** A hung file system keeps one check of each name waiting, and no more. */
+  readonly #checking = new Set<string>();
+
+  constructor(dataDir: string, clock: Pick<Clock, 'monotonicMs'>) {
+    this.#file = join(dataDir, 'sightings.json');
+    this.#clock = clock;
+  }
+
+  /** A damaged file is rebuilt from the tasks. */
+  async load(): Promise<void> {
+    this.#seen = await readFile(this.#file, 'utf8')
+      .then((text) => (decodeWorkerFile(this.#file, text) as { seen: Sighting[] }).seen)
+      .then((all) => new Map(all.map((one) => [one.name, one])))
+      .catch(() => new Map());
+  }
+
+  has(name: string): boolean {
+    return this.#seen.has(name);
+  }
+
+  /** What the last check found missing. */
+  get lost(): LostData[] {
+    return [...this.#lost.values()];
+  }
+
+  /** The directory that the next container of the stack would get. */
+  forStart(data: BoundData, stackCreatedAt: number | undefined): Promise<Whereabouts> {
+    const isAfterRemoval =
+      stackCreatedAt === undefined || this.#seen.get(data.name)?.stackCreatedAt !== stackCreatedAt;
+    return this.#search(data, { isStart: true, isAfterRemoval });
+  }
+
+  /** The directory that containers have now, or had last. */
+  inUse(data: BoundData): Promise<Whereabouts> {
+    return this.#search(data, { isStart: false, isAfterRemoval: false });
+  }
+
+  /** What the stack's next containers would get, if they bind the same paths as before. */
+  ofStack(stack: string, stackCreatedAt: number | undefined): Promise<Whereabouts[]> {
+    const own = [...this.#seen.values()].filter((one) => one.stack === stack);
+    return Promise.all(own.map(({ name, path }) => this.forStart({ name, path }, stackCreatedAt)));
+  }
+
+  /** Notes that a task starts on the directory at `found`. */
+  adoptFor(task: TaskWithVolumes, data: BoundData, found: string): Promise<void> {
+    return this.#adopt(ownerOf(task), data, found);
+  }
+
+  /** Notes that a restore or a move has put the data at `found`. */
+  async refilled(name: string, found: string): Promise<void> {
+    const seen = this.#seen.get(name);
+    if (seen !== undefined) await this.#adopt(seen, seen, found);
+  }
+
+  async forget(name: string): Promise<void> {
+    this.#lost.delete(name);
+    this.#sampledMs.delete(name);
+    if (this.#seen.delete(name)) await this.#save();
+  }
+
+  /** The path that tasks last bound for the name. */
+  pathOf(name: string): string | undefined {
+    return this.#seen.get(name)?.path;
+  }
+
+  /** Checks the directories of these live tasks. It never rejects, and its caller need not wait. */
+  async check(tasks: readonly TaskWithVolumes[]): Promise<void> {
+    const used = new Map(
+      tasks.flatMap((task) => boundData(task).map((data) => [data.name, { task, data }] as const)),
+    );
+    const running = new Set(
+      tasks
+        .filter(({ status }) => status.state === 'running')
+        .flatMap(boundData)
+        .map(({ name }) => name),
+    );
+    for (const name of this.#lost.keys()) if (!used.has(name)) this.#lost.delete(name);
+    const checks = Array.from(used.values(), async ({ task, data }) => {
+      if (this.#checking.has(data.name)) return;
+      this.#checking.add(data.name);
+      await this.#check(task, data, running.has(data.name)).catch(() => {});
+      this.#checking.delete(data.name);
+    });
+    await Promise.all(checks);
+  }
+
+  async #check(task: TaskWithVolumes, data: BoundData, isRunning: boolean): Promise<void> {
+    const { name } = data;
+    const seen = this.#seen.get(name);
+    // An earlier release has started the task, or an earlier leader has assigned it.
+    if (seen === undefined) return isRunning ? await this.adoptFor(task, data, data.path) : undefined;
+    const now = await (isRunning ? this.inUse(data) : this.forStart(data, task.stackCreatedAt));
+    const isDue = this.#clock.monotonicMs() - (this.#sampledMs.get(name) ?? -Infinity) >= SAMPLE_MS;
+    const own =
+      isRunning &&
+      'found' in now &&
+      (isDue || !seen.files?.length) &&
+      (await findDirectory(seen, [now.found]));
+    const files = own ? await sampleFiles(own) : null;
+    // A start, a restore or a person has decided meanwhile.
+    if (this.#seen.get(name) !== seen) return;
+    if ('loss' in now) this.#lost.set(name, now);
+    else this.#lost.delete(name);
+    if (files === null || (files.length === 0 && !isDue)) return;
+    this.#sampledMs.set(name, this.#clock.monotonicMs());
+    await this.#put({ ...seen, ...ownerOf(task), files });
+  }
+
+  async #search(data: BoundData, purpose: Parameters<typeof search>[2]): Promise<Whereabouts> {
+    const seen = this.#seen.get(data.name);
+    return seen === undefined
+      ? { name: data.name, path: data.path, found: data.path }
+      : await search(seen, data, purpose);
+  }
+
+  async #adopt({ stack, stackCreatedAt }: Owner, { name, path }: BoundData, found: string): Promise<void> {
+    const identity = await identityOf(found);
+    if (identity === null) return await this.forget(name);
+    const [sample, before] = [await sampleFiles(found), this.#seen.get(name)];
+    const files = sample.length > 0 || (before?.id === identity.id && before.files !== null) ? sample : null;
+    this.#lost.delete(name);
+    this.#sampledMs.set(name, this.#clock.monotonicMs());
+    await this.#put({ name, path, stack, ...compact({ stackCreatedAt }), ...identity, files });
+  }
+
+  async #put(seen: Sighting): Promise<void> {
+    if (deepEqual(this.#seen.get(seen.name), seen)) return;
+    this.#seen.delete(seen.name);
+    this.#seen.set(seen.name, seen);
+    const [oldest = ''] = this.#seen.keys();
+    if (this.#seen.size > REPORTED_VOLUMES_MAX) this.#seen.delete(oldest);
+    await this.#save();
+  }
+
+  /** A full disk must not keep a task from starting. The next change writes everything again. */
+  #save(): Promise<void> {
+    return this.#writes
+      .run(new AbortController().signal, async () => {
+        await writeFileAtomically(this.#file, encodeWorkerFile({ seen: [...this.#seen.values()] }));
+        await syncDirectory(dirname(this.#file));
+      })
+      .catch(() => {});
+  }
+}

@@ -1,0 +1,95 @@
+/** A node finds a project's directory again, whatever a person has done to it. */
+import assert from 'node:assert/strict';
+import { execSync } from 'node:child_process';
+import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { isServerDirectory } from '../../../../src/model/volumes/databases.ts';
+import { handleOf, pathOfHandle } from '../../../../src/system/file-handles.ts';
+import { identityOf } from '../../../../src/worker/volumes/paths/identity.ts';
+import { Sightings } from '../../../../src/worker/volumes/paths/sightings.ts';
+
+const CREATED_AT = 1;
+
+/** Starts a task on app/data, runs the script, and restarts the daemon. */
+async function scene(t, script: string, files = 'PG_VERSION rows README') {
+  const root = realpathSync(mkdtempSync(join(tmpdir(), 'swarmd-sightings-')));
+  t.after(() => rmSync(root, { recursive: true }));
+  const sh = (text: string) => execSync(`set -e; ${text}`, { cwd: root });
+  sh(`mkdir -p app/data; cd app/data; mkdir -p $(dirname ${files}); touch -d 2020-01-01 ${files}`);
+  const data = { name: 'shop_bind.data', path: join(root, 'app/data') };
+  const clock = { monotonicMs: () => 0 };
+  const task = { serviceAnnotations: { labels: {} }, stackCreatedAt: CREATED_AT };
+  await new Sightings(root, clock).adoptFor(task, data, data.path);
+  const { mountPoint } = await identityOf(root);
+  const hasHandles = pathOfHandle(handleOf(root), mountPoint) === root;
+  sh(script);
+  const sightings = new Sightings(root, clock);
+  await sightings.load();
+  const shown = (one) => one.loss ?? one.found.slice(root.length + 1);
+  return {
+    hasHandles,
+    start: async (path = 'app/data') =>
+      shown(await sightings.forStart({ ...data, path: join(root, path) }, CREATED_AT)),
+    afterDown: async () => shown(await sightings.forStart(data, CREATED_AT + 1)),
+    backup: async () => shown(await sightings.inUse(data)),
+  };
+}
+
+for (const [what, script, start, afterDown] of [
+  ['cleaned by git', 'rm app/data/*; touch app/data/.gitkeep', 'emptied', 'app/data'],
+  ['copied by hand', 'cp -a app/data copy; rm -r app/data; mv copy app/data', 'app/data', 'app/data'],
+  ['moved, with a link left', 'mv app/data disk; ln -s ../disk app/data', 'app/data', 'app/data'],
+  ['deleted', 'rm -r app/data', 'deleted', 'app/data'],
+  ['cloned again', 'mkdir new; touch new/README; rm -r app/data; mv new app/data', 'replaced', 'app/data'],
+])
+  test(`a directory that was ${what}`, async (t) => {
+    const found = await scene(t, script);
+    assert.deepEqual(
+      [await found.start(), await found.backup(), await found.afterDown()],
+      [start, start, afterDown],
+    );
+  });
+
+test('after a fresh clone the data is in the old checkout, or counts as lost if the node cannot look for it', async (t) => {
+  const { hasHandles, start, backup } = await scene(t, 'mv app old; mkdir -p app/data');
+  const expected = hasHandles ? 'old/data' : 'deleted';
+  assert.deepEqual(
+    [await start(), await backup(), await start('old/data')],
+    [expected, expected, 'old/data'],
+  );
+});
+
+test('a second checkout gets the first directory, unless it has a current copy', async (t) => {
+  const { start } = await scene(t, 'mkdir empty; cp -a app/data copy');
+  assert.deepEqual([await start('empty'), await start('copy')], ['app/data', 'copy']);
+  const outdated = await scene(t, 'cp -a app/data copy; touch -d tomorrow app/data/rows');
+  assert.equal(await outdated.start('copy'), 'app/data');
+});
+
+test('a copy that takes the place of a directory gets the next container, and backups follow only then', async (t) => {
+  const { start, backup } = await scene(
+    t,
+    'cd app; mkdir copy; touch copy/older; mv data broken; mv copy data',
+  );
+  assert.deepEqual([await start(), await backup()], ['app/data', 'app/broken']);
+});
+
+test('a directory that is set aside after down stays aside', async (t) => {
+  assert.equal(await (await scene(t, 'mv app/data app/data.old')).afterDown(), 'app/data');
+});
+
+test('a program may empty its cache', async (t) => {
+  assert.equal(await (await scene(t, 'rm app/data/*', 'a b')).start(), 'app/data');
+});
+
+test('files that are all deep in the tree count too', async (t) => {
+  const { start } = await scene(t, 'mkdir empty', '2027/01/15/a/photo');
+  assert.equal(await start('empty'), 'app/data');
+});
+
+test('a checkout that contains a database is no database', () => {
+  assert.ok(isServerDirectory(['18/docker/PG_VERSION', '18/docker/postgresql.conf', '.psql_history']));
+  assert.ok(!isServerDirectory(['data/PG_VERSION', 'compose.yaml']));
+});
