@@ -32,10 +32,11 @@ export async function search(
 ): Promise<Whereabouts> {
   const stated = { name, path, found: path };
   const id = await idOf(path);
-  if (id === seen.id)
-    return !purpose.isAfterRemoval && (await hasLostServer(seen, path))
+  const sameAt = async (found: string): Promise<Whereabouts> =>
+    !purpose.isAfterRemoval && (await hasLostServer(seen, found))
       ? { name, path, loss: 'emptied' }
-      : stated;
+      : { name, path, found };
+  if (id === seen.id) return await sameAt(path);
   // A host path may be the whole checkout, which a new clone is meant to replace.
   const original = isHostName(name) ? null : await findDirectory(seen, [seen.path]);
   if (original !== null) {
@@ -43,7 +44,7 @@ export async function search(
     const isReset = purpose.isAfterRemoval && basename(original) !== basename(path);
     const isLeft =
       purpose.isStart && (isReset || (id !== null && (await isLeftFor(original, path, purpose))));
-    return isLeft ? stated : { name, path, found: original };
+    return isLeft ? stated : await sameAt(original);
   }
   const isVacant = (await sampleFiles(path)).length === 0;
   if (isVacant && !(await mountPoints()).includes(seen.mountPoint)) return { name, path, loss: 'unmounted' };

@@ -80,6 +80,11 @@ test('a directory that is set aside after down stays aside', async (t) => {
   assert.equal(await (await scene(t, 'mv app/data app/data.old')).afterDown(), 'app/data');
 });
 
+test('a database that is deleted after a move is lost too', async (t) => {
+  const { hasHandles, start } = await scene(t, 'mv app old; rm old/data/*');
+  assert.equal(await start(), hasHandles ? 'emptied' : 'deleted');
+});
+
 test('a program may empty its cache', async (t) => {
   assert.equal(await (await scene(t, 'rm app/data/*', 'a b')).start(), 'app/data');
 });
