@@ -128,7 +128,7 @@ function replacedVolumes(facts: RiskFacts): Findings {
     if (isMeant || !(isDatabase(facts, before) || (hasData && !isSame)) || !startsEmpty(facts, after))
       continue;
     const isRenamed = path === undefined && isDeclaredVolume(before) && isDeclaredVolume(after);
-    const text = `${service} would start anew in ${pathOf(after, services) ?? `volume ${after}`}, while the earlier data is in ${path ?? `volume ${before}`}. To keep the data, ${isRenamed ? `give the volume "name: ${before}"` : 'mount that again, or copy it first'}`;
+    const text = `${service} would start on a new ${pathOf(after, services) ? `directory ${pathOf(after, services)}` : `volume ${after}`}, while the earlier data is in ${path ?? `volume ${before}`}. To keep the data, ${isRenamed ? `give the volume "name: ${before}"` : 'mount that again, or copy it first'}`;
     if (!isGuess && (isRenamed || isDatabase(facts, before))) found.errors.push(`${text}; ${START_EMPTY}`);
     else found.warnings.push(text);
   }

@@ -1192,7 +1192,7 @@ test('a renamed volume is refused, until it has the old name or an empty one is 
   write({ db: renamed }, { rows: {} });
   assert.match(
     await up(1),
-    /anew in volume shop_rows, while the earlier data is in volume shop_data.*"name: shop_data"/,
+    /a new volume shop_rows, while the earlier data is in volume shop_data.*"name: shop_data"/,
   );
   write({ db: renamed }, { rows: { name: 'shop_data' } });
   await up();
