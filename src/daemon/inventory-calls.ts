@@ -97,7 +97,10 @@ async function withData(
   const misplaced = all.filter((one) => !('found' in one) || one.found !== one.path);
   const volumes = held.volumes.map(({ name }) => name);
   const [databases, outdated] = await Promise.all([
-    databasesAmong(request, volumes, held.boundPaths ?? []),
+    databasesAmong(request, volumes, [
+      ...(held.boundPaths ?? []),
+      ...misplaced.flatMap((one) => ('found' in one ? one.found : [])),
+    ]),
     onFormerDirectories(request, { nodeId, stack }, misplaced),
   ]);
   return {

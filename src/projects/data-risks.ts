@@ -70,7 +70,10 @@ function startsEmpty(facts: RiskFacts, data: string): boolean {
 
 function isDatabase({ inventory, deployed }: RiskFacts, data: string): boolean {
   const place = pathOf(data, deployed) ?? data;
-  return inventory.nodes.some(({ databases }) => databases?.includes(place));
+  return inventory.nodes.some(({ databases = [], misplaced = [] }) => {
+    const moved = misplaced.find(({ name }) => name === data);
+    return databases.includes(moved && 'found' in moved ? moved.found : place);
+  });
 }
 
 function dataOf(services: readonly ServiceSpec[]): string[] {

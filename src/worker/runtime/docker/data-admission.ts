@@ -13,7 +13,7 @@ import { AWAITS_SERVER_ERROR } from '../../../model/status/texts.ts';
 import { isServerDirectory } from '../../../model/volumes/databases.ts';
 import { UNOWNED_MODE } from '../../../model/volumes/whereabouts.ts';
 import { setsOwner } from '../../../model/workload/volumes.ts';
-import { sampleFiles } from '../../volumes/paths/identity.ts';
+import { idInContainer, idOf, sampleFiles } from '../../volumes/paths/identity.ts';
 import { realPathOf } from '../../volumes/paths/links.ts';
 import type { Sightings } from '../../volumes/paths/sightings.ts';
 import { hasOtherSources, locateData } from './bound-data.ts';
@@ -114,9 +114,13 @@ async function otherServer(
     signal,
   )) {
     const theirs = Mounts.find((one) => one.RW && one.Destination === Destination);
-    if (Id === info.Id || theirs === undefined || (await realPathOf(theirs.Source)) !== real) continue;
+    if (Id === info.Id || theirs === undefined) continue;
     const other = await containers.inspect(Id, signal);
     if (!other || !deepEqual([other.Path, other.Args], [info.Path, info.Args])) continue;
+    // A running container keeps a directory that has moved, and the engine still shows the former path.
+    const held = other.State.Running ? await idInContainer(other.State.Pid, Destination) : null;
+    if ((await realPathOf(theirs.Source)) !== real && (held === null || held !== (await idOf(Source))))
+      continue;
     if (other.State.Running || admitted.containers.get(Id)?.startedAt === other.State.StartedAt) return other;
   }
   return null;

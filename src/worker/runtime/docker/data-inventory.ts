@@ -1,11 +1,10 @@
 /** What a node can tell of a stack's data only by looking at its own files (ADR 170). */
-import { lstat } from 'node:fs/promises';
 import type Dockerode from 'dockerode';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { isServerDirectory } from '../../../model/volumes/databases.ts';
 import { isOfSystem, pathInside } from '../../../model/volumes/directories.ts';
 import type { Whereabouts } from '../../../model/volumes/whereabouts.ts';
-import { idOf, sampleFiles } from '../../volumes/paths/identity.ts';
+import { idInContainer, idOf, sampleFiles } from '../../volumes/paths/identity.ts';
 import { NODE_LABEL } from './container-options.ts';
 import { type EngineRequest, find } from './inventory.ts';
 import type { EngineVolume } from './volumes.ts';
@@ -60,14 +59,4 @@ export async function onFormerDirectories(
     }
   }
   return ids;
-}
-
-/** Null if the path has a link, which this process would resolve among the host's files. */
-async function idInContainer(pid: number, path: string): Promise<string | null> {
-  let at = `/proc/${pid}/root`;
-  for (const name of path.split('/').filter(Boolean)) {
-    at += `/${name}`;
-    if (!(await lstat(at).catch(() => null))?.isDirectory()) return null;
-  }
-  return await idOf(at);
 }

@@ -96,3 +96,13 @@ export function readsBirthTimes(): Promise<boolean> {
     () => false,
   ));
 }
+
+/** Null if the path has a link, which this process would resolve among the host's files. */
+export async function idInContainer(pid: number, path: string): Promise<string | null> {
+  let at = `/proc/${pid}/root`;
+  for (const name of path.split('/').filter(Boolean)) {
+    at += `/${name}`;
+    if (!(await lstat(at).catch(() => null))?.isDirectory()) return null;
+  }
+  return await idOf(at);
+}
