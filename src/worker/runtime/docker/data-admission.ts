@@ -1,27 +1,19 @@
 /** What a node checks and arranges just before a container starts on data (ADR 169, ADR 170). */
-import { constants, existsSync } from 'node:fs';
-import { open, readdir } from 'node:fs/promises';
-import { join } from 'node:path';
 import type Dockerode from 'dockerode';
 import type { Clock } from '../../../base/clock.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { Semaphore } from '../../../base/semaphore.ts';
 import type { TaskWithVolumes } from '../../../model/placement/local-volumes.ts';
-import { BUNDLE_RECORDS } from '../../../model/stack/bundle.ts';
 import { AWAITS_SERVER_ERROR } from '../../../model/status/texts.ts';
 import { isServerDirectory } from '../../../model/volumes/databases.ts';
-import { UNOWNED_MODE } from '../../../model/volumes/whereabouts.ts';
-import { setsOwner } from '../../../model/workload/volumes.ts';
 import { idInContainer, idOf, sampleFiles } from '../../volumes/paths/identity.ts';
 import { realPathOf } from '../../volumes/paths/links.ts';
 import type { Sightings } from '../../volumes/paths/sightings.ts';
 import { hasOtherSources, locateData } from './bound-data.ts';
 import type { DockerContainers } from './containers.ts';
 import type { DockerEngine } from './engine.ts';
-import { OWNER_RECORD } from './storage/bundle-owner.ts';
-import { withHelper } from './storage/helper.ts';
-import { isRootUser, numericUser } from './storage/users.ts';
+import { giveToUser } from './storage/new-storage.ts';
 import type { DockerVolumes } from './volumes.ts';
 
 type Info = Dockerode.ContainerInspectInfo;
@@ -46,9 +38,6 @@ export class Admitted {
 
 /** A start that takes longer has failed. */
 const START_MS = 30_000;
-
-/** The mode of a volume that neither an image nor a spec has given an owner. */
-const ENGINE_MODE = 0o755;
 
 /**
  * Resolves if the container may start. It deletes a container whose directory has moved since its creation, and
@@ -124,35 +113,4 @@ async function otherServer(
     if (other.State.Running || admitted.containers.get(Id)?.startedAt === other.State.StartedAt) return other;
   }
   return null;
-}
-
-/** Lets a user other than root write to a new volume, or to a directory that `up` has created. */
-async function giveToUser(
-  { engine, nodeId }: AdmissionParts,
-  task: TaskWithVolumes,
-  { Config, Image }: Info,
-  { Name, Source }: Written,
-  signal: AbortSignal,
-): Promise<void> {
-  if (engine.remapsUsers || process.getuid?.() !== 0) return;
-  const User = Config.User || '';
-  await using handle = await open(Source, constants.O_DIRECTORY).catch(() => null);
-  if (handle === null) return;
-  const { uid, gid, mode } = await handle.stat();
-  const isUnowned = Name
-    ? uid + gid === 0 &&
-      (mode & 0o7777) === ENGINE_MODE &&
-      !isRootUser(User) &&
-      !task.spec.container.mounts.some((one) => one.source === Name && setsOwner(one))
-    : (mode & 0o7777) === UNOWNED_MODE;
-  if (!isUnowned) return;
-  const isEmpty = (await readdir(Source)).every((name) => name === BUNDLE_RECORDS);
-  // Sent files may have filled a new volume already.
-  if (!isEmpty && !(Name && existsSync(join(Source, BUNDLE_RECORDS, OWNER_RECORD))))
-    return Name ? undefined : await handle.chmod(ENGINE_MODE);
-  if (isRootUser(User)) return;
-  const job = { engine, nodeId, taskId: task.id, image: Image, signal };
-  const owner = numericUser(User) ?? (await withHelper(job, [], (helper) => helper.user(User)));
-  if (owner !== null) await handle.chown(owner.uid, owner.gid);
-  await handle.chmod(ENGINE_MODE);
 }
