@@ -4,6 +4,8 @@
  * - `required` is a property of the data, kept in its record. It outlives the setting, the service and the node.
  * - It ends when a person abandons the volume, or changes its service to `preferred`. A rollback is no such change.
  */
+import { traitsOf } from '../../model/workload/traits.ts';
+import { asksForNodes } from '../../model/placement/spreading.ts';
 import { constraintsHold } from '../../model/placement/constraint.ts';
 import {
   abandonAdvice,
@@ -193,7 +195,8 @@ function requiredRecord(view: StateView, task: Task, volume: LocalVolume): Volum
   const own = dataRecord(view, volume.id);
   const required = own !== undefined && isRequiredBy(view, service, own) ? own : undefined;
   if (volume.isPerSlot || service.spec.task.placement.volumeAffinity === 'preferred') return required;
-  if (own === undefined) return dataOfOthers(view, service, task, volume.name);
+  if (own === undefined)
+    return dataOfOthers(view, service, task, volume.name) ?? dataOfFirstReplica(view, service, task, volume);
   if (service.spec.mode.kind === 'replicated-job') {
     // A job, such as a backup, follows the data of the service it works on.
     const followed = dataOfOthers(view, service, task, volume.name);
@@ -207,6 +210,25 @@ function requiredRecord(view: StateView, task: Task, volume: LocalVolume): Volum
       .requiredOn(volume.name, own.nodeId)
       .find((one) => locatesData(view, one))
   );
+}
+
+/** `up` keeps replicas together with a constraint, but `service scale` adds none. */
+function dataOfFirstReplica(
+  view: StateView,
+  service: Service,
+  task: Task,
+  { name }: LocalVolume,
+): VolumeLocation | undefined {
+  const { spec } = service;
+  if (
+    task.slot <= 1 ||
+    !traitsOf(spec).sharesVolumes ||
+    spec.mode.kind !== 'replicated' ||
+    asksForNodes(spec)
+  )
+    return undefined;
+  const first = dataRecord(view, locationId(name, spec.name, 1));
+  return first !== undefined && isRequiredBy(view, service, first) ? first : undefined;
 }
 
 function writes(task: Task, volume: LocalVolume): boolean {

@@ -49,6 +49,8 @@ export interface Traits {
   readonly pinFollowsData: boolean;
   /** A scale-down to one replica keeps the lowest running slot, by whose data `up` chose the node. */
   readonly keepsFirstReplica: boolean;
+  /** Further replicas use the local volumes of the first, unless the spec spreads them. */
+  readonly sharesVolumes: boolean;
   /** A missing host path is created empty, so a task on another node would start without its files. */
   readonly createsHostPaths: boolean;
   /** The node remembers the host paths that tasks could write, so that `up` can find the data later. */
@@ -91,6 +93,7 @@ const SWARM: Traits = {
   setsKernelDomain: false,
   pinFollowsData: false,
   keepsFirstReplica: false,
+  sharesVolumes: false,
   createsHostPaths: false,
   recordsHostPaths: false,
   excludesCompose: false,
@@ -120,6 +123,7 @@ const PROJECT: Traits = {
   setsKernelDomain: true,
   pinFollowsData: true,
   keepsFirstReplica: true,
+  sharesVolumes: true,
   createsHostPaths: true,
   recordsHostPaths: true,
   excludesCompose: true,

@@ -1,4 +1,5 @@
 /** Checks a project against what the nodes hold: missing volumes, other writers, and what cannot be known or kept. */
+import { asksForNodes } from '../../../model/placement/spreading.ts';
 import { containersOf, isPod } from '../../../model/pod.ts';
 import { volumeProviders } from '../../../model/placement/sharing.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -13,7 +14,7 @@ import { isTemplate } from '../../../model/task-template.ts';
 import { isAnonymousVolume } from '../../../model/volumes/mounts.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { holdersOf, nodesWith, type ProjectFacts } from './members.ts';
-import { asksForNodes, engineVolumes } from './ties.ts';
+import { engineVolumes } from './ties.ts';
 import { mountedImages } from '../../../model/images/resolve.ts';
 
 export interface Findings {

@@ -2,6 +2,7 @@
  * The defaults that only a project's new services get: start-first updates, and one node for data (ADR 143).
  * Invariant: the spec of a service that was deployed without them does not change.
  */
+import { asksForNodes, replicasOf } from '../../../model/placement/spreading.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { ClusterNode } from '../../../model/objects.ts';
 import { hostPaths } from '../../../model/placement/host-paths.ts';
@@ -18,7 +19,7 @@ import { policyFor } from '../../../model/workload/update-policy.ts';
 import { copiesIn } from './local-images.ts';
 import { type Member, memberOf, type ProjectFacts } from './members.ts';
 import { takes } from './stay-with-data.ts';
-import { asksForNodes, replicasOf, usesHostNetwork } from './ties.ts';
+import { usesHostNetwork } from './ties.ts';
 
 /** @param services as `stayWithData` has placed them. */
 export function withNewDefaults(

@@ -1,4 +1,5 @@
 /** Works out on which nodes each service of a project can run, and where its data is. */
+import { asksForNodes, replicasOf } from '../../../model/placement/spreading.ts';
 import { clusterDigest, clusterReference } from '../../../model/images/reference.ts';
 import { type ClusterNode, isNodeUp, type Service, type Task } from '../../../model/objects.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
@@ -11,7 +12,7 @@ import {
   type StackInventory,
 } from '../../../model/stack/project.ts';
 import { isActive } from '../../../model/task-state.ts';
-import { asksForNodes, hostTies, nodeVolumes, replicasOf, hasHostPorts } from './ties.ts';
+import { hostTies, nodeVolumes, hasHostPorts } from './ties.ts';
 import { type HostPath, hostPaths } from '../../../model/placement/host-paths.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { asVolumes } from '../../../model/volumes/directories.ts';

@@ -3,6 +3,7 @@
  * Invariant: no service is sent away from a volume with its data unless its placement says so, and none from other data
  * without a warning.
  */
+import { replicasOf } from '../../../model/placement/spreading.ts';
 import { type ClusterNode, isNodeUp } from '../../../model/objects.ts';
 import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
@@ -20,7 +21,7 @@ import {
   tiesOf,
   isBoundHere,
 } from './members.ts';
-import { groupsOf, hostTies, nodeVolumes, pathSharers, replicasOf, hasHostPorts } from './ties.ts';
+import { groupsOf, hostTies, nodeVolumes, pathSharers, hasHostPorts } from './ties.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { nameDependency } from '../../../model/volumes/mounts.ts';
 import { withDirectoriesOf } from '../../../model/volumes/directories.ts';

@@ -1,10 +1,8 @@
 /** What ties a service to a machine, and services to each other. */
-import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { allMounts, containersOf } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { isTemplate } from '../../../model/task-template.ts';
-import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { type HostPath, hostPaths } from '../../../model/placement/host-paths.ts';
 import { isLocalStorage, isNamedVolume } from '../../../model/volumes/mounts.ts';
 
@@ -57,27 +55,6 @@ export function hostTies(spec: ServiceSpec): string[] {
     ...(usesHostNetwork(spec) ? ["the host's network"] : []),
     ...(usesHostGateway(spec) ? ['host-gateway'] : []),
   ];
-}
-
-export function replicasOf({ mode }: ServiceSpec): number {
-  return mode.kind === 'replicated' ? mode.replicas : 1;
-}
-
-/** Whether the file has a setting, unknown to Compose, that asks for tasks on several nodes or lets them move. */
-export function asksForNodes(spec: ServiceSpec): boolean {
-  const {
-    maxReplicasPerNode,
-    preferences,
-    volumeAffinity,
-    affinities = [],
-    spreadLimits = [],
-    replicaLimits = [],
-  } = spec.task.placement;
-  if (isGlobal({ spec }) || volumeAffinity === 'preferred' || localVolumeSources(spec.task).some(isTemplate))
-    return true;
-  if (affinities.some(({ required }) => required)) return true;
-  const spreads = maxReplicasPerNode + preferences.length + spreadLimits.length + replicaLimits.length > 0;
-  return spreads && replicasOf(spec) > 1;
 }
 
 /** `/a/b`, `/a` and `/` for `/a/b/`. */
