@@ -2,7 +2,7 @@
  * Turns a target into the actions of one deployment, and its description.
  * Invariants:
  * - Planning and applying run the same code, so a plan finds every error that applying would.
- * - A deployment that changes nothing has no actions.
+ * - A deployment that changes nothing makes no revision.
  * - What ran before a deployment is a revision: if the current one does not describe it, it is adopted first.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
@@ -257,10 +257,10 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   };
 }
 
-/** Adds the retries and new registry credentials of the services that keep their specs. Those alone make no revision. */
+/** Adds the retries and new registry credentials of the services that keep their specs, and a new checkout. Those alone make no revision. */
 function withRenewals(
   { view, nowMs }: DeploymentContext,
-  { stack: name, registryAuth = {}, isLenient, atomicTimeoutMs = 0 }: DeploymentRequest,
+  { stack: name, registryAuth = {}, isLenient, atomicTimeoutMs = 0, checkout }: DeploymentRequest,
   plan: DeploymentPlan,
   actions: readonly Action[],
   retries: readonly Action[],
@@ -274,11 +274,13 @@ function withRenewals(
   );
   renewals.push(...retries);
   const stack = view.get('stack', name);
-  if (actions.length > 0 || renewals.length === 0 || stack === undefined) return [...actions, ...renewals];
+  if (actions.length > 0 || stack === undefined) return [...actions, ...renewals];
+  const marked = { ...stack, ...checkoutsAfter(view, stack, checkout) };
+  if (renewals.length === 0 && new Set(marked.checkouts).isSubsetOf(new Set(stack.checkouts))) return [];
   // A project's failed first commit has stayed. If its services are started again, they are watched again.
   const failed = isLenient && retries.length > 0 && stack.atomic?.state === 'rollback-failed' && stack.atomic;
   const watch = { state: 'watching', message: '', deadline: nowMs() + atomicTimeoutMs } as const;
-  return [stackAction(stack, failed ? { ...stack, atomic: { ...failed, ...watch } } : stack), ...renewals];
+  return [stackAction(stack, failed ? { ...marked, atomic: { ...failed, ...watch } } : marked), ...renewals];
 }
 
 function followWarnings(view: StateView, { stack, isFromSource }: DeploymentRequest): string[] {

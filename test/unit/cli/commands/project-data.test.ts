@@ -207,6 +207,17 @@ test('replicas share one volume, unless the file spreads them', async (t) => {
   assert.deepEqual(homes(), { web: '' });
 });
 
+test('a replica that service scale adds gets the volume of the first', async (t) => {
+  const { cli, store, write, up, start, run } = await site(t);
+  write({ web: DATA });
+  await up();
+  start();
+  await run(0, 'service', 'scale', '--detach', 'shop_web=3');
+  cli.node.plan();
+  const nodes = Array.from(store.all('task'), ({ nodeId }) => nodeId);
+  assert.deepEqual(nodes, ['far', 'far', 'far']);
+});
+
 test('a missing external volume, and data that the service cannot reach, are errors', async (t) => {
   const { far, write, up, homes } = await site(t);
   write({ db: { volumes: ['data:/data', './conf:/conf'] } }, { data: { external: true } });
@@ -1218,6 +1229,19 @@ test('a renamed project is refused, also after down, unless a flag names it', as
   assert.match(await up(1), /set "name: shop"/);
   await run(0, 'up', '--no-wait', '--resolve-image', 'never', '-p', 'store');
   await up();
+});
+
+test('an up that changes nothing marks the checkout once, without a revision', async (t) => {
+  const { store, write, up, run } = await site(t);
+  write({ db: DATA });
+  await run(0, 'up', '--no-wait', '--resolve-image', 'never', '-p', 'shop');
+  assert.equal(store.get('stack', 'shop').checkouts, undefined);
+  await up();
+  const marked = store.get('stack', 'shop');
+  assert.ok(marked.checkouts.length > 0);
+  assert.equal(marked.revision, 1);
+  await up();
+  assert.equal(store.get('stack', 'shop'), marked);
 });
 
 test('a project behind a link has the name of the link, unless it is deployed under that of the target', async (t) => {
