@@ -9,7 +9,7 @@ import { hasEnded } from '../../../model/task-state.ts';
 import { writtenData } from '../../../model/volumes/written-data.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import type { DockerEngine } from './engine.ts';
-import { COMPOSE_PROJECT } from './volumes.ts';
+import { ANONYMOUS, COMPOSE_PROJECT } from './volumes.ts';
 
 /** Compose quotes this label when it refuses the network. */
 const NETWORK_KEY_LABEL = 'com.docker.compose.network';
@@ -88,6 +88,7 @@ export async function applyGuards(
   for (const [name, like] of missing)
     await create(async (docker) => {
       const { Image } = await docker.getContainer(like).inspect();
+      await removeLeftover(docker, name);
       await docker.createContainer({
         name,
         Image,
@@ -97,4 +98,15 @@ export async function applyGuards(
       });
     });
   if (failures.length > 0) throw failures[0];
+}
+
+/**
+ * After `docker compose stop`, Compose would start its own container again, which needs no guarded network.
+ * A container with anonymous volumes stays, because only it tells whose they are.
+ */
+async function removeLeftover(docker: Dockerode, name: string): Promise<void> {
+  const container = docker.getContainer(name);
+  const found = await container.inspect().catch(() => null);
+  if (found === null || found.State.Running || found.Config.Labels[COMPOSE_PROJECT] === undefined) return;
+  if (!found.Mounts.some(({ Name = '' }) => ANONYMOUS.test(Name))) await container.remove();
 }
