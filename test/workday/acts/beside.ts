@@ -33,8 +33,10 @@ export const besideActs: Acts = {
     when: ({ head }) => !head.schedule,
     async play(turn, env) {
       const at = await open(turn, turn.model.servers[0]);
-      await at.try(`docker-compose${nameFlag(env)} up -d`);
-      await at.try(`sleep 2; docker-compose${nameFlag(env)} down`);
+      await at.try(
+        `docker-compose${nameFlag(env)} ${turn.dice.pick(['up -d', 'up -d', `run -d ${env.head.db}`])}`,
+      );
+      await at.try(`sleep 2; docker-compose${nameFlag(env)} down --remove-orphans`);
     },
   },
   'compose-down': {

@@ -1,8 +1,8 @@
 /** What people do to a checkout before they deploy from it again. */
 import { dirname } from 'node:path';
 import { checkoutOf, clone, edit, open } from '../checkouts.ts';
-import { deployWith, upCommand, wayAt } from '../deployments.ts';
-import { isFollowed } from '../model.ts';
+import { deployWith, upCommand, wayAt, compose } from '../deployments.ts';
+import { isFollowed, type Environment, isCurrent } from '../model.ts';
 import type { Act, Acts, Terminal, Turn } from '../turn.ts';
 
 /** Whether the database's files are in a checkout of this machine. */
@@ -35,7 +35,28 @@ function thenUp(change: (turn: Turn, at: Terminal) => Promise<unknown>): Act {
   };
 }
 
+/** Takes the project down, changes the database's directory in the checkout, and brings the project up. */
+function whileDown(command: string, then: (env: Environment) => void = () => {}): Act {
+  return {
+    needsCalm: true,
+    weight: 4,
+    when: (env) => env.release.storage === 'bind' && env.release.way === 'node' && isCurrent(env),
+    async play(turn, env) {
+      const at = await open(turn, turn.model.servers[0]);
+      if (!holdsData(turn, at) || env.directory === 'moved') return;
+      await at.must(compose(env, 'down --remove-orphans'));
+      env.state = 'down';
+      turn.touch();
+      await at.sh(command);
+      then(env);
+      await deployWith(turn, at, upCommand(env), 'node');
+    },
+  };
+}
+
 export const checkoutActs: Acts = {
+  'reset-data': whileDown('rm -r pgdata', (env) => Object.assign(env, { rows: [], backup: null })),
+  'copy-data': whileDown('cp -a pgdata pgdata.new; rm -r pgdata; mv pgdata.new pgdata'),
   clean: thenUp(async (turn, at) => {
     await at.sh('git clean -qfdx');
     checkoutOf(turn, at).ignored = {};

@@ -1,7 +1,7 @@
 /** The habits of Swarm, with either client, and on a project too. */
 import { edit, open } from '../checkouts.ts';
 import { deployed, deployWith } from '../deployments.ts';
-import { isFollowed } from '../model.ts';
+import { isFollowed, type Environment, isProject } from '../model.ts';
 import { nameOf } from '../observation.ts';
 import { rolesOf, suitsSwarm } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
@@ -10,6 +10,11 @@ const DOCKER = 'docker -H unix:///var/lib/swarmd/swarmd.sock';
 
 function client({ dice }: Turn): string {
   return dice.pick(['swarmd', DOCKER]);
+}
+
+/** The two clients fill in different defaults, so an environment keeps to one. */
+function stackDeploy({ head, stack }: Environment, flags = ''): string {
+  return `env $(cat .env) ${head.restart ? 'swarmd' : DOCKER} stack deploy${flags} -c compose.yaml ${stack}`;
 }
 
 export const swarmActs: Acts = {
@@ -21,11 +26,32 @@ export const swarmActs: Acts = {
     async play(turn, env) {
       const at = await open(turn, turn.model.servers[0]);
       await edit(turn, at, { code: turn.fresh() });
-      // The two clients fill in different defaults.
-      const command = `${env.head.restart ? 'swarmd' : DOCKER} stack deploy --prune -c compose.yaml ${env.stack}`;
-      await deployWith(turn, at, `env $(cat .env) ${command}`, 'stack');
+      await deployWith(turn, at, stackDeploy(env, ' --prune'), 'stack');
       env.previous = null;
       turn.allowTime();
+    },
+  },
+  'rename-without-prune': {
+    weight: 4,
+    when: ({ head, release }) => suitsSwarm(head) && release.way === 'stack',
+    async play(turn, env) {
+      const at = await open(turn, turn.model.servers[0]);
+      await edit(turn, at, { db: `database${turn.fresh()}` });
+      await at.must(`${stackDeploy(env)}; sleep 5`);
+      await deployWith(turn, at, stackDeploy(env, ' --prune'), 'stack');
+      env.previous = null;
+      turn.disturb();
+    },
+  },
+  'service-scale-database': {
+    weight: 1,
+    // Each replica has its own anonymous volumes, and under Swarm's rules its own named volumes too.
+    when: (env) => isProject(env) && env.release.storage !== 'anonymous',
+    async play(turn, env) {
+      const scale = `${client(turn)} service scale --detach ${nameOf(env, 'db')}`;
+      await turn.manager.must(`${scale}=2; sleep 5; ${scale}=1`);
+      env.previous = null;
+      turn.disturb();
     },
   },
   'service-scale': {
