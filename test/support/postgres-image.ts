@@ -41,12 +41,8 @@ function copyOf(from: string): TarEntry {
   return { kind: 'file', path: from.slice(1), from };
 }
 
-/** Makes `image` on the engine. Its containers run a server on the volume at /data. `more` replaces or adds files. */
-export async function makePostgresImage(
-  engine: Engine,
-  image: string,
-  more: readonly TarEntry[] = [],
-): Promise<void> {
+/** The image's files. `more` replaces or adds some. */
+export function postgresEntries(more: readonly TarEntry[]): Iterable<TarEntry> {
   const entries: TarEntry[] = [
     ...rootEntries(),
     ...busyboxEntries(),
@@ -63,7 +59,16 @@ export async function makePostgresImage(
     ...more,
   ];
   // Engines reject an archive that names a path twice.
-  await importImage(engine.socketPath, image, new Map(entries.map((entry) => [entry.path, entry])).values(), {
+  return new Map(entries.map((entry) => [entry.path, entry])).values();
+}
+
+/** Makes `image` on the engine. Its containers run a server on the volume at /data. `more` replaces or adds files. */
+export async function makePostgresImage(
+  engine: Engine,
+  image: string,
+  more: readonly TarEntry[] = [],
+): Promise<void> {
+  await importImage(engine.socketPath, image, postgresEntries(more), {
     command: ['/bin/sh', '/bin/start-postgres'],
     environment: { PATH: `/bin:${POSTGRES_HOME}/bin` },
     stopSignal: 'SIGINT',

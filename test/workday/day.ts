@@ -45,7 +45,7 @@ export interface Day {
 export async function playDay(plan: Plan, watch: (text: string) => void = () => {}): Promise<Day> {
   const { managers, ...project } = { ...SIMPLEST_SETTING, ...plan.parts };
   const model = newModel(project);
-  const scene = await createWorld([...model.servers, ...model.spares, ...LAPTOPS]);
+  const scene = await createWorld([...model.servers, ...model.spares, ...LAPTOPS], project);
   const transcript: string[] = [];
   const stage: Stage = {
     scene,

@@ -1,7 +1,7 @@
 /** The files of a checkout. */
 import { dump } from 'js-yaml';
 import { domainOf, isBuilt, keyOf, passwordOf, type Project, type Version } from './project.ts';
-import { imageOf, versionFileOf, WITNESS_IMAGE } from './world/images.ts';
+import { imageOf, POSTGRES_IMAGE, versionFileOf, WITNESS_IMAGE } from './world/images.ts';
 
 /** Texts by their path. */
 export type Files = Readonly<Record<string, string>>;
@@ -59,7 +59,7 @@ function servicesOf(project: Project): object {
       deploy: { replicas: project.replicas },
     },
     [project.db]: {
-      image: WITNESS_IMAGE,
+      image: project.database === 'postgres' ? POSTGRES_IMAGE : WITNESS_IMAGE,
       command: 'witness db',
       ...restart,
       ...healthcheck,

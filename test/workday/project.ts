@@ -24,6 +24,8 @@ export interface Project {
   readonly logs: 'skeleton' | 'with-file' | null;
   /** The name of the database's service. */
   readonly db: string;
+  /** What stores the rows. No seed draws `postgres`. */
+  readonly database: 'witness' | 'postgres';
   readonly storage: 'named' | 'external' | 'anonymous' | 'bind' | 'absolute' | 'device';
   /** The key of its volume. */
   readonly volume: string;
@@ -69,6 +71,7 @@ export const SIMPLEST: Project = {
   page: 1,
   logs: null,
   db: 'db',
+  database: 'witness',
   storage: 'named',
   volume: 'rows',
   stopSeconds: 0,
@@ -89,6 +92,7 @@ export const CHOICES = {
   entrance: ['port', 'route'],
   site: [null, 'conf', 'content', 'data'],
   logs: [null, null, 'skeleton', 'with-file'],
+  database: ['witness', 'postgres'],
   storage: ['named', 'bind', 'external', 'anonymous', 'absolute', 'device'],
 } as const;
 

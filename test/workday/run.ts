@@ -86,7 +86,9 @@ function logOf(seed: number): ((text: string) => void) | undefined {
   return (text) => appendFileSync(path, `${new Date().toISOString().slice(11, 19)} ${text.trimStart()}\n`);
 }
 
-const missing = new Set(NEEDS.flatMap((need) => missingFor(need, thisMachine)));
+const needs =
+  (options.play ?? options.focus)?.parts.database === 'postgres' ? [...NEEDS, 'postgres' as const] : NEEDS;
+const missing = new Set(needs.flatMap((need) => missingFor(need, thisMachine)));
 if (missing.size > 0) program.error(`the workday test needs\n  ${[...missing].join('\n  ')}`);
 // Exiting removes the machines.
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));

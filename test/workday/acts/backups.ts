@@ -6,6 +6,7 @@ import { type Backup, type Environment } from '../model.ts';
 import { firstRemedy, missingRows } from '../observation.ts';
 import { ROLES } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
+import { printRows } from '../world/stored-rows.ts';
 import { NETWORK_DRIVE, OUTSIDE_PORTS } from '../world/world.ts';
 import { install, pointLaptops } from './servers.ts';
 
@@ -42,7 +43,11 @@ export async function backUp(turn: Turn): Promise<void> {
   const rows = [...env.rows];
   const advice = firstRemedy(await manager.must(`swarmd stack backup ${env.stack}`)) ?? null;
   turn.expect('no remedy', advice !== null, 'the backup does not say how to restore it');
-  const { output } = await manager.try(`rm -f rows; swarmd volume cp ${volumeOf(turn)}:rows .; xargs <rows`);
+  const fetch =
+    env.release.database === 'postgres'
+      ? `rm -rf pgdata; swarmd volume cp ${volumeOf(turn)}:/ pgdata; cd pgdata`
+      : `rm -f rows; swarmd volume cp ${volumeOf(turn)}:rows .`;
+  const { output } = await manager.try(`${fetch}; ${printRows(env.release, '.')}`);
   const lost = missingRows(rows, output).length;
   turn.expect(
     'incomplete backup',

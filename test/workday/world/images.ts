@@ -7,10 +7,14 @@ import { busyboxEntries, rootEntries } from '../../../examples/voting/lib/node-i
 import { type TarEntry, tarOf } from '../../../examples/voting/lib/tar.ts';
 import { PRIVATE_REGISTRY, REGISTRY } from '../../programs/guides/lib/registry.ts';
 import type { Machine } from '../../programs/guides/lib/scene.ts';
+import { POSTGRES_HOME } from '../../support/needs.ts';
+import { postgresEntries } from '../../support/postgres-image.ts';
 import type { Project } from '../project.ts';
 
 /** The database's image, and the base of the builds. */
 export const WITNESS_IMAGE = `${REGISTRY}/witness:1.0`;
+/** The witness in front of a real server. */
+export const POSTGRES_IMAGE = `${REGISTRY}/postgres:15`;
 
 export function imageOf({ image, code }: Project): string {
   return `${image === 'private' ? PRIVATE_REGISTRY : REGISTRY}/shop:1.${code}`;
@@ -21,12 +25,11 @@ export function versionFileOf({ code, defect }: Project): string {
 }
 
 let baseLayer: Promise<Buffer> | undefined;
+let postgresLayer: Promise<Buffer> | undefined;
 
-function baseEntries(): TarEntry[] {
+function witnessEntries(): TarEntry[] {
   const witness = readFileSync(join(import.meta.dirname, 'witness.sh'), 'utf8');
   return [
-    ...rootEntries(),
-    ...busyboxEntries(),
     ...['app', 'www', 'www/cgi-bin'].map((path): TarEntry => ({ kind: 'folder', path })),
     { kind: 'text', path: 'bin/witness', text: witness, mode: 0o755 },
     { kind: 'link', path: 'www/cgi-bin/witness', target: '/bin/witness' },
@@ -41,8 +44,33 @@ function codeEntry(project: Project): TarEntry {
 }
 
 /** Pushes the project's image, or with null the witness alone. */
-export async function pushImage({ host }: Machine, project: Project | null): Promise<void> {
-  const [, name, tag] = /\/(.+):(.+)$/.exec(project === null ? WITNESS_IMAGE : imageOf(project)) ?? [];
+export async function pushImage(machine: Machine, project: Project | null): Promise<void> {
+  baseLayer ??= buffer(tarOf([...rootEntries(), ...busyboxEntries(), ...witnessEntries()]));
+  const layers = [await baseLayer];
+  if (project !== null) layers.push(await buffer(tarOf([codeEntry(project)])));
+  await push(machine, project === null ? WITNESS_IMAGE : imageOf(project), layers, {
+    user: project?.user ?? 0,
+    isForeign: project?.defect === 'processor',
+  });
+}
+
+export async function pushPostgresImage(machine: Machine): Promise<void> {
+  const script: TarEntry = {
+    kind: 'file',
+    path: 'app/postgres.sh',
+    from: join(import.meta.dirname, 'postgres.sh'),
+  };
+  postgresLayer ??= buffer(tarOf(postgresEntries([...witnessEntries(), script])));
+  await push(machine, POSTGRES_IMAGE, [await postgresLayer], { path: `/bin:${POSTGRES_HOME}/bin` });
+}
+
+async function push(
+  { host }: Machine,
+  image: string,
+  archives: readonly Buffer[],
+  { user = 0, isForeign = false, path = '/bin' },
+): Promise<void> {
+  const [, name, tag] = /\/(.+):(.+)$/.exec(image) ?? [];
   const url = `http://${REGISTRY}/v2/${name}`;
   const typeOf = (kind: string): string => `application/vnd.oci.image.${kind}`;
   const upload = async (
@@ -57,13 +85,12 @@ export async function pushImage({ host }: Machine, project: Project | null): Pro
     if (!place.endsWith(digest)) await host.run(['curl', '-fsS', '-T', file, `${place}&digest=${digest}`]);
     return { mediaType: typeOf(kind), digest, size: content.length };
   };
-  baseLayer ??= buffer(tarOf(baseEntries()));
-  const layers = [await upload('layer.v1.tar', await baseLayer)];
-  if (project !== null) layers.push(await upload('layer.v1.tar', await buffer(tarOf([codeEntry(project)]))));
+  const layers = [];
+  for (const archive of archives) layers.push(await upload('layer.v1.tar', archive));
   const settings = {
     os: 'linux',
-    architecture: (process.arch === 'x64') === (project?.defect === 'processor') ? 'arm64' : 'amd64',
-    config: { Env: ['PATH=/bin'], User: `${project?.user ?? 0}` },
+    architecture: (process.arch === 'x64') === isForeign ? 'arm64' : 'amd64',
+    config: { Env: [`PATH=${path}`], User: `${user}` },
     rootfs: { type: 'layers', diff_ids: layers.map(({ digest }) => digest) },
     history: layers.map(() => ({ created_by: 'CI' })),
   };

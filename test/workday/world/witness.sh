@@ -4,6 +4,13 @@ set -u
 CODE='' DEFECT=''
 [ ! -e /app/version ] || . /app/version
 
+open_rows() { echo "$SELF" >/data/writer && touch /data/rows /data/PG_VERSION; }
+list_rows() { cat /data/rows 2>/dev/null || true; }
+add_row() { echo "$1" >>/data/rows; }
+close_rows() { :; }
+keep_running() { wait; }
+[ ! -e /app/postgres.sh ] || . /app/postgres.sh
+
 # A database writes its name into /data/writer when it starts. If it later finds another name, two were writing.
 notice_second_writer() {
   read -r writer 2>/dev/null </data/writer || return 0
@@ -20,7 +27,9 @@ report() {
   printf '%s\n' "code=$CODE" "greeting=${GREETING:-}" "password=${DB_PASSWORD:-}" "key=${API_KEY:-}"
   if [ "$ROLE" = db ]; then
     notice_second_writer
-    fact rows /data/rows
+    # A server that does not answer has lost no rows, so the report ends early. That must not hide a second writer.
+    rows=$(list_rows) || [ -e /data/overlap ] || return
+    echo "rows=$(echo $rows)"
     fact overlap /data/overlap
   else
     fact page /site/page.txt
@@ -36,11 +45,11 @@ order() {
     exec timeout 8 wget -qO- "http://$DB_HOST:8000/cgi-bin/witness?$1"
   fi
   notice_second_writer
-  [ ! -e /tmp/sick ] && echo "$1" >>/data/rows && echo "stored=$1"
+  [ ! -e /tmp/sick ] && add_row "$1" && echo "stored=$1"
 }
 
 stop() {
-  [ "$ROLE" != db ] || { sleep "$STOP_SECONDS"; notice_second_writer; }
+  [ "$ROLE" != db ] || { sleep "$STOP_SECONDS"; close_rows; notice_second_writer; }
   exit 0
 }
 
@@ -60,9 +69,9 @@ case $ROLE:$DEFECT in
   web:hangs) sleep 86400 & wait ;;
   db:*)
     export SELF=$(cut -c1-8 /proc/sys/kernel/random/uuid)
-    echo "$SELF" >/data/writer && touch /data/rows /data/PG_VERSION || exit 1
+    open_rows || exit 1
     ;;
 esac
 echo "$ROLE $CODE has started"
 httpd -f -p 8000 -h /www &
-wait
+keep_running

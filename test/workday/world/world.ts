@@ -9,7 +9,8 @@ import { type Machine, Scene } from '../../programs/guides/lib/scene.ts';
 import type { Need } from '../../support/needs.ts';
 import { builtBinary } from '../../support/swarmd-command.ts';
 import type { Alert } from '../observation.ts';
-import { pushImage } from './images.ts';
+import type { Project } from '../project.ts';
+import { pushImage, pushPostgresImage } from './images.ts';
 
 export const NEEDS: readonly Need[] = ['ssh', 'images', 'git', 'compose', 'buildx', 'restic'];
 export const REPOSITORY = 'git://git.example.com/shop.git';
@@ -25,11 +26,12 @@ const POST =
   '#!/bin/sh\necho "$(head -c "$CONTENT_LENGTH" | base64 -w0)" >>../alerts\nprintf "Status: 200\\r\\n\\r\\n"\n';
 
 /** Starts no engine and no swarmd. Remove the scene's bed afterwards. */
-export async function createWorld(names: readonly string[]): Promise<Scene> {
+export async function createWorld(names: readonly string[], { database }: Project): Promise<Scene> {
   const scene = new Scene(await makeTestBed({ hosts: names.length }), names);
   try {
     await equip(scene);
     await startOutside(scene);
+    if (database === 'postgres') await pushPostgresImage(scene.on('laptop1'));
     return scene;
   } catch (error) {
     scene.bed.remove();
