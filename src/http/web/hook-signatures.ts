@@ -30,7 +30,9 @@ export function hookCheck(headers: IncomingHttpHeaders, secret: string): HookChe
     update: (chunk) => void hmac.update(decode?.(chunk) ?? chunk),
     finish() {
       const digest = hmac.digest('hex');
-      const isSigned = isSame(header('x-hub-signature-256'), `sha256=${digest}`);
+      // Bitbucket puts its SHA-256 into the header in which GitHub sends a SHA-1.
+      const signature = header('x-hub-signature-256') || header('x-hub-signature');
+      const isSigned = isSame(signature, `sha256=${digest}`);
       return isSigned || isSame(token, secret) ? digest : null;
     },
   };

@@ -50,6 +50,11 @@ const senders: [string, string, (secret: string) => object][] = [
     FORM_BODY,
     (secret) => ({ ...FORM, 'x-gitea-signature': 'a', ...signed(JSON_BODY, secret) }),
   ],
+  [
+    'Bitbucket',
+    JSON_BODY,
+    (secret) => ({ 'x-hub-signature': signed(JSON_BODY, secret)['x-hub-signature-256'] }),
+  ],
   ["GitLab's secret token", JSON_BODY, (secret) => ({ 'x-gitlab-token': secret })],
   ["GitLab's signing token", JSON_BODY, standard],
 ];

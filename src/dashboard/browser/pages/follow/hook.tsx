@@ -22,8 +22,8 @@ export function HookDialog({
   return (
     <Dialog title={`Push hook of ${stack}`} onClose={onClose}>
       <p>
-        Add this webhook to the repository in GitHub, GitLab or Gitea. The cluster then notices a push at
-        once.
+        Add this webhook to the repository in GitHub, GitLab, Bitbucket or Gitea. The cluster then notices a
+        push at once.
       </p>
       <Loaded query={query}>
         {({ url, secret }) => (
