@@ -250,7 +250,8 @@ function bundleFor(scene: Scene, root: Root): Bundle {
   const byName = new Map<string, BundleEntry>();
   const omitted: string[] = [];
   for (const use of uses) {
-    const isPartial = !root.isSent && commit === undefined && reader.kindOf(use) !== 'skeleton';
+    const isSkeleton = reader.kindOf(use) === 'skeleton';
+    const isPartial = !root.isSent && commit === undefined && !isSkeleton;
     const content = contentOf(scene, use, isPartial ? reader.tracked(use) : undefined);
     const owner = { ...ownerOf(scene, root.path), ...ownerOf(scene, use.path) };
     const moved = (one: BundleEntry): BundleEntry => ({
@@ -259,7 +260,9 @@ function bundleFor(scene: Scene, root: Root): Bundle {
       name: join('/', pathInside(root.path, use.path) ?? '', one.name).slice(1),
     });
     for (const one of content.mountPoints.map(moved)) byName.getOrInsert(one.name, one);
-    for (const one of content.entries.map(moved)) byName.set(one.name, one);
+    // A placeholder only stands for its directory, which a database would refuse with it.
+    const entries = content.entries.filter(({ type }) => !isSkeleton || type === 'directory');
+    for (const one of entries.map(moved)) byName.set(one.name, one);
     omitted.push(...content.omitted.map((name) => join(use.path, name)));
   }
   const [first = scene.uses.find((use) => use.path === root.path && hasCommittedFiles(scene, root))] = uses;

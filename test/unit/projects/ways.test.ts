@@ -450,7 +450,7 @@ test('from a laptop, tracked files and empty subdirectories are sent, and untrac
   };
   await deploy({ 'data/prices': '1', 'storage/logs/.gitkeep': '' }, { 'data/orders': '1' });
   assert.deepEqual(await sent('shop_files.data'), ['orders once', 'prices']);
-  assert.deepEqual(await sent('shop_bind.storage'), ['logs', 'logs/.gitkeep']);
+  assert.deepEqual(await sent('shop_bind.storage'), ['logs']);
   await deploy({ 'storage/terms': '1' }, { 'storage/logs/app.log': '1' });
   assert.deepEqual(await sent('shop_bind.storage'), ['logs', 'logs/.gitkeep', 'terms']);
 });

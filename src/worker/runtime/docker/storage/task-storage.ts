@@ -17,6 +17,7 @@ import { SUBPATH_MAJOR, unmetRequirement } from '../../../../model/placement/eng
 import type { Mount } from '../../../../model/spec.ts';
 import {
   BUNDLE_RECORDS,
+  BUNDLE_ROOT,
   type BundleEntry,
   bundleOf,
   bundlePrefix,
@@ -62,8 +63,9 @@ import {
   TASK_VOLUME_PREFIX,
   withBoundSubpaths,
 } from './plan.ts';
-import { flatVolume, recordsCover, showsRecords } from './bundle-layout.ts';
+import { createDirectories, flatVolume, needsRecords, recordsCover, showsRecords } from './bundle-layout.ts';
 import { withWriterAsOwner } from './bundle-owner.ts';
+import { canSetOwners, changeOwner, markIfNew } from './new-storage.ts';
 import { canKeepReplaced, keepingReplaced } from './replaced-files.ts';
 import { isPlain, VolumeGroups } from './volume-groups.ts';
 
@@ -97,6 +99,12 @@ interface BundleUse {
   readonly service: string;
   /** The spec's `user`, or '' for that of the image. Null if the container only reads. */
   readonly writer: string | null;
+}
+
+interface Unpacked {
+  readonly warnings: readonly string[];
+  /** The volumes that have records. */
+  readonly recorded: readonly string[];
 }
 
 const hasSubpath = ({ volume }: Mount): boolean => volume?.subpath !== undefined;
@@ -160,7 +168,7 @@ export class TaskStorage {
         : isWritten || (pod?.shape.init.length ?? 0) > 0;
       await this.#createVolume(job, uses[0] as Mount, { owner, mustLast, isShared: pod !== undefined });
     }
-    const warnings = await this.#unpackBundles(job, task, mounts, setup);
+    const { warnings, recorded } = await this.#unpackBundles(job, task, mounts, setup);
     const secrets = container.secrets.filter((one) => bundleOf(one) === null);
     const fill = (): Promise<string[]> => {
       const sources = { downloads, taskId: task.id, container, configs: setup.configs };
@@ -172,7 +180,7 @@ export class TaskStorage {
       unmetRequirement([{ what: '', major: SUBPATH_MAJOR }], version) !== undefined;
     const final = [
       ...(isBound ? withBoundSubpaths(mounts, this.#placesOf(task.id)) : mounts),
-      ...(await this.#recordsCovers(task, signal)),
+      ...(await this.#recordsCovers(task, recorded, signal)),
     ];
     return {
       task: { ...task, spec: { ...task.spec, container: { ...container, mounts: final, secrets } } },
@@ -312,25 +320,30 @@ export class TaskStorage {
   }
 
   /** A volume keeps its records when a task has no bundle for it, as after a rollback. */
-  async #recordsCovers({ spec: { container } }: Task, signal: AbortSignal): Promise<Mount[]> {
+  async #recordsCovers(
+    { spec: { container } }: Task,
+    recorded: readonly string[],
+    signal: AbortSignal,
+  ): Promise<Mount[]> {
     const hasRecords = async (name: string): Promise<boolean> =>
-      container.secrets.some((one) => bundleOf(one) === name) || (await this.#hasRecords(name, signal));
+      recorded.includes(name) || (await this.#hasRecords(name, signal));
     const covers: Mount[] = [];
     for (const mount of container.mounts.filter(showsRecords))
       if (await hasRecords(mount.source ?? '')) covers.push(recordsCover(mount));
     return covers;
   }
 
-  /** `mounts` are the task's, with the engine's names. Resolves to warnings. */
+  /** `mounts` are the task's, with the engine's names. */
   async #unpackBundles(
     job: HelperJob,
     task: Task,
     mounts: readonly Mount[],
     setup: TaskSetup,
-  ): Promise<string[]> {
+  ): Promise<Unpacked> {
     const { container } = task.spec;
     const stack = task.serviceAnnotations.labels[STACK_LABEL] ?? '';
     const warnings: string[] = [];
+    const recorded: string[] = [];
     const bundles = Map.groupBy(container.secrets, bundleOf);
     const blank = blankVolumes(task.serviceAnnotations).filter((name) => stackOfBind(name) === stack);
     // A volume that never got a file is left alone: the engine and PostgreSQL fill only an empty one.
@@ -351,12 +364,13 @@ export class TaskStorage {
       const mounted = mounts.flatMap((one) => (one.source === Name ? (one.volume?.subpath ?? []) : []));
       const isWritten = !isTaskVolume(mount) && mounts.some((one) => one.source === Name && !one.readOnly);
       const writer = isWritten ? (container.user ?? '') : null;
-      const texts = await this.#unpacking.run(job.signal, () =>
+      const done = await this.#unpacking.run(job.signal, () =>
         this.#unpack(job, found, contents, { mounted, service: task.serviceAnnotations.name, writer }),
       );
-      warnings.push(...texts.map((text) => `volume ${Name}: ${text}`));
+      warnings.push(...done.warnings.map((text) => `volume ${Name}: ${text}`));
+      recorded.push(...done.recorded);
     }
-    return warnings;
+    return { warnings, recorded };
   }
 
   /** Null `parts` stand for a bundle without files. */
@@ -365,7 +379,7 @@ export class TaskStorage {
     { Name, Mountpoint }: Volume,
     parts: readonly Uint8Array[] | null,
     { mounted, service, writer }: BundleUse,
-  ): Promise<string[]> {
+  ): Promise<Unpacked> {
     const sent = parts === null ? [{ ...directoryEntry(''), isSeed: true }] : await readBundle(parts);
     // Half of a file would look like a service's change, so only the reads before it can be cancelled.
     const lasting = { ...job, signal: new AbortController().signal };
@@ -383,18 +397,32 @@ export class TaskStorage {
         write: (some) => helper.write(Name, some),
         remove: async (path) => isLocal && (await removeBeneath(Mountpoint, path)),
       };
-      const volume = isFlat ? await flatVolume(stored) : stored;
+      const hasRecords = !isFlat || (await needsRecords(stored, sent));
+      const setsOwners = isLocal && canSetOwners(this.#engine);
       const entries = async (): Promise<readonly BundleEntry[]> =>
         parts === null || Name.startsWith(TASK_VOLUME_PREFIX)
           ? sent
-          : await withWriterAsOwner(stored, isFlat ? `${BUNDLE_RECORDS}/` : '', sent, async () =>
-              writer === null ? null : await helper.user(writer),
-            );
+          : await withWriterAsOwner(sent, {
+              records: hasRecords ? { volume: stored, prefix: isFlat ? `${BUNDLE_RECORDS}/` : '' } : null,
+              holder: isFlat && setsOwners ? await markIfNew(Mountpoint) : null,
+              writer: async () => (writer === null ? null : await helper.user(writer)),
+              give: async ({ name, uid }, owner) => {
+                const path = isFlat ? name : join(BUNDLE_ROOT, name);
+                // `giveToUser` changes the volume's own directory.
+                if (setsOwners && path !== '') await changeOwner(Mountpoint, path, uid, owner);
+              },
+            });
+      if (!hasRecords) {
+        await createDirectories(stored, await entries());
+        return { warnings: [], recorded: [] };
+      }
+      const volume = isFlat ? await flatVolume(stored) : stored;
       const unpack = async (into: BundleVolume): Promise<string[]> =>
         await unpackBundle(into, await entries(), isFlat ? [] : mounted, service);
-      return canKeep
+      const warnings = canKeep
         ? await keepingReplaced(volume, Mountpoint, writers, unpack, isFlat)
         : await this.#overwrite(Name, lasting.signal, (isBusy) => unpack({ ...volume, isBusy }));
+      return { warnings, recorded: [Name] };
     });
   }
 
