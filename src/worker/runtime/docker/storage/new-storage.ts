@@ -57,14 +57,14 @@ export async function giveToUser(
   await using handle = await open(Source, constants.O_DIRECTORY).catch(() => null);
   if (handle === null) return;
   const stats = await handle.stat();
-  const isOfProject = Name === '' || isBindName(Name);
-  if (isOfProject && isMarked(stats)) {
+  const standsForBind = Name === '' || isBindName(Name);
+  if (standsForBind && isMarked(stats)) {
     // A volume begins as root's, and a directory as that of the user who ran `up`.
     const isTaken = stats.uid !== 0 && (Name !== '' || !(await hasOnlyFilesOfRoot(Source)));
     if (isTaken) return await handle.chmod(ENGINE_MODE);
     if (isRootUser(user)) return;
   } else {
-    if (Name === '' || !isOfEngine(stats) || (isRootUser(user) && !isOfProject)) return;
+    if (Name === '' || !isOfEngine(stats) || (isRootUser(user) && !standsForBind)) return;
     const hasOwner = task.spec.container.mounts.some((one) => one.source === Name && setsOwner(one));
     if (hasOwner || !(await isEmpty(Source))) return;
     // Root may write here before the application starts.
