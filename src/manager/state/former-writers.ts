@@ -3,18 +3,25 @@
  * the task of `db` has stopped. Services whose present specs all write the data share it, and do not wait.
  */
 import type { Task } from '../../model/objects.ts';
+import { expandedSource } from '../../model/placement/local-volumes.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { isDesired, mayHaveStarted } from '../../model/task-state.ts';
-import { nameDependency } from '../../model/volumes/mounts.ts';
+import { isTemplate } from '../../model/task-template.ts';
 import { writtenData } from '../../model/volumes/written-data.ts';
 import type { StateView } from './view.ts';
-import { writerIndex } from './writer-index.ts';
+import { patternOf, writerIndex } from './writer-index.ts';
 
 export interface FormerWriter {
   readonly task: Task;
-  /** A key of `writtenData`. */
+  /** A key of `writtenData` of the new spec. */
   readonly data: string;
+  /** What the task writes of that pattern, with its template expanded. */
+  readonly written: string;
   readonly isLocal: boolean;
+}
+
+function dataLike(spec: TaskSpec, data: string): string[] {
+  return [...writtenData(spec).keys()].filter((one) => patternOf(one) === patternOf(data));
 }
 
 /**
@@ -28,15 +35,11 @@ export function formerWriters(view: StateView, name: string, spec: TaskSpec): Fo
     for (const id of view.derived(writerIndex).writersOf(data)) {
       const service = view.get('service', id);
       const isRemoved = service?.pendingDelete !== false;
-      if (!isRemoved && writtenData(service.spec.task).has(data)) continue;
+      if (!isRemoved && dataLike(service.spec.task, data).length > 0) continue;
       for (const task of view.tasksOfService(id))
-        if (
-          task.serviceAnnotations.name !== name &&
-          mayHaveStarted(task) &&
-          (isRemoved || !isDesired(task)) &&
-          writtenData(task.spec).has(data)
-        )
-          found.push({ task, data, isLocal });
+        if (task.serviceAnnotations.name !== name && mayHaveStarted(task) && (isRemoved || !isDesired(task)))
+          for (const own of dataLike(task.spec, data))
+            found.push({ task, data, written: expandedSource(own, task), isLocal });
     }
   }
   return found;
@@ -46,6 +49,9 @@ export function formerWriters(view: StateView, name: string, spec: TaskSpec): Fo
 export function writersBeside(writers: readonly FormerWriter[], task: Task, nodeId = task.nodeId): Task[] {
   return writers
     .filter(({ task: old, isLocal }) => !isLocal || nodeId === '' || nodeId === old.nodeId)
-    .filter(({ task: old, data }) => nameDependency(data) === 'nothing' || old.slot === task.slot)
+    .filter(
+      ({ task: old, data, written }) =>
+        !isTemplate(data) || written === expandedSource(data, { ...task, nodeId: nodeId || old.nodeId }),
+    )
     .map((one) => one.task);
 }

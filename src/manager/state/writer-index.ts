@@ -6,9 +6,14 @@ import { writtenData } from '../../model/volumes/written-data.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 
+/** Templates that differ only in their placeholders may expand to one name, as those of a slot and an ordinal do. */
+export function patternOf(data: string): string {
+  return data.replaceAll(/\{\{[^{}]*\}\}/g, '{{}}');
+}
+
 /** Obtain with `view.derived(writerIndex)`. */
 export class WriterIndex implements Follower {
-  /** The number of tasks, by data and service. */
+  /** The number of tasks, by pattern of data and service. */
   readonly #counts = new Map<string, Map<ServiceId, number>>();
 
   constructor(view: StateView) {
@@ -17,7 +22,7 @@ export class WriterIndex implements Follower {
 
   /** @param data a key of `writtenData`. */
   writersOf(data: string): Iterable<ServiceId> {
-    return this.#counts.get(data)?.keys() ?? [];
+    return this.#counts.get(patternOf(data))?.keys() ?? [];
   }
 
   changed({ table, before, after }: Change): void {
@@ -28,7 +33,7 @@ export class WriterIndex implements Follower {
 
   #count(task: Task, step: number): void {
     if (!mayHaveStarted(task)) return;
-    for (const data of writtenData(task.spec).keys()) {
+    for (const data of writtenData(task.spec).keys().map(patternOf)) {
       const counts = this.#counts.getOrInsertComputed(data, () => new Map());
       const count = (counts.get(task.serviceId) ?? 0) + step;
       if (count > 0) counts.set(task.serviceId, count);

@@ -79,6 +79,12 @@ export function writtenVolumes(task: Task): readonly WrittenVolume[] {
   });
 }
 
+/** The source of a mount as the task gets it on any host. An invalid template stays as it is. */
+export function expandedSource(source: string, task: Task): string {
+  const name = expandTemplate(source, taskTemplateData(task, NO_NODE), {}, { left: SETTINGS_BUDGET });
+  return name.ok ? name.value : source;
+}
+
 /** Names of the local volumes of all containers, with their templates not yet expanded. */
 export function localVolumeSources(spec: TaskSpec): readonly string[] {
   const mounts = mountsOf(spec);
