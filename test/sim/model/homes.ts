@@ -129,6 +129,17 @@ function isEarly({ nowMs, steadySinceMs = -Infinity }: State, { meta }: Task): b
   return nowMs - Math.max(meta.createdAt, steadySinceMs) < PREFERRED_WAIT_MS;
 }
 
+/** Further replicas of a project use the volumes of the first, unless the service asks for several nodes. */
+function staysTogether(service: Service | undefined): boolean {
+  if (service?.spec.labels['swarmd.project'] !== 'true' || service.spec.mode.kind !== 'replicated')
+    return false;
+  const { volumeAffinity, maxReplicasPerNode, preferences, spreadLimits, replicaLimits, affinities } =
+    service.spec.task.placement;
+  const spreads =
+    maxReplicasPerNode > 0 || [preferences, spreadLimits, replicaLimits].some((one) => one?.length);
+  return volumeAffinity !== 'preferred' && !spreads && !affinities?.some(({ required }) => required);
+}
+
 function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Home[] {
   const service = serviceOf(state, task);
   const affinity = service?.spec.task.placement.volumeAffinity;
@@ -166,6 +177,8 @@ function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Hom
         ? found
         : { ...found, isAwaited: false, hasData: false };
     const isOfOtherSlot = user?.service === task.serviceAnnotations.name;
+    if (isRequired && record.id.endsWith(`/${task.serviceAnnotations.name}/1`) && staysTogether(service))
+      return found;
     return { ...found, isAwaited: found.isAwaited && mayFollow && !isOfOtherSlot };
   });
   const unrecorded = state.nodes
