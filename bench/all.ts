@@ -65,6 +65,11 @@ export const benchmarks: ProgramTable = {
     ],
     soak: ['soak/run', 'growth of memory and disk over 3,000 deploys', 'root, engine'],
     stalls: ['stalls/run', 'frozen, cut-off and dead machines', 'root, engine, PostgreSQL'],
+    unchanged: [
+      'unchanged',
+      'an unchanged `up` and an idle node, beside the last release',
+      'root, engine, git history, npm registry',
+    ],
     updates: ['updates', 'requests lost in rolling updates', 'root'],
     volumes: [
       'volumes/run',
