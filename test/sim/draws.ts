@@ -248,6 +248,8 @@ const anonymousTheme: readonly Feature[] = [
   'bounce',
   'stopEngine',
 ];
+/** Services that write volumes and stop slowly get other names. */
+export const renameTheme: readonly Feature[] = ['volume', 'slotVolume', 'grace', 'rename', 'stackRollback'];
 /** Containers pass from task to task. */
 const keptTheme: readonly Feature[] = [
   'soleReplica',
@@ -347,6 +349,7 @@ export function variedDraws(seed: number): Partial<Draws> & Pick<Draws, 'raft'> 
         'drain',
       ],
     }),
+    ...([5, 10, 25].includes(seed % 40) && { theme: [...renameTheme, 'fence', 'drain', 'stopDaemon'] }),
     ...(seed % 40 === 23 && { theme: portsTheme }),
     ...(seed % 40 === 26 && { theme: [...controlTheme, 'backup', 'backUp', 'restore'] }),
     ...(seed % 40 === 6 && { theme: stackTheme, workloadEveryMs: 2_500 }),

@@ -30,6 +30,7 @@ const themeActions: readonly ActionName[] = [
   'crash',
   'restoreElsewhere',
   'inspectBackup',
+  'rename',
 ];
 
 const actionNames = [
@@ -79,6 +80,7 @@ const actionNames = [
   'pushProject',
   'reboot',
   'crash',
+  'rename',
   ...dataActionNames,
 ] as const;
 export type ActionName = (typeof actionNames)[number];

@@ -24,6 +24,7 @@ import { isRefusal } from './abandonments.ts';
 import { checkRemoval } from './promises/removals.ts';
 import { DATABASE, ordinaryFeatures, ordinaryRecipe } from './ordinary-day.ts';
 import { cook, maybe, type Patch, type Recipe } from './recipe.ts';
+import { firstName, otherName, withNames, writtenMounts } from './renames.ts';
 import { FOLLOWER, Repository, SOURCE } from './repository.ts';
 import {
   ENGINE_NETWORKS,
@@ -51,7 +52,7 @@ export class Operator {
   readonly #ledger: Ledger;
   readonly #machines: () => Machines;
   readonly #features: Features;
-  /** What each service was last set to. Like a file on disk, it does not follow a rollback. */
+  /** What each service was last set to, by its first name. Like a file on disk, it does not follow a rollback. */
   readonly #recipes = new Map<string, Recipe<ServiceSpec>>();
   readonly #dataActions: DataActions;
   #client!: Client;
@@ -84,7 +85,9 @@ export class Operator {
   async act(): Promise<void> {
     if (this.#ledger.world.draws.hasObjects === true && this.#dice.chance(600))
       return await changeObject(this.#ledger, (method, params, caller) => this.#call(method, params, caller));
-    const name = this.#isOrdinary && this.#dice.chance(300) ? DATABASE : this.#dice.oneOf(...SERVICES);
+    const name = this.#nameOf(
+      this.#isOrdinary && this.#dice.chance(300) ? DATABASE : this.#dice.oneOf(...SERVICES),
+    );
     if (this.#ledger.store?.byName('service', name) === undefined) return await this.#create(name);
     if (this.#ledger.world.draws.losesOverlay === true && this.#dice.chance(150))
       return await this.#loseOverlay();
@@ -128,7 +131,8 @@ export class Operator {
       );
     },
     reconfigure: (name) => this.#update(name, this.#reconfigured(name)),
-    scale: (name) => this.#scale(name, this.#isOrdinary && name === DATABASE ? 1 : this.#dice.below(6)),
+    scale: (name) =>
+      this.#scale(name, this.#isOrdinary && firstName(name) === DATABASE ? 1 : this.#dice.below(6)),
     bounce: async (name) => {
       await this.#scale(name, 0);
       await this.#scale(name, this.#dice.between(1, 3));
@@ -162,7 +166,9 @@ export class Operator {
       await this.#update(name, previous);
     },
     promote: async (name) => {
-      const ready = SERVICES.find((one) => this.#ledger.store?.byName('service', one)?.canaryStatus);
+      const ready = SERVICES.map((one) => this.#nameOf(one)).find(
+        (one) => this.#ledger.store?.byName('service', one)?.canaryStatus,
+      );
       await this.#call('service.promote', await this.#current(ready ?? name));
     },
     runJob: (ref) => this.#call('service.run', { ref, replace: this.#dice.chance(500) }),
@@ -216,8 +222,8 @@ export class Operator {
     },
     // As `up --no-deps SERVICE`.
     upOne: () => {
-      const name = this.#dice.oneOf(...IN_STACK);
-      const others = IN_STACK.filter((one) => one !== name);
+      const name = this.#nameOf(this.#dice.oneOf(...IN_STACK));
+      const others = this.#inStack().filter((one) => one !== name);
       const whole = this.#definition();
       const services = whole.services.filter((one) => one.name === name);
       const definition = { ...whole, services, disabledServices: others };
@@ -227,6 +233,7 @@ export class Operator {
         this.#anyCaller(),
       );
     },
+    rename: () => this.#rename(),
     oneOff: (name) => this.#runOneOff(name),
     removeVolume: () => this.#removeVolume(),
     stackRollback: async () => {
@@ -344,13 +351,28 @@ export class Operator {
     return this.#features.settings.includes('engineNetwork') ? ENGINE_NETWORKS : [];
   }
 
+  /** The name under which the service is deployed. */
+  #nameOf(name: string): string {
+    const isDeployed = (one: string): boolean =>
+      this.#ledger.store?.byName('service', one)?.pendingDelete === false;
+    return [name, otherName(name)].find(isDeployed) ?? name;
+  }
+
+  #inStack(): string[] {
+    return IN_STACK.map((name) => this.#nameOf(name));
+  }
+
+  #cooked(recipe: Recipe<ServiceSpec>): ServiceSpec {
+    return withNames(cook(recipe, parseServiceSpec), (name) => this.#nameOf(name));
+  }
+
   #subject(name: string): Subject {
-    return { name, other: name === 'c' ? this.#dice.oneOf(...IN_STACK) : IN_STACK[0] };
+    return { name: firstName(name), other: name === 'c' ? this.#dice.oneOf(...IN_STACK) : IN_STACK[0] };
   }
 
   #drawn(name: string): Recipe<ServiceSpec> {
     const dice = this.#dice;
-    if (this.#isOrdinary) return ordinaryRecipe(dice, name, this.#features);
+    if (this.#isOrdinary) return ordinaryRecipe(dice, firstName(name), this.#features);
     const { kinds, settings, theme } = this.#features;
     const kind = dice.chance(400) ? dice.oneOf('replicated', ...kinds) : 'replicated';
     return newRecipe(
@@ -363,7 +385,7 @@ export class Operator {
 
   /** A copy of the service's recipe. */
   #recipe(name: string): Recipe<ServiceSpec> {
-    return new Map(this.#recipes.get(name) ?? this.#drawn(name));
+    return new Map(this.#recipes.get(firstName(name)) ?? this.#drawn(name));
   }
 
   /** With one setting added, drawn again or dropped. */
@@ -388,18 +410,18 @@ export class Operator {
   }
 
   async #create(name: string, recipe = this.#drawn(name)): Promise<void> {
-    await this.#call('service.create', { spec: cook(recipe, parseServiceSpec) });
+    await this.#call('service.create', { spec: { ...this.#cooked(recipe), name } });
     this.#accepted(name, recipe);
   }
 
   async #update(name: string, recipe: Recipe<ServiceSpec>): Promise<void> {
-    const spec = { routes: [], ...cook(recipe, parseServiceSpec) };
+    const spec = { routes: [], ...this.#cooked(recipe), name };
     await this.#call('service.update', { ...(await this.#current(name)), spec });
     this.#accepted(name, recipe);
   }
 
   #accepted(name: string, recipe: Recipe<ServiceSpec>): void {
-    this.#recipes.set(name, recipe);
+    this.#recipes.set(firstName(name), recipe);
     for (const setting of recipe.keys())
       if (setting in serviceSettings) this.#ledger.count(`setting.${setting}`);
   }
@@ -412,12 +434,12 @@ export class Operator {
     const { meta, spec } = await this.#call('service.inspect', { ref });
     const mode = { kind: 'replicated', replicas } as const;
     await this.#call('service.update', { ref, version: meta.version, spec: { ...spec, mode } });
-    this.#recipes.get(ref)?.set('replicas', { mode });
+    this.#recipes.get(firstName(ref))?.set('replicas', { mode });
   }
 
   #definition(changedPermille = 600): StackDefinition {
     const services = IN_STACK.filter(() => this.#isOrdinary || this.#dice.chance(900)).map((name) =>
-      cook(this.#dice.chance(changedPermille) ? this.#released(name) : this.#recipe(name), parseServiceSpec),
+      this.#cooked(this.#dice.chance(changedPermille) ? this.#released(name) : this.#recipe(name)),
     );
     const existing = (table: 'secret' | 'config'): string[] =>
       FILES.filter((name) => this.#ledger.store?.byName(table, name));
@@ -441,6 +463,23 @@ export class Operator {
     await this.#call('stack.apply', { stack: STACK, digest: null, ...target, ...options }, caller);
   }
 
+  /** Deploys a version in which a service that writes a volume has another name, and may roll that back. */
+  async #rename(): Promise<void> {
+    const dice = this.#dice;
+    const file = this.#definition(200);
+    const old = dice.pick(file.services.filter((spec) => writtenMounts(spec).length > 0))?.name;
+    if (old === undefined) return;
+    const services = file.services.map((spec) =>
+      withNames(spec, (one) => (one === old ? otherName(old) : one)),
+    );
+    await this.#apply({ definition: { ...file, services }, revision: null });
+    if (dice.chance(500)) return;
+    const { revision } = await this.#call('stack.inspect', { stack: STACK });
+    await this.#client.sleep(dice.below(dice.oneOf(2_000, 20_000)));
+    await this.#apply({ definition: null, revision: Math.max(1, revision - 1) });
+    this.#ledger.count('action.renameRolledBack');
+  }
+
   /** Pushes to a repository that `up --follow` follows. Some commits change nothing, and some do not build. */
   async #pushProject(): Promise<void> {
     const [dice, stack] = [this.#dice, STACK];
@@ -451,7 +490,7 @@ export class Operator {
       losses: dice.oneOf(0, 0, 0, 1),
     };
     this.repository.push(same ?? this.#definition(), build);
-    for (const name of IN_STACK) this.#ledger.startedServices.add(name);
+    for (const name of this.#inStack()) this.#ledger.startedServices.add(name);
     if (this.#ledger.store?.get('source', stack)?.spec.project === undefined || dice.chance(100)) {
       const project = {
         backup: this.#features.theme.includes('backup'),

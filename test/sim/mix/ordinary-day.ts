@@ -45,7 +45,7 @@ function ordinaryDraws(seed: number): Partial<Draws> {
 
 /** Each day favours one kind of work. Otherwise a reboot or a restore would cut most slow updates short. */
 const THEMES: readonly (readonly ActionName[])[] = [
-  ['update', 'up'],
+  ['update', 'up', 'rename'],
   ['reboot', 'reboot', 'reboot', 'crash'],
   ['restoreElsewhere', 'inspectBackup', 'drain'],
 ];

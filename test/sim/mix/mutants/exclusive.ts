@@ -1,5 +1,7 @@
 /** Mutants that let two exclusive tasks run at once. */
 import { DispatcherServer } from '../../../../src/manager/cluster/dispatcher/server.ts';
+import { WriterIndex } from '../../../../src/manager/state/writer-index.ts';
+import { renameTheme } from '../../draws.ts';
 import { patch, planWith } from '../../patches.ts';
 import { calm, type Mutant } from './mutant.ts';
 
@@ -43,6 +45,14 @@ export const exclusiveMutants = {
         };
       }),
     stake: calm(['fence'], { heartbeatMs: 1_000, sizesHeartbeat: true }),
+  },
+  'ignore-former-writers': {
+    promise: 'one-writer',
+    skipsHealing: true,
+    defect: 'a renamed service does not wait for the tasks of its former name',
+    violation: /^one writer, renamed/,
+    patch: () => patch(WriterIndex.prototype, 'writersOf', () => () => []),
+    stake: calm(renameTheme),
   },
   'ignore-identity': {
     ...noExclusiveTask,

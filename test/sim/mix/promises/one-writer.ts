@@ -5,6 +5,7 @@
  * - Nor does a task with stable identity, unless the other's node was lost and no volume binds the slot.
  * - The per-slot volume of such a task has one such writer, whatever their services are, unless one of them shares.
  * - Two tasks of the same slot never write one local volume, unless their service asks for an overlap.
+ * - A task never writes a volume beside a task of a service that was renamed or removed before it was let start.
  * - A fenced task starts under a lease that any recovery outwaits: 30 of the longest period that was set.
  */
 import { containersOf } from '../../../../src/model/pod.ts';
@@ -13,6 +14,7 @@ import type { Conditions } from '../../exemptions.ts';
 import { startsFirst } from '../../model/stops.ts';
 import { ANONYMOUS_PATH, namedVolumes, writes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
+import { Departures, otherName } from '../renames.ts';
 import { SLOT_PATH } from '../service-settings.ts';
 
 const isFenced = ({ task }: TaskRecord): boolean => task.spec.whenCutOff === 'stop';
@@ -51,6 +53,22 @@ function writtenLocalVolumes({ container, machine }: Run): string[] {
   );
 }
 
+/** Local volumes of the same name on two machines are two volumes. */
+function writtenVolumes({ container, machine }: Run): Map<string, { readonly isLocal: boolean }> {
+  return new Map(
+    namedVolumes(container)
+      .filter(({ readOnly }) => !readOnly)
+      .map(({ source }) => {
+        const isLocal = machine.engine.volumes.get(source)?.isLocal === true;
+        return [isLocal ? `${source} of ${machine.name}` : source, { isLocal }];
+      }),
+  );
+}
+
+function isRenamed(old: TaskRecord, next: TaskRecord): boolean {
+  return old.specs[0].name !== next.specs[0].name && otherName(old.specs[0].name) === next.specs[0].name;
+}
+
 function asksForOverlap(spec: ServiceSpec): boolean {
   if (spec.canary !== undefined || spec.job?.overlap === true) return true;
   return [spec.update, spec.rollback].some((update) => startsFirst({ spec: { ...spec, update } }));
@@ -84,7 +102,31 @@ function brokenRules(old: Run, next: Run): Map<string, Conditions> {
   return rules;
 }
 
+/** The rules that forbid `heir` to run beside `former`, whose service has left. */
+function handoverRules(former: Run, heir: Run): [string, Conditions][] {
+  const { record } = former;
+  const taken = writtenVolumes(heir);
+  return [...writtenVolumes(former)]
+    .filter(([volume]) => taken.has(volume))
+    .map(([volume, { isLocal }]) => [
+      `${isRenamed(record, heir.record) ? 'renamed' : 'removed'} writer of ${volume}`,
+      {
+        unfencedTaskGivenUp: !isFenced(record) && record.isGivenUp === true,
+        formerWriterOnLostNode: !isFenced(record) && record.wasLost && !isLocal,
+      },
+    ]);
+}
+
 export function oneWriter(ledger: Ledger): PromiseCheck {
+  const departures = new Departures();
+  const rulesOf = (old: Run, next: Run): [string, Conditions][] => [
+    ...brokenRules(old, next),
+    ...(departures.isSuccessor(next.record.task, old.record.task) ? handoverRules(old, next) : []),
+    // A node may start a task late, after its service has left.
+    ...(departures.isSuccessor(old.record.task, next.record.task) ? handoverRules(next, old) : []),
+  ];
+  /** The last task that has written each volume. */
+  const writers = new Map<string, TaskRecord>();
   /** The last task of each slot and volume. */
   const holders = new Map<string, TaskRecord>();
   const take = (key: string, record: TaskRecord, occasion: string): void => {
@@ -115,7 +157,8 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
   };
   let longestSetMs = 0;
   return {
-    committed(store) {
+    committed(store, changes) {
+      departures.committed(store, changes);
       for (const { spec } of store.all('cluster')) longestSetMs = Math.max(longestSetMs, spec.heartbeatMs);
     },
     started(run) {
@@ -130,13 +173,17 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
       for (const volume of volumes) take(volume, record, 'check.slotVolume');
       for (const volume of isExclusive(record) ? [] : writtenLocalVolumes(run))
         take(`${slotOf(record)} ${volume} ${run.machine.engineId}`, record, 'check.ordinaryVolume');
+      for (const volume of writtenVolumes(run).keys()) {
+        if (isRenamed(writers.get(volume) ?? record, record)) ledger.count('check.renamedWriter');
+        writers.set(volume, record);
+      }
       for (const other of ledger.runs()) {
         // A recovered cluster could place one task a second time.
         if (other.record === record && other.machine === run.machine) continue;
         const { state, error } = other.record.task.status;
         const verb = record.task.movedFrom === undefined ? 'starts' : 'is rebalanced to start';
         const both = `${describeRun(run)} ${verb} beside ${describeRun(other)}, recorded as ${state} ${error}`;
-        for (const [rule, own] of brokenRules(other, run))
+        for (const [rule, own] of rulesOf(other, run))
           ledger.breach(`one writer, ${rule}: ${both}`, { ...own, ...exemptionsOf(other, run) });
       }
     },
