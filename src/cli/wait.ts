@@ -3,7 +3,7 @@ import { escapeValue } from '../base/control-characters.ts';
 import { sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { ServiceView } from '../model/api.ts';
-import type { ClusterNode, Task, UpdateStatus } from '../model/objects.ts';
+import type { ClusterNode, Service, Task, UpdateStatus } from '../model/objects.ts';
 import { isGlobal, isJob } from '../model/workload/service-mode.ts';
 import { conditionsOf, waitingFor } from '../model/status/conditions.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
@@ -26,6 +26,7 @@ import { isUpToDate } from '../model/task-currency.ts';
 import { formatDuration } from '../model/quantities.ts';
 import { portProblem } from '../model/status/port-wait.ts';
 import { isUpdating } from '../model/status/service-status.ts';
+import { OwnChange, supersededText } from './own-change.ts';
 
 export const POLL_MS = 200;
 const FAST_POLL_MS = 50;
@@ -52,6 +53,8 @@ export interface WaitOptions {
   readonly isAccepted?: (() => boolean) | undefined;
   /** The update status before the command. If that update had already ended, it is ignored. */
   readonly before?: UpdateStatus | undefined;
+  /** Whether another command has replaced what this one wrote. See {@link afterChange}. */
+  readonly isSuperseded?: ((now: Service) => boolean | Promise<boolean>) | undefined;
   /** The user requested the rollback: wait until its tasks run instead of reporting it as an outcome. */
   readonly isRollback?: boolean;
   /** Wait for the run that was just started. Otherwise a scheduled job has nothing to wait for. */
@@ -74,6 +77,15 @@ export interface WaitOptions {
   readonly givenUp?: ReadonlySet<string>;
 }
 
+/** The options that tie a wait to the command's own change of a service. `before` is undefined for a new service. */
+export function afterChange(
+  before: Service | undefined,
+  written: Service,
+): { readonly before: UpdateStatus | undefined; readonly isSuperseded: (now: Service) => boolean } {
+  const own = new OwnChange(before?.spec, written);
+  return { before: before?.updateStatus, isSuperseded: (now) => own.isSuperseded(now) };
+}
+
 export type WaitOutcome =
   /** `isScheduled`: a job that has nothing to do before it is due. `promotionHint`: its canaries are ready. */
   | { readonly kind: 'converged'; readonly isScheduled?: true; readonly promotionHint?: string }
@@ -86,7 +98,13 @@ export type WaitOutcome =
     })
   /** It waits for a dependency whose own outcome has the cause. */
   | (Problem & { readonly kind: 'blocked' })
+  /** Another command has changed or removed the service, whose tasks say nothing about this command any more. */
+  | (Problem & { readonly kind: 'superseded' })
   | { readonly kind: 'interrupted' };
+
+export function superseded(name: string): WaitOutcome {
+  return { kind: 'superseded', message: supersededText(`service ${name}`) };
+}
 
 /** Exit code of an outcome. */
 export function exitCodeOf(outcome: WaitOutcome, strict: boolean): number {
@@ -118,6 +136,8 @@ async function readService(api: ApiConnection, ref: string): Promise<ServiceStat
 
 interface PollResult {
   readonly view: ProgressView;
+  readonly stored: ServiceView;
+  /** Without an update status that does not concern the command. */
   readonly service: ServiceView;
   readonly tasks: readonly Task[];
 }
@@ -130,7 +150,7 @@ async function poll(
 ): Promise<PollResult> {
   const { service: read, tasks, nodes } = await (options.read?.(ref) ?? readService(api, ref));
   const service = withoutKnownUpdate(read, options);
-  return { service, tasks, view: progressView(service, tasks, nodes, clock.nowMs()) };
+  return { stored: read, service, tasks, view: progressView(service, tasks, nodes, clock.nowMs()) };
 }
 
 /** Drops the status of a finished update that predates the command, or of a rollback that the user requested. */
@@ -152,9 +172,15 @@ export async function waitForService(
 ): Promise<WaitOutcome> {
   const { output = new FailureOutput(cli, api) } = options;
   const outcome = await pollUntilOutcome(cli, api, ref, { ...options, output });
-  if (outcome.kind === 'converged' || outcome.kind === 'interrupted' || outcome.kind === 'blocked')
-    return outcome;
-  return { ...outcome, output: await output.lines() };
+  switch (outcome.kind) {
+    case 'converged':
+    case 'interrupted':
+    case 'blocked':
+    case 'superseded':
+      return outcome;
+    default:
+      return { ...outcome, output: await output.lines() };
+  }
 }
 
 async function pollUntilOutcome(
@@ -175,6 +201,7 @@ async function pollUntilOutcome(
       const isAccepted = options.isAccepted?.();
       const polledAt = cli.clock.monotonicMs();
       const result = await poll(api, ref, options, cli);
+      if (await options.isSuperseded?.(result.stored)) return superseded(result.service.spec.name);
       options.onPoll?.(result);
       const { view, service, tasks } = result;
       options.output?.observe(service, tasks);
@@ -394,6 +421,8 @@ export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean
     printError(cli, `The operation continues in the background. To check: swarmd service ps ${name}`);
   } else if (outcome.kind === 'converged') {
     if (outcome.promotionHint !== undefined) printError(cli, outcome.promotionHint);
+  } else if (outcome.kind === 'superseded') {
+    printError(cli, `Error: ${escapeValue(outcome.message)}`);
   } else {
     printError(cli, `${exitCode === 0 ? 'warning' : 'Error'}: ${escapeValue(outcome.message)}`);
     if (outcome.kind !== 'blocked') for (const line of outcome.output ?? []) printError(cli, line);
@@ -506,7 +535,7 @@ export async function waitForServices(
         if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') throw error;
         return {
           ref,
-          outcome: { kind: 'timeout', message: `service ${ref} was removed meanwhile` } as const,
+          outcome: { kind: 'superseded', message: `service ${ref} was removed meanwhile` } as const,
         };
       }
     }),

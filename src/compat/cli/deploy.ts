@@ -30,6 +30,7 @@ import { appliedLines, dryRunLines } from '../../presentation/stack-changes.ts';
 import { registryAuthFor } from '../../cli/registry-auth.ts';
 import type { DeployOptions } from '../../cli/commands/stack/deploy-options.ts';
 import { clusterLevel } from '../../projects/level.ts';
+import { byName } from '../../cli/commands/stack/own-deployment.ts';
 import type { Deployed } from '../../cli/commands/stack/wait.ts';
 import { chooseVersions, withFormerValues, type StackObject } from './file-versions.ts';
 
@@ -181,7 +182,7 @@ async function apply(job: Job, comparison: Comparison): Promise<Deployed> {
       stack: definition.name,
       services: changes.map(({ spec }) => spec.name),
       changed: new Set(changes.flatMap(({ kind, spec }) => (kind === 'unchanged' ? [] : spec.name))),
-      before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
+      before: byName(existing),
       revision: null,
     };
   } catch (error) {

@@ -2,7 +2,7 @@
 import type { SourceView } from '../follow/source.ts';
 import type { StackDefinition, StackObjectKind, StackPackage } from './definition.ts';
 import type { ManifestsOutcome, ManifestSummary, StackManifests } from './manifests.ts';
-import type { RevisionCause, Stack } from './objects.ts';
+import type { DeployedFrom, RevisionCause, Stack } from './objects.ts';
 
 /** The state to take a stack to. Exactly one of `definition`, `revision` and `manifests` is set. */
 export interface StackTarget {
@@ -23,6 +23,8 @@ export interface StackTarget {
   readonly skipDependants?: readonly string[];
   /** Marks of the checkout that has the files, if they gave the stack its name. Since feature level 10. */
   readonly checkout?: readonly string[];
+  /** Stored with the stack, for the next `up` to compare. Since feature level 10. */
+  readonly deployedFrom?: DeployedFrom;
 }
 
 /** One changed setting. An absent value was not set, or is not set any more. */
@@ -59,6 +61,8 @@ export interface StackChanges {
   readonly warnings: readonly string[];
   /** Of a removal, whose warnings are of what it could not remove: what the data that stays has lost. */
   readonly notes?: readonly string[];
+  /** Of an applied deployment, since 0.5.0: the `specVersion` with which it left each of its services, by name. */
+  readonly specVersions?: Readonly<Record<string, number>>;
   /** Set if the target has manifests. */
   readonly manifests?: ManifestsOutcome;
 }

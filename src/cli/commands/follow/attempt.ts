@@ -12,7 +12,8 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
-import { waitForStack } from '../stack/wait.ts';
+import { byName } from '../stack/own-deployment.ts';
+import { reportSuperseded, waitForStack } from '../stack/wait.ts';
 
 export interface WatchOptions extends DeployOptions {
   /** Show the output only if the build fails. */
@@ -40,10 +41,7 @@ export async function watchAttempt(
   const { stack } = watched;
   try {
     const attempt = await showBuild(cli, api, watched, options);
-    if (attempt.state === 'superseded') {
-      const number = await findSuccessor(cli, api, watched, options.quiet);
-      return number === null ? 1 : await watchAttempt(cli, api, { ...watched, number }, options);
-    }
+    if (attempt.state === 'superseded') return reportSuperseded(cli, stack, 'commits');
     const hasFailed = attempt.state === 'failed' || attempt.state === 'rolled-back';
     if (hasFailed) reportFailure(cli, stack, attempt);
     const exitCode = hasFailed ? 1 : await awaitRollout(cli, api, watched, attempt, options);
@@ -79,25 +77,6 @@ async function showBuild(
   }
 }
 
-/** Says what replaced the attempt. Resolves to the number of the newer attempt, or null if there is none. */
-async function findSuccessor(
-  cli: CliEnv,
-  api: ApiConnection,
-  { stack, number: replaced }: Watched,
-  isQuiet: boolean,
-): Promise<number | null> {
-  const { number = 0 } = (await api.call('source.attempts', { stack })).at(-1) ?? {};
-  if (number > replaced) {
-    if (!isQuiet) printLine(cli, 'A newer commit or setting has replaced this deployment');
-    return number;
-  }
-  printError(
-    cli,
-    `Error: another deployment replaced this one before it was up; see swarmd stack commits ${stack}`,
-  );
-  return null;
-}
-
 function reportFailure(cli: CliEnv, stack: string, { problem, state }: Attempt): void {
   const lines = problem === undefined ? [state] : problemLines(problem);
   for (const [index, line] of lines.entries()) printError(cli, `${index === 0 ? 'Error:' : ' '} ${line}`);
@@ -114,7 +93,10 @@ async function awaitRollout(
   { state, changed = [], revision }: Attempt,
   options: WatchOptions,
 ): Promise<number> {
-  const { source, atomic } = await api.call('stack.inspect', { stack });
+  const { source, atomic, revision: lastRevision } = await api.call('stack.inspect', { stack });
+  // The managers' rollback is a later revision too.
+  if (revision !== undefined && revision !== lastRevision && revision !== atomic?.revision)
+    return reportSuperseded(cli, stack, 'commits');
   if (options.quiet || options.quietBuild === true) printWarnings(cli, source?.applied.warnings);
   if (state === 'unchanged' && !options.quiet) printLine(cli, `Nothing new to deploy to stack ${stack}`);
   const specs = (await api.call('service.list', { stack }))
@@ -124,7 +106,8 @@ async function awaitRollout(
     stack,
     services: specs.map(({ name }) => name),
     changed: new Set(changed),
-    before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
+    before: byName(existing),
+    lastRevision,
     revision: revision ?? null,
     hasRoutes: specs.some(({ routes }) => routes !== undefined),
     hasSharedBundles: specs.some(({ task }) => sharedBundles(task).size > 0),

@@ -2,6 +2,7 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { Labels } from '../../../model/meta.ts';
+import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
@@ -14,28 +15,26 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 
 type ChangeOptions = Pick<ApiParams<'service.update'>, 'start' | 'skipDependencies' | 'skipDependants'>;
 
+/** Resolves to the service as the change left it. */
 export async function changeService(
   cli: CliEnv,
   api: ApiConnection,
   ref: string,
   edit: (spec: ServiceSpec) => ServiceSpec,
   { start, skipDependencies, skipDependants }: ChangeOptions = {},
-): Promise<void> {
-  await retryOnConflict(async () => {
-    const { spec: before, meta } = await api.call('service.inspect', { ref });
-    const spec = edit(before);
-    if (deepEqual(spec, before) && start !== true) return;
-    printWarnings(
-      cli,
-      (
-        await api.call('service.update', {
-          ref,
-          version: meta.version,
-          spec,
-          ...compact({ start, skipDependencies, skipDependants }),
-        })
-      ).warnings,
-    );
+): Promise<Service> {
+  return await retryOnConflict(async () => {
+    const before = await api.call('service.inspect', { ref });
+    const spec = edit(before.spec);
+    if (deepEqual(spec, before.spec) && start !== true) return before;
+    const written = await api.call('service.update', {
+      ref,
+      version: before.meta.version,
+      spec,
+      ...compact({ start, skipDependencies, skipDependants }),
+    });
+    printWarnings(cli, written.warnings);
+    return written;
   });
 }
 
@@ -56,9 +55,9 @@ export async function startService(
   ref: string,
   edit = (spec: ServiceSpec): ServiceSpec => spec,
   options: ChangeOptions = {},
-): Promise<void> {
+): Promise<Service> {
   const start = (await clusterLevel(api)) >= LEVEL_0_4;
   const change = (spec: ServiceSpec): ServiceSpec =>
     edit(start || isStoppedService(spec) ? started(spec) : restarted(spec));
-  await changeService(cli, api, ref, change, start ? { ...options, start } : {});
+  return await changeService(cli, api, ref, change, start ? { ...options, start } : {});
 }

@@ -2,7 +2,7 @@
 import { sleep } from '../../../base/clock.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { ServiceView } from '../../../model/api.ts';
-import type { Task } from '../../../model/objects.ts';
+import type { Service, Task } from '../../../model/objects.ts';
 import { isPod } from '../../../model/pod.ts';
 import type { Labels } from '../../../model/meta.ts';
 import { prerequisitesOf, withPrerequisites } from '../../../model/stack/dependencies.ts';
@@ -21,6 +21,8 @@ import { clusterLevel } from '../../../projects/level.ts';
 import { stopped } from '../../../model/stack/stopped.ts';
 import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { printError, printLine } from '../../output/format.ts';
+import { OwnChange } from '../../own-change.ts';
+import { byName } from '../stack/own-deployment.ts';
 import { POLL_MS } from '../../wait.ts';
 import { plainDeployOptions } from '../stack/deploy-options.ts';
 import { requireUnpaused } from '../stack/paused.ts';
@@ -191,22 +193,22 @@ export async function stopInOrder(
   { labels = {}, isQuiet = false }: { readonly labels?: Labels; readonly isQuiet?: boolean },
 ): Promise<void> {
   for (const wave of inStopOrder(project)) {
-    for (const { id } of wave) await changeService(cli, api, id, (spec) => withLabels(stopped(spec), labels));
-    for (const service of wave) await awaitStop(cli, api, service, isQuiet);
+    const written: Service[] = [];
+    for (const { id } of wave)
+      written.push(await changeService(cli, api, id, (spec) => withLabels(stopped(spec), labels)));
+    for (const service of written) await awaitStop(cli, api, service, isQuiet);
   }
 }
 
-async function awaitStop(
-  cli: CliEnv,
-  api: ApiConnection,
-  { id, spec }: ServiceView,
-  isQuiet: boolean,
-): Promise<void> {
+async function awaitStop(cli: CliEnv, api: ApiConnection, written: Service, isQuiet: boolean): Promise<void> {
+  const { id, spec } = written;
+  const own = new OwnChange(spec, written);
   const printOnce = oncePrinter(cli);
   for (;;) {
     const left = (await api.call('task.list', { service: id, node: null, stack: null })).filter(
       (task) => !isStopped(task),
     );
+    own.require(await api.call('service.inspect', { ref: id }));
     if (left.length === 0) return isQuiet ? undefined : printLine(cli, `Stopped ${spec.name}`);
     const reachable = (await api.call('node.list', {})).filter(({ status }) => status.state !== 'down');
     printOnce(engineHolds(reachable, left));
@@ -245,9 +247,10 @@ async function start(
   );
   await warnOfNewContainers(cli, api, { services, tasks });
   await warnOfEditedFiles(cli, api, command, services);
-  for (const { id } of services) await startService(cli, api, id);
+  const written: Service[] = [];
+  for (const { id } of services) written.push(await startService(cli, api, id));
   requireUnpaused(stack, namesOf(inStartOrder(project)), tasks);
-  return await awaitServices(cli, api, stack, services, { ...wait, earlierTasks: tasks });
+  return await awaitServices(cli, api, stack, services, { ...wait, written, earlierTasks: tasks });
 }
 
 /** Waits as `up` does, and resolves to the exit code. */
@@ -259,22 +262,25 @@ export async function awaitServices(
   {
     waitMs,
     changed = services,
+    written = [],
     earlierTasks = [],
   }: {
     readonly waitMs?: number;
     readonly changed?: readonly ServiceView[];
+    /** The services that the command has changed, as it left them. */
+    readonly written?: readonly Service[];
     readonly earlierTasks?: readonly Task[];
   } = {},
 ): Promise<number> {
   if (services.length === 0) return 0;
   const names = namesOf(services);
-  const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
   const deployed = {
     stack,
     services: names,
     restartsAll: true,
     changed: new Set(namesOf(changed)),
-    before,
+    before: byName(services),
+    written: byName([...services, ...written]),
     earlierTasks,
     revision: null,
   };

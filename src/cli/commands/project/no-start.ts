@@ -9,9 +9,12 @@ import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine } from '../../output/format.ts';
 import { ProgressDeadline } from '../../progress-deadline.ts';
+import { OwnChange } from '../../own-change.ts';
 import { POLL_MS } from '../../wait.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
 import { applyStack, plannedChanges } from '../stack/deployment.ts';
+import { supersededCheck } from '../stack/own-deployment.ts';
+import { reportSuperseded } from '../stack/wait.ts';
 import { clusterLevel } from '../../../projects/level.ts';
 import { withLabels } from './change.ts';
 import { canStop, stopInOrder } from './lifecycle.ts';
@@ -66,24 +69,34 @@ export async function createContainers(
   const deployed = await applyStack(cli, api, plan, { ...options, withImages, quiet: true });
   if (deployed === null) return 0;
   const all = await api.call('service.list', { stack });
+  const isSuperseded = supersededCheck(api, deployed);
+  for (const service of all.filter(({ spec }) => deployed.services.includes(spec.name)))
+    if (await isSuperseded(service)) return reportSuperseded(cli, stack, 'history');
   const held = all.filter(({ spec }) => startsNoTask(spec) && deployed.services.includes(spec.name));
   // The others cannot be stopped, so they stay held.
   const services = held.filter(canStop);
   try {
     for (const service of services) await awaitContainers(cli, api, service);
   } finally {
-    await stopInOrder(cli, api, { all, services }, { isQuiet: true });
+    // What another command has started meanwhile runs on.
+    const stillHeld = (await api.call('service.list', { stack })).filter(
+      ({ id, spec }) => startsNoTask(spec) && services.some((one) => one.id === id),
+    );
+    await stopInOrder(cli, api, { all, services: stillHeld }, { isQuiet: true });
   }
   for (const { spec } of options.quiet ? [] : held) printLine(cli, `Created ${spec.name}`);
   return 0;
 }
 
-async function awaitContainers(cli: CliEnv, api: ApiConnection, { id, spec }: ServiceView): Promise<void> {
+async function awaitContainers(cli: CliEnv, api: ApiConnection, held: ServiceView): Promise<void> {
+  const { id, spec } = held;
+  const own = new OwnChange(spec, held);
   // A container that shares with another can be created only once that one has started.
   if (spec.task.shares !== undefined) return;
   const deadline = new ProgressDeadline([]);
   for (;;) {
     const service = await api.call('service.inspect', { ref: id });
+    own.require(service);
     const all = await api.call('task.list', { service: id, node: null, stack: null });
     const tasks = all.filter((task) => isLive(task) || task.specVersion === service.specVersion);
     const ready = tasks.filter(({ status }) => status.state === 'ready').length;

@@ -2,6 +2,7 @@
 import { failedPrecondition } from '../../../base/errors.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { Labels } from '../../../model/meta.ts';
+import type { Service } from '../../../model/objects.ts';
 import type { ObjectChange } from '../../../model/stack/api.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
@@ -16,6 +17,7 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import { isStoppedService, started } from '../../../model/stack/stopped.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
 import { applyStack, plannedChanges } from '../stack/deployment.ts';
+import { withWrites } from '../stack/own-deployment.ts';
 import { waitForStack } from '../stack/wait.ts';
 import { changeService, restarted, startService, withLabels } from './change.ts';
 import { isStartable } from './deployed.ts';
@@ -100,9 +102,11 @@ export async function recreate(
       ),
   });
   if (deployed === null) return 0;
+  const written: Service[] = [];
   for (const name of untouched)
-    await changeService(cli, api, name, (spec) => restarted(spec, timeout), options);
-  return await waitForStack(cli, api, { ...deployed, changed: untouched.union(deployed.changed) }, options);
+    written.push(await changeService(cli, api, name, (spec) => restarted(spec, timeout), options));
+  const changed = untouched.union(deployed.changed);
+  return await waitForStack(cli, api, withWrites({ ...deployed, changed }, written), options);
 }
 
 /**
@@ -159,10 +163,16 @@ export async function deployMissing(
   if (deployed === null) return 0;
   const tasks = await api.call('task.list', { service: null, node: null, stack: plan.name });
   const changed = new Set(deployed.changed);
+  const written: Service[] = [];
   for (const service of kept) {
     const starts = !isJob(service.spec) && isStartable(service, tasks);
     if (starts) changed.add(service.spec.name);
-    await (starts ? startService : changeService)(cli, api, service.id, scaled, options);
+    written.push(await (starts ? startService : changeService)(cli, api, service.id, scaled, options));
   }
-  return await waitForStack(cli, api, { ...deployed, services: names, changed }, options);
+  return await waitForStack(
+    cli,
+    api,
+    withWrites({ ...deployed, services: names, changed }, written),
+    options,
+  );
 }

@@ -20,7 +20,7 @@ import { warnOfRootProcesses, warnOfLocalVolumes } from '../../../projects/spec-
 import { registryAuthFor } from '../../registry-auth.ts';
 import { addServiceFlags } from '../../flags/service.ts';
 import { createSpec } from '../../flags/service-spec.ts';
-import { reportOutcome, waitForService } from '../../wait.ts';
+import { afterChange, reportOutcome, waitForService } from '../../wait.ts';
 import { hasSelector } from '../../flags/selector.ts';
 
 export function registerServiceCreate(parent: SwarmdCommand, run: Run): void {
@@ -84,7 +84,14 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
     if (isRun) await api.call('service.run', { ref: service.id, replace: false });
     const strict = flags.bool('strict') === true;
     const quiet = flags.bool('quiet') === true;
-    const wait = { quiet, strict, watchMaxMs: Infinity, timeoutMs, isRun };
+    const wait = {
+      quiet,
+      strict,
+      watchMaxMs: Infinity,
+      timeoutMs,
+      isRun,
+      ...afterChange(undefined, service),
+    };
     const outcome = flags.bool('detach') === true ? null : await waitForService(cli, api, service.id, wait);
     if (flags.has('route')) await reportRoutes(cli, api, { service: service.id }, quiet);
     return outcome === null ? 0 : reportOutcome(cli, outcome, strict, service.spec.name);

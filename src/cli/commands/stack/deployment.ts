@@ -25,6 +25,7 @@ import {
 import { registryAuthFor } from '../../registry-auth.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import { requireStacks, storesStacks } from '../../../projects/level.ts';
+import { byName, writesOf } from './own-deployment.ts';
 import { type Deployed, waitForStack } from './wait.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';
 import type { ApiCaller } from '../../../projects/ports.ts';
@@ -98,7 +99,8 @@ export async function applyTarget(
     options.retry === true && !options.detach && existing.length > 0
       ? await api.call('task.list', { service: null, node: null, stack: target.stack })
       : [];
-  const { plan, revision, changes } = await planAndApply(cli, api, target, services, options);
+  const applied = await planAndApply(cli, api, target, services, options);
+  const { plan, revision, changes } = applied;
   if (!options.quiet && !showsDiff) print([...manifestLines(plan, false), ...appliedLines(changes)]);
   const changed = changes.filter(changesService);
   // An object of the files may change the service of one that is only stored.
@@ -107,7 +109,8 @@ export async function applyTarget(
     stack: target.stack,
     services: [...new Set([...services, ...reached].map(({ name }) => name))],
     changed: new Set(changed.map(({ name }) => name)),
-    before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
+    before: byName(existing),
+    ...writesOf(applied),
     earlierTasks,
     revision: revision === plan.revision ? null : revision,
     hasSharedBundles: [...services, ...existing.map(({ spec }) => spec)].some(

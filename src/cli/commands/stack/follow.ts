@@ -1,8 +1,14 @@
 /** `stack deploy --follow`, `stack sync` and `stack unfollow`, and what `up --follow` shares with them. */
 import { escapeValue } from '../../../base/control-characters.ts';
+import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { ApiParams, ServiceView } from '../../../model/api.ts';
 import type { SourceResult } from '../../../model/follow/api.ts';
-import { shortCommit, SOURCE_INTERVAL_MS, type SourceSpec } from '../../../model/follow/source.ts';
+import {
+  newerSetting,
+  shortCommit,
+  SOURCE_INTERVAL_MS,
+  type SourceSpec,
+} from '../../../model/follow/source.ts';
 import type { ResolveMode } from '../../../model/image-origin.ts';
 import { registryOf } from '../../../model/image-reference.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
@@ -19,7 +25,8 @@ import { watchAttempt, type WatchOptions } from '../follow/attempt.ts';
 import type { FollowFlags } from '../follow/flags.ts';
 import type { StackFiles } from '../../../projects/sources.ts';
 import { type DeployOptions, deployOptionsOf } from './deploy-options.ts';
-import { requireStacks } from '../../../projects/level.ts';
+import { requireLevel, requireStacks } from '../../../projects/level.ts';
+import { byName, writesOf } from './own-deployment.ts';
 import { waitForStack } from './wait.ts';
 import { runWithApi } from '../../connection/run.ts';
 
@@ -58,6 +65,8 @@ export async function startFollowing(
   options: WatchOptions,
 ): Promise<number> {
   const { stack, spec } = following;
+  const newer = newerSetting(spec);
+  if (newer !== null) await requireLevel(api, LEVEL_0_5, newer);
   const existing = await api.call('service.list', { stack });
   const registryAuth = options.withRegistryAuth ? await registryAuthOf(cli, api, following) : {};
   const result = await api.call('source.follow', { ...following, registryAuth, dryRun: options.dryRun });
@@ -71,6 +80,7 @@ export function specOf(flags: SourceFlags, { prune, strict, atomic, timeoutMs }:
     url: flags.follow ?? '',
     branch: flags.branch ?? '',
     tag: flags.tag ?? '',
+    ...(flags.allowForcePush === true && { allowForcePush: true }),
     composeFiles: flags.composeFile,
     envFiles: flags.envFile ?? [],
     profiles: flags.profile ?? [],
@@ -135,7 +145,8 @@ async function wait(
     stack,
     services: services.map(({ name }) => name),
     changed: new Set(services.filter(({ action }) => action !== 'keep').map(({ name }) => name)),
-    before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
+    before: byName(existing),
+    ...writesOf(applied),
     revision: applied.changes.some(({ action }) => action !== 'keep') ? applied.revision : null,
   };
   return await waitForStack(cli, api, deployed, options);

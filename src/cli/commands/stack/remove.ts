@@ -1,7 +1,7 @@
 /** `stack rm`. */
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
@@ -10,6 +10,7 @@ import { printFailure } from '../../output/errors.ts';
 import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { appliedLines } from '../../../presentation/stack-changes.ts';
+import { supersededText } from '../../own-change.ts';
 import { POLL_MS } from '../../wait.ts';
 import { noStack } from './lookup.ts';
 import { storesStacks } from '../../../projects/level.ts';
@@ -79,7 +80,7 @@ async function removeAtOnce(
   return warnings.length === 0;
 }
 
-/** Waits until the stack's tasks are gone, except those of nodes that are down, which may never report. */
+/** Waits until the stack's tasks are gone, except those of nodes that are down, which may never report. Throws if it is deployed again. */
 export async function waitUntilStopped(
   cli: CliEnv,
   api: ApiConnection,
@@ -91,6 +92,11 @@ export async function waitUntilStopped(
   for (;;) {
     const tasks = (await api.call('task.list', { service: null, node: null, stack })).filter(isAwaited);
     if (tasks.length === 0) return;
+    const kept = await api.call('service.list', { stack });
+    if (
+      kept.some(({ id, pendingDelete }) => !pendingDelete && tasks.some(({ serviceId }) => serviceId === id))
+    )
+      throw failedPrecondition(supersededText(`stack ${stack}`));
     const used = new Set<string>(tasks.map(({ nodeId }) => nodeId));
     const nodes = await api.call('node.list', {});
     printOnce(engineHolds(nodes, tasks));

@@ -2,7 +2,7 @@
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { SwarmdError } from '../../../base/errors.ts';
-import type { Task, UpdateStatus } from '../../../model/objects.ts';
+import type { Task } from '../../../model/objects.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine } from '../../output/format.ts';
@@ -14,6 +14,7 @@ import {
   reportOutcome,
   type ServiceOutcome,
   type ServiceState,
+  superseded,
   waitForServices,
 } from '../../wait.ts';
 import type { DeployOptions } from './deploy-options.ts';
@@ -23,19 +24,18 @@ import { hasEnded, hasFailed, isLive } from '../../../model/task-state.ts';
 import { spares } from '../../../model/status/dependency-status.ts';
 import { isFrozen, requireUnpaused } from './paused.ts';
 import { warnOfOtherFiles } from './other-files.ts';
+import { supersededText } from '../../own-change.ts';
+import { byName, type StackWrites, type SupersededCheck, supersededCheck } from './own-deployment.ts';
 import { reportTaskWarnings } from './task-warnings.ts';
 
 /** How long an unchanged service is monitored, so that a crash loop is noticed. */
 const STEADY_MS = 5_000;
 
-export interface Deployed {
-  readonly stack: string;
+export interface Deployed extends StackWrites {
   /** Names of the services to wait for. */
   readonly services: readonly string[];
   /** Names of the services created, changed or removed. */
   readonly changed: ReadonlySet<string>;
-  /** Each service's update status before this deployment, by name. */
-  readonly before: ReadonlyMap<string, UpdateStatus | undefined>;
   /** A project's tasks before the command. */
   readonly earlierTasks?: readonly Task[];
   /** The revision that the deployment made; null if it made none. */
@@ -101,16 +101,36 @@ async function waitForOutcome(
   const revision = options.atomic ? await watchedRevision(api, deployed) : null;
   if (revision !== null) return await waitForAtomic(cli, api, { ...deployed, revision }, options);
   if (deployed.mayWait === true && (await reportWaiting(cli, api, deployed))) return 1;
-  const results = await watch(cli, api, deployed, options);
+  const isSuperseded = supersededCheck(api, deployed);
+  const results = await watch(cli, api, deployed, options, { isSuperseded });
   const isUp = results.every(({ outcome }) => outcome.kind === 'converged');
   const services = isUp && options.retry === true ? await unsettled(api, deployed) : [];
-  const again = await watch(cli, api, { ...deployed, services }, options);
-  const all = [...results, ...again];
+  const again = await watch(cli, api, { ...deployed, services }, options, { isSuperseded });
+  const both = [...results, ...again];
+  const all = both.length > 1 ? await recheck(cli, api, deployed, both, isSuperseded) : both;
   return report(
     cli,
     deployed.stack,
     options.strict ? all : warnOfOptional(cli, deployed, all),
     options.strict,
+  );
+}
+
+/** Another command may have changed a service that had come up, while this one waited for the others. */
+async function recheck(
+  cli: CliEnv,
+  api: ApiConnection,
+  { stack }: Deployed,
+  results: readonly ServiceOutcome[],
+  isSuperseded: SupersededCheck,
+): Promise<readonly ServiceOutcome[]> {
+  if (cli.interrupt.aborted || results.some(({ outcome }) => outcome.kind === 'superseded')) return results;
+  const services = byName(await api.call('service.list', { stack }));
+  return await Promise.all(
+    results.map(async ({ ref, outcome }) => {
+      const now = outcome.kind === 'converged' ? services.get(ref) : undefined;
+      return { ref, outcome: now !== undefined && (await isSuperseded(now)) ? superseded(ref) : outcome };
+    }),
   );
 }
 
@@ -195,13 +215,18 @@ async function watchedRevision(api: ApiConnection, deployed: Deployed): Promise<
   return atomic?.state === 'watching' ? atomic.revision : null;
 }
 
+interface Watchers {
+  readonly isAccepted?: () => boolean;
+  readonly isSuperseded?: SupersededCheck;
+  readonly outputs?: ReadonlyMap<string, FailureOutput>;
+}
+
 function watch(
   cli: CliEnv,
   api: ApiConnection,
   { stack, services, changed, before, dependencies = [], restartsAll = false }: Deployed,
   { quiet, strict, timeoutMs, retry, monitorMs = STEADY_MS }: DeployOptions,
-  isAccepted?: () => boolean,
-  outputs?: ReadonlyMap<string, FailureOutput>,
+  { isAccepted, isSuperseded, outputs }: Watchers,
 ): Promise<readonly ServiceOutcome[]> {
   const read = stackReader(api, stack);
   return waitForServices(cli, api, services, (name) => {
@@ -217,7 +242,8 @@ function watch(
       output,
       timeoutMs,
       isAccepted,
-      before: before.get(name),
+      isSuperseded,
+      before: before.get(name)?.updateStatus,
       isUntouched: !restartsAll && !changed.has(name),
       isHealthAwaited: dependencies.some((one) => one.service === name && one.condition === 'healthy'),
       read,
@@ -279,21 +305,21 @@ async function waitForAtomic(
   let verdict: AtomicDeployment | null = null;
   const isAccepted = (): boolean => verdict?.state === 'succeeded';
   const outputs = new Map(deployed.services.map((name) => [name, new FailureOutput(cli, api)]));
-  const progress = watch(
-    { ...cli, interrupt },
-    withSignal(api, interrupt),
-    deployed,
-    options,
+  const isSuperseded = supersededCheck(api, deployed);
+  const progress = watch({ ...cli, interrupt }, withSignal(api, interrupt), deployed, options, {
     isAccepted,
+    // Until the managers have accepted the deployment, a change may be their rollback.
+    isSuperseded: async (now) => (await isSuperseded(now)) && isAccepted(),
     outputs,
-  );
+  });
   const progressEnded = Promise.allSettled([progress]);
   try {
     verdict = await verdictOf(cli, api, deployed, outputs);
     if (verdict?.state === 'succeeded') {
       // The managers watch neither unchanged services, nor any after its monitor time.
-      const exitCode = report(cli, stack, await progress, options.strict);
-      if (exitCode !== 0)
+      const results = await recheck(cli, api, deployed, await progress, isSuperseded);
+      const exitCode = report(cli, stack, results, options.strict);
+      if (exitCode !== 0 && results.every(({ outcome }) => outcome.kind !== 'superseded'))
         printError(cli, `Stack ${stack} was not rolled back: the services that changed had come up.`);
       return exitCode;
     }
@@ -305,19 +331,19 @@ async function waitForAtomic(
     decided.abort();
     await progressEnded;
   }
-  if (verdict === null) {
-    printError(
-      cli,
-      `Error: another deployment replaced this one before it was up; see swarmd stack history ${stack}`,
-    );
-    return 1;
-  }
+  if (verdict === null) return reportSuperseded(cli, stack, 'history');
   printError(cli, `Error: ${verdict.message}`);
   const lines = await Promise.all(outputs.values().map((output) => output.lines()));
   for (const line of lines.flat()) printError(cli, line);
   if (verdict.state === 'rollback-failed')
     printError(cli, `Stack ${stack} could not be rolled back. To check: swarmd stack ps ${stack}`);
   else await waitForRollback(cli, api, deployed, options);
+  return 1;
+}
+
+/** Says that a later deployment has replaced this one, and which list shows that. Returns the exit code. */
+export function reportSuperseded(cli: CliEnv, stack: string, list: 'history' | 'commits'): number {
+  printError(cli, `Error: ${supersededText(`stack ${stack}`)}; see swarmd stack ${list} ${stack}`);
   return 1;
 }
 
@@ -351,14 +377,10 @@ async function waitForRollback(
   if (!options.quiet) printLine(cli, `Rolling back stack ${stack}`);
   const services = await api.call('service.list', { stack });
   const restored = services.filter(({ pendingDelete }) => !pendingDelete);
-  const before = new Map(restored.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
-  const results = await watch(
-    cli,
-    api,
-    { ...deployed, services: [...before.keys()], before },
-    options,
-    () => true,
-  );
+  const before = byName(restored);
+  const results = await watch(cli, api, { ...deployed, services: [...before.keys()], before }, options, {
+    isAccepted: () => true,
+  });
   report(cli, stack, results, false);
   printError(cli, `Stack ${stack} was rolled back. To check: swarmd stack history ${stack}`);
 }

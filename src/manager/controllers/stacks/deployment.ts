@@ -240,6 +240,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
         const id = change.id ?? view.byName(change.kind, change.name)?.id;
         return id === undefined ? change : { ...change, id };
       }),
+      specVersions: specVersionsOf(plan, new Map(all)),
     }),
     objectActions: () => [...changes(), ...retries],
     actions: () =>
@@ -257,10 +258,20 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   };
 }
 
+/** Taken from the plan, because the state may have a later change by the time that the result is built. */
+function specVersionsOf(plan: DeploymentPlan, written: ReadonlyMap<string, Service>): Record<string, number> {
+  return Object.fromEntries(
+    plan.services.map((one) => [
+      one.spec.name,
+      written.get(one.spec.name)?.specVersion ?? (one.kind === 'create' ? 1 : one.existing.specVersion),
+    ]),
+  );
+}
+
 /** Adds the retries and new registry credentials of the services that keep their specs, and a new checkout. Those alone make no revision. */
 function withRenewals(
   { view, nowMs }: DeploymentContext,
-  { stack: name, registryAuth = {}, isLenient, atomicTimeoutMs = 0, checkout }: DeploymentRequest,
+  { stack: name, registryAuth = {}, isLenient, atomicTimeoutMs = 0, ...request }: DeploymentRequest,
   plan: DeploymentPlan,
   actions: readonly Action[],
   retries: readonly Action[],
@@ -275,8 +286,11 @@ function withRenewals(
   renewals.push(...retries);
   const stack = view.get('stack', name);
   if (actions.length > 0 || stack === undefined) return [...actions, ...renewals];
-  const marked = { ...stack, ...checkoutsAfter(view, stack, checkout) };
-  if (renewals.length === 0 && new Set(marked.checkouts).isSubsetOf(new Set(stack.checkouts))) return [];
+  const marked = { ...stack, ...checkoutsAfter(view, stack, request) };
+  const isKnown =
+    new Set(marked.checkouts).isSubsetOf(new Set(stack.checkouts)) &&
+    deepEqual(marked.deployedFrom, stack.deployedFrom);
+  if (renewals.length === 0 && isKnown) return [];
   // A project's failed first commit has stayed. If its services are started again, they are watched again.
   const failed = isLenient && retries.length > 0 && stack.atomic?.state === 'rollback-failed' && stack.atomic;
   const watch = { state: 'watching', message: '', deadline: nowMs() + atomicTimeoutMs } as const;
@@ -472,7 +486,7 @@ function withRevisions(
   const object: Stack = {
     ...rest,
     ...formerKeysAfter(stack, leaving),
-    ...checkoutsAfter(view, stack, request.checkout),
+    ...checkoutsAfter(view, stack, request),
     ...request.with?.stack,
     revision,
     ...(atomic === undefined ? {} : { atomic }),
