@@ -55,8 +55,6 @@ export interface Traits {
   readonly createsHostPaths: boolean;
   /** The node remembers the host paths that tasks could write, so that `up` can find the data later. */
   readonly recordsHostPaths: boolean;
-  /** While it has data on a node, Docker Compose cannot start its project there. */
-  readonly excludesCompose: boolean;
   /** The command that deploys it has checked for a renamed volume, so the managers do not warn of one. */
   readonly isCheckedForRenames: boolean;
   /** Commands and the Docker API know its containers by Compose's names and labels. */
@@ -96,7 +94,6 @@ const SWARM: Traits = {
   sharesVolumes: false,
   createsHostPaths: false,
   recordsHostPaths: false,
-  excludesCompose: false,
   isCheckedForRenames: false,
   hasComposeNames: false,
   pinsMountedImages: false,
@@ -126,7 +123,6 @@ const PROJECT: Traits = {
   sharesVolumes: true,
   createsHostPaths: true,
   recordsHostPaths: true,
-  excludesCompose: true,
   isCheckedForRenames: true,
   hasComposeNames: true,
   pinsMountedImages: true,

@@ -1,10 +1,11 @@
 /**
- * Keeps Docker Compose from starting a project whose data this node's tasks write (ADR 171). A guard takes a name
+ * Keeps Docker Compose from starting a stack whose data this node's tasks write (ADR 171). A guard takes a name
  * on the engine that Compose needs: that of a network, or else that of a container.
  */
 import type Dockerode from 'dockerode';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { BRIDGE_LABEL, composeName, GUARD_LABEL } from '../../../model/stack/compose-names.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
 import { hasEnded } from '../../../model/task-state.ts';
 import { writtenData } from '../../../model/volumes/written-data.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
@@ -29,13 +30,14 @@ export function guardsFor(tasks: readonly Task[], networkName: (id: string) => s
   const [networks, containers] = [new Map<string, string>(), new Map<string, string>()];
   for (const task of tasks) {
     const { spec, serviceAnnotations, desiredState } = task;
-    if (!traitsOf(serviceAnnotations).excludesCompose || spec.runtime !== 'docker') continue;
+    const project = serviceAnnotations.labels[STACK_LABEL];
+    if (project === undefined || isOneOff(serviceAnnotations) || spec.runtime !== 'docker') continue;
     if (writtenData(spec).size === 0 || (desiredState === 'remove' && hasEnded(task))) continue;
-    const project = serviceAnnotations.labels[STACK_LABEL] ?? '';
     const names = spec.networks.map(({ target }) => networkName(target));
     // A network with a name of its own may serve other projects of Compose too.
     const own = names.flatMap((name) => (name?.startsWith(`${project}_`) ? name : []));
     for (const name of [`${project}_default`, ...own]) networks.set(name, project);
+    if (!traitsOf(serviceAnnotations).hasComposeNames) continue;
     const { containerId } = task.status.container ?? {};
     const needsNoNetwork = own.length === 0 || BRIDGE_LABEL in serviceAnnotations.labels;
     if (needsNoNetwork && containerId && !hasEnded(task)) containers.set(composeName(task), containerId);
