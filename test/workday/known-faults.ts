@@ -105,6 +105,15 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
     rules: ['wrong files'],
     when: ({ subject, env }) => subject === 'leaked' && isFollowed(env) && env.head.ignored === '**.pem',
   },
+  "tracked files in a node's data directory ignore edits from elsewhere": {
+    issue: 76,
+    rules: ['wrong files'],
+    when: ({ subject, env }) =>
+      subject === 'page' &&
+      env.head.site === 'data' &&
+      env.release.way !== 'node' &&
+      env.checkouts.keys().some((machine) => machine.startsWith('server')),
+  },
   'status does not name the restore': {
     issue: 77,
     rules: ['no remedy', 'bad remedy'],
