@@ -5,6 +5,7 @@ import type { ServiceSpec } from '../model/spec.ts';
 import type { StackTarget } from '../model/stack/api.ts';
 import type { StackPackage } from '../model/stack/definition.ts';
 import { withChoices } from '../model/stack/manifests.ts';
+import type { DeployedFrom } from '../model/stack/objects.ts';
 import { toDefinition } from '../stacks/compose/definition.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
 import { clusterLevel } from './level.ts';
@@ -27,6 +28,7 @@ export interface TargetOptions {
   readonly skipDependants?: readonly string[];
   /** The package that the files come from. */
   readonly package?: StackPackage;
+  readonly deployedFrom?: DeployedFrom;
 }
 
 /** The plan's services with their images resolved. Warns of risky settings. */
@@ -58,6 +60,7 @@ export async function targetOf(
     ...(retries && { retry: true }),
     ...(skipDependencies && { skipDependencies }),
     ...(skipDependants && { skipDependants }),
+    ...(options.deployedFrom && { deployedFrom: options.deployedFrom }),
     ...(plan.checkoutMarks && { checkout: plan.checkoutMarks }),
   };
   if (plan.manifests !== undefined)

@@ -123,7 +123,7 @@ export const stackHandlers = {
   },
   'source.hook': { run: sourceHook, visibility: { params: inScope } },
   'source.name': { run: readProjectName, visibility: { params: ownCredentials } },
-  'source.values': { run: ({ view }, { stack }) => listValues(view, stack), visibility: { params: inScope } },
+  'source.values': { run: listValues, visibility: { params: inScope } },
   'source.setValues': { run: setValues, visibility: { params: inScope } },
   'source.remove': { run: unfollowSource, visibility: { params: inScope }, repeated: null },
 } satisfies Handlers;

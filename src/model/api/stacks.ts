@@ -3,7 +3,7 @@ import { LEVEL_0_4, STACKS_LEVEL } from '../../base/feature-level.ts';
 import type { AttemptProgress, SourceResult } from '../follow/api.ts';
 import type { Attempt } from '../follow/attempt.ts';
 import type { SourceSpec } from '../follow/source.ts';
-import type { ValueNames, ValuesChange } from '../follow/values.ts';
+import type { ValueNames, ValuesChange, ValuesComparison } from '../follow/values.ts';
 import type { Forecast } from '../forecast.ts';
 import type { AtTime } from '../history/at-time.ts';
 import type { StackChanges, StackTarget, StackView, RevisionSummary } from '../stack/api.ts';
@@ -112,7 +112,11 @@ export const stackContracts = {
       isLarge: true,
       inDashboard: true,
     }),
-    'source.values': onManager<{ stack: string }, ValueNames>('deployer', 'read'),
+    /** With `values`, since feature level 10, it also compares them with the kept ones. */
+    'source.values': onManager<
+      { stack: string; values?: ValuesChange },
+      ValueNames & { readonly comparison?: ValuesComparison }
+    >('deployer', 'read', { isLarge: true }),
     /** Only stores them. The next poll, or `source.sync`, deploys them. */
     'source.setValues': onLeader<{ stack: string; values: ValuesChange; redeploy?: boolean }, ValueNames>(
       'deployer',

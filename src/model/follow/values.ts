@@ -1,4 +1,6 @@
 /** The variables and files that a followed stack keeps beside its repository (ADR 161). */
+import { deepEqual } from '../../base/deep-equal.ts';
+import type { DeployedFrom } from '../stack/objects.ts';
 
 export interface ValueFile {
   /** Base64. */
@@ -23,6 +25,22 @@ export const NO_VALUES: SourceValues = { variables: {}, files: {} };
 export interface ValuesChange {
   readonly variables?: Readonly<Record<string, string | null>>;
   readonly files?: Readonly<Record<string, ValueFile | null>>;
+  /** First undoes the last change that replaced or removed values. Since feature level 10. */
+  readonly previous?: boolean;
+  /** The names of the caller's files that have these variables. Since feature level 10. */
+  readonly valueFiles?: readonly string[];
+}
+
+/** What a change would do to the kept values. */
+export interface ValuesComparison {
+  /** The variables and files that it would replace or remove. */
+  readonly replaced: readonly string[];
+  /** False if those are too large to be kept beside the new values. */
+  readonly isRestorable: boolean;
+  /** What the stack followed with the kept values. It outlasts `down`. */
+  readonly followed?: Pick<DeployedFrom, 'ref' | 'composeFiles' | 'envFiles'>;
+  /** @see ValuesChange.valueFiles */
+  readonly valueFiles?: readonly string[];
 }
 
 /** All that the API reveals of the values. */
@@ -63,4 +81,24 @@ export function changeValues(values: SourceValues, change: ValuesChange): Source
     variables: present({ ...values.variables, ...change.variables }),
     files: present({ ...values.files, ...change.files }),
   };
+}
+
+/** The names of the values that `after` lacks, or has with another content. */
+export function replacedValues(before: SourceValues, after: SourceValues): string[] {
+  const { variables, files } = valueNames(before);
+  return [
+    ...variables.filter((name) => before.variables[name] !== after.variables[name]),
+    ...files.filter((path) => before.files[path]?.data !== after.files[path]?.data),
+  ];
+}
+
+/** The change that takes `from` to `to`. */
+export function changeBetween(from: SourceValues, to: SourceValues): ValuesChange {
+  type Values<T> = Readonly<Record<string, T>>;
+  const changed = <T>(old: Values<T>, next: Values<T>): Values<T | null> =>
+    Object.fromEntries([
+      ...Object.keys(old).flatMap((name) => (Object.hasOwn(next, name) ? [] : [[name, null] as const])),
+      ...Object.entries(next).filter(([name, value]) => !deepEqual(old[name], value)),
+    ]);
+  return { variables: changed(from.variables, to.variables), files: changed(from.files, to.files) };
 }

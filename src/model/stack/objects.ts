@@ -16,6 +16,8 @@ export interface Stack {
   readonly atomic?: AtomicDeployment;
   /** Marks of the checkouts that took the stack's name from their files, the latest first. Since feature level 10. */
   readonly checkouts?: readonly string[];
+  /** Where the last `up` had its files from. Since feature level 10. */
+  readonly deployedFrom?: DeployedFrom;
   /** Set once it has had Kubernetes workloads, and so its default `reach`. */
   readonly isReachGiven?: true;
   /**
@@ -23,6 +25,20 @@ export interface Stack {
    * that had a PersistentVolume has ''.
    */
   readonly formerKeys?: readonly (readonly [id: string, key: string])[];
+}
+
+/** The origin of a deployment's files (ADR 174). What is absent is unknown. */
+export interface DeployedFrom {
+  /** Its URL, without credentials. */
+  readonly repository?: string;
+  /** Both are empty for the default branch. */
+  readonly ref?: { readonly branch: string; readonly tag: string };
+  /** Paths from the repository's root, or else from the project's directory. */
+  readonly composeFiles?: readonly string[];
+  /** The files of `--env-file`. The default, `.env`, is an empty list. */
+  readonly envFiles?: readonly string[];
+  /** A hash of the host's name and the project's directory. */
+  readonly directory?: string;
 }
 
 export interface AtomicDeployment {

@@ -3,7 +3,7 @@ import { normalize } from 'node:path/posix';
 import * as z from 'zod';
 import { isRepositoryPath } from '../follow/git-names.ts';
 import { type ValueFile, type ValuesChange, valueNames, VARIABLE_NAME } from '../follow/values.ts';
-import { integer, object, parse, type Parsed, record, resultOf, text } from './schema.ts';
+import { integer, list, object, parse, type Parsed, record, resultOf, text } from './schema.ts';
 
 const ownerId = integer(0, 2 ** 32 - 1).optional();
 const file = object<ValueFile>({ data: z.base64(), mode: integer(0, 0o777), uid: ownerId, gid: ownerId });
@@ -11,6 +11,10 @@ const file = object<ValueFile>({ data: z.base64(), mode: integer(0, 0o777), uid:
 const valuesChangeSchema = object<ValuesChange>({
   variables: record(text.nullable()).optional(),
   files: record(file.nullable()).optional(),
+  previous: z.boolean().optional(),
+  valueFiles: list(text)
+    .refine((names) => JSON.stringify(names).length <= 4096, 'must have at most 4096 characters')
+    .optional(),
 });
 
 export function parseValuesChange(value: unknown): Parsed<ValuesChange> {

@@ -2,27 +2,33 @@
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import { repositoryName } from '../../../model/follow/git-names.ts';
-import { changeValues, NO_VALUES, type ValueNames, valueNames } from '../../../model/follow/values.ts';
+import { changeValues, NO_VALUES, valueNames } from '../../../model/follow/values.ts';
 import { parseValuesChange } from '../../../model/validation/source-values.ts';
 import { parseSourceSpec } from '../../../model/validation/source.ts';
-import { admitSource } from '../../admission/confinement.ts';
+import { admitSource, delegationOf } from '../../admission/confinement.ts';
 import { commit } from '../../calls/commit.ts';
-import type { FollowContext } from '../../calls/context.ts';
+import type { ApiContext, FollowContext } from '../../calls/context.ts';
 import { required } from '../../calls/required.ts';
-import type { StateView } from '../../state/view.ts';
 import { remoteOf, repositoriesOf } from './commit-request.ts';
 import { findSource, isUndone } from './source-view.ts';
 import { orThrow } from './sources.ts';
-import { keptValues, nextValues, valueActions, valuesVersion } from './values.ts';
+import { compareValues, keptValues, nextValues, valueActions, valuesVersion } from './values.ts';
 
 /** Values outlast `stack unfollow` and `down`. */
-export function listValues(view: StateView, stack: string): ValueNames {
+export function listValues(
+  { view, caller }: Pick<ApiContext, 'view' | 'caller'>,
+  { stack, values }: ApiParams<'source.values'>,
+): ApiResult<'source.values'> {
   if (valuesVersion(view, stack) === '' && view.get('source', stack) === undefined)
     throw new SwarmdError(
       'NOT_FOUND',
       `stack ${stack} follows no repository; give the first values to "swarmd up --follow", with the same flags`,
     );
-  return valueNames(keptValues(view, stack));
+  const names = valueNames(keptValues(view, stack));
+  if (values === undefined) return names;
+  // An admin may change the values of anybody's source.
+  const by = delegationOf(caller).by ?? view.get('source', stack)?.by;
+  return { ...names, comparison: compareValues(view, stack, by, values) };
 }
 
 /** The next poll sees that the values have changed, and deploys the latest commit again. */

@@ -3,20 +3,28 @@
  * Invariants:
  * - Values never pass between an admin's source and a non-admin's. A non-admin could read an admin's values through
  *   another repository, and a non-admin's values could make an admin's source mount the host.
- * - A value is only dropped by a change that names it.
+ * - A value is only dropped by a change that names it, and the last such change can be undone (ADR 174).
  */
 import { Buffer } from 'node:buffer';
+import { compact } from '../../../base/compact.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_5 } from '../../../base/feature-level.ts';
+import { isObject } from '../../../base/is-object.ts';
 import { tryParseJson } from '../../../base/json.ts';
 import type { Caller } from '../../../model/access/caller.ts';
+import { SECRET_BYTES_MAX } from '../../../model/defaults.ts';
 import { isSameRepository } from '../../../model/follow/git-names.ts';
 import type { FollowedSource, SourceSpec } from '../../../model/follow/source.ts';
 import {
+  changeBetween,
   changeValues,
   NO_VALUES,
+  replacedValues,
   type SourceValues,
   valueNames,
+  type ValuesChange,
+  type ValuesComparison,
   VALUES_BYTES_MAX,
   VALUES_LABEL,
   VALUES_MAX,
@@ -25,13 +33,24 @@ import {
 import { newId, type SecretId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import { type Secret, STACK_LABEL } from '../../../model/objects.ts';
+import { deployedFrom } from '../../../model/validation/methods/resources.ts';
 import { parseValuesChange } from '../../../model/validation/source-values.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import { requireFreeName } from '../../calls/lookup.ts';
 import { required } from '../../calls/required.ts';
 import type { Action } from '../../state/actions.ts';
+import { clusterLevel, requireLevel } from '../../state/feature-levels.ts';
 import { requireRoom } from '../../state/payload-length.ts';
 import type { StateView } from '../../state/view.ts';
+
+/** What the secret has beside the values, since feature level 10. */
+interface History extends Pick<ValuesComparison, 'followed' | 'valueFiles'> {
+  /** Undoes the last change that replaced or removed values. */
+  readonly previous?: ValuesChange;
+}
+
+/** The rest of the secret is for its URL and its names of files. */
+const WITH_PREVIOUS_BYTES_MAX = SECRET_BYTES_MAX - 32 * 1024;
 
 const ownerOf = (by: Caller | undefined): string => (by === undefined ? 'admin' : 'deployer');
 
@@ -70,10 +89,29 @@ export function requireNoValues(view: StateView, stack: string): void {
   );
 }
 
+function contentOf(view: StateView, stack: string): Readonly<Record<string, unknown>> {
+  const content = tryParseJson(Buffer.from(secretOf(view, stack)?.spec.data ?? '', 'base64').toString());
+  return isObject(content) ? content : {};
+}
+
+/** Like the values, it belongs to an admin's source or to a non-admin's. What is invalid counts as absent. */
+function historyOf(view: StateView, stack: string, by: Caller | undefined): History {
+  if (secretOf(view, stack)?.spec.labels[VALUES_LABEL] !== ownerOf(by)) return {};
+  const { followed, valueFiles, previous } = contentOf(view, stack);
+  const changeIn = (value: unknown): ValuesChange | undefined => {
+    const parsed = parseValuesChange(value);
+    return parsed.ok ? parsed.value : undefined;
+  };
+  return compact({
+    followed: deployedFrom.safeParse(followed).data,
+    valueFiles: changeIn({ valueFiles })?.valueFiles,
+    previous: changeIn(previous),
+  });
+}
+
 /** The repository that the values belong to. Undefined if there are none. */
 function repositoryOfValues(view: StateView, stack: string): string | undefined {
-  const text = Buffer.from(secretOf(view, stack)?.spec.data ?? '', 'base64').toString();
-  const kept = (tryParseJson(text) as { url?: unknown } | null | undefined)?.url;
+  const kept = contentOf(view, stack)['url'];
   return typeof kept === 'string' && !deepEqual(keptValues(view, stack), NO_VALUES) ? kept : undefined;
 }
 
@@ -95,14 +133,16 @@ export function valuesVersion(view: StateView, stack: string): string {
   return secretOf(view, stack)?.id ?? '';
 }
 
+export interface NextValues extends SourceValues, Pick<History, 'valueFiles'> {}
+
 /** The values after the change `given`, for a source that `by` sets. */
 export function nextValues(
   view: StateView,
   stack: string,
   by: Caller | undefined,
   given: unknown = {},
-): SourceValues {
-  const change = required(parseValuesChange(given));
+): NextValues {
+  const change = changeOf(view, stack, by, given);
   const values = changeValues(storedValues(view, stack, by), change);
   const kept = valueNames(keptValues(view, stack));
   const lost = (['variables', 'files'] as const).flatMap((kind) =>
@@ -113,7 +153,64 @@ export function nextValues(
       `stack ${stack} keeps values for the source of ${by === undefined ? 'a non-admin' : 'an admin'}, which your source cannot use: ${lost.join(', ')}; give them again with -e and --secret-file`,
     );
   requireStorable(values);
-  return values;
+  return { ...values, ...compact({ valueFiles: change.valueFiles }) };
+}
+
+/** The change, with the values that its `previous` stands for. */
+function changeOf(view: StateView, stack: string, by: Caller | undefined, given: unknown): ValuesChange {
+  const change = required(parseValuesChange(given));
+  if (change.previous !== true) return change;
+  requireLevel(view, LEVEL_0_5, 'bringing back replaced values');
+  const { previous } = historyOf(view, stack, by);
+  if (previous === undefined) throw new SwarmdError('NOT_FOUND', `stack ${stack} keeps no previous values`);
+  return {
+    ...previous,
+    ...change,
+    variables: { ...previous.variables, ...change.variables },
+    files: { ...previous.files, ...change.files },
+  };
+}
+
+/** If the values are not for a source that `by` sets, each counts as replaced, so that no guess is confirmed. */
+export function compareValues(
+  view: StateView,
+  stack: string,
+  by: Caller | undefined,
+  given: unknown,
+): ValuesComparison {
+  const kept = keptValues(view, stack);
+  const values = changeValues(storedValues(view, stack, by), changeOf(view, stack, by, given));
+  const isOwn = deepEqual(kept, storedValues(view, stack, by));
+  const { previous: _values, ...history } = historyOf(view, stack, by);
+  return {
+    replaced: replacedValues(kept, isOwn ? values : NO_VALUES),
+    isRestorable: isOwn && fitTogether(values, changeBetween(values, kept)),
+    ...history,
+  };
+}
+
+function fitTogether(values: SourceValues, previous: ValuesChange): boolean {
+  return Buffer.byteLength(JSON.stringify([values, previous])) <= WITH_PREVIOUS_BYTES_MAX;
+}
+
+/** A change that only adds values keeps the previous ones. */
+function historyAfter(
+  view: StateView,
+  { id: stack, by, spec }: Pick<FollowedSource, 'id' | 'by' | 'spec'>,
+  { valueFiles, ...values }: NextValues,
+): History {
+  if (clusterLevel(view) < LEVEL_0_5) return {};
+  const [former, stored] = [historyOf(view, stack, by), storedValues(view, stack, by)];
+  const { branch, tag, composeFiles, envFiles } = spec;
+  const previous =
+    replacedValues(stored, values).length === 0
+      ? former.previous
+      : { ...changeBetween(values, stored), ...compact({ valueFiles: former.valueFiles }) };
+  return compact({
+    followed: { ref: { branch, tag }, composeFiles, envFiles },
+    valueFiles: valueFiles ?? former.valueFiles,
+    previous: previous && fitTogether(values, previous) ? previous : undefined,
+  });
 }
 
 function requireStorable({ variables, files }: SourceValues): void {
@@ -141,9 +238,11 @@ function requireStorable({ variables, files }: SourceValues): void {
 export function valueActions(
   { view, random }: Pick<ApiContext, 'view' | 'random'>,
   { id: stack, by, spec }: Pick<FollowedSource, 'id' | 'by' | 'spec'>,
-  values: SourceValues,
+  next: NextValues,
 ): Action[] {
   const former = secretOf(view, stack);
+  const values = { variables: next.variables, files: next.files };
+  const history = historyAfter(view, { id: stack, spec, ...compact({ by }) }, next);
   const labels = { [STACK_LABEL]: stack, [VALUES_LABEL]: ownerOf(by) };
   const formerUrl = repositoryOfValues(view, stack) ?? spec.url;
   // Another repository's first commit may still be refused.
@@ -151,13 +250,14 @@ export function valueActions(
   if (
     deepEqual(values, keptValues(view, stack)) &&
     deepEqual(former?.spec.labels ?? labels, labels) &&
+    (former === undefined || deepEqual(history, historyOf(view, stack, by))) &&
     url === formerUrl
   )
     return [];
   if (former === undefined) requireFreeName(view, 'secret', valuesSecretName(stack));
   // The salt keeps `secret.update` from confirming a guess. With two lines, the secret is invalid as
   // credentials for git, which the leader would send to a server.
-  const text = `{"salt":"${newId(random)}",\n"url":${JSON.stringify(url)},"values":${JSON.stringify(values)}}`;
+  const text = `{"salt":"${newId(random)}",\n${JSON.stringify({ url, values, ...history }).slice(1)}`;
   const data = Buffer.from(text).toString('base64');
   requireRoom(view, data.length - (former?.spec.data.length ?? 0));
   const secret = { name: valuesSecretName(stack), labels, data };

@@ -3,6 +3,7 @@ import { compact } from '../../../base/compact.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { VolumeLocation } from '../../../model/objects.ts';
 import { volumeName } from '../../../model/placement/local-volumes.ts';
+import type { StackTarget } from '../../../model/stack/api.ts';
 import type { Stack } from '../../../model/stack/objects.ts';
 import { CHECKOUT_MARKS_MAX, type EarlierProject } from '../../../model/stack/project.ts';
 import type { Action } from '../../state/actions.ts';
@@ -12,14 +13,15 @@ import { reportsVolume } from '../../state/volume-index.ts';
 import { holderOf } from '../../state/volume-locations.ts';
 import { put } from '../volumes/core/records.ts';
 
-/** The field of a stack's record after a deployment from the checkout with these marks. */
+/** The fields of a stack's record after a deployment from a checkout. */
 export function checkoutsAfter(
   view: StateView,
   stack: Stack | undefined,
-  marks: readonly string[] = [],
-): Pick<Stack, 'checkouts'> {
-  if (marks.length === 0 || clusterLevel(view) < LEVEL_0_5) return {};
-  return { checkouts: [...new Set([...marks, ...(stack?.checkouts ?? [])])].slice(0, CHECKOUT_MARKS_MAX) };
+  { checkout: marks = [], deployedFrom }: Pick<StackTarget, 'checkout' | 'deployedFrom'>,
+): Pick<Stack, 'checkouts' | 'deployedFrom'> {
+  if (clusterLevel(view) < LEVEL_0_5) return {};
+  const checkouts = [...new Set([...marks, ...(stack?.checkouts ?? [])])].slice(0, CHECKOUT_MARKS_MAX);
+  return { ...(marks.length > 0 && { checkouts }), ...compact({ deployedFrom }) };
 }
 
 function recordsOf(view: StateView, stack: string): VolumeLocation[] {

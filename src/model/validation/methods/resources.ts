@@ -120,6 +120,20 @@ function operationShapes(once: z.ZodType<string | null>) {
   };
 }
 
+const path = z.string().max(4096);
+const paths = z.array(path).max(100).exactOptional();
+
+export const deployedFrom = z
+  .object({
+    repository: path.exactOptional(),
+    ref: z.object({ branch: path, tag: path }).exactOptional(),
+    composeFiles: paths,
+    envFiles: paths,
+    directory: z.string().max(64).exactOptional(),
+  })
+  .describe('Where the files come from, by which `up` notices another environment or application.')
+  .exactOptional();
+
 export const checkout = z
   .array(z.string().max(64))
   .max(CHECKOUT_MARKS_MAX)

@@ -1,0 +1,135 @@
+/**
+ * Decides whether a deployment would replace one environment with another, or one application with another (ADR 174).
+ * Invariant: what is unknown on either side is no difference, so a stack of an earlier release deploys as before.
+ */
+import { basename, dirname } from 'node:path/posix';
+import { deepEqual } from '../../base/deep-equal.ts';
+import { isSameRepository, repositoryName } from '../follow/git-names.ts';
+import { refText, type SourceSpec } from '../follow/source.ts';
+import { repositoryOf } from '../image-reference.ts';
+import type { ServiceSpec } from '../spec.ts';
+import type { DeployedFrom } from './objects.ts';
+
+/** What a stack runs, or what a command would deploy. */
+export interface Side extends DeployedFrom {
+  readonly isFollowed: boolean;
+  /** The caller's own files from which a followed stack got its variables. */
+  readonly valueFiles?: readonly string[];
+  readonly services?: readonly Program[];
+}
+
+/** What a service runs. The image of a build is absent, because its name says nothing. */
+export interface Program {
+  readonly service: string;
+  readonly image?: string;
+  readonly command: readonly string[];
+}
+
+export interface Difference {
+  readonly deployed: string;
+  readonly next: string;
+}
+
+export interface Comparison {
+  readonly differences: readonly Difference[];
+  readonly isOtherApplication: boolean;
+}
+
+export function followedSide({ url, branch, tag, composeFiles, envFiles }: SourceSpec): Side {
+  return { isFollowed: true, repository: url, ref: { branch, tag }, composeFiles, envFiles };
+}
+
+export function programOf({ name, task: { container } }: ServiceSpec, isBuilt = false): Program {
+  const command = [...(container.command ?? []), ...(container.args ?? [])];
+  return { service: name, command, ...(!isBuilt && { image: basename(repositoryOf(container.image)) }) };
+}
+
+export function compareSides(deployed: Side, next: Side): Comparison {
+  const isOtherApplication = isOther(deployed, next);
+  const both = (describe: (side: Side) => string): Difference[] => [
+    { deployed: describe(deployed), next: describe(next) },
+  ];
+  const lists = (key: 'composeFiles' | 'envFiles' | 'valueFiles', none: string): Difference[] =>
+    deployed[key] === undefined || next[key] === undefined || deepEqual(deployed[key], next[key])
+      ? []
+      : both((side) => side[key]?.join(' + ') || none);
+  // The two ways name their files differently. A first commit has a check of its own, in takeover.ts.
+  const isSameWay = deployed.isFollowed === next.isFollowed;
+  const differences = [
+    ...(deployed.isFollowed && !next.isFollowed
+      ? [{ deployed: 'the commits of its repository', next: 'the files on this machine' }]
+      : []),
+    ...(isOtherApplication ? applicationDifference(deployed, next) : []),
+    ...(isOtherRef(deployed, next) ? both(({ ref }) => (ref ? refText(ref) : '')) : []),
+    ...(isSameWay ? lists('composeFiles', 'the default compose files') : []),
+    ...(isSameWay ? lists('envFiles', 'no --env-file') : []),
+    ...lists('valueFiles', 'values from no file'),
+  ];
+  return { differences, isOtherApplication };
+}
+
+/**
+ * @param replaced the values that the deployment would replace.
+ * @param isNamed whether the command names the stack, so that no directory or file has chosen it.
+ */
+export function verdictOf(
+  { differences, isOtherApplication }: Comparison,
+  replaced: readonly string[],
+  isNamed: boolean,
+): 'deploy' | 'confirm' | 'needs-name' {
+  if (differences.length === 0) return 'deploy';
+  return !isNamed && (isOtherApplication || replaced.length > 0) ? 'needs-name' : 'confirm';
+}
+
+function isOtherRef({ ref: deployed, isFollowed }: Side, { ref: next, ...side }: Side): boolean {
+  if (deployed === undefined || next === undefined) return false;
+  // Scripts move a stack from release to release. A tag such as `staging` is an environment.
+  if ([deployed, next].every(({ tag }) => /[\d*]/.test(tag))) return false;
+  // A checkout does not say which branch is the default, or which tag it is at.
+  if (isFollowed !== side.isFollowed && (deployed.branch === '' || next.branch === '')) return false;
+  return !deepEqual(deployed, next);
+}
+
+function isSameOrigin({ repository: deployed }: Side, { repository: next }: Side): boolean | undefined {
+  return deployed === undefined || next === undefined ? undefined : isSameRepository(deployed, next);
+}
+
+function isOther(deployed: Side, next: Side): boolean {
+  const isSame = isSameOrigin(deployed, next);
+  if (isSame === true) return deployed.isFollowed === next.isFollowed && isNamesake(deployed, next);
+  if (deployed.directory !== undefined && deployed.directory === next.directory) return false;
+  if (isSame === undefined) return runsOtherPrograms(deployed, next);
+  // A fork or a mirror has the same name. A followed stack would take its commits from there, though.
+  const isFork = repositoryName(deployed.repository ?? '') === repositoryName(next.repository ?? '');
+  return !isFork || (deployed.isFollowed && next.isFollowed) || runsOtherPrograms(deployed, next);
+}
+
+/** In one repository, `blog/deploy` and `shop/deploy` both give the name `deploy`. */
+function isNamesake({ composeFiles: deployed = [] }: Side, { composeFiles: next = [] }: Side): boolean {
+  if (deployed[0] === undefined || next[0] === undefined) return false;
+  const [first, second] = [dirname(deployed[0]), dirname(next[0])];
+  return first !== second && basename(first) === basename(second);
+}
+
+/** A new release keeps the names of its images, and at least one of its commands. */
+function runsOtherPrograms({ services: deployed = [] }: Side, { services: next = [] }: Side): boolean {
+  if (deployed.length === 0 || next.length === 0) return false;
+  const before = new Map(deployed.map((one) => [one.service, one]));
+  const pairs = next.flatMap((now) => {
+    const old = before.get(now.service);
+    return old === undefined ? [] : { old, now };
+  });
+  return (
+    pairs.some(({ old, now }) => now.image !== undefined && old.image !== now.image) ||
+    pairs.every(({ old, now }) => !deepEqual(old.command, now.command))
+  );
+}
+
+function applicationDifference(deployed: Side, next: Side): Difference[] {
+  const isSame = isSameOrigin(deployed, next);
+  // The paths of the compose files show it.
+  if (isSame === true) return [];
+  return isSame === false
+    ? [{ deployed: deployed.repository ?? '', next: next.repository ?? '' }]
+    : [{ deployed: 'another directory, with other services or images', next: 'this directory' }];
+}
