@@ -206,7 +206,7 @@ export class WorkerAssembly {
                     keep: { ...defaultKeepTimes, ...options.keep },
                   },
                 },
-                { ...dependencies, watchdog, askHelper },
+                { ...dependencies, watchdog, askHelper, emulated: emulatedArchitectures },
               ),
               clock,
             ),

@@ -1,5 +1,6 @@
 /**
- * Saves the engine's lookups in registries, each of which downloads a manifest and so counts as a pull (ADR 156).
+ * Saves the engine's lookups in registries, each of which downloads a manifest and so counts as a pull (ADR 156),
+ * and adds the platform where the engine omits it.
  *
  * Invariants:
  * - A result is repeated only if the registry has just confirmed its digest, for the caller's own credentials.
@@ -8,11 +9,14 @@
 import type { DistributionInfo } from '../model/image-origin.ts';
 import { canonicalReference, imageReferenceProblem, registryOf } from '../model/image-reference.ts';
 import { isLoopback } from '../model/network/ip-address.ts';
+import type { Platform } from '../model/objects.ts';
+import type { RepositoryClient } from './client.ts';
 import type { QueryEngine } from './resolve-image.ts';
 
 const IMAGES_MAX = 1_000;
 /** A part of the time for resolving an image, which must leave enough for the engine. */
-const CONFIRM_TIMEOUT_MS = 3_000;
+const DIRECT_TIMEOUT_MS = 3_000;
+const OCI_MANIFEST = 'application/vnd.oci.image.manifest.v1+json';
 
 export type Lookup = Awaited<ReturnType<QueryEngine>>;
 
@@ -64,8 +68,12 @@ export class LookupCache {
   ): Promise<Lookup> {
     const key = canonicalReference(image);
     const known = this.#results.get(key);
-    const current = known && (await this.#currentDigest(image, registryAuth, signal).catch(() => null));
-    const result = known !== undefined && current === digestIn(known) ? known : await ask();
+    const current =
+      known && (await this.#askRegistry(image, registryAuth, signal, (client) => client.digestOf(image)));
+    const platformOf = (digest: string): Promise<Platform | null> =>
+      this.#askRegistry(image, registryAuth, signal, (client) => client.platformOf(digest));
+    const isCurrent = known !== undefined && current === digestIn(known);
+    const result = isCurrent ? known : await withPlatform(await ask(), platformOf);
     if (result.status !== 200 || digestIn(result) === undefined) return result;
     this.#results.delete(key);
     this.#results.set(key, result);
@@ -73,20 +81,35 @@ export class LookupCache {
     return result;
   }
 
-  async #currentDigest(
+  /** Null if the registry cannot be asked directly. */
+  async #askRegistry<T>(
     image: string,
     registryAuth: string | null,
     parent: AbortSignal,
-  ): Promise<string | null> {
-    const { headDigest } = await import('./manifest-head.ts');
-    const signal = AbortSignal.any([parent, AbortSignal.timeout(CONFIRM_TIMEOUT_MS)]);
-    for (const origin of originsOf(image, (await this.#engineInfo(signal)) as EngineInfo | null)) {
+    ask: (client: RepositoryClient) => Promise<T | null>,
+  ): Promise<T | null> {
+    const { RepositoryClient: Client } = await import('./client.ts');
+    const signal = AbortSignal.any([parent, AbortSignal.timeout(DIRECT_TIMEOUT_MS)]);
+    const info = (await this.#engineInfo(signal).catch(() => null)) as EngineInfo | null;
+    for (const origin of originsOf(image, info)) {
       try {
-        return await headDigest(origin, image, registryAuth, signal);
+        return await ask(new Client(origin, image, registryAuth, signal));
       } catch {
-        signal.throwIfAborted();
+        if (signal.aborted) break;
       }
     }
     return null;
   }
+}
+
+/** The engine reports no platform for an OCI manifest without an index, as builders push without attestations. */
+async function withPlatform(
+  result: Lookup,
+  read: (digest: string) => Promise<Platform | null>,
+): Promise<Lookup> {
+  const info = (result.body ?? {}) as DistributionInfo;
+  const { digest, mediaType } = info.Descriptor ?? {};
+  if (digest === undefined || mediaType !== OCI_MANIFEST || info.Platforms?.length) return result;
+  const platform = await read(digest);
+  return platform === null ? result : { ...result, body: { ...info, Platforms: [platform] } };
 }

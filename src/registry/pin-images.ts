@@ -31,7 +31,10 @@ export async function pinServices(
     if (!pinsDigest(pullPolicy)) return { image };
     const isLookedUp = mode === 'always' || (mode === 'changed' && running === null);
     const found = isLookedUp ? await lookUp(image) : { image };
-    return found.platforms === undefined ? (running ?? found) : found;
+    if (found.platforms === undefined) return running ?? found;
+    // A lookup cannot always read the platform. That alone must not change a service.
+    const isUnsure = found.platforms.length === 0 || running?.platforms?.length === 0;
+    return isUnsure && found.image === running?.image ? running : found;
   };
   const before = new Map(existing.map(({ spec }) => [spec.name, spec]));
   const exact = services.map((spec) => {

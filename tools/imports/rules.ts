@@ -62,7 +62,7 @@ export const importRules: readonly ImportRule[] = [
   { files: ['system/**'], mayImport: ['base/**'] },
   { files: ['outgoing/**'], mayImport: LEAVES },
   { files: ['registry/**'], mayImport: LEAVES },
-  { files: ['registry/manifest-head.ts'], mayImport: [...LEAVES, 'outgoing/request.ts'] },
+  { files: ['registry/client.ts'], mayImport: [...LEAVES, 'outgoing/request.ts'] },
   { files: ['pki/**'], mayImport: ['base/**', 'model/network/ip-address.ts'] },
   { files: ['rpc/**'], mayImport: [...LEAVES, 'pki/**', 'system/libc.ts', 'system/open-files.ts'] },
   { files: ['raft/**'], mayImport: ['base/**'] },
@@ -121,7 +121,7 @@ export const importRules: readonly ImportRule[] = [
     pure: true,
   },
   {
-    files: ['manager/controllers/images/{build-plan,plan,records}.ts'],
+    files: ['manager/controllers/images/{build-plan,names,plan,records}.ts'],
     mayImport: [...STATE, 'manager/records/stacks/revisions.ts'],
     pure: true,
   },

@@ -36,7 +36,10 @@ const narrower: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** The platforms whose programs the node can execute. The scheduler goes by its own alone. */
-export function executablePlatforms({ platform, emulates = [] }: NodeDescription): Platform[] {
+export function executablePlatforms({
+  platform,
+  emulates = [],
+}: Pick<NodeDescription, 'platform' | 'emulates'>): Platform[] {
   const own = normalArchitecture(platform.architecture);
   return [own, ...emulates]
     .concat(narrower.get(own) ?? [])

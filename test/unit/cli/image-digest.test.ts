@@ -143,3 +143,20 @@ test('a local build replaces the pinned image of a stack', async () => {
   await cli.run('stack', 'deploy', '-c', '-', 'shop');
   assert.equal(imageOf(cli), 'app:1');
 });
+
+test('a service does not change because the platform of its image could be read, or could not', async () => {
+  for (const order of [
+    [[], ['linux/arm64']],
+    [['linux/arm64'], []],
+  ]) {
+    const answers = {};
+    const cli = cliWith(answers);
+    cli.stdin = 'services: {a: {image: "app:1"}}';
+    let output = '';
+    for (const platforms of order) {
+      Object.assign(answers, { '/distribution/app:1/json': published(DIGEST, ...platforms) });
+      output = (await cli.run('stack', 'deploy', '-c', '-', 'shop')).stdout;
+    }
+    assert.match(output, /up to date/);
+  }
+});

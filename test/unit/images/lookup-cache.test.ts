@@ -1,7 +1,9 @@
 /** Repeated lookups, with a registry on loopback that demands a login. */
 import assert from 'node:assert/strict';
+import { hash } from 'node:crypto';
 import { createServer } from 'node:http';
 import { test, type TestContext } from 'node:test';
+import type { DistributionInfo } from '../../../src/model/image-origin.ts';
 import { LookupCache, originsOf } from '../../../src/registry/lookup-cache.ts';
 import { listen } from '../../support/router/rig.ts';
 
@@ -79,4 +81,34 @@ test('a registry is asked only in the way that the engine asks it', () => {
     { RegistryConfig: { Mirrors: ['m.test'] } },
   ])
     assert.deepEqual(originsOf('nginx', info), []);
+});
+
+/** A registry with one OCI manifest, whose configuration is behind a redirect. Returns the platforms of two lookups. */
+async function platformsOf(t: TestContext, config: string, served = config) {
+  const digestOf = (text: string): string => `sha256:${hash('sha256', text)}`;
+  const manifest = JSON.stringify({ config: { digest: digestOf(config) } });
+  const reads: string[] = [];
+  const registry = createServer(({ method, url = '', headers: { authorization } }, response) => {
+    if (url === '/storage') return void response.end(authorization === undefined ? served : '');
+    if (authorization !== BASIC) return void response.writeHead(401, { 'www-authenticate': 'Basic x' }).end();
+    if (method === 'GET') reads.push(url);
+    if (url.includes('/blobs/')) response.writeHead(307, { location: '/storage' }).end();
+    else response.writeHead(200, { 'docker-content-digest': digestOf(manifest) }).end(manifest);
+  });
+  const image = `127.0.0.1:${await listen(t, registry)}/shop/web`;
+  const cache = new LookupCache(async () => ({ RegistryConfig: {} }));
+  const Descriptor = { digest: digestOf(manifest), mediaType: 'application/vnd.oci.image.manifest.v1+json' };
+  const ask = async () => ({ status: 200, body: { Descriptor, Platforms: null } });
+  const first = await cache.lookUp(image, ANN, ask, t.signal);
+  assert.deepEqual(await cache.lookUp(image, ANN, ask, t.signal), first);
+  assert.equal(reads.length, 2, 'the manifest and the configuration, once');
+  return (first.body as DistributionInfo).Platforms;
+}
+
+test('the platform of an OCI manifest without an index is read from its configuration', async (t) => {
+  const arm = { os: 'linux', architecture: 'arm64' };
+  assert.deepEqual(await platformsOf(t, JSON.stringify(arm)), [arm]);
+  assert.equal(await platformsOf(t, '{}', JSON.stringify(arm)), null, 'content with another digest');
+  for (const config of ['null', 'nonsense', '{"os":"linux","architecture":["arm64"]}'])
+    assert.equal(await platformsOf(t, config), null);
 });

@@ -6,6 +6,7 @@ import {
   SwarmdError,
   systemErrorCode,
 } from '../../../base/errors.ts';
+import { registryFailure } from '../../../model/images/registry-failure.ts';
 
 const connectionCodes = [
   'ECONNREFUSED',
@@ -97,72 +98,38 @@ export function engineError(error: unknown, host: string, what: string): SwarmdE
   });
 }
 
-/** Rate limits and server errors, as the classic and the containerd image store word them. */
-const REGISTRY_BUSY =
-  /too ?many ?requests|rate limit|rate exceeded|quota exceeded|bad gateway|service unavailable|gateway time-?out|internal server error|(?:status|status code|http):? (?:408|429|5\d\d)\b/;
-
-/** Classifies a registry's error message. */
+/** The error for a registry's message, with advice. */
 export function pullError(image: string, text: string): SwarmdError {
-  // Ignore names and URLs: an image may be called "tls-proxy" or "forbidden".
-  const isName = (word: string): boolean =>
-    word.startsWith(`${image}:`) || word === image || /\/.{3}/.test(word);
-  const lower = text
-    .split(' ')
-    .filter((word) => !isName(word))
-    .join(' ')
-    .toLowerCase();
-  const has = (...words: string[]): boolean => words.some((word) => lower.includes(word));
-  if (REGISTRY_BUSY.test(lower)) {
-    return new SwarmdError(
-      'UNAVAILABLE',
-      `the registry of image ${image} is busy or limits pulls (${text}); if this lasts, log in with --with-registry-auth or use a mirror`,
-      { details: { isBusy: true } },
-    );
+  switch (registryFailure(image, text)) {
+    case 'busy':
+      return new SwarmdError(
+        'UNAVAILABLE',
+        `the registry of image ${image} is busy or limits pulls (${text}); if this lasts, log in with --with-registry-auth or use a mirror`,
+        { details: { isBusy: true } },
+      );
+    case 'denied':
+      return new SwarmdError(
+        'PERMISSION_DENIED',
+        `image ${image} does not exist or may not be pulled by this node (${text}); check its name, or log in to its registry and deploy with --with-registry-auth (for a pod, use imagePullSecrets)`,
+      );
+    case 'platform':
+      return new SwarmdError(
+        'NOT_FOUND',
+        `image ${image} is not built for this node's platform (${text}); build it for that platform, or choose other nodes with a constraint`,
+      );
+    case 'missing':
+      return new SwarmdError(
+        'NOT_FOUND',
+        `image ${image} is not in its registry (${text}); check its name and tag, or load it on the node`,
+      );
+    case 'invalid':
+      return invalidArgument(`invalid image name '${image}' (${text})`);
+    case 'unreachable':
+      return new SwarmdError(
+        'UNAVAILABLE',
+        `the registry of image ${image} cannot be used from this node now (${text}); check its network, or load the image on the node`,
+      );
+    case 'other':
+      return new SwarmdError('RUNTIME', `image ${image} cannot be pulled: ${text}`);
   }
-  if (
-    has('unauthorized', 'access denied', 'denied:', 'no basic auth', 'authentication required', 'forbidden')
-  ) {
-    return new SwarmdError(
-      'PERMISSION_DENIED',
-      `image ${image} does not exist or may not be pulled by this node (${text}); check its name, or log in to its registry and deploy with --with-registry-auth (for a pod, use imagePullSecrets)`,
-    );
-  }
-  if (has('no matching manifest', 'no match for platform')) {
-    return new SwarmdError(
-      'NOT_FOUND',
-      `image ${image} is not built for this node's platform (${text}); build it for that platform, or choose other nodes with a constraint`,
-    );
-  }
-  if (has('manifest unknown', 'not found', 'does not exist', 'manifest for')) {
-    return new SwarmdError(
-      'NOT_FOUND',
-      `image ${image} is not in its registry (${text}); check its name and tag, or load it on the node`,
-    );
-  }
-  if (has('invalid reference', 'invalid repository')) {
-    return invalidArgument(`invalid image name '${image}' (${text})`);
-  }
-  const unreachable = [
-    'no such host',
-    'connection refused',
-    'timeout',
-    'deadline exceeded',
-    'i/o',
-    'unreachable',
-    'tls',
-    'eof',
-    'connection reset',
-    'server misbehaving',
-    'temporary failure',
-    'certificate',
-    'proxyconnect',
-    'awaiting headers',
-  ];
-  if (has(...unreachable)) {
-    return new SwarmdError(
-      'UNAVAILABLE',
-      `the registry of image ${image} cannot be used from this node now (${text}); check its network, or load the image on the node`,
-    );
-  }
-  return new SwarmdError('RUNTIME', `image ${image} cannot be pulled: ${text}`);
 }

@@ -24,7 +24,7 @@ import {
 } from '../../../model/image-origin.ts';
 import { registryOf, repositoryOf } from '../../../model/image-reference.ts';
 import { engineImage } from '../../../model/images/reference.ts';
-import type { Task } from '../../../model/objects.ts';
+import type { Platform, Task } from '../../../model/objects.ts';
 import { pullPeriodMs } from '../../../model/workload/pull-policy.ts';
 import type { DockerEngine } from './engine.ts';
 import { engineText, pullError, statusOf } from './errors.ts';
@@ -66,6 +66,8 @@ export interface EnsuredImage {
 }
 
 type InspectedImage = ImageInfo & {
+  readonly Os?: string;
+  readonly Architecture?: string;
   readonly Config?: {
     readonly User?: string;
     readonly Entrypoint?: readonly string[] | null;
@@ -210,6 +212,11 @@ export class DockerImages {
   /** The paths of the image's `VOLUME` instructions. */
   async volumesOf(image: string, signal: AbortSignal): Promise<string[]> {
     return Object.keys((await this.#inspect(image, signal))?.Config?.Volumes ?? {});
+  }
+
+  async platformOf(image: string, signal: AbortSignal): Promise<Platform> {
+    const { Os: os = '', Architecture: architecture = '' } = (await this.#inspect(image, signal)) ?? {};
+    return { os, architecture };
   }
 
   async has(image: string, signal: AbortSignal): Promise<boolean> {

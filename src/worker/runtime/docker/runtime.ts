@@ -16,6 +16,7 @@ import { registryOf } from '../../../model/image-reference.ts';
 import { clusterDigest } from '../../../model/images/reference.ts';
 import type { ContainerStatus, NodeDescription, Task } from '../../../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
+import { executablePlatforms } from '../../../model/placement/platform.ts';
 import { warningNote } from '../../../model/status/texts.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { ApiMounts } from './api-mounts.ts';
@@ -34,6 +35,7 @@ import { EarlyChecks } from './early-checks.ts';
 import { runProbe } from '../../tasks/probe-actions.ts';
 import { heldImages } from './held-images.ts';
 import { DockerImages } from './image.ts';
+import { checkPlatform } from './image-platform.ts';
 import { DockerLiveness, hasProcess, seesProcessesOf } from './liveness.ts';
 import { LogRotation } from './log-rotation.ts';
 import { containerLogs } from './log-request.ts';
@@ -93,6 +95,8 @@ export interface DockerRuntimeDependencies {
   readonly sightings?: Sightings;
   /** If omitted, pulls use only the credentials of their service. */
   readonly askHelper?: AskHelper;
+  /** The architectures that the kernel emulates. If omitted, none. */
+  readonly emulated?: () => Promise<readonly string[]>;
   /** Provides cluster images. They are not tracked as garbage: the managers decide when they go. */
   readonly clusterImages?: {
     ensure(
@@ -126,6 +130,7 @@ export class DockerRuntime implements Runtime {
   readonly #pauses: PauseTimes;
   readonly #fence: DockerFence;
   readonly #images: DockerImages;
+  readonly #emulated: DockerRuntimeDependencies['emulated'];
   readonly #clusterImages: DockerRuntimeDependencies['clusterImages'];
   readonly #garbage: GarbageCollector | null;
   readonly #files: DockerTaskFiles;
@@ -193,6 +198,7 @@ export class DockerRuntime implements Runtime {
       garbage === undefined
         ? null
         : new GarbageCollector(this.#engine, heldImages(this.#engine), garbage, dependencies);
+    this.#emulated = dependencies.emulated;
     this.#images = new DockerImages(this.#engine, dependencies.clock, dependencies.askHelper, this.#garbage);
     this.#channels = new DockerChannels(this.#engine, dependencies.clock);
     this.pauseImage = new PauseImage(this.#engine);
@@ -274,7 +280,22 @@ export class DockerRuntime implements Runtime {
       const { note } = await this.#images.ensure(name, signal, auth, onProgress, pullPolicy);
       if (note !== undefined) this.#notes.add(task.id, [warningNote(note)]);
     }
+    // The managers check the platform of a cluster image.
+    if (clusterDigest(image) === null) await this.#checkPlatform(task, signal);
     await this.#downloads.fetch(task, signal, onProgress);
+  }
+
+  async #checkPlatform(task: Task, signal: AbortSignal): Promise<void> {
+    const labels = [`com.docker.swarm.service.id=${task.serviceId}`];
+    const warning = await checkPlatform(task, {
+      ofImage: (image) => this.#images.platformOf(image, signal),
+      executable: async () => {
+        const { platform } = (await this.#engine.facts(signal)) ?? {};
+        return platform ? executablePlatforms({ platform, emulates: (await this.#emulated?.()) ?? [] }) : [];
+      },
+      earlierImages: async () => (await this.#containers.search(labels, signal)).map((one) => one.ImageID),
+    });
+    if (warning !== null) this.#notes.add(task.id, [warningNote(warning)]);
   }
 
   async collectGarbage(needs: Needs, signal: AbortSignal): Promise<void> {
