@@ -1,5 +1,5 @@
 /** Formats the state of a stack that follows a git repository. */
-import type { Attempt } from '../model/follow/attempt.ts';
+import type { Attempt, Commit } from '../model/follow/attempt.ts';
 import {
   problemLines,
   problemText,
@@ -10,6 +10,11 @@ import {
 import { formatDuration } from '../model/quantities.ts';
 import type { StackView } from '../model/stack/api.ts';
 
+/** Its subject, after the release that it is. */
+export function commitTitle({ subject, tag }: Commit): string {
+  return tag === undefined ? subject : `(${tag}) ${subject}`;
+}
+
 /** The state as labelled lines; none if the stack follows nothing. */
 export function sourceFacts(source: StackView['source']): readonly (readonly [string, string])[] {
   if (source === undefined) return [];
@@ -17,8 +22,11 @@ export function sourceFacts(source: StackView['source']): readonly (readonly [st
   const each = (label: string, lines: readonly string[]): (readonly [string, string])[] =>
     lines.map((line) => [label, line]);
   return [
-    ['Follows:', `${spec.url}, ${refText(spec)}, every ${formatDuration(spec.intervalMs)}`],
-    ['Commit:', applied.id === '' ? 'none yet' : `${shortCommit(applied.id)} ${applied.subject}`],
+    [
+      'Follows:',
+      `${spec.url}, ${refText(spec)}${spec.allowForcePush === true ? ' with forced pushes' : ''}, every ${formatDuration(spec.intervalMs)}`,
+    ],
+    ['Commit:', applied.id === '' ? 'none yet' : `${shortCommit(applied.id)} ${commitTitle(applied)}`],
     ['Sync state:', state],
     ...each('Problem:', problem === undefined ? [] : problemLines(problem)),
     ...each('Drift:', drift),

@@ -36,6 +36,8 @@ export interface ProjectFiles {
     statTarget(path: string): FileStat | undefined;
     /** The files in the directory that git tracks, relative to it. */
     tracked?(directory: string): readonly string[];
+    /** The id of the commit that is checked out in the directory. */
+    commit?(directory: string): string | undefined;
   };
 }
 

@@ -6,6 +6,7 @@ import { dirname, join, relative, resolve } from 'node:path/posix';
 import { SwarmdError } from '../base/errors.ts';
 import { refuse, type Result } from '../base/result.ts';
 import { decodeText } from '../base/text-file.ts';
+import { COMMIT_VARIABLE } from '../model/follow/source.ts';
 import type { LoadStackInput, StackPlan, StackSource } from '../stacks/compose/load-stack.ts';
 import type { Lookup } from '../stacks/compose/substitute.ts';
 import type { FileVariables, VariablesFile } from '../stacks/compose/variables.ts';
@@ -119,11 +120,11 @@ export async function readSources(
       file: file === '-' ? 'stdin' : file,
       text: decodeText(await readSourceBytes(workspace, file)),
     });
-  const shell: Lookup = (variable) =>
-    Object.hasOwn(workspace.env, variable) ? workspace.env[variable] : undefined;
+  const first = files.find((file) => file !== '-');
+  const directory = first === undefined ? workspace.cwd : dirname(resolve(workspace.cwd, first));
+  const shell = shellOf(workspace, directory);
   const variables = await readVariables(workspace, shell, envFile);
   if (!variables.ok) throw new SwarmdError('COMPOSE', `--env-file ${variables.reason}`);
-  const first = files.find((file) => file !== '-');
   return {
     sources,
     stack: name,
@@ -131,8 +132,19 @@ export async function readSources(
     traefikLabels,
     ...variables.value,
     readFile: readerOf(workspace.files),
-    directory: first === undefined ? workspace.cwd : dirname(resolve(workspace.cwd, first)),
+    directory,
     home: workspace.home,
+  };
+}
+
+/** The shell's variables, and the commit of the checkout in `directory`. git runs only if a file uses the commit. */
+function shellOf({ env, files }: Workspace, directory: string): Lookup {
+  let commit: { readonly id: string | undefined } | undefined;
+  return (variable) => {
+    const value = Object.hasOwn(env, variable) ? env[variable] : undefined;
+    if (value !== undefined || variable !== COMMIT_VARIABLE) return value;
+    commit ??= { id: files.native?.commit?.(directory) };
+    return commit.id;
   };
 }
 

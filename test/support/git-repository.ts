@@ -9,6 +9,15 @@ import { buffer } from 'node:stream/consumers';
 
 const env = { PATH: process.env['PATH'] ?? '', GIT_CONFIG_NOSYSTEM: '1' };
 
+export interface GitServer {
+  /** `shop.git` is the served repository, and `../NAME.git` is its sibling on the disk. */
+  readonly url: string;
+  /** The `Authorization` headers that it has received. */
+  readonly logins: string[];
+  hasProtocol2: boolean;
+  close(): Promise<void>;
+}
+
 export class TestRepository {
   readonly path: string;
 
@@ -45,8 +54,9 @@ export class TestRepository {
   }
 
   /** Serves it with `git http-backend`, to clients that send `login` (`USER:PASSWORD`); with null, to all. */
-  async serve(login: string | null): Promise<{ readonly url: string; close(): Promise<void> }> {
+  async serve(login: string | null): Promise<GitServer> {
     const server = createServer((request, response) => {
+      if (request.headers.authorization !== undefined) served.logins.push(request.headers.authorization);
       if (
         login !== null &&
         request.headers.authorization !== `Basic ${Buffer.from(login).toString('base64')}`
@@ -56,18 +66,19 @@ export class TestRepository {
         return;
       }
       const [path = '', query = ''] = (request.url ?? '').split('?');
+      const [, name = '', rest = ''] = /^\/([^/]*)\.git(.*)/.exec(path) ?? [];
       const backend = spawn('git', ['http-backend'], {
         stdio: ['pipe', 'pipe', 'ignore'],
         env: {
           ...env,
-          GIT_PROJECT_ROOT: this.path,
+          GIT_PROJECT_ROOT: name === 'shop' ? this.path : join(dirname(this.path), name),
           GIT_HTTP_EXPORT_ALL: '1',
-          PATH_INFO: path.replace('/shop.git', '/.git'),
+          PATH_INFO: `/.git${rest}`,
           QUERY_STRING: query,
           REQUEST_METHOD: request.method ?? '',
           CONTENT_TYPE: request.headers['content-type'] ?? '',
           HTTP_CONTENT_ENCODING: request.headers['content-encoding'] ?? '',
-          GIT_PROTOCOL: String(request.headers['git-protocol'] ?? ''),
+          GIT_PROTOCOL: served.hasProtocol2 ? String(request.headers['git-protocol'] ?? '') : '',
         },
       });
       request.pipe(backend.stdin.on('error', () => {}));
@@ -78,12 +89,15 @@ export class TestRepository {
       });
     });
     await once(server.listen(0, '127.0.0.1'), 'listening');
-    return {
+    const served: GitServer = {
+      logins: [],
+      hasProtocol2: true,
       url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/shop.git`,
       close: async () => {
         server.close().closeAllConnections();
         await once(server, 'close');
       },
     };
+    return served;
   }
 }

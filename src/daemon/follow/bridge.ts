@@ -5,6 +5,15 @@ import type { PlanRequest } from '../../manager/calls/repositories.ts';
 
 export type SendRequest = (request: PlanRequest) => Promise<unknown>;
 
+/** For the submodule at a path from the repository's root. The response is the id of its tree, or null. */
+export interface SubmoduleRequest {
+  readonly kind: 'submodule';
+  readonly path: string;
+  readonly commit: string;
+}
+
+export type LoaderRequest = PlanRequest | SubmoduleRequest;
+
 interface Failure {
   readonly code: ErrorCode;
   readonly message: string;
@@ -15,26 +24,30 @@ interface Failure {
 export const REQUESTS_MAX = 10_000;
 
 /** The process's end. `exchange` sends a line, and returns the response. */
+export function blockingSender(exchange: (line: string) => string): (request: LoaderRequest) => unknown {
+  return (request) => {
+    const response = JSON.parse(exchange(JSON.stringify(request))) as Result<unknown, Failure>;
+    if (response.ok) return response.value;
+    const { code, message, details } = response.reason;
+    throw new SwarmdError(code, message, { details });
+  };
+}
+
+/** {@link blockingSender} for the planner, which awaits its requests. */
 export function requestSender(exchange: (line: string) => string): SendRequest {
-  return (request) =>
-    Promise.try(() => {
-      const response = JSON.parse(exchange(JSON.stringify(request))) as Result<unknown, Failure>;
-      if (response.ok) return response.value;
-      const { code, message, details } = response.reason;
-      throw new SwarmdError(code, message, { details });
-    });
+  return (request) => Promise.try(blockingSender(exchange), request);
 }
 
 /** The leader's end. */
-export function responding(
-  serve: (request: PlanRequest, signal: AbortSignal) => Promise<unknown>,
+export function responding<Request extends LoaderRequest>(
+  serve: (request: Request, signal: AbortSignal) => Promise<unknown>,
 ): (line: string, signal: AbortSignal) => Promise<string> {
   let count = 0;
   return async (line, signal) => {
     try {
       if (++count > REQUESTS_MAX)
         throw new SwarmdError('RESOURCE_EXHAUSTED', `the plan takes more than ${REQUESTS_MAX} requests`);
-      return JSON.stringify(ok(await serve(JSON.parse(line) as PlanRequest, signal)));
+      return JSON.stringify(ok(await serve(JSON.parse(line) as Request, signal)));
     } catch (error) {
       const { code, message, details } = toSwarmdError(error);
       return JSON.stringify(refuse({ code, message, details: { sourceProblem: 'Refused', ...details } }));

@@ -11,8 +11,8 @@ import { pathInside } from '../../model/volumes/directories.ts';
 import { followLinks } from '../../projects/files.ts';
 import type { FileStat, ProjectFiles } from '../../projects/ports.ts';
 import type { Received } from './blocking-pipe.ts';
-import { ATTRIBUTES_FILE, type AttributesFile } from './git-attributes.ts';
-import type { GitObjects } from './git-objects.ts';
+import { ATTRIBUTES_FILE, type AttributesFile, type GitAttributes } from './git-attributes.ts';
+import type { GitObjects, GitRoot } from './git-objects.ts';
 
 const VIRTUAL = '/.followed';
 /**
@@ -46,6 +46,15 @@ interface Entry {
   readonly value?: ValueFile;
 }
 
+/** The attributes that apply in a directory. */
+interface Scope {
+  /** The root of the repository or submodule that has the directory. */
+  readonly root: string;
+  readonly attributes: GitAttributes | undefined;
+  /** The committed `.gitattributes` from that root down to the directory. */
+  readonly files: readonly AttributesFile[];
+}
+
 const DIRECTORY: Entry = { type: 'directory', mode: 0o755 };
 const TYPES: Readonly<Record<number, Entry['type']>> = {
   0o04: 'directory',
@@ -59,8 +68,8 @@ export class CommitFiles implements ProjectFiles {
   readonly root = ROOT;
   readonly #objects: GitObjects;
   readonly #directories = new Map<string, Map<string, Entry>>();
-  /** The committed `.gitattributes` in and above each open directory. */
-  readonly #attributes = new Map<string, readonly AttributesFile[]>();
+  /** Of each open directory. */
+  readonly #scopes = new Map<string, Scope>();
   readonly #values = new Map<string, ValueFile>();
   readonly #entriesMax: number;
   #entryCount = 0;
@@ -83,7 +92,7 @@ export class CommitFiles implements ProjectFiles {
     if (entry === undefined) return undefined;
     const { type, mode, id = '', value } = entry;
     if (type === 'invalid') throw invalidEntry(path);
-    // A submodule or a misnamed file is an error only once it is read: `.dockerignore` may exclude it.
+    // A submodule is fetched, and a misnamed file is an error, only once it is read: `.dockerignore` may exclude it.
     if (type === 'directory' || type === 'submodule') return { type: 'directory', mode, size: 0 };
     if (type === 'misnamed') return { type: 'file', mode, size: 0 };
     if (type === 'symlink') return { type, mode, size: this.#objects.size(id) };
@@ -100,11 +109,6 @@ export class CommitFiles implements ProjectFiles {
 
   list(path: string): string[] {
     if (pathInside(ROOT, path) === null) throw new SwarmdError('COMPOSE', OUTSIDE);
-    if (this.#entry(path)?.type === 'submodule')
-      throw new SwarmdError(
-        'COMPOSE',
-        `${shown(path)} is a submodule, which is not fetched; commit its files, or leave it out of binds and builds`,
-      );
     const children = [...(this.#children(path) ?? [])];
     const names = children.map(([name, { type }]) => {
       if (type === 'invalid') throw invalidEntry(`${path}/${name}`);
@@ -113,9 +117,10 @@ export class CommitFiles implements ProjectFiles {
     this.#objects.prefetch?.(
       children.flatMap(([, { type, id }]) => (type === 'submodule' ? [] : (id ?? []))),
     );
-    this.#objects.attributes?.lookUp(
-      names.map((name) => `${path}/${name}`.slice(ROOT.length + 1)),
-      this.#attributes.get(path) ?? [],
+    const { root, attributes, files } = this.#scopeOf(path);
+    attributes?.lookUp(
+      names.map((name) => `${path}/${name}`.slice(root.length + 1)),
+      files,
     );
     return names;
   }
@@ -164,7 +169,7 @@ export class CommitFiles implements ProjectFiles {
     return entry?.type === 'file' ? entry.mode : undefined;
   }
 
-  /** The path without links, which need not exist. It refuses one that leaves the fetched files. */
+  /** The path without links, which need not exist. It refuses one that leaves the repository. */
   realPath(path: string): Result<string> {
     if (pathInside(ROOT, join(path)) === null) return refuse(OUTSIDE);
     try {
@@ -172,8 +177,6 @@ export class CommitFiles implements ProjectFiles {
     } catch (error) {
       if (['ENOENT', 'ELOOP'].includes(systemErrorCode(error) ?? ''))
         return refuse(shown(errorMessage(error)));
-      const submodule = error instanceof SwarmdError && error.details['submodule'];
-      if (typeof submodule === 'string') return refuse(inSubmodule(path, submodule));
       throw error;
     }
   }
@@ -183,43 +186,55 @@ export class CommitFiles implements ProjectFiles {
     const real = this.realPath(path);
     if (!real.ok) return real.reason;
     const values = [...this.#values].filter(([one]) => pathInside(real.value, one) !== null);
-    return [
-      this.#entry(real.value) ?? null,
-      Object.fromEntries(values),
-      ...(this.#objects.attributes?.versionOf(this.#attributesAbove(real.value)) ?? []),
-    ];
+    const entry = this.#entry(real.value) ?? null;
+    const { attributes, files } = this.#scopeOf(dirname(real.value));
+    return [entry, Object.fromEntries(values), ...(attributes?.versionOf(files) ?? [])];
   }
 
-  #attributesAbove(path: string): readonly AttributesFile[] {
-    return this.#attributes.get(dirname(path)) ?? [];
+  #scopeOf(directory: string): Scope {
+    return this.#scopes.get(directory) ?? { root: ROOT, attributes: this.#objects.attributes, files: [] };
   }
 
   #converted(path: string, id: string): Received | undefined {
-    const file = { path: path.slice(ROOT.length + 1), id, attributes: this.#attributesAbove(path) };
-    return this.#objects.attributes?.convert(file, OBJECT_BYTES_MAX);
+    const { root, attributes, files } = this.#scopeOf(dirname(path));
+    return attributes?.convert(
+      { path: path.slice(root.length + 1), id, attributes: files },
+      OBJECT_BYTES_MAX,
+    );
   }
 
   #entry(path: string): Entry | undefined {
     if (path === ROOT) return { ...DIRECTORY, id: this.#objects.tree };
     if (pathInside(ROOT, path) === null) return pathInside(path, ROOT) !== null ? DIRECTORY : undefined;
     if (path.length > PATH_LENGTH_MAX) throw tooLarge(`a path is too long: ${shown(path).slice(0, 100)}...`);
-    return this.#children(dirname(path), path)?.get(basename(path));
+    return this.#children(dirname(path))?.get(basename(path));
   }
 
   /** Undefined if the path is not a directory. */
-  #children(path: string, requested = path): Map<string, Entry> | undefined {
+  #children(path: string): Map<string, Entry> | undefined {
     const known = this.#directories.get(path);
     if (known !== undefined) return known;
     const { type, id } = this.#entry(path) ?? {};
-    if (type === 'submodule')
-      throw new SwarmdError('COMPOSE', inSubmodule(requested, path), { details: { submodule: path } });
-    if (type !== 'directory') return undefined;
-    const children = id === undefined ? new Map<string, Entry>() : this.#tree(path, id);
+    if (type !== 'directory' && type !== 'submodule') return undefined;
+    const submodule = type === 'submodule' ? this.#submodule(path, id ?? '') : null;
+    const tree = (submodule === null ? id : submodule.tree) ?? null;
+    const children = tree === null ? new Map<string, Entry>() : this.#tree(path, tree);
     this.#directories.set(path, children);
-    const [above, own] = [this.#attributesAbove(path), children.get(ATTRIBUTES_FILE)];
-    const directory = path.slice(ROOT.length + 1);
-    this.#attributes.set(path, own?.type === 'file' ? [...above, { directory, id: own.id ?? '' }] : above);
+    const above =
+      submodule === null
+        ? this.#scopeOf(dirname(path))
+        : { root: path, attributes: submodule.attributes, files: [] };
+    const own = children.get(ATTRIBUTES_FILE);
+    const added =
+      own?.type === 'file' ? [{ directory: path.slice(above.root.length + 1), id: own.id ?? '' }] : [];
+    this.#scopes.set(path, added.length === 0 ? above : { ...above, files: [...above.files, ...added] });
     return children;
+  }
+
+  #submodule(path: string, commit: string): GitRoot {
+    const root = this.#objects.submodule?.(path.slice(ROOT.length + 1), commit);
+    if (root !== undefined) return root;
+    throw new SwarmdError('COMPOSE', `${shown(path)} is a submodule, which is not fetched`);
   }
 
   /** An entry of a tree object is an octal mode, a space, a name, a zero byte and a binary id. */
@@ -250,7 +265,7 @@ export class CommitFiles implements ProjectFiles {
 
   #add(path: string, entry: Entry): void {
     const parent = dirname(path);
-    if (this.#entry(parent)?.type !== 'directory') this.#add(parent, DIRECTORY);
+    if (this.#children(parent) === undefined) this.#add(parent, DIRECTORY);
     this.#children(parent)?.set(basename(path), entry);
   }
 }
@@ -267,10 +282,6 @@ export function shown(text: string): string {
     .replaceAll(`${ROOT}/`, '')
     .replaceAll(ROOT, '.')
     .replace(/(?:\/\.followed){1,8}/g, (above) => '/..'.repeat(9 - above.length / VIRTUAL.length).slice(1));
-}
-
-function inSubmodule(path: string, submodule: string): string {
-  return `${shown(path)} is in the submodule ${shown(submodule)}, which is not fetched`;
 }
 
 function invalidEntry(path: string): SwarmdError {

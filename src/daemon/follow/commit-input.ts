@@ -3,12 +3,14 @@ import { dirname, join } from 'node:path/posix';
 import { SwarmdError } from '../../base/errors.ts';
 import { decodeText } from '../../base/text-file.ts';
 import { repositoryName } from '../../model/follow/git-names.ts';
+import { COMMIT_VARIABLE } from '../../model/follow/source.ts';
 import { DEFAULT_FILES } from '../../model/stack/file-names.ts';
 import { type Project, readProject } from '../../projects/find.ts';
 import type { Workspace } from '../../projects/ports.ts';
 import { withKeptVariables } from '../../projects/values.ts';
 import type { ReadFile } from '../../stacks/compose/load-context.ts';
 import type { LoadStackInput } from '../../stacks/compose/load-stack.ts';
+import type { Lookup } from '../../stacks/compose/substitute.ts';
 import { withVariableFiles } from '../../stacks/compose/variables.ts';
 import { type CommitFiles, ROOT } from './commit-files.ts';
 import type { LoadRequest } from './load-request.ts';
@@ -38,16 +40,19 @@ export async function readCommit(
 }
 
 /** `stack deploy --follow` reads no `.env` and no override file by itself, even for a project. */
-function namedInput({ stack, spec, isProject = false }: LoadRequest, readFile: ReadFile): LoadStackInput {
+function namedInput(
+  { stack, spec, commit, isProject = false }: LoadRequest,
+  readFile: ReadFile,
+): LoadStackInput {
   const read = (file: string): Uint8Array => {
     const content = readFile(join(ROOT, file));
     if (content.ok) return content.value;
     throw new SwarmdError('COMPOSE', content.reason);
   };
   const files = spec.composeFiles.length > 0 ? spec.composeFiles : [defaultFile(readFile)];
-  const none = { environment: () => undefined, formerEnvironment: () => undefined };
+  const environment: Lookup = (name) => (name === COMMIT_VARIABLE ? commit : undefined);
   const variables = withVariableFiles(
-    none,
+    { environment, formerEnvironment: environment },
     spec.envFiles.map((file) => ({ file, content: read(file) })),
   );
   if (!variables.ok) throw new SwarmdError('COMPOSE', variables.reason);

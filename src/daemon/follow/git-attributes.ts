@@ -40,7 +40,6 @@ const NAMES = ['text', 'crlf', 'eol', 'ident', 'working-tree-encoding'];
 const CONVERTS = /\s(?:eol=crlf|ident|working-tree-encoding)\b/;
 /** A line that can affect a conversion, also one that another file asks for. `binary` includes `-text`. */
 const RELEVANT = new RegExp(`[\\s"][-!]?(?:binary|${NAMES.join('|')})\\b`);
-const [PATHS, CONVERSIONS] = ['attribute-paths', 'attribute-conversions'];
 const ATTRIBUTES_BYTES_MAX = 64 * 2 ** 20;
 const BLOCK_BYTES = 4096;
 const CACHED_BYTES_MAX = 64 * 2 ** 20;
@@ -48,6 +47,8 @@ const CACHED_BYTES_MAX = 64 * 2 ** 20;
 /** Creates its work trees in the working directory, once a file may need conversion. */
 export class GitAttributes {
   readonly #git: Ports;
+  readonly #pathsTree: string;
+  readonly #conversionsTree: string;
   readonly #convertsById = new Map<string, boolean>();
   readonly #versionsById = new Map<string, string | null>();
   readonly #conversionsByPath = new Map<string, string>();
@@ -59,8 +60,11 @@ export class GitAttributes {
   #checkAttr: BlockingPipe | undefined;
   #catFile: BlockingPipe | undefined;
 
-  constructor(git: Ports) {
+  /** @param suffix keeps its work trees apart from those of other submodules. */
+  constructor(git: Ports, suffix = '') {
     this.#git = git;
+    this.#pathsTree = `attribute-paths${suffix}`;
+    this.#conversionsTree = `attribute-conversions${suffix}`;
   }
 
   /** The file as a clone has it. Undefined if it needs no conversion, or is too large before it. */
@@ -74,7 +78,7 @@ export class GitAttributes {
       );
     if (!CONVERTS.test(conversion) || this.#git.size(file.id) > bytesMax) return undefined;
     const number = this.#numbersByConversion.getOrInsert(conversion, this.#numbersByConversion.size);
-    this.#write(CONVERSIONS, String(number), () => Buffer.from(conversion));
+    this.#write(this.#conversionsTree, String(number), () => Buffer.from(conversion));
     const request = `${file.id} ${number}/file`;
     return this.#cached.get(request) ?? this.#request(request, bytesMax);
   }
@@ -82,8 +86,11 @@ export class GitAttributes {
   /** Asks for the attributes of files of one directory together, which saves a round trip for each. */
   lookUp(paths: readonly string[], attributes: readonly AttributesFile[]): void {
     if (!attributes.some(({ id }) => this.#converts(id))) return;
-    for (const { directory, id } of attributes) this.#write(PATHS, directory, () => this.#read(id));
-    const git = (this.#checkAttr ??= this.#git.start(`check-attr --stdin ${NAMES.join(' ')}`, PATHS));
+    for (const { directory, id } of attributes) this.#write(this.#pathsTree, directory, () => this.#read(id));
+    const git = (this.#checkAttr ??= this.#git.start(
+      `check-attr --stdin ${NAMES.join(' ')}`,
+      this.#pathsTree,
+    ));
     const unknown = paths.filter((path) => !this.#conversionsByPath.has(path));
     const lineBytes = unknown.reduce((most, path) => Math.max(most, Buffer.byteLength(quoted(path)) + 1), 1);
     // A batch fits into the smallest pipe, so sending it never waits for git, which may wait for its reader.
@@ -105,7 +112,7 @@ export class GitAttributes {
   }
 
   #request(request: string, bytesMax: number): Received {
-    this.#catFile ??= this.#git.start('cat-file --batch --filters', CONVERSIONS);
+    this.#catFile ??= this.#git.start('cat-file --batch --filters', this.#conversionsTree);
     // The header has the size before conversion, so the response to an unknown name marks the end.
     const unknown = randomUUID();
     this.#catFile.send([request, unknown]);

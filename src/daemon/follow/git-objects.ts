@@ -6,10 +6,17 @@ import { withoutOomProtection } from '../../system/oom-score.ts';
 import { BlockingPipe } from './blocking-pipe.ts';
 import { GitAttributes } from './git-attributes.ts';
 
-export interface GitObjects {
-  /** The id of the commit's tree. */
-  readonly tree: string;
+/** The root of a commit or of a submodule. Attributes do not reach from one into another. */
+export interface GitRoot {
+  /** The id of its tree; null if it is empty. */
+  readonly tree: string | null;
   readonly attributes?: GitAttributes;
+}
+
+export interface GitObjects extends GitRoot {
+  readonly tree: string;
+  /** Makes the objects of a submodule readable. `path` starts at the repository's root. */
+  submodule?(path: string, commit: string): GitRoot;
   size(id: string): number;
   read(id: string): Buffer;
   /** Requests objects that will probably be needed together. A round trip for each is slow on a busy host. */
@@ -21,8 +28,14 @@ const BATCH_IDS = 60;
 const SMALL_BYTES = 2 ** 16;
 const PREFETCHED_BYTES_MAX = 64 * 2 ** 20;
 
-/** Creates named pipes in the working directory. git exits when this thread does. */
-export function openObjects(commit: string): GitObjects {
+/**
+ * Creates named pipes in the working directory. git exits when this thread does.
+ * @param fetchSubmodule adds a submodule's objects to the repository, and returns its tree.
+ */
+export function openObjects(
+  commit: string,
+  fetchSubmodule: (path: string, commit: string) => string | null,
+): GitObjects {
   const [headers, contents] = [
     startGit('headers', 'cat-file --batch-check'),
     startGit('contents', 'cat-file --batch'),
@@ -42,20 +55,24 @@ export function openObjects(commit: string): GitObjects {
     if (!prefetched.has(id)) contents.send([id]);
     return prefetched.get(id) ?? receive(id);
   };
+  const start = (command: string, workTree: string): BlockingPipe =>
+    startGit(workTree, `-C ${workTree} --work-tree=. ${command}`);
+  const submodules = new Map<string, GitRoot>();
   headers.send([`${commit}^{tree}`]);
   return {
     tree: headerOf(headers, commit).id,
     size,
     read,
-    attributes: new GitAttributes({
-      size,
-      read,
-      start: (command, workTree) => startGit(workTree, `-C ${workTree} --work-tree=. ${command}`),
-    }),
+    attributes: new GitAttributes({ size, read, start }),
+    submodule: (path, id) =>
+      submodules.getOrInsertComputed(path, () => ({
+        tree: fetchSubmodule(path, id),
+        attributes: new GitAttributes({ size, read, start }, `-${submodules.size}`),
+      })),
     prefetch(ids) {
       const unknown = [...new Set(ids)].filter((id) => !sizes.has(id));
-      for (let start = 0; start < unknown.length; start += BATCH_IDS) {
-        const batch = unknown.slice(start, start + BATCH_IDS);
+      for (let first = 0; first < unknown.length; first += BATCH_IDS) {
+        const batch = unknown.slice(first, first + BATCH_IDS);
         measure(batch);
         if (prefetchedBytes > PREFETCHED_BYTES_MAX) continue;
         const small = batch.filter((id) => size(id) <= SMALL_BYTES);

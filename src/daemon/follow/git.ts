@@ -5,12 +5,14 @@
  * - git reads no configuration of the host, speaks only the URL's protocol and never prompts.
  * - Credentials reach git through its environment or a private file, and are removed from its messages.
  */
-import { readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalidArgument, SwarmdError } from '../../base/errors.ts';
-import { type GitCredentials, type GitUrl, parseGitUrl, TOKEN_USER } from '../../model/follow/git-names.ts';
-import { type Commit, refOf, refText, type SourceSpec } from '../../model/follow/source.ts';
+import { type GitCredentials, type GitUrl, isRefName, parseGitUrl } from '../../model/follow/git-names.ts';
+import { isTagPattern, newestRelease } from '../../model/follow/releases.ts';
+import { type Commit, refOf, refText, shortCommit, type SourceSpec } from '../../model/follow/source.ts';
 import { proxyNote, proxyVariables } from '../../outgoing/proxy.ts';
+import { reasonIn } from './git-reason.ts';
 import { NOT_INSTALLED, type ProcessResult, runLimited } from './limited-process.ts';
 
 export interface GitRemote {
@@ -32,7 +34,7 @@ export interface GitAdvice {
   readonly noCredentials: string;
 }
 
-const LEADER_ADVICE: GitAdvice = {
+export const LEADER_ADVICE: GitAdvice = {
   notInstalled: 'git is not installed on the leader; install it on every manager',
   noCredentials: 'name a secret with --git-credentials',
 };
@@ -50,11 +52,13 @@ export const ANCESTOR_DEPTHS = [4, 128, 10_000] as const;
 
 /** The variables of the daemon that git needs to reach a server, besides those of {@link proxyVariables}. */
 const PASSED_VARIABLES = /^(?:PATH|all_proxy|SSL_CERT_(?:FILE|DIR)|GIT_SSL_CA(?:INFO|PATH))$/i;
-const OUTPUT_BYTES_MAX = 2 ** 20;
+/** Room for about 100,000 tags. */
+const OUTPUT_BYTES_MAX = 16 * 2 ** 20;
 const SUBJECT_LENGTH_MAX = 200;
-const MESSAGE_LENGTH_MAX = 600;
 const FETCHED = 'refs/fetched';
 const INIT = ['init', '--quiet', '--bare', '--template='];
+const FETCH = ['fetch', '--quiet', '--no-tags', '--no-recurse-submodules'];
+const SHA256_ID_LENGTH = 64;
 
 /** The shell's printf is built in, so the password is on no command line. */
 const CREDENTIAL_HELPER = String.raw`!f() { test "$1" != get || printf 'username=%s\npassword=%s\n' "$SWARMD_GIT_USERNAME" "$SWARMD_GIT_PASSWORD"; }; f`;
@@ -79,6 +83,8 @@ export function localGitEnvironment(directory: string): Record<string, string> {
     HOME: directory,
     LC_ALL: 'C',
     GIT_DIR: join(directory, 'repository'),
+    // Git 3.0 creates repositories with SHA-256, which cannot fetch from the usual ones.
+    GIT_DEFAULT_HASH: 'sha1',
     GIT_CONFIG_NOSYSTEM: '1',
     GIT_ATTR_NOSYSTEM: '1',
     GIT_TERMINAL_PROMPT: '0',
@@ -117,26 +123,19 @@ export class Git {
 
   /** The commit that the followed reference points to on the server. */
   async head(): Promise<string> {
-    const { spec } = this.#remote;
-    const ref = refOf(spec);
     await this.#writeKey();
-    const listed = await this.#output(['ls-remote', '--', spec.url, ref, `${ref}^{}`]);
-    const ids = new Map(
-      Array.from(listed.matchAll(/^([0-9a-f]{40,64})\t(.*)$/gm), ([, id, name]) => [name, id]),
-    );
-    // An annotated tag is listed twice, the second time with its commit.
-    const id = ids.get(`${ref}^{}`) ?? ids.get(ref);
-    if (id === undefined) throw new SwarmdError('UNAVAILABLE', `${spec.url} has no ${refText(spec)}`);
-    return id;
+    return (await this.#resolve()).id;
   }
 
   /** Fetches the latest commit, and enough history to tell whether it descends from `ancestor`. */
   async fetch(ancestor: string | null): Promise<{ readonly commit: Commit; readonly descends: boolean }> {
+    const { spec } = this.#remote;
     await this.#writeKey();
     await this.#output(INIT);
+    const tag = isTagPattern(spec.tag) ? (await this.#resolve()).tag : spec.tag;
     let descends = false;
     for (const depth of ancestor === null ? [1] : ANCESTOR_DEPTHS) {
-      await this.#download(depth);
+      await this.#download(refOf({ ...spec, tag }), depth);
       descends =
         ancestor === null || (await this.#run(['merge-base', '--is-ancestor', ancestor, FETCHED])).code === 0;
       if (descends || (await this.#output(['rev-parse', '--is-shallow-repository'])).trim() !== 'true') break;
@@ -151,9 +150,55 @@ export class Git {
           .slice(0, SUBJECT_LENGTH_MAX)
           .replace(/\p{Cc}/gu, ' ')
           .trim(),
+        ...(tag !== spec.tag && { tag }),
       },
       descends,
     };
+  }
+
+  /** Fetches a commit by its id, whatever the remote's reference is. Resolves to the id of its tree. */
+  async fetchCommit(id: string): Promise<string> {
+    const [{ url }, { fetchMs }] = [this.#remote.spec, this.#limits];
+    await this.#writeKey();
+    await this.#output(id.length === SHA256_ID_LENGTH ? [...INIT, '--object-format=sha256'] : INIT);
+    const args = [...FETCH, '--depth=1', '--', url, id];
+    const result = await this.#run(args, fetchMs);
+    if (result.code !== 0) {
+      if (!/unadvertised object|not our ref/.test(result.stderr)) await this.#fail(result, args, fetchMs);
+      // Some servers send only what a reference names, so the commit must be found in their history.
+      const all = ['heads', 'tags'].map((kind) => `+refs/${kind}/*:refs/${kind}/*`);
+      await this.#output([...FETCH, '--', url, ...all], fetchMs);
+    }
+    const tree = await this.#run(['rev-parse', '--verify', '--quiet', `${id}^{commit}^{tree}`]);
+    if (tree.code === 0) return tree.stdout.trim();
+    throw new SwarmdError('UNAVAILABLE', `${url} has no commit ${shortCommit(id)}; push that commit`);
+  }
+
+  /** Moves what was fetched to another repository on the same disk. Resolves to its size in bytes. */
+  async moveObjectsTo(other: Git): Promise<number> {
+    // git takes a pack as complete once it has its index.
+    const names = (await readdir(this.#packs)).sort(
+      (a, b) => Number(a.endsWith('.idx')) - Number(b.endsWith('.idx')),
+    );
+    let bytes = 0;
+    for (const name of names) {
+      bytes += (await stat(join(this.#packs, name))).size;
+      await rename(join(this.#packs, name), join(other.#packs, name));
+    }
+    return bytes;
+  }
+
+  /** The settings of the submodule at `path`, in the `.gitmodules` of a commit. None if that is missing or invalid. */
+  async submodule(commit: string, path: string): Promise<Partial<Record<'url' | 'update', string>>> {
+    const args = ['config', `--blob=${commit}:.gitmodules`, '--no-includes', '--null', '--list'];
+    const result = await this.#run(args);
+    if (result.exceeded !== null) await this.#fail(result, args, this.#limits.queryMs);
+    const byName = new Map<string, Record<string, string>>();
+    for (const entry of result.code === 0 ? result.stdout.split('\0') : []) {
+      const [, name, key = '', value = ''] = /^submodule\.(.*)\.(path|url|update)\n([^]*)$/.exec(entry) ?? [];
+      if (name !== undefined) byName.getOrInsert(name, {})[key] = value;
+    }
+    return [...byName.values()].findLast((settings) => settings['path'] === path) ?? {};
   }
 
   /** The regular files directly in a directory of the fetched commit; no links or submodules. */
@@ -170,16 +215,49 @@ export class Git {
     return this.#output(['cat-file', 'blob', id]);
   }
 
-  async #download(depth: number): Promise<void> {
+  get #packs(): string {
+    return join(this.#directory, 'repository/objects/pack');
+  }
+
+  /** The commit of the followed reference, and its tag, which for a pattern is the newest release. */
+  async #resolve(): Promise<{ readonly id: string; readonly tag: string }> {
     const { spec } = this.#remote;
+    const only = spec.tag === '' ? [] : ['--tags'];
+    const listed = await this.#output([
+      'ls-remote',
+      ...only,
+      '--',
+      spec.url,
+      refOf(spec),
+      `${refOf(spec)}^{}`,
+    ]);
+    const ids = new Map(
+      Array.from(listed.matchAll(/^([0-9a-f]{40,64})\t(.*)$/gm), ([, id, name = '']) => [name, id]),
+    );
+    const tags = [...ids.keys()]
+      .flatMap((name) => /^refs\/tags\/(.*)/.exec(name)?.[1] ?? [])
+      .filter(isRefName);
+    const tag = isTagPattern(spec.tag) ? newestRelease(spec.tag, tags) : spec.tag;
+    if (tag === undefined)
+      throw new SwarmdError(
+        'UNAVAILABLE',
+        `${spec.url} has no tag that matches ${spec.tag}; a * stands for a version number, such as 1.10.2`,
+      );
+    const ref = refOf({ ...spec, tag });
+    // An annotated tag is listed twice, the second time with its commit.
+    const id = ids.get(`${ref}^{}`) ?? ids.get(ref);
+    if (id === undefined) throw new SwarmdError('UNAVAILABLE', `${spec.url} has no ${refText(spec)}`);
+    return { id, tag };
+  }
+
+  async #download(ref: string, depth: number): Promise<void> {
     const { fetchMs } = this.#limits;
-    const options = ['--quiet', '--no-tags', '--no-recurse-submodules', `--depth=${depth}`];
-    const args = ['fetch', ...options, '--', spec.url, `+${refOf(spec)}:${FETCHED}`];
+    const args = [...FETCH, `--depth=${depth}`, '--', this.#remote.spec.url, `+${ref}:${FETCHED}`];
     const result = await this.#run(args, fetchMs);
     if (result.code === 0) return;
     // A repository with SHA-256 has longer ids.
     const head = result.exceeded === null ? await this.head().catch(() => '') : '';
-    if (head.length !== 64) return await this.#fail(result, args, fetchMs);
+    if (head.length !== SHA256_ID_LENGTH) return await this.#fail(result, args, fetchMs);
     await rm(join(this.#directory, 'repository'), { recursive: true });
     await this.#output([...INIT, '--object-format=sha256']);
     await this.#output(args, fetchMs);
@@ -211,40 +289,15 @@ export class Git {
         'RESOURCE_EXHAUSTED',
         `${url} is too large: a fetch may download ${this.#limits.fetchBytes / 2 ** 20} MiB`,
       );
-    throw new SwarmdError('UNAVAILABLE', `cannot read ${url}: ${this.#reasonIn(result.stderr)}${proxy}`);
+    const reason = reasonIn(result.stderr, this.#url, this.#remote.credentials, this.#advice.noCredentials);
+    throw new SwarmdError('UNAVAILABLE', `cannot read ${url}: ${reason}${proxy}`);
   }
 
   /** Whether a download was ended by the limit on file sizes, which git does not report. */
   async #hasFullPack(): Promise<boolean> {
-    const packs = join(this.#directory, 'repository/objects/pack');
-    const names = await readdir(packs).catch(() => []);
-    const files = await Promise.all(names.map((name) => stat(join(packs, name))));
+    const names = await readdir(this.#packs).catch(() => []);
+    const files = await Promise.all(names.map((name) => stat(join(this.#packs, name))));
     return files.some(({ size }) => size >= this.#limits.fetchBytes);
-  }
-
-  #reasonIn(stderr: string): string {
-    const { credentials } = this.#remote;
-    if (/could not read (?:Username|Password)/.test(stderr))
-      return `the server asks for credentials; ${this.#advice.noCredentials}`;
-    // Marking it as safe would let its owner's configuration run commands as this user.
-    if (this.#url.protocol === 'file' && stderr.includes('safe.directory'))
-      return 'it belongs to another user; read it as that user, with ssh://USER@HOST/PATH';
-    if (
-      credentials?.kind === 'password' &&
-      credentials.username === TOKEN_USER &&
-      stderr.includes('Authentication failed')
-    )
-      return 'the server rejects the token; if it needs a user name too, as Bitbucket does, give USER:TOKEN';
-    // The server's own text is omitted: it may repeat the request, with the password in any encoding.
-    const lines = stderr
-      .split(/[\r\n]+/)
-      .filter((line) => !/^(?:remote:|@@@|Please make sure|and the repository exists|$)/.test(line));
-    const text = lines.map((line) => line.replace(/^(?:fatal|error): /, '').replace(/\.$/, '')).join('; ');
-    const masked =
-      credentials?.kind === 'password' && credentials.password !== ''
-        ? text.replaceAll(credentials.password, '***')
-        : text;
-    return masked.slice(-MESSAGE_LENGTH_MAX) || 'git failed without a message';
   }
 
   #run(args: readonly string[], timeoutMs = this.#limits.queryMs): Promise<ProcessResult> {

@@ -6,7 +6,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import { LEVEL_0_3, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import type { LoadedStack, ProjectOutcome } from '../../manager/calls/repositories.ts';
-import type { SourceProblem } from '../../model/follow/source.ts';
+import { COMMIT_VARIABLE, type SourceProblem } from '../../model/follow/source.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
 import { exists } from '../../projects/files.ts';
@@ -69,7 +69,9 @@ async function load(
 ): Promise<LoadedStack> {
   const { stack, spec, values, level = SUPPORTED_FEATURE_LEVEL } = request;
   const files = new CommitFiles(ports.objects, values?.files);
-  const workspace = { files, cwd: ROOT, env: { PWD: ROOT, ...values?.variables }, report };
+  // A placeholder in the `.env` that a checkout has sent must not stand for every commit.
+  const env = { PWD: ROOT, ...values?.variables, [COMMIT_VARIABLE]: request.commit };
+  const workspace = { files, cwd: ROOT, env, report };
   const project = await readCommit(request, workspace);
   const { input } = project;
   const manifests = readManifests(input.sources);

@@ -1,7 +1,7 @@
 /** The thread of the `load-commit` process. Only a thread can be given a heap limit in the executable. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { BlockingPipe } from './blocking-pipe.ts';
-import { requestSender } from './bridge.ts';
+import { blockingSender, requestSender } from './bridge.ts';
 import { openObjects } from './git-objects.ts';
 import { REQUEST_FD } from './limited-process.ts';
 import { loadCommit } from './load-commit.ts';
@@ -9,9 +9,13 @@ import type { LoadRequest } from './load-request.ts';
 
 const request = workerData as LoadRequest;
 const leader = new BlockingPipe('the leader', REQUEST_FD, REQUEST_FD);
-const send = requestSender((line) => leader.request(line));
+const exchange = (line: string): string => leader.request(line);
+const send = blockingSender(exchange);
 void loadCommit(request, {
-  objects: openObjects(request.commit),
-  request: send,
+  objects: openObjects(
+    request.commit,
+    (path, commit) => send({ kind: 'submodule', path, commit }) as string | null,
+  ),
+  request: requestSender(exchange),
   directory: process.cwd(),
 }).then((result) => parentPort?.postMessage(JSON.stringify(result)));

@@ -19,11 +19,13 @@ import type {
 import { refText, shortCommit, type SourceProblem } from '../../model/follow/source.ts';
 import { STACK_REQUEST_BYTES_MAX } from '../../model/stack/limits.ts';
 import { selfCommand } from '../../system/program.ts';
-import { Git, type GitLimits, localGitEnvironment } from './git.ts';
+import type { LoaderRequest } from './bridge.ts';
+import { Git, localGitEnvironment } from './git.ts';
 import { runLimited } from './limited-process.ts';
 import type { LoadRequest } from './load-request.ts';
+import { type SubmoduleLimits, Submodules } from './submodules.ts';
 
-export interface RepositoryLimits extends GitLimits {
+export interface RepositoryLimits extends SubmoduleLimits {
   readonly loadMs: number;
   readonly loadHeapBytes: number;
   /** Of the loaded stack, as JSON. */
@@ -34,6 +36,8 @@ export const repositoryLimits: RepositoryLimits = {
   queryMs: 30_000,
   fetchMs: 120_000,
   fetchBytes: 256 * 2 ** 20,
+  submodules: 100,
+  submoduleDepth: 8,
   loadMs: 60_000,
   loadHeapBytes: 512 * 2 ** 20,
   definitionBytes: STACK_REQUEST_BYTES_MAX,
@@ -48,6 +52,19 @@ export interface RepositoriesOptions {
   readonly limits?: RepositoryLimits;
   /** The command that starts swarmd. Default: this program. */
   readonly program?: readonly string[];
+}
+
+/** What answers the requests of a loader. */
+interface LoadSources {
+  readonly planning: Planning | undefined;
+  readonly submodules: Submodules;
+  readonly directory: string;
+}
+
+function problemOf({ code, message }: SwarmdError, commit: string): SourceProblem {
+  const reason =
+    code === 'RESOURCE_EXHAUSTED' ? 'TooLarge' : code === 'COMPOSE' ? 'InvalidFiles' : 'FetchFailed';
+  return { reason, message, commit };
 }
 
 export class GitRepositories implements Repositories {
@@ -80,7 +97,7 @@ export class GitRepositories implements Repositories {
       const { commit, descends } = await git.fetch(ancestor);
       await planning?.onCommit?.(commit);
       if (!descends) {
-        const message = `the ${refText(spec)} no longer contains commit ${shortCommit(ancestor ?? '')}, as after a force-push; to accept its new history: swarmd stack sync --force ${stack}`;
+        const message = `the ${refText(spec)} no longer contains commit ${shortCommit(ancestor ?? '')}, as after a force-push; to accept its new history: swarmd stack sync --force ${stack}; to accept every forced push, follow with --allow-force-push`;
         return refuse({ reason: 'HistoryRewritten', message, commit: commit.id } as const);
       }
       const options = planning && {
@@ -90,20 +107,21 @@ export class GitRepositories implements Repositories {
           followsCommit: planning.followsCommit,
         },
       };
+      const { limits } = this.#options;
+      const submodules = new Submodules({ git, remote, commit: commit.id, directory, limits });
       const files = await this.#loadFiles(
         { ...source, ...options, stack, commit: commit.id },
-        planning,
-        directory,
+        { planning, submodules, directory },
         signal,
       );
+      if (submodules.failure !== null) return refuse(problemOf(submodules.failure, commit.id));
       return files.ok ? ok({ ...files.value, commit }) : files;
     });
   }
 
   async #loadFiles(
     request: LoadRequest,
-    planning: Planning | undefined,
-    directory: string,
+    { planning, submodules, directory }: LoadSources,
     signal: AbortSignal,
   ): Promise<Result<LoadedStack, SourceProblem>> {
     const { program, limits } = this.#options;
@@ -121,7 +139,11 @@ export class GitRepositories implements Repositories {
         cwd: directory,
         env,
         input: JSON.stringify(request),
-        respond: responding(async (asked, ended) => await planning?.serve(asked, readContext, ended)),
+        respond: responding(async (asked: LoaderRequest, ended) =>
+          asked.kind === 'submodule'
+            ? await submodules.fetch(asked, ended)
+            : await planning?.serve(asked, readContext, ended),
+        ),
       },
       { timeoutMs: limits.loadMs, outputBytes: limits.definitionBytes, fileBytes: ARCHIVE_BYTES_MAX },
       signal,
@@ -154,8 +176,7 @@ export class GitRepositories implements Repositories {
       return await use(new Git(remote, directory, this.#options.limits, signal), directory);
     } catch (error) {
       if (signal.aborted || !(error instanceof SwarmdError)) throw error;
-      const reason = error.code === 'RESOURCE_EXHAUSTED' ? 'TooLarge' : 'FetchFailed';
-      return refuse({ reason, message: error.message, commit: '' });
+      return refuse(problemOf(error, ''));
     } finally {
       await rm(directory, { recursive: true, force: true, maxRetries: 3 });
     }

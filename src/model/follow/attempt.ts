@@ -11,6 +11,8 @@ export const FAILURES_FOR_ALERT = 3;
 export interface Commit {
   readonly id: string;
   readonly subject: string;
+  /** The tag that a followed pattern chose. */
+  readonly tag?: string;
 }
 
 /** Why the stack is not at the repository's latest commit. */

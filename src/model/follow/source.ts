@@ -5,9 +5,12 @@ import type { ResolveMode } from '../image-origin.ts';
 import type { Meta } from '../meta.ts';
 import { formatDuration } from '../quantities.ts';
 import type { Attempt, Commit, SourceProblem } from './attempt.ts';
+import { isTagPattern } from './releases.ts';
 
 export type { Commit, SourceProblem };
 
+/** The variable of compose files that has the id of their commit. */
+export const COMMIT_VARIABLE = 'SWARMD_COMMIT';
 export const SOURCE_INTERVAL_MS = 60_000;
 /** The default `atomicTimeoutMs` of a project. */
 export const ROLLOUT_TIMEOUT_MS = 600_000;
@@ -26,7 +29,10 @@ export interface SourceSpec {
   readonly url: string;
   /** At most one of the two is not empty. Neither: the repository's default branch. */
   readonly branch: string;
+  /** With a `*`, it means the newest release that matches. */
   readonly tag: string;
+  /** A commit is deployed even if it does not descend from the previous commit. */
+  readonly allowForcePush?: boolean;
   /** Paths from the repository's root. No compose file: `compose.yaml`, or another of Compose's default names. */
   readonly composeFiles: readonly string[];
   readonly envFiles: readonly string[];
@@ -103,8 +109,19 @@ export function refOf({ branch, tag }: Pick<SourceSpec, 'branch' | 'tag'>): stri
 
 /** The followed reference in words: `branch main`. */
 export function refText({ branch, tag }: Pick<SourceSpec, 'branch' | 'tag'>): string {
-  if (tag !== '') return `tag ${tag}`;
+  if (tag !== '') return `${isTagPattern(tag) ? 'newest ' : ''}tag ${tag}`;
   return branch === '' ? 'default branch' : `branch ${branch}`;
+}
+
+/** Whether each commit must descend from the previous commit. A tag is moved on purpose, to any commit. */
+export function keepsHistory({ tag, allowForcePush }: SourceSpec): boolean {
+  return tag === '' && allowForcePush !== true;
+}
+
+/** The setting that needs feature level 10, in words; null if there is none. */
+export function newerSetting({ tag, allowForcePush }: SourceSpec): string | null {
+  if (isTagPattern(tag)) return 'a pattern of tags';
+  return allowForcePush === undefined ? null : 'following forced pushes';
 }
 
 /** The command that follows the repository again with the same settings. */
@@ -117,6 +134,7 @@ export function refollowCommand(stack: string, spec: SourceSpec): string {
   const switches = {
     [project ? '--remove-orphans' : '--prune']: spec.prune,
     '--atomic': project === undefined && atomicTimeoutMs !== undefined,
+    '--allow-force-push': spec.allowForcePush,
     '--strict': spec.strict,
     '--backup': project?.backup,
     '--traefik-labels': project?.traefikLabels,

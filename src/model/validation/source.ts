@@ -2,21 +2,25 @@
 import * as z from 'zod';
 import { POLL_INTERVAL_MS_MAX, POLL_INTERVAL_MS_MIN } from '../follow/auto-update.ts';
 import { isRefName, isRepositoryPath, parseGitUrl } from '../follow/git-names.ts';
+import { isTagOrPattern } from '../follow/releases.ts';
 import { SOURCE_INTERVAL_MS, type ProjectSettings, type SourceSpec } from '../follow/source.ts';
 import { resolveModes } from '../image-origin.ts';
 import { list, number, object, parse, type Parsed, type Problems, resultOf, text } from './schema.ts';
 
-const refName = text
-  .refine((name) => name === '' || isRefName(name), 'is not a valid name in git')
-  .default('');
 const paths = list(text.refine(isRepositoryPath, "must be a file's path from the repository's root")).default(
   [],
 );
 
 export const sourceSpecSchema = object<SourceSpec>({
   url: text,
-  branch: refName,
-  tag: refName,
+  branch: text.refine((name) => name === '' || isRefName(name), 'is not a valid name in git').default(''),
+  tag: text
+    .refine(
+      (name) => name === '' || isTagOrPattern(name),
+      'is not a valid name in git, or a pattern such as v*',
+    )
+    .default(''),
+  allowForcePush: z.boolean().optional(),
   composeFiles: paths,
   envFiles: paths,
   profiles: list(text).default([]),

@@ -24,7 +24,7 @@ function committed(files: Record<string, string>, repository = newRepository()) 
   repository.git('clone', '--bare', '.', join(directory, 'repository'));
   process.chdir(directory);
   Object.assign(process.env, localGitEnvironment(directory), { GIT_TRACE: join(directory, 'trace') });
-  const objects = openObjects('HEAD');
+  const objects = openObjects('HEAD', () => null);
   return { repository, directory, objects, files: new CommitFiles(objects) };
 }
 

@@ -5,12 +5,14 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { chownSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chownSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { Result } from '../../../src/base/result.ts';
+import { diskFiles } from '../../../src/cli/commands/stack/compose-files.ts';
 import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
 import {
   GitRepositories,
@@ -21,6 +23,7 @@ import type { Remote } from '../../../src/manager/calls/repositories.ts';
 import { parseGitCredentials } from '../../../src/model/follow/git-names.ts';
 import type { SourceProblem, SourceSpec } from '../../../src/model/follow/source.ts';
 import { parseSourceSpec } from '../../../src/model/validation/source.ts';
+import { readProject } from '../../../src/projects/find.ts';
 import { TestRepository } from '../../support/git-repository.ts';
 import { swarmdCommand } from '../../support/swarmd-command.ts';
 
@@ -113,14 +116,12 @@ test('no path and no link leads to a file of the host', async () => {
   ]);
 });
 
-test('a file in Git LFS or in a submodule is refused by that name', async () => {
+test('a file in Git LFS is refused by that name', async () => {
   const repository = newRepository();
-  new TestRepository(join(repository.path, 'vendor/lib')).commit('First', { 'etc/a': 'text' });
   const pointer = `version https://git-lfs.github.com/spec/v1\noid sha256:${'0'.repeat(64)}\nsize 1\n`;
   for (const [use, problem] of [
     ['configs: [a]\nconfigs: {a: {file: pointer}}', /pointer is kept in Git LFS/],
     ['env_file: [{path: pointer, required: false}]', /pointer is kept in Git LFS/],
-    ['configs: [a]\nconfigs: {a: {file: vendor/lib/etc/a}}', /is in the submodule vendor\/lib,/],
   ]) {
     repository.commit('Use', { 'compose.yaml': `${WEB}    ${use}\n`, pointer });
     assert.match(
@@ -217,6 +218,75 @@ test('missing and wrong credentials fail without a prompt, and without the passw
     problemOf(await repositories.head(remote(server.url, {}, wrong), signal)),
     `FetchFailed: cannot read ${server.url}: Authentication failed for '${server.url}/'`,
   );
+});
+
+test("a 403 has the server's reason, without the password", async (t) => {
+  const server = createHttpServer(({ headers: { authorization } }, response) => {
+    const headers = { 'WWW-Authenticate': 'Basic realm="git"', 'Content-Type': 'text/plain' };
+    response.writeHead(authorization === undefined ? 401 : 403, headers);
+    response.end(`Approve the token\nfor single sign-on.\u0007\n${authorization} a/b a%2Fb\n`);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/shop.git`;
+  const source = remote(url, {}, { kind: 'password', username: 'ann', password: 'a/b' });
+  assert.match(
+    problemOf(await (await open()).head(source, signal)),
+    /403; the server says: Approve the token for single sign-on\.\S* +Basic \*{3}=* \*{3} \*{3}$/,
+  );
+});
+
+test('a pattern follows the newest release, and the files know their commit', async () => {
+  const repository = newRepository();
+  const repositories = await open();
+  const source = remote(repository.path, { tag: 'v*' });
+  const release = (tag: string): string => {
+    const id = repository.commit('Release', {
+      'compose.yaml': 'services: {web: {image: "web:$SWARMD_COMMIT"}}',
+    });
+    repository.git('tag', '--annotate', '--message', tag, tag);
+    return id;
+  };
+  release('v2.0.0-rc.1');
+  assert.match(
+    problemOf(await repositories.head(source, signal)),
+    /^FetchFailed: .* no tag that matches v\*/,
+  );
+  const id = release('v1.10.0');
+  release('v1.9.1');
+  assert.deepEqual(await repositories.head(source, signal), { ok: true, value: id });
+  const values = { variables: { SWARMD_COMMIT: 'dev' }, files: {} };
+  for (const one of [source, { ...remote(repository.path, { tag: 'v*', project: {} }), values }])
+    assert.partialDeepStrictEqual(await repositories.load(one, 'shop', null, signal), {
+      value: {
+        commit: { id, tag: 'v1.10.0' },
+        definition: { services: [{ task: { container: { image: `web:${id}` } } }] },
+      },
+    });
+});
+
+test("a checkout's files know their commit, unless the shell names another", async () => {
+  const repository = newRepository();
+  const id = repository.commit('First', { 'compose.yaml': WEB, '.env': 'SWARMD_COMMIT=dev' });
+  const commitIn = async (cwd: string, env = {}): Promise<string | undefined> => {
+    const workspace = { files: diskFiles, cwd, env, report() {} };
+    return (await readProject(workspace, { file: [], envFile: [] })).input.environment('SWARMD_COMMIT');
+  };
+  assert.equal(await commitIn(repository.path), id);
+  assert.equal(await commitIn(repository.path, { SWARMD_COMMIT: 'mine' }), 'mine');
+  rmSync(join(repository.path, '.git'), { recursive: true });
+  assert.equal(await commitIn(repository.path), 'dev');
+});
+
+test("a usual repository is read by a git whose default is SHA-256, as Git 3.0's is", async (t) => {
+  const [repository, bin, path] = [newRepository(), join(root, 'bin'), process.env['PATH']];
+  repository.commit('First', { 'compose.yaml': WEB });
+  mkdirSync(bin);
+  const script = `#!/bin/sh\nPATH='${path}' GIT_DEFAULT_HASH=\${GIT_DEFAULT_HASH:-sha256} exec git "$@"\n`;
+  writeFileSync(join(bin, 'git'), script, { mode: 0o755 });
+  process.env['PATH'] = `${bin}:${path}`;
+  t.after(() => (process.env['PATH'] = path));
+  assert.ok((await (await open()).load(remote(repository.path), 'shop', null, signal)).ok);
 });
 
 test('a server that never responds is given up', async (t) => {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { hasCode, invalidArgument } from '../../../base/errors.ts';
 import { refuse } from '../../../base/result.ts';
+import { COMMIT_VARIABLE } from '../../../model/follow/source.ts';
 import {
   SCRATCH_FILE,
   type SourceValues,
@@ -119,7 +120,7 @@ function isSameWithout(
 /** `up` would take these variables from the shell. Throws for a password, and warns of the others. */
 function checkShell(cli: CliEnv, { environment }: LoadStackInput, used: ReadonlySet<string>): void {
   const names = [...used]
-    .filter((name) => name !== 'PWD' && name !== 'COMPOSE_PROJECT_NAME')
+    .filter((name) => !['PWD', 'COMPOSE_PROJECT_NAME', COMMIT_VARIABLE].includes(name))
     .filter((name) => (shellValue(cli, name) ?? environment(name)) !== environment(name));
   if (names.length === 0) return;
   const text = `the project uses variables of your shell, which are sent only if you add ${names.map((name) => `-e ${name}`).join(' ')}`;

@@ -5,7 +5,7 @@ import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { Attempt } from '../../../model/follow/attempt.ts';
 import { shortCommit } from '../../../model/follow/source.ts';
 import { humanDuration } from '../../../presentation/format.ts';
-import { attemptOutcome } from '../../../presentation/source.ts';
+import { attemptOutcome, commitTitle } from '../../../presentation/source.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { CliEnv } from '../../context.ts';
@@ -75,7 +75,7 @@ function rowOf({ clock }: CliEnv, attempt: Attempt): Row {
     State: state,
     Outcome: attemptOutcome(attempt),
     Revision: String(revision ?? ''),
-    Subject: commit.subject,
+    Subject: commitTitle(commit),
     Problem: problem?.message ?? '',
     Undo: undo,
   };

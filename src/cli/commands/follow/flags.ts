@@ -5,6 +5,7 @@ export interface FollowFlags {
   readonly follow?: string;
   readonly branch?: string;
   readonly tag?: string;
+  readonly allowForcePush?: boolean;
   readonly interval?: string;
   readonly gitCredentials?: string;
 }
@@ -16,7 +17,16 @@ export interface ValueFlags {
 }
 
 /** The options that mean nothing without `--follow`. */
-const FOLLOW_OPTIONS = ['branch', 'tag', 'interval', 'gitCredentials', 'env', 'secretFile', 'acceptChanges'];
+const FOLLOW_OPTIONS = [
+  'branch',
+  'tag',
+  'allowForcePush',
+  'interval',
+  'gitCredentials',
+  'env',
+  'secretFile',
+  'acceptChanges',
+];
 
 export function withFollowFlags(command: SwarmdCommand): SwarmdCommand {
   return command
@@ -25,7 +35,8 @@ export function withFollowFlags(command: SwarmdCommand): SwarmdCommand {
       'have the cluster deploy each commit of this git repository; files are paths in it',
     )
     .value('--branch <name>', "branch to follow (default: the repository's default branch)")
-    .value('--tag <name>', 'tag to follow, instead of a branch')
+    .value('--tag <name>', "tag to follow, instead of a branch; 'v*' follows the newest release")
+    .flag('--allow-force-push', 'also deploy a commit that a forced push has put on the branch')
     .value('--interval <duration>', 'how often the repository is polled (default: 1m)')
     .value(
       '--git-credentials <secret>',

@@ -69,6 +69,13 @@ export const diskFiles: ProjectFiles = {
       const { status, stdout } = spawnSync('git', args, { cwd, encoding: 'utf8', maxBuffer: Infinity });
       return status === 0 ? stdout.split('\0').slice(0, -1) : [];
     },
+    commit: (cwd) => {
+      const { status, stdout } = spawnSync('git', ['rev-parse', '--verify', 'HEAD'], {
+        cwd,
+        encoding: 'utf8',
+      });
+      return status === 0 ? stdout.trim() : undefined;
+    },
     realPath: (path) => realpathSync.native(path),
     statTarget: (path) => described(statSync(path, { throwIfNoEntry: false })),
   },

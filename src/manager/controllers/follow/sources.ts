@@ -9,7 +9,7 @@
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import type { SourceResult } from '../../../model/follow/api.ts';
@@ -18,6 +18,7 @@ import { parseGitUrl } from '../../../model/follow/git-names.ts';
 import {
   type Commit,
   type FollowedSource,
+  newerSetting,
   problemText,
   type SourceProblem,
   type SourceSpec,
@@ -88,6 +89,8 @@ export async function followSource(
     registryAuth: { ...(inherits ? former?.registryAuth : {}), ...Object.fromEntries(auths) },
   };
   if (!STACK_NAME.test(stack)) throw invalidArgument(`invalid stack name: ${STACK_NAME_RULE}`);
+  const newer = newerSetting(spec);
+  if (newer !== null) requireLevel(view, LEVEL_0_5, newer);
   if (spec.project !== undefined) requireLevel(view, LEVEL_0_4, 'following a project');
   else if (change !== undefined) throw invalidArgument('only a project has values; use swarmd up --follow');
   else requireNoValues(view, stack);

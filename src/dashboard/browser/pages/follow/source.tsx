@@ -2,6 +2,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { refText, shortCommit, type SourceView } from '../../../../model/follow/source.ts';
+import { commitTitle } from '../../../../presentation/source.ts';
 import { call } from '../../api/client.ts';
 import { useMay } from '../../api/session.ts';
 import { ActionButton, ActionDialog } from '../../ui/dialog.tsx';
@@ -84,7 +85,7 @@ export function SourceCard({ stack, source }: SourceProps): JSX.Element {
             'Commit',
             applied.id !== '' && (
               <>
-                <code>{shortCommit(applied.id)}</code> {applied.subject}
+                <code>{shortCommit(applied.id)}</code> {commitTitle(applied)}
               </>
             ),
           ],

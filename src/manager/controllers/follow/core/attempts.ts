@@ -1,7 +1,7 @@
 /** Decides when an attempt at a project's commit begins, is tried again, and has ended (ADR 158). */
 import { backoffMs } from '../../../../base/backoff.ts';
 import type { Attempt, StoredAttempt } from '../../../../model/follow/attempt.ts';
-import type { FollowedSource, SourceProblem } from '../../../../model/follow/source.ts';
+import { type FollowedSource, keepsHistory, type SourceProblem } from '../../../../model/follow/source.ts';
 import type { Stack } from '../../../../model/stack/objects.ts';
 import { isDue } from '../../../state/deadline.ts';
 import { isRetried, type SyncMode } from './source.ts';
@@ -75,8 +75,7 @@ export function loadOptions(
   // After a failed rollout, the same files are worth another try.
   const digest = forcedCommit === undefined && failure === undefined ? digests.files : '';
   return {
-    // A tag is moved on purpose, to any commit.
-    ancestor: applied.id === '' || spec.tag !== '' ? null : (forcedCommit ?? applied.id),
+    ancestor: applied.id === '' || !keepsHistory(spec) ? null : (forcedCommit ?? applied.id),
     appliedDigest: commit.id === forcedCommit && !hasBuilt ? undefined : digest,
     isLastTry: lastReason === 'BuildInterrupted' && failures >= NETWORK_RETRIES_MAX,
   };

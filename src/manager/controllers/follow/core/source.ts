@@ -6,6 +6,7 @@ import { withoutAutoUpdates } from '../../../../model/follow/auto-update.ts';
 import {
   type Commit,
   type FollowedSource,
+  keepsHistory,
   shortCommit,
   type SourceProblem,
   type SourceView,
@@ -55,8 +56,7 @@ export function nextStep(
   if (head === applied.id) return { kind: 'current' };
   const isKnownBad = problem?.commit === head && !isRetried(problem);
   if (mode === 'poll' && (isKnownBad || isWatched)) return { kind: 'wait' };
-  // A tag is moved on purpose, to any commit.
-  return { kind: 'load', ancestor: spec.tag === '' ? applied.id : null };
+  return { kind: 'load', ancestor: keepsHistory(spec) ? applied.id : null };
 }
 
 export function revisionNote({ id, subject }: Commit): string {
