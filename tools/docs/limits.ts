@@ -890,6 +890,11 @@ const blocks: readonly string[] = [
     ],
     ['time of one fetch', time(git.fetchMs), '`FetchFailed`'],
     ['size of one fetch', size(git.fetchBytes), '`TooLarge`'],
+    [
+      'submodules that a commit uses',
+      `${count(git.submodules)}, nested ${count(git.submoduleDepth)} deep, of ${size(git.fetchBytes)} in all`,
+      '`TooLarge`',
+    ],
     ['commits between two deployed ones', count(Math.max(...ANCESTOR_DEPTHS)), '`HistoryRewritten`'],
     ['an included file, `env_file`, secret or config of a commit', size(FILE_BYTES_MAX), '`InvalidFiles`'],
     [
