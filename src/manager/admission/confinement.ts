@@ -268,6 +268,14 @@ export function delegationOf(caller: Caller): { readonly by?: Caller } {
   return caller.role === 'admin' ? {} : { by: caller };
 }
 
+/** Returns a test of whether the caller may change what a service runs. */
+export function mayChange(view: StateView, caller: Caller): (service: Service) => boolean {
+  if (caller.role === 'admin') return () => true;
+  const { services } = judgeOf(view, caller);
+  return (service) =>
+    outOfScope(caller, '', stackOf(service.spec)).length === 0 && services.ofService(service).length === 0;
+}
+
 /** Throws unless the caller may enter the task: exec, cp, attach and port-forward. */
 export function admitEntry(view: StateView, caller: Caller, task: Task): void {
   if (caller.role === 'admin') return;

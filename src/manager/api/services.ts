@@ -22,7 +22,7 @@ import { clusterLevel } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
-import { credentialActions } from '../calls/credentials.ts';
+import { serviceLoginActions } from '../calls/stack-logins.ts';
 import { withDependencyStatus } from '../../model/status/dependency-status.ts';
 import { skipDependants } from '../planning/dependencies/restarts.ts';
 import { skipDependencies, withStorableHold } from '../planning/orchestrator/hold.ts';
@@ -62,7 +62,7 @@ export async function createService(
   const { view } = context;
   const service = newService(context, withPushedImages(view, requestedSpec(params.spec)));
   requireNoCycle(view, [service.spec]);
-  const credentials = credentialActions(view, service, params.registryAuth ?? null);
+  const credentials = serviceLoginActions(view, context.caller, service, params.registryAuth ?? null);
   return await commitService(
     context,
     service,
@@ -94,7 +94,7 @@ export async function updateService(
   const undone = stoppedAtGoodVersion(context.view, current, asked.spec, context.nowMs());
   const next = undone ?? asked;
   requireVersion(current, params.version);
-  const credentials = credentialActions(context.view, next, params.registryAuth ?? null);
+  const credentials = serviceLoginActions(context.view, context.caller, next, params.registryAuth ?? null);
   const { service, actions } =
     params.start === true
       ? startedAgain(context.view, next)

@@ -1,5 +1,6 @@
 /** Stores the registry credentials that are sent with a service. */
 import { Buffer } from 'node:buffer';
+import { deepEqual } from '../../base/deep-equal.ts';
 import { invalidArgument } from '../../base/errors.ts';
 import { tryParseJson } from '../../base/json.ts';
 import { registryOf } from '../../model/image-reference.ts';
@@ -11,19 +12,33 @@ import type { StateView } from '../state/view.ts';
 /** Generous, because some registries issue long tokens. */
 export const REGISTRY_AUTH_BYTES_MAX = 64 * 1024;
 
+/** Logins by registry. */
+interface OtherLogins {
+  /** For the registries for which the service has none. */
+  readonly defaults?: Readonly<Record<string, string>>;
+  /** These replace the service's own. */
+  readonly renewed?: Readonly<Record<string, string>>;
+}
+
 /**
  * Stores `registryAuth` for the registry of the service's image; null changes nothing. Credentials for other registries
  * are kept, because a rollback may need them.
  */
-export function credentialActions(view: StateView, service: Service, registryAuth: string | null): Action[] {
-  if (registryAuth === null || registryAuth === '' || isEmptyAuth(registryAuth)) return [];
+export function credentialActions(
+  view: StateView,
+  service: Service,
+  registryAuth: string | null,
+  { defaults, renewed }: OtherLogins = {},
+): Action[] {
+  const isGiven = registryAuth !== null && registryAuth !== '' && !isEmptyAuth(registryAuth);
+  const given = isGiven && { [registryOf(service.spec.task.container.image)]: registryAuth };
   const current = view.get('credential', service.id);
-  const auths = { ...current?.auths, [registryOf(service.spec.task.container.image)]: registryAuth };
+  const auths = { ...defaults, ...current?.auths, ...renewed, ...given };
+  if (deepEqual(auths, current?.auths ?? {})) return [];
   if (current === undefined) {
     const meta = NEW_META;
     return [{ kind: 'create', table: 'credential', object: { id: service.id, meta, auths } }];
   }
-  if (JSON.stringify(auths) === JSON.stringify(current.auths)) return [];
   return [
     { kind: 'update', table: 'credential', object: { ...current, auths }, expect: current.meta.version },
   ];

@@ -21,7 +21,7 @@ import { type ExistingObjects, undeployable } from '../../../stacks/plan/diff.ts
 import { type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
 import { type DeploymentPlan, planDeployment } from '../../../stacks/plan/plan.ts';
 import { rejectionError } from '../../calls/commit.ts';
-import { credentialActions } from '../../calls/credentials.ts';
+import { type DeploymentLogins, deploymentLogins } from '../../calls/stack-logins.ts';
 import { requireNoCycle } from '../../admission/service-conflicts.ts';
 import { withUpdater } from '../../admission/spec-checks.ts';
 import { cancelRemovals } from '../../planning/dependencies/networks.ts';
@@ -271,18 +271,19 @@ function specVersionsOf(plan: DeploymentPlan, written: ReadonlyMap<string, Servi
 /** Adds the retries and new registry credentials of the services that keep their specs, and a new checkout. Those alone make no revision. */
 function withRenewals(
   { view, nowMs }: DeploymentContext,
-  { stack: name, registryAuth = {}, isLenient, atomicTimeoutMs = 0, ...request }: DeploymentRequest,
+  request: DeploymentRequest,
   plan: DeploymentPlan,
   actions: readonly Action[],
   retries: readonly Action[],
 ): Action[] {
-  const auths = new Map(Object.entries(registryAuth));
+  const { stack: name, isLenient, atomicTimeoutMs = 0 } = request;
+  const logins = loginsFor(view, request, plan);
   const written = new Set(actions.map((one) => one.kind === 'update' && one.object.id));
-  const renewals = plan.services.flatMap((one) =>
-    one.kind === 'unchanged' && !written.has(one.existing.id)
-      ? credentialActions(view, one.existing, auths.get(one.spec.name) ?? null)
-      : [],
-  );
+  const planned = new Set([...plan.services, ...plan.removed].map(({ spec }) => spec.name));
+  const renewals = [
+    ...plan.services.flatMap((one) => (one.kind === 'unchanged' ? one.existing : [])),
+    ...logins.holders.filter(({ spec, pendingDelete }) => !planned.has(spec.name) && !pendingDelete),
+  ].flatMap((service) => (written.has(service.id) ? [] : logins.actionsFor(service)));
   renewals.push(...retries);
   const stack = view.get('stack', name);
   if (actions.length > 0 || stack === undefined) return [...actions, ...renewals];
@@ -295,6 +296,11 @@ function withRenewals(
   const failed = isLenient && retries.length > 0 && stack.atomic?.state === 'rollback-failed' && stack.atomic;
   const watch = { state: 'watching', message: '', deadline: nowMs() + atomicTimeoutMs } as const;
   return [stackAction(stack, failed ? { ...marked, atomic: { ...failed, ...watch } } : marked), ...renewals];
+}
+
+/** A request `with` more is about Kubernetes' objects, whose logins are those of single pods. */
+function loginsFor(view: StateView, request: DeploymentRequest, plan: DeploymentPlan): DeploymentLogins {
+  return deploymentLogins(view, request, request.with ? [] : plan.definition.services);
 }
 
 function followWarnings(view: StateView, { stack, isFromSource }: DeploymentRequest): string[] {
@@ -384,10 +390,12 @@ interface Writes {
 
 function objectActions(
   view: StateView,
-  { stack, definition, registryAuth = {}, restored: saved }: DeploymentRequest,
+  request: DeploymentRequest,
   plan: DeploymentPlan,
   { networks, written, pruned }: Writes,
 ): Action[] {
+  const { stack, definition, restored: saved } = request;
+  const logins = loginsFor(view, request, plan);
   const formerAuths = new Map(
     definition === null
       ? [saved ?? [], revisionsOf(view, stack)]
@@ -397,17 +405,9 @@ function objectActions(
   );
   const services = [...written].flatMap(([name, object]): Action[] => {
     const current = view.get('service', object.id);
-    const auth = Object.hasOwn(registryAuth, name) ? registryAuth[name] : undefined;
-    const credentials = credentialActions(view, object, auth ?? null);
+    const credentials = logins.actionsFor(object, current ? undefined : formerAuths.get(name));
     if (current !== undefined)
       return [{ kind: 'update', table: 'service', object, expect: current.meta.version }, ...credentials];
-    const auths = formerAuths.get(name);
-    if (auths !== undefined && credentials.length === 0)
-      credentials.push({
-        kind: 'create',
-        table: 'credential',
-        object: { id: object.id, meta: NEW_META, auths },
-      });
     return [{ kind: 'create', table: 'service', object }, ...credentials];
   });
   return [
