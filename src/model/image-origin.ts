@@ -11,7 +11,7 @@ export interface ImageInfo {
 
 /** The response of `GET /distribution/NAME/json`. */
 export interface DistributionInfo {
-  readonly Descriptor?: { readonly digest?: string };
+  readonly Descriptor?: { readonly digest?: string; readonly mediaType?: string };
   readonly Platforms?: readonly { readonly os?: string; readonly architecture?: string }[] | null;
 }
 
@@ -26,7 +26,11 @@ export function imageOrigin(image: string, info: ImageInfo): 'local' | 'registry
   const digests = (info.RepoDigests ?? []).filter(isSameRepository);
   if (digests.length === 0) return 'local';
   if (!digests.some((name) => name.endsWith(`@${info.Id}`))) return 'registry';
-  const isPulled = (info.Identity?.Pull ?? []).some(({ Repository = '' }) => isSameRepository(Repository));
+  // The engine records the registry's host without its port.
+  const origins = [image, image.replace(/^([^/]+):\d+\//, '$1/')].map(repositoryOf);
+  const isPulled = (info.Identity?.Pull ?? []).some(({ Repository = '' }) =>
+    origins.includes(repositoryOf(Repository)),
+  );
   return isPulled ? 'registry' : 'unknown';
 }
 

@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 import { errorMessage } from '../../../../../src/base/errors.ts';
+import { imageOrigin } from '../../../../../src/model/image-origin.ts';
 import { silentLogger } from '../../../../../src/base/log.ts';
 import { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
 import { pullError } from '../../../../../src/worker/runtime/docker/errors.ts';
@@ -165,4 +166,15 @@ test('a periodic policy pulls once per period, and a failed pull does not start 
   assert.deepEqual([await pullsAfter(0), await pullsAfter(5_399_999), await pullsAfter(1)], [1, 1, 2]);
   registry.pull = [404, { message: 'manifest unknown' }];
   assert.deepEqual([await pullsAfter(5_400_000), await pullsAfter(0)], [3, 4]);
+});
+
+test('Engine 29 names the origin of an image without the port of its registry', () => {
+  const originOf = (Repository: string): string =>
+    imageOrigin('127.0.0.1:5050/shop:stable', {
+      Id: ID,
+      RepoDigests: [`127.0.0.1:5050/shop@${ID}`],
+      Identity: { Pull: [{ Repository }] },
+    });
+  const recorded = ['127.0.0.1/shop', '127.0.0.1:5050/shop', '127.0.0.1/other', '127.0.0.2/shop'];
+  assert.deepEqual(recorded.map(originOf), ['registry', 'registry', 'unknown', 'unknown']);
 });
