@@ -30,8 +30,9 @@ export async function resolveImage(
   api: ApiCaller,
   image: string,
   registryAuth?: string,
+  stack?: string,
 ): Promise<ResolvedImage> {
-  const pushed = image === '' ? [] : await listPushed(api, [image]);
+  const pushed = image === '' ? [] : await listPushed(api, [image], stack);
   const found = exactImage(pushed, image) ?? (await queryRegistry(cli, command, api, image, registryAuth));
   if (found !== null) return found;
   printError(

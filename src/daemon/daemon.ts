@@ -365,7 +365,8 @@ class Daemon implements RunningNode {
         const member = this.#requireMember();
         // Fails on a worker, and in a cluster that has no quorum, before the image is copied.
         await member.call('cluster.inspect', {}, signal, caller);
-        return await member.images.push(parseParams(method, params).image, signal);
+        const { image, build } = parseParams(method, params);
+        return await member.images.push(image, signal, build);
       }
       case 'source.hook': {
         const hook = (await this.#requireMember().call(method, params, signal, caller)) as SourceHook;

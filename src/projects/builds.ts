@@ -2,9 +2,12 @@
 import { SwarmdError } from '../base/errors.ts';
 import { CLUSTER_IMAGES_LEVEL } from '../base/feature-level.ts';
 import { buildError, dependenciesFirst, inBuildOrder } from '../builds/order.ts';
-import { clusterDigest, imageName } from '../model/images/reference.ts';
+import type { ImageView } from '../model/images/objects.ts';
+import { clusterDigest, imageName, UNKNOWN_DIGEST } from '../model/images/reference.ts';
 import { mountedImages, type NamedImage, withExactImages, withExactMounts } from '../model/images/resolve.ts';
+import { builtNames, isBuildOfOthers } from '../model/images/stack-names.ts';
 import type { ServiceSpec } from '../model/spec.ts';
+import { isOfProject } from '../model/stack/project.ts';
 import { traitsOf } from '../model/workload/traits.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
 import type { ServiceBuild } from '../stacks/compose/service/build.ts';
@@ -51,6 +54,14 @@ export function unresolvedBuilds({ builds, services }: StackPlan): ServiceBuild[
   return builds.filter(({ service }) => !exact.some(({ name }) => name === service));
 }
 
+/** The cluster's images, without the names that other stacks' builds have given them. */
+async function buildsOf(api: ApiCaller, stack: string, names: readonly string[]): Promise<ImageView[]> {
+  return (await listPushed(api, names, stack)).map((image) => ({
+    ...image,
+    names: image.names.filter((name) => !isBuildOfOthers(image, name, stack)),
+  }));
+}
+
 /** The plan with the images of the last builds. One that was never built gets a placeholder, so no registry is asked. */
 async function previewBuilds(cluster: Cluster, plan: StackPlan): Promise<StackPlan> {
   const { api } = cluster;
@@ -59,8 +70,8 @@ async function previewBuilds(cluster: Cluster, plan: StackPlan): Promise<StackPl
     'progress',
     `would build ${names.join(', ')}; if an image changes, its services are updated too`,
   );
-  const unbuilt = { id: `sha256:${'0'.repeat(64)}`, names, platform: { os: '', architecture: '' } };
-  const images = [...(await listPushed(api, names)), unbuilt];
+  const unbuilt = { id: UNKNOWN_DIGEST, names, platform: { os: '', architecture: '' } };
+  const images = [...(await buildsOf(api, plan.name, names)), unbuilt];
   return await withBuilt(api, plan, images);
 }
 
@@ -75,7 +86,8 @@ export function withSkippedBuilds(plan: StackPlan): StackPlan {
 
 /**
  * For a deployment that builds nothing: a service that has only a `build` keeps its deployed image, or else gets the
- * one that was last pushed under its name. Throws COMPOSE if there is neither.
+ * one that was last pushed under its name. As under Compose, a project's latest build comes before both.
+ * Throws COMPOSE if there is none.
  */
 export async function keepBuiltImages(api: ApiCaller, plan: StackPlan): Promise<StackPlan> {
   const builds = unresolvedBuilds(plan).filter(({ hasImage }) => !hasImage);
@@ -83,12 +95,15 @@ export async function keepBuiltImages(api: ApiCaller, plan: StackPlan): Promise<
   const images = await listPushed(
     api,
     builds.map(({ image }) => image),
+    plan.name,
   );
   const deployed = await api.call('service.list', { stack: plan.name });
+  const isProject = plan.services.some(isOfProject);
   const kept = builds.map((build) => {
     const name = imageName(build.image);
     const running = deployed.find(({ spec }) => spec.name === build.service)?.spec.task.container.image;
     const image =
+      images.find((one) => isProject && builtNames(one, plan.name).includes(name)) ??
       images.find(({ id }) => id === clusterDigest(running ?? '')) ??
       images.find(({ names }) => names.includes(name));
     return image === undefined ? [] : [{ ...image, names: [name] }];
@@ -106,7 +121,7 @@ export async function missingBuilds(api: ApiCaller, plan: StackPlan): Promise<St
   const builds = unresolvedBuilds(plan);
   if (builds.length === 0) return [];
   const images = builds.map(({ image }) => image);
-  const pushed = (await listPushed(api, images)).flatMap(({ names }) => names);
+  const pushed = (await buildsOf(api, plan.name, images)).flatMap(({ names }) => names);
   const mayBuild = await mayCall(api, 'image.push');
   return builds.filter(
     ({ image, hasImage }) => (mayBuild || !hasImage) && !pushed.includes(imageName(image)),

@@ -1,8 +1,10 @@
 /** Pins the images of a stack to their digests. */
 import type { ResolveMode } from '../model/image-origin.ts';
-import { clusterDigest } from '../model/images/reference.ts';
-import { imagesOfServices } from '../model/images/resolve.ts';
-import type { Service } from '../model/objects.ts';
+import { clusterDigest, imageName } from '../model/images/reference.ts';
+import type { ImageView } from '../model/images/objects.ts';
+import { imageNamed, imagesOfServices } from '../model/images/resolve.ts';
+import { isBuildOfOthers } from '../model/images/stack-names.ts';
+import { type Service, STACK_LABEL } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { isOfProject } from '../model/stack/project.ts';
 import { pinServices } from '../registry/pin-images.ts';
@@ -34,8 +36,19 @@ export async function pinStack(
 ): Promise<ServiceSpec[]> {
   const { api, registries = registriesThrough(api) } = cluster;
   const unresolved: string[] = [];
+  const stack = services[0]?.labels[STACK_LABEL] ?? '';
+  const pushed = await listPushed(api, imagesOfServices(services), stack);
   const query = async (image: string): Promise<ResolvedImage> => {
     const found = await registries.resolve(image);
+    // The engine's own image of that name is taken for the user's, but `compose build` may have given it the name.
+    const isLocal = found?.image === image && !image.includes('@') && found.platforms !== undefined;
+    if (isLocal && pushed.some((one) => isBuildOfOthers(one, imageName(image), stack))) {
+      cluster.report(
+        'warning',
+        `another stack has built ${image} on this node, so services that run it keep their version. For the registry's version, run "docker pull ${image}" there first`,
+      );
+      return { image };
+    }
     if (found !== null) return found;
     unresolved.push(image);
     cluster.report(
@@ -44,7 +57,7 @@ export async function pinStack(
     );
     return { image };
   };
-  const pushed = await listPushed(api, imagesOfServices(services));
+  warnOfOthersBuilds(cluster, stack, services, existing, pushed);
   const pinned = await pinServices(mode, services, { existing, pushed }, query);
   // Only an admin may learn which nodes have an image.
   if (unresolved.length > 0 && services.some(isOfProject) && !(await mayCall(api, 'engine.read')))
@@ -53,6 +66,26 @@ export async function pinStack(
       `${unresolved.sort().join(', ')}: an image that was built or loaded on a node reaches the others only when an admin runs "swarmd up" or "swarmd image push"`,
     );
   return pinned;
+}
+
+/** A stack that has never had an image of some name gets the cluster's, which may be another environment's. */
+function warnOfOthersBuilds(
+  cluster: Cluster,
+  stack: string,
+  services: readonly ServiceSpec[],
+  existing: readonly Service[],
+  pushed: readonly ImageView[],
+): void {
+  const running = imagesOfServices(existing.map(({ spec }) => spec)).map(clusterDigest);
+  for (const name of imagesOfServices(services)) {
+    const image = imageNamed(pushed, name);
+    if (image === undefined || image.usedBy.length === 0 || running.includes(image.id)) continue;
+    if (isBuildOfOthers(image, imageName(name), stack))
+      cluster.report(
+        'warning',
+        `${name} is another stack's build, which ${image.usedBy[0]} uses. If that is not what you want, build it for ${stack}, or use another tag`,
+      );
+  }
 }
 
 /** Lets the managers ask, without credentials. */

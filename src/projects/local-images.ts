@@ -1,7 +1,7 @@
 /** Makes cluster images of those that were built or loaded, so that specs name their content (ADR 97). */
 import { errorMessage, hasCode } from '../base/errors.ts';
 import type { ImageView } from '../model/images/objects.ts';
-import { imageName } from '../model/images/reference.ts';
+import { imageName, UNKNOWN_DIGEST } from '../model/images/reference.ts';
 import type { NamedImage } from '../model/images/resolve.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { HeldImage, StackInventory } from '../model/stack/project.ts';
@@ -130,7 +130,7 @@ async function share(
   // Another node must not pass off its own image as a registry's.
   if (nodeId !== facts.here && (await resolves(cluster.api, name))) return undefined;
   cluster.report('progress', `${isDryRun ? 'would share' : 'Sharing'} the image ${name} of node ${hostname}`);
-  if (isDryRun) return { id: `sha256:${'0'.repeat(64)}`, platform: { os: 'linux', architecture } };
+  if (isDryRun) return { id: UNKNOWN_DIGEST, platform: { os: 'linux', architecture } };
   try {
     return await cluster.api.call('image.share', { image: name, node: nodeId });
   } catch (error) {

@@ -16,7 +16,7 @@ import { composeRunsText, inventoryQuery } from '../stacks/plan/project/data-che
 import { withNewDefaults } from '../stacks/plan/project/defaults.ts';
 import { volumesAbove } from '../stacks/plan/project/directory-volumes.ts';
 import { fitEarlierVersions } from '../stacks/plan/project/earlier-versions.ts';
-import { outdatedServices, withoutImages } from '../stacks/plan/project/local-images.ts';
+import { outdatedServices, withoutBuilds, withoutImages } from '../stacks/plan/project/local-images.ts';
 import { fitReachability } from '../stacks/plan/project/reachability.ts';
 import { stayWithData } from '../stacks/plan/project/stay-with-data.ts';
 import { withCopies } from './binds/copies.ts';
@@ -82,7 +82,7 @@ export async function keepWithData(
     api.call('service.list', { stack }),
     api.call('task.list', { service: null, node: null, stack }),
     api.call('network.list', { stack }),
-    listPushed(api, imagesOfServices(loaded.services)),
+    listPushed(api, imagesOfServices(loaded.services), stack),
     inventoryFor(api, { ...loaded, ...marked }, level),
   ]);
   const specs = deployed.map(({ spec }) => spec);
@@ -125,7 +125,7 @@ export async function keepWithData(
   const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));
   if (conflicts.length > 0) refuse(new SwarmdError('COMPOSE', conflicts.join('\n')));
   const built = plan.builds.map(({ image }) => image);
-  const named = withoutImages(withoutStaleRecords(found), builds ? built : []);
+  const named = withoutImages(withoutBuilds(withoutStaleRecords(found), pushed, stack), builds ? built : []);
   // A worker's image must not pass for the user's own.
   const trusted = connected?.nodeId ?? defaultNode(nodes.filter(isManager), specs);
   const known = { inventory: named, here: trusted, nodes, deployed, tasks, pushed };

@@ -210,10 +210,18 @@ export function shownImage(scope: CallerScope, image: ImageView): ImageView | nu
       ? scope.seesStack(scope.view.get('revision', user)?.stack)
       : scope.owns(service);
   });
-  return usedBy.length > 0 || image.usedBy.length === 0 ? { ...image, usedBy } : null;
+  const isOwn = usedBy.length > 0 || image.builtFor?.some(({ stack }) => scope.seesStack(stack)) === true;
+  return isOwn || image.usedBy.length === 0 ? { ...withShownStacks(scope, image), usedBy } : null;
 }
 
-/** A name means the same image in every stack, so a deployer learns what it stands for, but not who else uses it. */
+function withShownStacks(scope: CallerScope, image: ImageView): ImageView {
+  const builtFor = image.builtFor
+    ?.filter(({ stack, name }) => scope.seesStack(stack) || image.names.includes(name))
+    .map((one) => (scope.seesStack(one.stack) ? one : { ...one, stack: '' }));
+  return builtFor === undefined ? image : { ...image, builtFor };
+}
+
+/** Every stack may use a name of the cluster, so a deployer learns what it stands for, but not who else uses it. */
 export function shownImages(
   scope: CallerScope,
   images: readonly ImageView[],
@@ -225,7 +233,8 @@ export function shownImages(
     const names = image.names.filter((name) => asked.has(name));
     const [pushedAs] = names;
     if (shown !== null || pushedAs === undefined) return shown ?? [];
-    return { ...image, names, pushedAs, reference: clusterReference(pushedAs, image.id), usedBy: [] };
+    const reference = clusterReference(pushedAs, image.id);
+    return withShownStacks(scope, { ...image, names, pushedAs, reference, usedBy: [] });
   });
 }
 

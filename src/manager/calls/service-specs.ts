@@ -3,8 +3,9 @@ import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { isObject } from '../../base/is-object.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
-import type { Service, Tables } from '../../model/objects.ts';
+import { type Service, STACK_LABEL, type Tables } from '../../model/objects.ts';
 import { withExactImages } from '../../model/images/resolve.ts';
+import { seenByStack } from '../../model/images/stack-names.ts';
 import { namesOnlyProblem } from '../../model/network/names-only.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
@@ -45,8 +46,9 @@ function withoutUnmountedPolicies(spec: ServiceSpec, current: ServiceSpec): Serv
 export function withPushedImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
   if (view.count('image') === 0) return spec;
   const running = current && { spec: current, keepsBuilds: false };
+  const images = seenByStack([...view.all('image')], spec.labels[STACK_LABEL]);
   // Some rules across fields concern the image and the platforms.
-  return required(validateServiceSpec(withExactImages(spec, [...view.all('image')], running)));
+  return required(validateServiceSpec(withExactImages(spec, images, running)));
 }
 
 /** An older client sends no routes and no policy, which must neither close a site nor open a service. Empty ones remove them. */

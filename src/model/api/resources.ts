@@ -2,6 +2,7 @@
 import { LEVEL_0_3 } from '../../base/feature-level.ts';
 import type { Keyed } from './views.ts';
 import type { AtTime } from '../history/at-time.ts';
+import type { PushedBuild } from '../images/messages.ts';
 import type { ImageView } from '../images/objects.ts';
 import type { Network, Secret, Config } from '../objects.ts';
 import type { ReferenceKind, References } from '../resource-api.ts';
@@ -98,7 +99,9 @@ export const resourceContracts = {
 
   ...about('image', {
     /** Makes an image of this manager's engine a cluster image, and gives it its name there. */
-    'image.push': onDaemon<{ image: string }, ImageView>('admin', 'change', { audit: 'before' }),
+    'image.push': onDaemon<{ image: string; build?: PushedBuild }, ImageView>('admin', 'change', {
+      audit: 'before',
+    }),
     /** Makes an image of any node's engine a cluster image without a name. */
     'image.share': onLeader<{ image: string; node: string }, ImageView>('admin', 'change', {
       locks: 'none',

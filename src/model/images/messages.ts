@@ -1,7 +1,7 @@
 /** The RPC methods by which nodes keep cluster images. */
 import type { ClusterImage } from './objects.ts';
 
-/** A manager to the leader, with an {@link ImageRegistration}: it has stored a pushed image. */
+/** A manager to the leader, with an {@link ImageRegistration} and perhaps a `build`: it has stored a pushed image. */
 export const REGISTER_METHOD = 'images.register';
 /** A node to the leader, with an {@link ImageReport}. Returns the digests that it must remove. */
 export const REPORT_METHOD = 'images.report';
@@ -19,6 +19,15 @@ export const READ_METHOD = 'images.read';
 export interface ImageRegistration extends Pick<ClusterImage, 'platform' | 'sizeBytes'> {
   readonly digest: string;
   readonly name: string;
+}
+
+/** Says that a push is the result of a stack's build. */
+export interface PushedBuild {
+  readonly stack: string;
+  /** The name in the compose file. */
+  readonly name: string;
+  /** False for `compose build`, whose images may be meant for a stack of another name. */
+  readonly deploys: boolean;
 }
 
 /** The digests in a node's store. */

@@ -20,6 +20,19 @@ export interface ClusterImage {
   readonly unusedSince?: number;
   /** The latest builds of followed commits that gave this image. No view has them. */
   readonly builds?: readonly BuildStamp[];
+  /** The stacks whose builds gave this image, the latest first (ADR 175). */
+  readonly builtFor?: readonly StackBuild[];
+}
+
+/** Within its stack, the name means this image, whichever image has the name in the cluster. */
+export interface StackBuild {
+  /** Empty for a caller who may not see that stack. */
+  readonly stack: string;
+  readonly name: string;
+  /** By the leader's wall clock. */
+  readonly builtAt: number;
+  /** The stack has built the name again, or someone has pushed it. */
+  readonly isReplaced?: true;
 }
 
 export interface BuildStamp {

@@ -9,6 +9,9 @@ import type { TaskSpec } from '../spec.ts';
 /** The start of every reference. No registry is ever asked for such a name. */
 export const CLUSTER_IMAGE_PREFIX = 'swarmd.internal/';
 
+/** Stands in a dry run for an image that is yet to be built or shared. */
+export const UNKNOWN_DIGEST: string = `sha256:${'0'.repeat(64)}`;
+
 export function isDigest(value: unknown): value is string {
   return typeof value === 'string' && /^sha256:[0-9a-f]{64}$/.test(value);
 }

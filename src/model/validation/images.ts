@@ -2,11 +2,14 @@
 import * as z from 'zod';
 import { SwarmdError } from '../../base/errors.ts';
 import { imageReferenceProblem } from '../image-reference.ts';
-import type { ImageRegistration, ImageReport, LocateRequest } from '../images/messages.ts';
+import type { ImageRegistration, ImageReport, LocateRequest, PushedBuild } from '../images/messages.ts';
 import { isDigest } from '../images/reference.ts';
 
 const digest = z.string().refine(isDigest);
 const word = z.string().max(64);
+const name = z.string().refine((text) => imageReferenceProblem(text) === null);
+
+export const pushedBuild = z.object({ stack: z.string().min(1).max(255), name, deploys: z.boolean() });
 
 function parser<T>(what: string, schema: z.ZodType): (value: unknown) => T {
   return (value) => {
@@ -20,10 +23,15 @@ export const parseRegistration = parser<ImageRegistration>(
   'image registration',
   z.object({
     digest,
-    name: z.string().refine((name) => imageReferenceProblem(name) === null),
+    name,
     platform: z.object({ os: word, architecture: word }),
     sizeBytes: z.int().nonnegative(),
   }),
+);
+
+export const parsePushedBuild = parser<{ readonly build?: PushedBuild }>(
+  'build',
+  z.object({ build: pushedBuild.optional() }),
 );
 
 export const parseReport = parser<ImageReport>(

@@ -21,6 +21,7 @@ import {
   type ImageLocation,
   type ImageRegistration,
   LOCATE_METHOD,
+  type PushedBuild,
   REGISTER_METHOD,
   REPORT_METHOD,
 } from '../../model/images/messages.ts';
@@ -97,13 +98,13 @@ export class NodeImages {
     await this.#store.tidy();
   }
 
-  /** Copies an image of the engine into the store, and registers it under its name. */
-  async push(image: string, signal: AbortSignal): Promise<ImageView> {
+  /** Copies an image of the engine into the store, and registers it under its name, or that of its `build`. */
+  async push(image: string, signal: AbortSignal, build?: PushedBuild): Promise<ImageView> {
     this.#pushes.begun += 1;
     try {
       return (await this.#call(
         REGISTER_METHOD,
-        await this.#copyIn(image, signal, image),
+        { ...(await this.#copyIn(image, signal, build?.name ?? image)), build },
         signal,
       )) as ImageView;
     } finally {

@@ -1,5 +1,4 @@
 /** Decides when the images that a followed project has built take their names, and when they are built again. */
-import { deepEqual } from '../../../base/deep-equal.ts';
 import type { StoredAttempt } from '../../../model/follow/attempt.ts';
 import type { FollowedSource } from '../../../model/follow/source.ts';
 import type { ClusterImage } from '../../../model/images/objects.ts';
@@ -10,6 +9,7 @@ import { revisionOf, revisionsOf, servicesOf } from '../../records/stacks/revisi
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
+import { naming } from '../images/names.ts';
 import { nodesAmong } from '../images/plan.ts';
 import { appended } from './core/attempt-log.ts';
 import { isPreparing } from './core/attempts.ts';
@@ -35,17 +35,11 @@ function builtImages(view: StateView, { id, applied, failure }: FollowedSource):
   });
 }
 
-/** Gives the images of an admin's commit their names in the cluster. Call it once the commit's services are up. */
+/** Gives a commit's images their names in the stack, and an admin's in the cluster. Call it once the services are up. */
 export function nameBuiltImages(view: StateView, source: FollowedSource): Action[] {
-  if (source.by !== undefined && source.by.role !== 'admin') return [];
-  const owners = new Map(builtImages(view, source).map(({ name, image }) => [name, image.id]));
-  return [...view.all('image')].flatMap((image): Action[] => {
-    const names = [...new Set([...image.names, ...owners.keys()])].filter(
-      (name) => (owners.get(name) ?? image.id) === image.id,
-    );
-    if (deepEqual(names, image.names)) return [];
-    return [{ kind: 'update', table: 'image', object: { ...image, names }, expect: image.meta.version }];
-  });
+  const images = new Map(builtImages(view, source).map(({ name, image }) => [name, image.id]));
+  const takes = source.by === undefined || source.by.role === 'admin' ? 'unused' : 'never';
+  return naming(view, { stack: source.id, images, takes }, source.applied.at);
 }
 
 /** Whether a user has deployed, rolled back or restored since the commit, perhaps to undo a bad migration. */

@@ -12,6 +12,7 @@ import {
   type SourceSpec,
 } from '../../../model/follow/source.ts';
 import { registryOf } from '../../../model/image-reference.ts';
+import { seenByStack } from '../../../model/images/stack-names.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
@@ -82,7 +83,7 @@ export async function prepareCommit(
       ? await pinServices(
           spec.resolveImage,
           files.services,
-          { existing, pushed: [...view.all('image')] },
+          { existing, pushed: seenByStack([...view.all('image')], stack) },
           resolve,
         )
       : files.services;

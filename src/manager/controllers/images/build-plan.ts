@@ -5,6 +5,7 @@ import { type BuiltBase, contextsOf, isArchiveId, type PackedBuild } from '../..
 import type { BuildStamp, ClusterImage } from '../../../model/images/objects.ts';
 import { imageName } from '../../../model/images/reference.ts';
 import { imageNamed } from '../../../model/images/resolve.ts';
+import { seenByStack } from '../../../model/images/stack-names.ts';
 import { type ClusterNode, isNodeUp, type Platform } from '../../../model/objects.ts';
 import {
   executablePlatforms,
@@ -134,7 +135,9 @@ export function buildNodes(view: StateView, stack: string, build: PackedBuild): 
   const isNative = ({ description }: ClusterNode): boolean => platformMatches(platform, description.platform);
   // The first holder of an image of `swarmd up` has built it. Its cache gives the same image, so nothing restarts.
   const lastBuilder =
-    own[0]?.nodeId ?? imageNamed(view.all('image'), build.image)?.holders[0] ?? earlier[0]?.nodeId;
+    own[0]?.nodeId ??
+    imageNamed(seenByStack([...view.all('image')], stack), build.image)?.holders[0] ??
+    earlier[0]?.nodeId;
   const preferences: ((node: ClusterNode) => boolean)[] = [
     isNative,
     ({ description }) => executablePlatforms(description).some((one) => platformMatches(platform, one)),

@@ -2,11 +2,20 @@
 import { SwarmdError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { LOCATE_METHOD, REGISTER_METHOD, REPORT_METHOD } from '../../../model/images/messages.ts';
-import { parseLocateRequest, parseRegistration, parseReport } from '../../../model/validation/images.ts';
+import type { ClusterImage } from '../../../model/images/objects.ts';
+import { clusterReference } from '../../../model/images/reference.ts';
+import {
+  parseLocateRequest,
+  parsePushedBuild,
+  parseRegistration,
+  parseReport,
+} from '../../../model/validation/images.ts';
 import type { PeerIdentity, RpcContext, RpcHandlers } from '../../../rpc/types.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { LeaderForwarder } from '../../calls/forwarding/leader-forwarder.ts';
+import { objectsOf } from '../../records/stacks/snapshot.ts';
+import { naming, updating, withReplaced } from './names.ts';
 import { holderChanges, inspectImage, locateImage, registration, released } from './records.ts';
 
 export interface ImageCallDependencies {
@@ -25,8 +34,21 @@ export const nodeCalls: Readonly<Record<string, NodeCall>> = {
     if (view.get('node', nodeId)?.manager === undefined)
       throw new SwarmdError('PERMISSION_DENIED', 'only managers may push images');
     const pushed = parseRegistration(params);
-    await commitLatest(context, () => registration(view, nodeId, pushed, context.nowMs()), signal);
-    return inspectImage(view, pushed.name);
+    const { build } = parsePushedBuild(params);
+    const { name, digest } = pushed;
+    await commitLatest(context, () => registration(view, nodeId, pushed, context.nowMs(), !build), signal);
+    if (build === undefined) {
+      // A push is meant for all stacks, also for those that have built the name.
+      const replace = (image: ClusterImage): ClusterImage => withReplaced(image, (one) => one.name === name);
+      await commitLatest(context, () => updating(view, replace), signal);
+    } else {
+      const { stack, deploys } = build;
+      const takes = deploys || objectsOf(view, stack).services.length > 0 ? 'unused' : 'always';
+      const images = new Map([[name, digest]]);
+      await commitLatest(context, () => naming(view, { stack, images, takes }, context.nowMs()), signal);
+    }
+    // Another push may have taken the name meanwhile.
+    return { ...inspectImage(view, digest), reference: clusterReference(name, digest) };
   },
   async [REPORT_METHOD](context, nodeId, params, signal) {
     const report = parseReport(params);

@@ -132,7 +132,9 @@ export function planImages(
     // Clamped, so that a clock that was set back does not keep the image for ever.
     const unusedSince = users.has(id) ? undefined : Math.min(recorded ?? stampMs, stampMs);
     if (unusedSince !== undefined) {
-      const expiresAt = unusedSince + (image.names.length > 0 ? UNUSED_NAMED_MS : UNUSED_UNNAMED_MS);
+      const hasName =
+        image.names.length > 0 || image.builtFor?.some((one) => one.isReplaced !== true) === true;
+      const expiresAt = unusedSince + (hasName ? UNUSED_NAMED_MS : UNUSED_UNNAMED_MS);
       if (expiresAt <= passedMs) {
         actions.push({ kind: 'delete', table: 'image', id, expect: meta.version });
         continue;

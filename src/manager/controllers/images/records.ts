@@ -11,6 +11,7 @@ import { isNodeUp } from '../../../model/objects.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
+import { withReplaced } from './names.ts';
 import { copyCandidates, copyTargets, IMAGES_MAX, imageUsers, nodesAmong, rankedHolders } from './plan.ts';
 import { whyNotDialable } from '../../../model/network/overlay-report.ts';
 
@@ -102,7 +103,8 @@ export function untagging(view: StateView, ref: string): { readonly id: string; 
   const { image, name } = findImage(view, ref);
   const { id, meta } = image;
   const names = name === undefined ? [] : image.names.filter((one) => one !== name);
-  if (names.length > 0 || imageUsers(view).has(id)) return { id, action: update(image, { names }) };
+  const renamed = withReplaced(image, (one) => (name ?? one.name) === one.name);
+  if (names.length > 0 || imageUsers(view).has(id)) return { id, action: update(renamed, { names }) };
   return { id, action: { kind: 'delete', table: 'image', id, expect: meta.version } };
 }
 

@@ -6,6 +6,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ImageView } from '../../../model/images/objects.ts';
 import { clusterReference, engineImage, imageName } from '../../../model/images/reference.ts';
 import { imageNamed, imagesOfServices, mountedImages } from '../../../model/images/resolve.ts';
+import { isBuildOfOthers } from '../../../model/images/stack-names.ts';
 import { byCreation, replicaKey } from '../../../model/slots/slot.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { type HeldImage, predatesProjects, type StackInventory } from '../../../model/stack/project.ts';
@@ -40,6 +41,36 @@ export function withoutImages(inventory: StackInventory, images: readonly string
   return { ...inventory, nodes };
 }
 
+/**
+ * The inventory without the copies that do not tell what a name means in the stack. All stacks share an engine's tags,
+ * so a copy may be another stack's build, or older than this stack's.
+ */
+export function withoutBuilds(
+  inventory: StackInventory,
+  pushed: readonly ImageView[],
+  stack: string,
+): StackInventory {
+  const isIgnored = (copy: HeldImage): boolean => {
+    const name = imageName(copy.name);
+    return pushed.some((image) =>
+      isCopyOf(image, copy)
+        ? isBuildOfOthers(image, name, stack)
+        : image.builtFor?.some(
+            (one) =>
+              one.stack === stack &&
+              one.name === name &&
+              one.isReplaced !== true &&
+              one.builtAt > copy.changedAt,
+          ),
+    );
+  };
+  const nodes = inventory.nodes.map((node) => ({
+    ...node,
+    images: node.images.filter((copy) => !isIgnored(copy)),
+  }));
+  return { ...inventory, nodes };
+}
+
 /** The images that the service runs or mounts. */
 export function imagesUsedBy(spec: ServiceSpec): string[] {
   return [...imagesOfServices([spec]), ...mountedImages(spec.task)];
@@ -63,7 +94,7 @@ export function knownImage({ pushed, deployed }: ImageFacts, name: string): Imag
     .toSorted((a, b) => b.meta.createdAt - a.meta.createdAt)[0];
 }
 
-export function isCopyOf({ id }: ImageView, { name, clusterTags }: Copy): boolean {
+export function isCopyOf({ id }: ImageView, { name, clusterTags }: HeldImage): boolean {
   return clusterTags.includes(engineImage(clusterReference(name, id)));
 }
 
