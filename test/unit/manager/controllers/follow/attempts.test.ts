@@ -1,7 +1,7 @@
 /** The commits of a followed project, with the real planners and a scripted repository and builder. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import { ATTEMPTS_MAX, STORED_LOG_LENGTH_MAX } from '../../../../../src/model/follow/attempt.ts';
 import { NEW_META } from '../../../../../src/model/meta.ts';
@@ -293,6 +293,18 @@ test('a forced commit that fails is rebuilt once, and later pushes must descend 
     loads.slice(0, 2).map(({ followsCommit }) => followsCommit),
     [false, true],
   );
+});
+
+test('a source that allows forced pushes, or follows releases, takes any commit; older managers cannot', async (t) => {
+  const [older, current] = [await aProject(t), await aProject(t, web('v1'), {}, LEVEL_0_5)];
+  for (const setting of [{ allowForcePush: true }, { tag: 'v*' }]) {
+    const spec = { url: '/shop', resolveImage: 'never', project: {}, ...setting };
+    await assert.rejects(older.follow({}, { spec }), /needs feature level 10/);
+    await current.follow({}, { spec });
+    await current.cluster.run(15);
+    await current.push(web('v2'), 15);
+    assert.equal(current.loads.at(-1).ancestor, null);
+  }
 });
 
 test('a commit follows a commit after a rollback, but not after a deployment by hand', async (t) => {
