@@ -41,8 +41,12 @@ interface AdmissionContext {
 }
 
 /** Throws the refusal of the first check that has one. */
-export function admit({ view, caller }: AdmissionContext, actions: readonly Action[]): Proposal {
-  const proposal = proposalOf(view, caller, actions);
+export function admit(
+  { view, caller }: AdmissionContext,
+  actions: readonly Action[],
+  isPreview = false,
+): Proposal {
+  const proposal = { ...proposalOf(view, caller, actions), isPreview };
   for (const check of checks) {
     const refusal = check(proposal);
     if (refusal !== null) throw refusal;

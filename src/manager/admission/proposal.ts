@@ -12,6 +12,8 @@ export interface Proposal {
   readonly changes: readonly Change[];
   /** The actions that write no whole object, such as patches of tasks. */
   readonly others: readonly Action[];
+  /** It is only planned, and will not be applied as it is. */
+  readonly isPreview?: boolean;
 }
 
 /** Returns why the proposal is refused, or null. It runs for every caller, and may run more than once for one change. */

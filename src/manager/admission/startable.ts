@@ -7,7 +7,7 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { awaitsPromotion } from '../../model/canary/status.ts';
-import { clusterDigest, clusterDigestsOf } from '../../model/images/reference.ts';
+import { clusterDigest, clusterDigestsOf, UNKNOWN_DIGEST } from '../../model/images/reference.ts';
 import type { NodeDescription, Service } from '../../model/objects.ts';
 import { constraintsHold } from '../../model/placement/constraint.ts';
 import { executablePlatforms, platformProblem } from '../../model/placement/platform.ts';
@@ -23,12 +23,12 @@ import { sharerIndex } from '../state/sharer-index.ts';
 import type { Proposal } from './proposal.ts';
 import { ProposedState } from './proposed-state.ts';
 
-export function refuseUnstartable({ view, changes }: Proposal): SwarmdError | null {
+export function refuseUnstartable({ view, changes, isPreview = false }: Proposal): SwarmdError | null {
   let state: ProposedState | undefined;
   for (const { table, before, after } of changes) {
     if (table !== 'service' || before === null || after === null || !rollsOut(before, after)) continue;
     state ??= new ProposedState(view, changes);
-    const problem = startProblem(state, after);
+    const problem = startProblem(state, after, isPreview);
     if (problem === null) continue;
     const { name } = after.spec;
     return new SwarmdError(
@@ -48,12 +48,18 @@ function rollsOut(before: Service, after: Service): boolean {
   return !taskSpecsInUse(before).some((task) => deepEqual(task, taskSpecOf(after.spec)));
 }
 
-function startProblem(state: ProposedState, { id, spec: { name, task, mode } }: Service): string | null {
+function startProblem(
+  state: ProposedState,
+  { id, spec: { name, task, mode } }: Service,
+  isPreview: boolean,
+): string | null {
   const missing = missingReference(state, task);
   if (missing !== null) return `its ${missing} was removed; update the service with one that exists`;
   const serving = [...state.view.tasksOfService(id)].filter(isServing);
   if (serving.length === 0 || (mode.kind === 'replicated' && mode.replicas === 0)) return null;
   const running = new Set([...new Set(serving.map(({ spec }) => spec))].flatMap(clusterDigestsOf));
+  // The command would build or share this image first.
+  if (isPreview) running.add(UNKNOWN_DIGEST);
   return sharingProblem(state, name, task) ?? imageProblem(state, task, running);
 }
 

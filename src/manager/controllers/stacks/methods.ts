@@ -61,7 +61,7 @@ async function preparer(view: StateView, { manifests }: DeploymentRequest): Prom
 }
 
 export async function planStack(context: StackContext, target: StackTarget): Promise<StackChanges> {
-  return admitted(context, ...(await planner(context, target))).plan;
+  return admitted(context, ...(await planner(context, target)), true).plan;
 }
 
 export async function forecastStack(context: StackContext, target: StackTarget): Promise<Forecast> {
@@ -81,11 +81,16 @@ async function planner(
 }
 
 /** The deployment of a request, if the caller could apply it. */
-function admitted(context: StackContext, request: DeploymentRequest, prepare: Preparer): Deployment {
+function admitted(
+  context: StackContext,
+  request: DeploymentRequest,
+  prepare: Preparer,
+  isPreview = false,
+): Deployment {
   admitPlanning(context.view, context.caller, request);
   const deployment = prepare(context, request);
   try {
-    admit(context, deployment.objectActions());
+    admit(context, deployment.objectActions(), isPreview);
   } catch (error) {
     throw withOrigin(request, error);
   }

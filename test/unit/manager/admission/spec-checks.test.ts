@@ -6,6 +6,8 @@ import { SUPPORTED_FEATURE_LEVEL } from '../../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { CanaryAnalyzer } from '../../../../src/manager/controllers/canary/analyzer.ts';
 import { updateImage } from '../../../../src/manager/controllers/follow/auto-updates.ts';
+import { refuseUnstartable } from '../../../../src/manager/admission/startable.ts';
+import { clusterReference, UNKNOWN_DIGEST } from '../../../../src/model/images/reference.ts';
 import { registration } from '../../../../src/manager/controllers/images/records.ts';
 import type { TrafficSample } from '../../../../src/manager/controllers/traffic/samples.ts';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
@@ -141,6 +143,17 @@ test('a service that runs is not updated to a platform, an image or a provider t
     /shop_gone, which does not exist/,
   );
   assert.deepEqual(await cluster.settled(), before);
+});
+
+test('a dry run may name an image that is yet to be built or shared, but a deployment may not', async () => {
+  const cluster = new Cluster();
+  await cluster.deploy('image: v1');
+  await cluster.settled();
+  const before = cluster.store.byName('service', 'shop_web') ?? assert.fail();
+  const after = { ...before, spec: withImage(clusterReference('app', UNKNOWN_DIGEST))(before.spec) };
+  const proposal = { view: cluster.store, changes: [{ table: 'service', before, after }] };
+  assert.equal(refuseUnstartable({ ...proposal, isPreview: true } as never), null);
+  assert.match(refuseUnstartable(proposal as never)?.message ?? '', /push it again/);
 });
 
 test('a service that runs moves to a pushed image of another architecture that its node executes', async () => {
