@@ -66,7 +66,7 @@ export function baseImages(dockerfile: string, args: Args, automatic: Args = {})
 }
 
 /**
- * Makes a build use the commit's earlier images: `FROM base` becomes `FROM swarmd.internal/base:DIGEST`.
+ * Makes a build use its stack's earlier images: `FROM base` becomes `FROM swarmd.internal/base:DIGEST`.
  * A tag `base` would replace the engine's image of that name, and a named context would replace a stage of that name.
  */
 export function withBuiltBases(

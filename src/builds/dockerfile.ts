@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { BuildRecipe } from '../model/images/recipe.ts';
 import { isRemoteContext } from '../stacks/compose/service/build.ts';
-import { platformArgs } from './base-images.ts';
+import { baseImages, platformArgs } from './base-images.ts';
 
 /** Empty if only the engine can fetch it. */
 export async function readDockerfile(recipe: BuildRecipe): Promise<string> {
@@ -11,6 +11,14 @@ export async function readDockerfile(recipe: BuildRecipe): Promise<string> {
   return (
     dockerfileInline ?? (isRemoteContext(context) ? '' : await readFile(resolve(context, dockerfile), 'utf8'))
   );
+}
+
+/** The images that a build names, in its Dockerfile or as contexts. */
+export function usedImages({ args, additionalContexts }: BuildRecipe, dockerfile: string): string[] {
+  const named = Object.values(additionalContexts).flatMap(
+    (place) => /^docker-image:\/\/(.+)/.exec(place)?.[1] ?? [],
+  );
+  return [...baseImages(dockerfile, args), ...named];
 }
 
 const FROM = /^[ \t]*FROM\s+(?:--\S+\s+)*(\S+)(?:[ \t]+AS[ \t]+(\S+))?/gim;

@@ -6,6 +6,8 @@ import { urlToHttpOptions } from 'node:url';
 
 export interface EngineRequest {
   readonly engineHost: string;
+  /** By default POST. */
+  readonly method?: string;
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   /** A tar archive. */
@@ -22,13 +24,13 @@ export async function postToEngine(
     const all = { ...headers, 'content-type': 'application/x-tar', connection: 'keep-alive' };
     const { hostname, port } = engineHost.startsWith('unix://') ? {} : urlToHttpOptions(new URL(engineHost));
     const address = hostname ? { hostname, port } : { socketPath: engineHost.slice('unix://'.length) };
-    const call = request({ ...address, ...target, method: 'POST', headers: all, agent: false }, resolve);
+    const call = request({ ...address, method: 'POST', ...target, headers: all, agent: false }, resolve);
     call.on('error', reject);
     if (body === undefined) call.end();
     else pipeline(body, call).catch(reject);
   });
   let failure =
-    response.statusCode === 200 ? null : `the engine responded with status ${response.statusCode}`;
+    (response.statusCode ?? 500) < 300 ? null : `the engine responded with status ${response.statusCode}`;
   for await (const line of createInterface({ input: response, crlfDelay: Infinity })) {
     if (!line.startsWith('{')) continue;
     const { stream, status, id, progress, error, message } = JSON.parse(line) as Record<string, string>;
