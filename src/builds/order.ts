@@ -5,7 +5,6 @@ import { withPrerequisites } from '../model/stack/dependencies.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
 import type { BuildRecipe } from '../model/images/recipe.ts';
 import type { ServiceBuild } from '../stacks/compose/service/build.ts';
-import type { NamedImage } from '../model/images/resolve.ts';
 
 export function buildLabel({ file, line, key }: ServiceBuild): string {
   return `${file}:${line}: services.${key}.build`;
@@ -58,6 +57,3 @@ export function inBuildOrder(
   for (const build of builds) visit(build, []);
   return ordered;
 }
-
-/** Builds the images, and makes cluster images of them. Each has the name that its build gives it. */
-export type BuildPort = (builds: readonly ServiceBuild[]) => Promise<readonly NamedImage[]>;

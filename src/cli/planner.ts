@@ -11,7 +11,8 @@ import type { ApiConnection, CliEnv } from './context.ts';
 import { registriesOf } from './image-digest.ts';
 import { clusterOf } from './output/format.ts';
 
-export function plannerOf(cli: CliEnv, command: SwarmdCommand, api: ApiConnection): Planner {
+/** @param deploys false for a command that only builds. */
+export function plannerOf(cli: CliEnv, command: SwarmdCommand, api: ApiConnection, deploys = true): Planner {
   const endpoint = endpointOf(command, cli);
   const { quiet = false, quietBuild = false } = command.opts<{ quiet?: boolean; quietBuild?: boolean }>();
   return {
@@ -23,9 +24,10 @@ export function plannerOf(cli: CliEnv, command: SwarmdCommand, api: ApiConnectio
     }),
     registries: registriesOf(cli, command, api),
     build: async (plan) =>
-      (await import('./commands/image/build.ts')).engineBuilds(cli, command, api, {
-        quiet: quiet || quietBuild,
-      })(plan.builds),
+      (await import('./commands/image/build.ts')).buildPlan(
+        { cli, command, api, quiet: quiet || quietBuild, deploys },
+        plan,
+      ),
     isRunByCompose: async (name) => {
       const filters = { label: [`com.docker.compose.project=${name}`, 'com.docker.compose.config-hash'] };
       const path = `/containers/json?filters=${encodeURIComponent(JSON.stringify(filters))}`;

@@ -8,6 +8,7 @@ import {
   TASK_ORIGIN_LEVEL,
   WORKLOADS_LEVEL,
 } from '../../base/feature-level.ts';
+import { newerSetting } from '../../model/follow/source.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
 import { serviceUses, type Use, isNewerTemplate } from '../../model/settings/levels.ts';
@@ -252,9 +253,30 @@ export const features: readonly Feature[] = [
       'object' in action && action.table === 'cluster' && action.object.spec.router?.dashboard !== undefined,
   },
   {
+    name: "a stack's own name for an image",
+    level: LEVEL_0_5,
+    isUsedBy: (action) => 'object' in action && action.table === 'image' && 'builtFor' in action.object,
+  },
+  {
     name: "the marks of a stack's checkouts",
     level: LEVEL_0_5,
     isUsedBy: (action) => 'object' in action && ('checkouts' in action.object || 'leftBy' in action.object),
+  },
+  {
+    name: 'following a pattern of tags, or forced pushes',
+    level: LEVEL_0_5,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'source' && newerSetting(action.object.spec) !== null,
+  },
+  {
+    name: "the origin of a stack's files",
+    level: LEVEL_0_5,
+    isUsedBy: (action) => 'object' in action && 'deployedFrom' in action.object,
+  },
+  {
+    name: "the warnings about a followed stack's values",
+    level: LEVEL_0_5,
+    isUsedBy: (action) => 'object' in action && 'valueWarnings' in action.object,
   },
   {
     name: 'a choice of the ingress nodes',

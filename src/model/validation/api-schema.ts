@@ -8,6 +8,7 @@ import * as z from 'zod';
 import { isObject } from '../../base/is-object.ts';
 import type { ApiMethod, ApiParams } from '../api.ts';
 import { eventShapes } from './methods/events.ts';
+import { pushedBuild } from './images.ts';
 import { joinTokenShapes } from './join-token.ts';
 import { certificateTerms, identityShapes } from './identity-schema.ts';
 import {
@@ -23,7 +24,7 @@ import { frameworkShapes } from './methods/frameworks.ts';
 import { kubernetesShapes } from './methods/kubernetes.ts';
 import { DEPENDENCIES_MAX } from '../stack/dependencies.ts';
 import { quotaShapes } from './methods/quota.ts';
-import { checkout, resourceShapes } from './methods/resources.ts';
+import { checkout, deployedFrom, resourceShapes } from './methods/resources.ts';
 import { certificateShapes } from './methods/certificate.ts';
 import { backupTargetShapes, recoveryParameters } from './methods/backup-target.ts';
 import { webhookShapes } from './methods/webhook.ts';
@@ -100,7 +101,8 @@ const acmeSecrets = anyObject
   .optional();
 
 const sourceValues = anyObject.meta({
-  description: "Changes a project's `variables` and `files`; null removes one.",
+  description:
+    "Changes a project's `variables` and `files`; null removes one. `previous: true` first brings back the values that were replaced last.",
   type: 'object',
 });
 const stackName = string('The name of the stack.');
@@ -136,6 +138,7 @@ const stackTarget = {
   skipDependencies,
   skipDependants,
   checkout,
+  deployedFrom,
 };
 
 const override = (about: string): z.ZodType<string | null> =>
@@ -406,8 +409,9 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: { spec: spec('SourceSpec'), values: sourceValues.optional() },
   },
   'source.values': {
-    summary: 'Lists the names of the variables and files that a followed project keeps.',
-    parameters: { stack: stackName },
+    summary:
+      'Lists the names of the variables and files that a followed project keeps, and those that `values` would replace.',
+    parameters: { stack: stackName, values: sourceValues.optional() },
   },
   'source.setValues': {
     summary: 'Sets and removes variables and files of a followed project. Its next poll deploys them.',
@@ -497,7 +501,10 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   ...auditShapes,
   'image.push': {
     summary: "Makes an image of this manager's engine available to all nodes, without a registry.",
-    parameters: { image: string('Its name on the engine, which becomes its name in the cluster.') },
+    parameters: {
+      image: string('Its name on the engine, which becomes its name in the cluster.'),
+      build: pushedBuild.describe("Makes it a stack's latest build of another name instead.").optional(),
+    },
   },
   'image.share': {
     summary: "Makes an image of any node's engine available to all nodes, by its exact reference only.",

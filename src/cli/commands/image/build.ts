@@ -1,103 +1,125 @@
-/**
- * Builds the images of a stack on the daemon's engine, and pushes them to the cluster.
- * Invariant: nothing is pushed before every build has succeeded, so a failing build leaves the cluster as it was.
- */
+/** Builds the images of a stack for a command, and makes cluster images of them. */
 import { stripVTControlCharacters } from 'node:util';
-import { errorMessage, SwarmdError } from '../../../base/errors.ts';
-import type { BuildUser } from '../../../builds/builders.ts';
-import { buildError, inBuildOrder, type BuildPort } from '../../../builds/order.ts';
-import type { BuildRecipe } from '../../../model/images/recipe.ts';
-import type { ServiceBuild } from '../../../stacks/compose/service/build.ts';
-import type { ImageView } from '../../../model/images/objects.ts';
-import { imageName } from '../../../model/images/reference.ts';
-import type { SwarmdCommand } from '../../command.ts';
-import type { ApiConnection, CliEnv } from '../../context.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_5 } from '../../../base/feature-level.ts';
+import { buildOnEngine, type BuildResult, type EngineSite } from '../../../builds/engine-builds.ts';
+import { tagImage } from '../../../builds/engine-tags.ts';
+import type { BuiltBase } from '../../../model/images/builds.ts';
+import { clusterReference, engineImage, imageName } from '../../../model/images/reference.ts';
+import { imageNamed, type NamedImage } from '../../../model/images/resolve.ts';
+import { builtNames } from '../../../model/images/stack-names.ts';
+import { clusterLevel } from '../../../projects/level.ts';
 import { mayCall } from '../../../projects/permitted.ts';
+import { listPushed } from '../../../projects/pushed.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import type { SwarmdCommand } from '../../command.ts';
+import { endpointOf } from '../../connection/host.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
-
-export interface BuildOptions {
-  /** Shows a build's output only if it fails. */
-  readonly quiet: boolean;
-}
+import { registryAuthFor } from '../../registry-auth.ts';
+import { enginePlatform, withEngineSocket } from './engine-socket.ts';
 
 /** How much of a quiet build's output is kept for a failure. */
 const OUTPUT_CHARACTERS_MAX = 64 * 1024;
 
-export function engineBuilds(
-  cli: CliEnv,
-  command: SwarmdCommand,
-  api: ApiConnection,
-  options: BuildOptions,
-): BuildPort {
-  return async (builds) => {
-    if (!(await mayCall(api, 'image.push'))) {
-      const advice = 'push the image to a registry, and name it with "image" alone';
-      throw new SwarmdError(
-        'PERMISSION_DENIED',
-        `building ${builds[0]?.image} needs the role admin, because it runs on the node's engine; ${advice}`,
-      );
-    }
-    await runBuilds(cli, command, inBuildOrder(builds), options);
-    const pushed = new Map<string, ImageView>();
-    for (const { image } of builds) {
-      if (pushed.has(imageName(image))) continue;
-      if (!options.quiet) printError(cli, `Pushing ${image} to the cluster`);
-      pushed.set(imageName(image), await api.call('image.push', { image }));
-    }
-    return [...pushed.values()];
-  };
+export interface BuildCommand {
+  readonly cli: CliEnv;
+  readonly command: SwarmdCommand;
+  readonly api: ApiConnection;
+  /** Shows a build's output only if it fails. */
+  readonly quiet: boolean;
+  /** @see PushedBuild.deploys */
+  readonly deploys: boolean;
 }
 
-async function runBuilds(
-  cli: CliEnv,
-  command: SwarmdCommand,
-  builds: ReadonlyMap<ServiceBuild, BuildRecipe>,
-  { quiet }: BuildOptions,
-): Promise<void> {
-  const { chooseBuilder, requireSources } = await import('../../../builds/builders.ts');
-  const { enginePlatform, withEngineSocket } = await import('./engine-socket.ts');
-  const { baseImages } = await import('../../../builds/base-images.ts');
-  const { readDockerfile } = await import('../../../builds/dockerfile.ts');
-  const bases = new Map<ServiceBuild, string[]>();
-  for (const [build, recipe] of builds) {
-    try {
-      await requireSources(recipe);
-      bases.set(build, baseImages(await readDockerfile(recipe), recipe.args));
-    } catch (cause) {
-      throw buildError(build, errorMessage(cause), cause);
-    }
+/** Each image has the name that its build gives it. */
+export async function buildPlan(context: BuildCommand, plan: StackPlan): Promise<readonly NamedImage[]> {
+  const { cli, command, api } = context;
+  if (!(await mayCall(api, 'image.push'))) {
+    const advice = 'push the image to a registry, and name it with "image" alone';
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `building ${plan.builds[0]?.image} needs the role admin, because it runs on the node's engine; ${advice}`,
+    );
   }
   const platform = await enginePlatform(cli, command);
-  const { registryAuthFor } = await import('../../registry-auth.ts');
-  const user: BuildUser = {
-    env: cli.env,
-    home: cli.home,
-    signal: cli.interrupt,
-    registryAuth: (image) => registryAuthFor(cli, image).registryAuth,
-  };
-  const builder = await chooseBuilder(user);
-  await withEngineSocket(cli, command, async (socketPath) => {
-    for (const [build, recipe] of inBuildOrder([...builds.keys()], bases)) {
-      let held = '';
-      const onOutput = (colored: string): void => {
-        const text = stripVTControlCharacters(colored).replace(/\r\n?/g, '\n');
-        if (quiet) held = (held + text).slice(-OUTPUT_CHARACTERS_MAX);
-        else cli.terminal.stderr.write(text);
-      };
-      if (!quiet) printError(cli, `Building ${build.image}`);
-      try {
-        await builder(user, {
-          image: build.image,
-          recipe,
-          engineHost: `unix://${socketPath}`,
-          platform,
-          onOutput,
-        });
-      } catch (error) {
-        cli.interrupt.throwIfAborted();
-        cli.terminal.stderr.write(held);
-        throw buildError(build, `the build failed, and nothing was deployed: ${errorMessage(error)}`, error);
-      }
-    }
+  return await withEngineSocket(cli, command, (socketPath) => {
+    const engineHost = `unix://${socketPath}`;
+    const site: EngineSite = {
+      engineHost,
+      platform,
+      user: {
+        env: cli.env,
+        home: cli.home,
+        signal: cli.interrupt,
+        registryAuth: (image) => registryAuthFor(cli, image).registryAuth,
+      },
+      earlierBuilds: (images) => earlierBuilds(context, plan.name, images),
+      showing: (image, run) => showing(context, image, run),
+      store: (result) => store(context, plan.name, engineHost, result),
+    };
+    return buildOnEngine(site, plan.builds);
   });
+}
+
+async function showing(
+  { cli, quiet }: BuildCommand,
+  image: string,
+  run: (onOutput: (text: string) => void) => Promise<void>,
+): Promise<void> {
+  let held = '';
+  if (!quiet) printError(cli, `Building ${image}`);
+  try {
+    await run((colored) => {
+      const text = stripVTControlCharacters(colored).replace(/\r\n?/g, '\n');
+      if (quiet) held = (held + text).slice(-OUTPUT_CHARACTERS_MAX);
+      else cli.terminal.stderr.write(text);
+    });
+  } catch (error) {
+    if (!cli.interrupt.aborted) cli.terminal.stderr.write(held);
+    throw error;
+  }
+}
+
+async function store(
+  { cli, api, quiet, deploys }: BuildCommand,
+  stack: string,
+  engineHost: string,
+  { tag, image, tags }: BuildResult,
+): Promise<NamedImage> {
+  const giveNames = async (names: readonly string[]): Promise<void> => {
+    for (const name of names) await tagImage(engineHost, tag, name, cli.interrupt);
+  };
+  if (!quiet) printError(cli, `Pushing ${image} to the cluster`);
+  if ((await clusterLevel(api)) < LEVEL_0_5) {
+    await giveNames([image, ...tags]);
+    return await api.call('image.push', { image });
+  }
+  const pushed = await api.call('image.push', { image: tag, build: { stack, name: image, deploys } });
+  const hasName = pushed.names.includes(imageName(image));
+  // `docker push` may follow `compose build`.
+  await giveNames(hasName || !deploys ? [image, ...tags] : tags);
+  if (!hasName && !quiet)
+    printError(
+      cli,
+      `note: this build of ${image} is only for ${stack}, because another stack uses that name. To share it, run "swarmd compose build" and "swarmd image push ${image}"`,
+    );
+  return pushed;
+}
+
+async function earlierBuilds(
+  { cli, command, api }: BuildCommand,
+  stack: string,
+  images: readonly string[],
+): Promise<BuiltBase[]> {
+  const pushed = images.length === 0 ? [] : await listPushed(api, images);
+  const bases: BuiltBase[] = [];
+  for (const image of images) {
+    const own = pushed.find((one) => builtNames(one, stack).includes(image));
+    if (own === undefined || own === imageNamed(pushed, image)) continue;
+    const path = `/images/${engineImage(clusterReference(image, own.id))}/json`;
+    const { status } = await cli.queryEngine(endpointOf(command, cli), path, {}, cli.interrupt);
+    if (status === 200) bases.push({ image, tags: [], digest: own.id });
+  }
+  return bases;
 }
