@@ -16,13 +16,15 @@ import {
 } from '../../output/format.ts';
 import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
-import { serviceRow, taskName } from '../../output/rows.ts';
+import { taskName } from '../../output/rows.ts';
 import { findDeployed, hasStarted, keyOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { composeName, currentTasks, hasComposeNames } from '../../../model/stack/compose-names.ts';
 import { clusterLevel } from '../../../projects/level.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { isBetweenRuns, isStarting, lastExitOf, wholeMember } from '../../../model/status/restarts.ts';
+import type { Annotations } from '../../../model/spec.ts';
+import { serviceWorkOf, workOf } from '../../../model/summary/texts.ts';
 import { findDeclared } from './declared.ts';
 import { portFields } from './publishers.ts';
 import { findCondition, waitingFor } from '../../../model/status/conditions.ts';
@@ -113,14 +115,10 @@ interface Listing {
 
 function replicaRows(service: ServiceView, listing: Listing): NestedRow[] {
   const { stack, tasks, nodes, nowMs } = listing;
-  const { Image: image = '' } = serviceRow(service, nowMs);
-  const Image = String(image).startsWith(CLUSTER_IMAGE_PREFIX)
-    ? (service.spec.labels[STACK_IMAGE_LABEL] ?? image)
-    : image;
   const common = {
     Project: service.spec.labels[STACK_LABEL] ?? stack,
     Service: keyOf(stack, service.spec.name),
-    Image,
+    Image: asWritten(serviceWorkOf(service.spec), service.spec),
     ...portFields(service),
   };
   const slots = Map.groupBy(
@@ -149,12 +147,23 @@ function replicaRows(service: ServiceView, listing: Listing): NestedRow[] {
     return {
       ...namesOf(task, service, listing),
       ...common,
+      ...(!runsSameWork(task, service) && { Image: asWritten(workOf(task.spec), task.serviceAnnotations) }),
       ...portFields(service, task),
       Node,
       ...state,
       ...obstacleOf(task, state, listing),
     };
   });
+}
+
+/** An image that the cluster stores is shown by its name in the files. */
+function asWritten(work: string, { labels }: Annotations): string {
+  return work.startsWith(CLUSTER_IMAGE_PREFIX) ? (labels[STACK_IMAGE_LABEL] ?? work) : work;
+}
+
+/** False for a task that an update has not replaced yet, or never will. */
+function runsSameWork(task: Task, { spec }: ServiceView): boolean {
+  return task.spec.container.image === spec.task.container.image && workOf(task.spec) === workOf(spec.task);
 }
 
 /** Compose has no status for a replica that waits for a node, or whose node is down. */
