@@ -1,7 +1,8 @@
 /** The command line of swarmd. */
 import { type Command, CommanderError } from 'commander';
-import type { Run } from './command.ts';
+import type { Run, SwarmdCommand } from './command.ts';
 import type { CliEnv } from './context.ts';
+import { adviceFlagsOf } from './flags/advice.ts';
 import { reportFailure } from './output/errors.ts';
 import { withEscapedOutput } from './output/format.ts';
 import { systemEnv } from './system-env.ts';
@@ -42,6 +43,9 @@ export async function main(argv: readonly string[], cli?: CliEnv): Promise<numbe
     const words = withWholeHelp(argv);
     const program = (await loadProgram(words.slice(2)))(run);
     env.jsonErrors = requestsJson(program, argv.slice(2));
+    program.hook('preAction', (_program, command) => {
+      Object.assign(env, { adviceFlags: adviceFlagsOf(command as SwarmdCommand, env) });
+    });
     await program.parseAsync(words);
     return run.exitCode;
   } catch (error) {

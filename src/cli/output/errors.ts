@@ -4,6 +4,7 @@ import { isAuthenticationError } from '../../model/access/token.ts';
 import { isTooOld } from '../../model/unsupported.ts';
 import { UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
+import { withAdviceFlags } from './advice.ts';
 import { printError, printErrorLines } from './format.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
@@ -67,5 +68,13 @@ function printJson(
   hint?: string,
   stack?: string,
 ): void {
-  printError(cli, JSON.stringify({ code, message, details, hint, stack }));
+  // The flags may need quotes, so they are added before the text becomes JSON.
+  const json = JSON.stringify({
+    code,
+    message: withAdviceFlags(message, cli.adviceFlags),
+    details,
+    hint,
+    stack,
+  });
+  printError({ ...cli, adviceFlags: undefined }, json);
 }

@@ -2,6 +2,7 @@
 import { styleText } from 'node:util';
 import { escapeText, escapeValue } from '../../base/control-characters.ts';
 import type { CliEnv, Terminal } from '../context.ts';
+import { withAdviceFlags } from './advice.ts';
 import { fitTable } from './table.ts';
 import { renderTemplate, templateFields } from './template.ts';
 import type { ApiCaller, Cluster, Reporter } from '../../projects/ports.ts';
@@ -67,7 +68,7 @@ export function printLine(cli: CliEnv, line: string): void {
 
 /** Prints one line: a line feed in `line` is escaped. */
 export function printError(cli: CliEnv, line: string): void {
-  cli.terminal.stderr.write(`${escapeValue(line)}\n`);
+  cli.terminal.stderr.write(`${escapeValue(withAdviceFlags(line, cli.adviceFlags))}\n`);
 }
 
 export function reporterOf(cli: CliEnv): Reporter {
@@ -84,7 +85,7 @@ export function printWarnings(cli: CliEnv, warnings: Iterable<string> = []): voi
 
 /** Prints multi-line text. The caller must escape the values within each line. */
 export function printErrorLines(cli: CliEnv, text: string): void {
-  cli.terminal.stderr.write(`${text}\n`);
+  cli.terminal.stderr.write(`${withAdviceFlags(text, cli.adviceFlags)}\n`);
 }
 
 type Style = 'bold' | 'green' | 'red' | 'yellow';

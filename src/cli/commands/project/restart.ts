@@ -15,6 +15,7 @@ import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { skippingOthers, sparingOthers } from '../../../projects/no-deps.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { withAdviceFlags } from '../../output/advice.ts';
 import { printLine } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
 import { clusterLevel } from '../../../projects/level.ts';
@@ -170,7 +171,13 @@ async function restartReplicas(
   if (!isUpdating(service.updateStatus)) return;
   const { spec, updateStatus } = await api.call('service.inspect', { ref: service.id });
   if (isUpdating(updateStatus))
-    printLine(cli, `${spec.name} is still being updated. To follow it: swarmd service ps ${spec.name}`);
+    printLine(
+      cli,
+      withAdviceFlags(
+        `${spec.name} is still being updated. To follow it: swarmd service ps ${spec.name}`,
+        cli.adviceFlags,
+      ),
+    );
 }
 
 /** Resolves once the task runs again or has ended; with `untilUp`, only once it serves or is in trouble. */

@@ -14,6 +14,6 @@ export function requireUnpaused(stack: string, services: readonly string[], task
   const keys = services.filter((name) => paused.has(name)).map((name) => keyOf(stack, name));
   if (keys.length > 0)
     throw failedPrecondition(
-      `cannot start a paused container; use "swarmd compose unpause ${keys.join(' ')}"`,
+      `cannot start a paused container; use "swarmd compose -p ${stack} unpause ${keys.join(' ')}"`,
     );
 }

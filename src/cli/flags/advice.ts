@@ -1,0 +1,27 @@
+/** The flags with which a project's command has chosen its stack. */
+import type { SwarmdCommand } from '../command.ts';
+import type { CliEnv } from '../context.ts';
+import type { AdviceFlags } from '../output/advice.ts';
+import { inheritedFlags } from './inherited.ts';
+
+/** Undefined for a command that is not a project's. */
+export function adviceFlagsOf(command: SwarmdCommand, { env }: CliEnv): AdviceFlags | undefined {
+  const chain = [command.parent ?? command, command];
+  if (!chain.some(({ options }) => options.some(({ long }) => long === '--project-name'))) return undefined;
+  const given = inheritedFlags(command);
+  const each = (flag: string, values: readonly (string | undefined)[]): string[] =>
+    values.flatMap((value) => (value ? [flag, value] : []));
+  const list = (flag: string, key: string): string[] =>
+    each(
+      flag,
+      chain.flatMap((one) => one.opts<Record<string, string[] | undefined>>()[key] ?? []),
+    );
+  return {
+    cluster: [...each('--context', [given['context']]), ...each('-H', [given['host']])],
+    // The variable may be set for this command alone.
+    name: each('-p', [given['projectName'] ?? env['COMPOSE_PROJECT_NAME']]),
+    files: [...list('-f', 'file'), ...list('--env-file', 'envFile')],
+    group: [...each('--project-directory', [given['projectDirectory']])],
+    profiles: list('--profile', 'profile'),
+  };
+}
