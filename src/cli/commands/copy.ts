@@ -9,6 +9,7 @@ import type { ChannelFrame, TaskChannel } from '../../model/task-io.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
+import { fullRef } from '../connection/short-names.ts';
 
 /** Source or target of a copy: a path in a task, or a local one. `-` is a tar archive on standard input or output. */
 export interface CopyEnd {
@@ -38,11 +39,12 @@ export function registerCopy(program: SwarmdCommand, run: Run): void {
         1,
       );
     }
-    await withApi(self, run.cli, (api) =>
-      from.ref === null
-        ? copyIn(run.cli, api, from.path, to.ref as string, to.path)
-        : copyOut(run.cli, api, from.ref, from.path, to.path),
-    );
+    await withApi(self, run.cli, async (api) => {
+      const ref = await fullRef(run.cli, api, from.ref ?? to.ref ?? '');
+      await (from.ref === null
+        ? copyIn(run.cli, api, from.path, ref, to.path)
+        : copyOut(run.cli, api, ref, from.path, to.path));
+    });
   });
 }
 

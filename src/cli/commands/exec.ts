@@ -7,6 +7,7 @@ import type { ApiConnection, CliEnv } from '../context.ts';
 import { runTerminalSession } from '../terminal-session.ts';
 import { parseDetachKeys } from '../flags/detach-keys.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
+import { fullRef, knownRef } from '../connection/short-names.ts';
 import { printError, printLine } from '../output/format.ts';
 
 export const DETACH_KEYS = 'ctrl-p,ctrl-q';
@@ -38,7 +39,9 @@ export function registerExec(program: SwarmdCommand, run: Run): void {
     .value('-c, --container <name>', 'sidecar or init container to run in')
     .value('--detach-keys <keys>', 'key sequence that detaches and leaves the command running', DETACH_KEYS)
     .stopAtOperand();
-  withConnectionFlags(command).run(run, ([ref = '', ...words], self) => exec(run.cli, self, ref, words));
+  withConnectionFlags(command).run(run, ([ref = '', ...words], self) =>
+    exec(run.cli, self, (api) => fullRef(run.cli, api, ref), words),
+  );
 }
 
 function detachKeysOf(command: SwarmdCommand, text: string): Uint8Array {
@@ -50,7 +53,7 @@ function detachKeysOf(command: SwarmdCommand, text: string): Uint8Array {
 export async function exec(
   cli: CliEnv,
   command: SwarmdCommand,
-  ref: string,
+  findTask: (api: ApiConnection) => Promise<string>,
   words: readonly string[],
   flags: ExecFlags = command.opts<ExecFlags>(),
 ): Promise<number> {
@@ -81,16 +84,17 @@ export async function exec(
     tty: tty && !detach,
     detachKeys: detachKeysOf(command, detachKeys),
   };
-  return withApi(command, cli, (api) =>
-    runTerminalSession(
+  return withApi(command, cli, async (api) => {
+    const ref = await findTask(api);
+    return await runTerminalSession(
       cli,
       (size) => {
         const sized = size === null ? purpose : { ...purpose, size };
         return api.openChannel({ ref, purpose: sized }, { signal: cli.interrupt });
       },
       options,
-    ),
-  );
+    );
+  });
 }
 
 export function registerAttach(program: SwarmdCommand, run: Run): void {
@@ -100,11 +104,12 @@ export function registerAttach(program: SwarmdCommand, run: Run): void {
     .flag('-i, --interactive', 'forward standard input; the service must keep stdin open')
     .flag('-t, --tty', 'use raw mode, for a task that has a terminal')
     .value('--detach-keys <keys>', 'key sequence that detaches from the task', DETACH_KEYS);
-  withConnectionFlags(command).run(run, async ([ref = ''], self) => {
+  withConnectionFlags(command).run(run, async ([typed = ''], self) => {
     const { interactive = false, tty = false, detachKeys } = self.opts<ExecFlags>();
     const options = { stdin: interactive, tty, detachKeys: detachKeysOf(self, detachKeys) };
     const { cli } = run;
     return await withApi(self, cli, async (api) => {
+      const ref = await fullRef(cli, api, typed);
       const purpose = { kind: 'attach', stdin: interactive } as const;
       try {
         const open = (): TaskChannel => api.openChannel({ ref, purpose }, { signal: cli.interrupt });
@@ -149,7 +154,11 @@ export function registerPortForward(program: SwarmdCommand, run: Run): void {
         fullName(self),
       );
     });
-    return await withApi(self, run.cli, (api) => forwardPorts(run.cli, api, ref, forwards));
+    return await withApi(self, run.cli, async (api) => {
+      // Otherwise only the first connection would show a mistake in the name.
+      const target = await knownRef(run.cli, api, ref);
+      return await forwardPorts(run.cli, api, target, forwards);
+    });
   });
 }
 

@@ -4,6 +4,7 @@ import type { TaskStatsView } from '../../model/api.ts';
 import type { Run, SwarmdCommand } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import { runWithApi } from '../connection/run.ts';
+import { fullRef } from '../connection/short-names.ts';
 import {
   type Column,
   columnsOf,
@@ -42,9 +43,10 @@ export function registerStats(program: SwarmdCommand, run: Run): void {
     .sub('stats', 'show live resource usage of running tasks')
     .alias('top')
     .argument('[service|task]', 'show only this service or task');
-  runWithApi(withStatsFlags(command), run, (api, cli, [service = null]) => {
+  runWithApi(withStatsFlags(command), run, async (api, cli, [ref]) => {
+    const service = ref === undefined ? null : await fullRef(cli, api, ref);
     const flags = command.opts<StatsFlags>();
-    return showStats(cli, flags, {
+    return await showStats(cli, flags, {
       columns: COLUMNS,
       sample: () => api.call('task.stats', { service }),
       rowsOf: (before, now) => statsRows(before, now, flags.trunc === false),

@@ -8,6 +8,7 @@ import {
 import { eventKinds, type HistoryEvent } from '../../../model/history/event.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { fullRef, knownRef } from '../../connection/short-names.ts';
 import { nextPage } from '../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { parseFilters } from '../../flags/filters.ts';
@@ -71,9 +72,14 @@ async function events(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   const textOf = (event: HistoryEvent): string =>
     `${eventText(cli, event, flags.format)}\n${hasLogs ? outputText(event.output) : ''}`;
   const after = flags.after !== undefined && { after: flags.after };
-  await withApi(command, cli, (api) =>
-    followEvents(cli, api, { ...query, ...after }, (page) => page.map(textOf)),
-  );
+  // The past also has services that no longer exist.
+  const find = (query.sinceMs ?? query.untilMs ?? flags.after) === undefined ? knownRef : fullRef;
+  await withApi(command, cli, async (api) => {
+    const services = query.services && (await Promise.all(query.services.map((one) => find(cli, api, one))));
+    await followEvents(cli, api, { ...query, ...after, ...(services && { services }) }, (page) =>
+      page.map(textOf),
+    );
+  });
 }
 
 /** Prints the texts of the events until their range ends. Without a start, it begins with the next event. */

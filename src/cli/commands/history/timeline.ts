@@ -2,6 +2,7 @@
 import { TIMELINE_LINES_MAX } from '../../../model/history/event-api.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { fullRef } from '../../connection/short-names.ts';
 import type { CliEnv } from '../../context.ts';
 import { coverageWarnings, timelineText } from '../../output/events.ts';
 import { printError, printLine, printRaw } from '../../output/format.ts';
@@ -17,7 +18,10 @@ export function registerTimeline(program: SwarmdCommand, run: Run): void {
 
 async function timeline(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
   const range = rangeOf(command, cli);
-  const story = await withApi(command, cli, (api) => api.call('event.timeline', { ref, ...range }));
+  const story = await withApi(command, cli, async (api) => {
+    const [, kind = '', name = ref] = /^(service\/)(.*)/.exec(ref) ?? [];
+    return await api.call('event.timeline', { ref: kind + (await fullRef(cli, api, name)), ...range });
+  });
   for (const warning of coverageWarnings(story, range)) printError(cli, warning);
   if (story.truncated)
     printError(cli, `warning: these are the last ${TIMELINE_LINES_MAX} lines; use --until for earlier ones`);

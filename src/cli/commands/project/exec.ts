@@ -61,7 +61,7 @@ export function registerProjectExec(compose: SwarmdCommand, run: Run): void {
     const env = flags.env.every((entry) => entry.includes('='))
       ? flags.env
       : withValues(await projectVariables(workspaceOf(cli), command.opts<ProjectFlags>()), flags.env);
-    return await exec(cli, command, task.id, words, {
+    return await exec(cli, command, () => Promise.resolve(task.id), words, {
       ...flags,
       env,
       detachKeys: DETACH_KEYS,

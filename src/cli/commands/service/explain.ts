@@ -13,6 +13,7 @@ import { scheduleFacts, scheduleHelp } from '../../../presentation/schedule.ts';
 import { verdictText } from '../../../presentation/verdict.ts';
 import { viewService } from './list.ts';
 import { runForEach, runWithApi } from '../../connection/run.ts';
+import { fullRef } from '../../connection/short-names.ts';
 
 function withFormat(command: SwarmdCommand): SwarmdCommand {
   return withConnectionFlags(command.oneOf('--format <format>', 'table or json', ['table', 'json']));
@@ -54,7 +55,7 @@ export function registerTask(program: SwarmdCommand, run: Run): void {
     .sub('explain', 'why a task runs where it does, or does not run')
     .argument('<task>', 'id, or name such as web.1');
   runWithApi(withFormat(command), run, async (api, cli, [ref = '']) => {
-    const found = await api.call('task.explain', { ref });
+    const found = await api.call('task.explain', { ref: await fullRef(cli, api, ref) });
     if (isJson(command)) printLine(cli, JSON.stringify(found));
     else printExplanation(cli, [found.task], found.nodes, `Task ${found.task.name}, placed now,`);
   });
@@ -62,7 +63,7 @@ export function registerTask(program: SwarmdCommand, run: Run): void {
     .sub('rm', 'stop tasks, which their services replace in the same slots')
     .argument('<task...>', 'id, or name such as web.1');
   runForEach(removal, run, async (api, cli, ref) => {
-    await api.call('task.remove', { ref });
+    await api.call('task.remove', { ref: await fullRef(cli, api, ref) });
     printLine(cli, ref);
   });
 }

@@ -25,6 +25,7 @@ import { naturalCompare } from '../../../presentation/format.ts';
 import { lastRunText, nextRunText } from '../../../presentation/schedule.ts';
 import { selectsTask } from '../../../model/network/selection.ts';
 import { runForEach, runWithApi } from '../../connection/run.ts';
+import { fullRef } from '../../connection/short-names.ts';
 
 interface ListFlags {
   readonly filter: readonly string[];
@@ -163,9 +164,14 @@ export async function inspectService(api: ApiConnection, ref: string): Promise<S
   }
 }
 
-/** Like {@link inspectService}, with the leader's autoscaling measurement. */
+/** Like {@link inspectService}, for a name that the user has typed. It may be short. */
+export async function findService(cli: CliEnv, api: ApiConnection, ref: string): Promise<ServiceView> {
+  return await inspectService(api, await fullRef(cli, api, ref));
+}
+
+/** Like {@link findService}, with the leader's autoscaling measurement. */
 export async function viewService(cli: CliEnv, api: ApiConnection, ref: string): Promise<ScaledView> {
-  const service = await inspectService(api, ref);
+  const service = await findService(cli, api, ref);
   const [view = service] = await withAutoscaling(api, [service], cli.interrupt);
   return view;
 }
@@ -206,7 +212,7 @@ export function registerServiceRemove(parent: SwarmdCommand, run: Run): void {
     .alias('remove')
     .argument('<service...>', 'names or ids');
   runForEach(command, run, async (api, cli, ref) => {
-    const service = await inspectService(api, ref);
+    const service = await findService(cli, api, ref);
     await api.call('service.remove', { ref: service.id });
     printLine(cli, ref);
   });

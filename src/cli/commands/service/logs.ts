@@ -5,6 +5,7 @@ import type { LogRecord } from '../../../model/task-io.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { fullRef } from '../../connection/short-names.ts';
 import { parseTime, timeOf } from '../../flags/time.ts';
 import { printRaw } from '../../output/format.ts';
 import { withNearestService } from './list.ts';
@@ -30,8 +31,11 @@ export function registerServiceLogs(parent: SwarmdCommand, run: Run): void {
     .sub('logs', 'show the output of a service or task')
     .argument('<service|task>', "name or id, also of a project's container");
   withLogFlags(command).run(run, ([ref = '']) => {
-    const params = { ref, ...logSelectionOf(run.cli, command) };
-    return withApi(command, run.cli, (api) => printLogs(run.cli, api, params, command.opts<LogFlags>()));
+    const { cli } = run;
+    const selection = logSelectionOf(cli, command);
+    return withApi(command, cli, async (api) =>
+      printLogs(cli, api, { ...selection, ref: await fullRef(cli, api, ref) }, command.opts<LogFlags>()),
+    );
   });
 }
 

@@ -4,7 +4,7 @@ import { FlagReader } from '../../flags/values.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { printLine } from '../../output/format.ts';
 import { reportOutcome, waitForService } from '../../wait.ts';
-import { inspectService } from './list.ts';
+import { findService } from './list.ts';
 
 export function registerServiceRun(parent: SwarmdCommand, run: Run): void {
   const command = parent
@@ -19,7 +19,7 @@ export function registerServiceRun(parent: SwarmdCommand, run: Run): void {
     const flags = new FlagReader(self.opts());
     const timeoutMs = flags.durationMs('timeout') ?? null;
     return withApi(self, cli, async (api) => {
-      const { id } = await inspectService(api, ref);
+      const { id } = await findService(cli, api, ref);
       const replace = flags.bool('replace') === true;
       await api.call('service.run', { ref: id, replace });
       printLine(cli, ref);

@@ -19,7 +19,7 @@ import { warnOfRootProcesses, warnOfLocalVolumes } from '../../../projects/spec-
 import { registryAuthFor } from '../../registry-auth.ts';
 import { changeSpec } from '../../flags/service-change.ts';
 import { addServiceFlags } from '../../flags/service.ts';
-import { inspectService } from './list.ts';
+import { findService, inspectService } from './list.ts';
 import { reportOutcome, waitForService } from '../../wait.ts';
 import { withCompletions } from '../../../model/workload/jobs.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';
@@ -54,7 +54,7 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
     const isForecast = flags.bool('dry-run') === true;
     const ids = await fetchIds(api, isForecast ? [] : flags.list('network-add'));
     const changed = async (): Promise<{ service: Service; spec: ServiceSpec }> => {
-      const service = await inspectService(api, ref);
+      const service = await findService(cli, api, ref);
       const environment = (name: string): string | undefined => cli.env[name];
       return { service, spec: changeSpec({ flags, spec: service.spec, environment, ids }) };
     };
@@ -129,7 +129,7 @@ async function rollback(cli: CliEnv, command: SwarmdCommand, ref: string): Promi
   const flags = new FlagReader(command.opts());
   const timeoutMs = flags.durationMs('timeout') ?? null;
   return withApi(command, cli, async (api) => {
-    const service = await inspectService(api, ref);
+    const service = await findService(cli, api, ref);
     await retryOnConflict(async () => {
       const { specVersion, meta } = await inspectService(api, service.id);
       requireSameSpec(ref, service, { specVersion }, 'inspect it, then roll it back');
@@ -169,7 +169,7 @@ async function promote(cli: CliEnv, command: SwarmdCommand, ref: string): Promis
   const flags = new FlagReader(command.opts());
   const timeoutMs = flags.durationMs('timeout') ?? null;
   return withApi(command, cli, async (api) => {
-    const service = await inspectService(api, ref);
+    const service = await findService(cli, api, ref);
     await retryOnConflict(async () => {
       const { specVersion, meta } = await inspectService(api, service.id);
       requireSameSpec(ref, service, { specVersion }, 'inspect it, then promote it');
@@ -258,7 +258,7 @@ async function scaleOne(
   replicas: number,
   dryRun: boolean,
 ): Promise<Service> {
-  const service = await inspectService(api, ref);
+  const service = await findService(cli, api, ref);
   const { mode } = service.spec;
   if (mode.kind !== 'replicated' && mode.kind !== 'replicated-job') {
     throw new SwarmdError(
