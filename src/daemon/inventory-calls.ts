@@ -2,9 +2,11 @@
 import { failedPrecondition } from '../base/errors.ts';
 import {
   ABANDON_DIRECTORY_METHOD,
+  CREATE_DIRECTORY_METHOD,
   type EngineInventory,
   INVENTORY_METHOD,
   type InventoryQuery,
+  type NewDirectory,
   REMOVE_VOLUME_METHOD,
 } from '../model/stack/project.ts';
 import { UNOWNED_MODE } from '../model/volumes/whereabouts.ts';
@@ -65,6 +67,11 @@ export function withInventoryCalls(
       await using _created = await pin(real, UNOWNED_MODE);
       await data.sightings.forget(name);
       return true;
+    },
+    [CREATE_DIRECTORY_METHOD]: async (params) => {
+      if (data === undefined || !seesProcessesOf(engineHost ?? '')) return false;
+      const { createNewDirectory } = await import('../worker/volumes/paths/new-directory.ts');
+      return await createNewDirectory(dataDir, data.sightings, params as NewDirectory);
     },
     [REMOVE_VOLUME_METHOD]: async (params, { signal }) => {
       const volume = params as { stack: string | null; name: string };

@@ -1,6 +1,6 @@
 /** The methods of volumes and their data. */
 import type { TransientVolume } from '../volumes/hidden-paths.ts';
-import { LEVEL_0_3, LEVEL_0_4 } from '../../base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4, LEVEL_0_5 } from '../../base/feature-level.ts';
 import type { VolumeView } from '../resource-api.ts';
 import type { InventoryQuery, StackInventory } from '../stack/project.ts';
 import type { VolumeOperationView, VolumeSize } from '../volumes/views.ts';
@@ -56,6 +56,15 @@ export const volumeContracts = {
       audit: 'before',
       inDashboard: true,
       level: [LEVEL_0_3, 'deleting volumes'],
+    }),
+    /** `isCreated` is false if the path exists, or if the node has seen data there. The stack needs the bind's grant. */
+    'volume.create-directory': onLeader<
+      { stack: string; node: string; path: string },
+      { isCreated: boolean }
+    >('deployer', 'change', {
+      locks: 'none',
+      audit: 'before',
+      level: [LEVEL_0_5, 'creating a directory on a node'],
     }),
     'volume.abandon': onLeader<{ name: string; node: string | null; once?: string }, null>(
       'operator',

@@ -126,6 +126,15 @@ export const INVENTORY_METHOD = 'worker.inventory';
 export const REMOVE_VOLUME_METHOD = 'worker.remove-volume';
 /** With `{ name }`. The result is whether the directory was lost or moved. Since feature level 10. */
 export const ABANDON_DIRECTORY_METHOD = 'worker.abandon-directory';
+/** With a {@link NewDirectory}. The result is whether the node has created it. Since feature level 10. */
+export const CREATE_DIRECTORY_METHOD = 'worker.create-directory';
+
+export interface NewDirectory {
+  readonly stack: string;
+  /** Absent if the stack is not deployed. */
+  readonly stackCreatedAt?: number;
+  readonly path: string;
+}
 
 /** The most volumes, and the most images, that one query names. */
 export const INVENTORY_NAMES_MAX = 2_000;

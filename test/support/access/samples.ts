@@ -202,6 +202,7 @@ function methodParams({
     'volume.operation': { ref: 'missing' },
     'volume.inventory': { stack, volumes: [`${stack}_data`], images: [] },
     'volume.remove': { stack, name: 'missing', node: ref },
+    'volume.create-directory': { stack, node: ref, path: '/srv/missing/data' },
     'volume.abandon': { name: 'missing', node: null },
     'network.list': { stack: null },
     'network.inspect': { ref: `${stack}_net` },

@@ -20,6 +20,7 @@ import { operationHandlers } from './operations.ts';
 import { removeVolume } from './remove.ts';
 import { redactedVolume } from './views.ts';
 import { mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { createDirectory } from './new-directories.ts';
 import { abandonDirectory } from './lost-directories.ts';
 
 async function abandonVolume(
@@ -59,6 +60,7 @@ async function abandonVolume(
 
 export const volumeHandlers = {
   'volume.inventory': { run: stackInventory, visibility: { params: inScope } },
+  'volume.create-directory': { run: createDirectory, visibility: { params: inScope } },
   'volume.remove': { run: removeVolume, visibility: 'closed' },
   'volume.list': {
     run: ({ view, caller, nowMs }, params) => listVolumes(view, caller, params, nowMs()),

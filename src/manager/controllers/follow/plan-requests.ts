@@ -34,7 +34,7 @@ const READS: ReadonlySet<string> = new Set([
   'task.list',
   'volume.inventory',
 ]);
-const CHANGES: ReadonlySet<string> = new Set(['image.share', 'volume.abandon']);
+const CHANGES: ReadonlySet<string> = new Set(['image.share', 'volume.abandon', 'volume.create-directory']);
 
 export function servingPlanner(context: FollowContext, source: PlannedSource): Planning['serve'] {
   const lookUp = sourceLookup(context, source);

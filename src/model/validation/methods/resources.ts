@@ -196,6 +196,18 @@ export const resourceShapes = (once: z.ZodType<string | null>) => ({
       node: z.string().describe('Host name or id of the node.'),
     },
   },
+  'volume.create-directory': {
+    summary: 'Creates the missing source of a new bind mount on a node.',
+    parameters: {
+      stack,
+      node: z.string().describe('Host name or id of the node.'),
+      path: z
+        .string()
+        .max(4_096)
+        .regex(/^\/[^\0]*$/)
+        .describe('The absolute path of the directory.'),
+    },
+  },
   'volume.abandon': {
     summary: 'Stops waiting for the data of a volume, so that its tasks may start on an empty one.',
     parameters: {

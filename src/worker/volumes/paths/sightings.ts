@@ -58,9 +58,15 @@ export class Sightings {
 
   /** The directory that the next container of the stack would get. */
   forStart(data: BoundData, stackCreatedAt: number | undefined): Promise<Whereabouts> {
-    const isAfterRemoval =
-      stackCreatedAt === undefined || this.#seen.get(data.name)?.stackCreatedAt !== stackCreatedAt;
-    return this.#search(data, { isStart: true, isAfterRemoval });
+    return this.#search(data, {
+      isStart: true,
+      isAfterRemoval: this.isAfterRemoval(data.name, stackCreatedAt),
+    });
+  }
+
+  /** Whether the stack that last used the directory has been removed since. */
+  isAfterRemoval(name: string, stackCreatedAt: number | undefined): boolean {
+    return stackCreatedAt === undefined || this.#seen.get(name)?.stackCreatedAt !== stackCreatedAt;
   }
 
   /** The directory that containers have now, or had last. */
