@@ -49,6 +49,8 @@ export interface Traits {
   readonly pinFollowsData: boolean;
   /** A scale-down to one replica keeps the lowest running slot, by whose data `up` chose the node. */
   readonly keepsFirstReplica: boolean;
+  /** Scaling or a label leaves an unfinished update as it is. After a pause, new replicas run what still serves. */
+  readonly scalesWithoutResuming: boolean;
   /** Further replicas use the local volumes of the first, unless the spec spreads them. */
   readonly sharesVolumes: boolean;
   /** A missing host path is created empty, so a task on another node would start without its files. */
@@ -91,6 +93,7 @@ const SWARM: Traits = {
   setsKernelDomain: false,
   pinFollowsData: false,
   keepsFirstReplica: false,
+  scalesWithoutResuming: false,
   sharesVolumes: false,
   createsHostPaths: false,
   recordsHostPaths: false,
@@ -120,6 +123,7 @@ const PROJECT: Traits = {
   setsKernelDomain: true,
   pinFollowsData: true,
   keepsFirstReplica: true,
+  scalesWithoutResuming: true,
   sharesVolumes: true,
   createsHostPaths: true,
   recordsHostPaths: true,

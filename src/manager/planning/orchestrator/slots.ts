@@ -3,6 +3,8 @@ import { isCanary } from '../../../model/canary/status.ts';
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import { groupSlots, type Slot } from '../../../model/slots/slot.ts';
 import { awaitsNode, isActive, isUp, mayHaveStarted } from '../../../model/task-state.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
+import { isUpToDate } from '../../../model/task-currency.ts';
 import type { StateView } from '../../state/view.ts';
 import { isLost } from './node-fit.ts';
 
@@ -29,9 +31,10 @@ export function mayBeRunning(view: StateView, task: Task): boolean {
 
 /** Whether the update or rollback that `status` describes created the task. */
 export function isCreatedByUpdate(service: Service, status: UpdateStatus, task: Task): boolean {
+  if (task.update?.startedAt !== status.startedAt) return false;
   // A canary outlasts changes of the weight and the replica count.
-  const isCurrent = task.specVersion === service.specVersion || isCanary(service, task);
-  return isCurrent && task.update?.startedAt === status.startedAt;
+  if (task.specVersion === service.specVersion || isCanary(service, task)) return true;
+  return traitsOf(service.spec).scalesWithoutResuming && isUpToDate(service, task);
 }
 
 /** Every slot that has tasks, lowest first (by number, then node id), without its canaries. */

@@ -5,6 +5,7 @@ import { crashingMember } from '../../../model/status/restarts.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
 import { hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
 import type { StateView } from '../../state/view.ts';
 import { hasLastingVolumes } from '../../state/anonymous-volumes.ts';
@@ -50,6 +51,10 @@ export function fallbackTask(view: StateView, service: Service): Task | undefine
 
 /** The task that new replicas are like, because the service's own version has failed beside it. */
 export function taskToScale(view: StateView, service: Service): Task | undefined {
+  if (service.updateStatus?.state === 'paused' && traitsOf(service.spec).scalesWithoutResuming)
+    return [...view.tasksOfService(service.id)].find(
+      (task) => isUp(task) && isSound(task) && !fitsService(service, task),
+    );
   const good = fallbackTask(view, service);
   const hasFailedTrial = (task: Task): boolean =>
     task.update?.failedAt !== undefined && fitsService(service, task);

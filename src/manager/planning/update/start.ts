@@ -14,7 +14,7 @@ import { taskSpecOf } from '../../../model/workload/identity.ts';
 import { isJob, isScaling } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { keepInProject } from '../../../model/stack/project.ts';
-import { withoutStop } from '../../../model/stack/stopped.ts';
+import { isStoppedService, withoutStop } from '../../../model/stack/stopped.ts';
 import type { DefaultTarget } from '../../../model/volumes/policy.ts';
 import { keepRetention } from '../../../model/volumes/retention.ts';
 import { holdChange } from '../orchestrator/hold.ts';
@@ -29,6 +29,8 @@ import { runSameTasks } from '../../../model/task-currency.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
 import { isOnTrial } from '../replacement/trial.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
 import { withDirectoriesOf } from '../../../model/volumes/directories.ts';
 
 /** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies or live files differ. */
@@ -87,8 +89,7 @@ function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: S
 /** Whether `spec` leaves the tasks of a paused update or rollback as they failed, as scaling or a label does. */
 export function resumesFailure({ spec: before, updateStatus }: Service, spec: ServiceSpec): boolean {
   const rolledOut = (one: ServiceSpec): unknown => [lastingPart(taskSpecOf(one)), one.endpoint];
-  const isPaused = updateStatus?.state === 'paused' || updateStatus?.state === 'rollback_paused';
-  return isPaused && deepEqual(rolledOut(before), rolledOut(spec));
+  return isPaused(updateStatus) && deepEqual(rolledOut(before), rolledOut(spec));
 }
 
 /** Scaling or resuming an unfinished update keeps its rollback target. Otherwise a rollback would restore the failing spec. */
@@ -97,13 +98,29 @@ function withOpenTarget(service: Service, changed: Service, tasks: Iterable<Task
   const continues =
     updateStatus?.state === 'updating'
       ? isScaling(spec, changed.spec)
-      : updateStatus?.state === 'paused' && resumesFailure(service, changed.spec);
+      : resumesFailure(service, changed.spec);
   if (previousSpec === undefined || isRestart(service)) return changed;
   if (!continues) return isOnTrial(service, tasks) ? withFormerOf(service, changed) : changed;
   return withFormerOf(
     { ...service, previousSpec: { ...previousSpec, mode: withoutStop(changed.spec).mode } },
     changed,
   );
+}
+
+/**
+ * `changed` with the unfinished update of `service`, if it was only scaled or labelled. A new update would not know
+ * that the first slot has failed, and would go on to replace the tasks that still serve.
+ */
+function withOpenUpdate(service: Service, changed: Service): Service {
+  const { spec, updateStatus, canaryStatus } = service;
+  const { mode, labels } = changed.spec;
+  if (updateStatus === undefined || canaryStatus !== undefined || !traitsOf(spec).scalesWithoutResuming)
+    return changed;
+  const isOpen = updateStatus.state === 'updating' || isPaused(updateStatus);
+  const stops = isStoppedService(changed.spec) || (mode.kind === 'replicated' && mode.replicas === 0);
+  return isOpen && !stops && isScaling({ ...spec, labels }, changed.spec)
+    ? { ...changed, updateStatus }
+    : changed;
 }
 
 /** A restart after an updated dependency changed no spec, so the previous one is not what ran before it. */
@@ -129,7 +146,7 @@ export function startUpdate(
   const isRewritten = deepEqual({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
   const service = isRewritten && current.spec.dockerEcho !== spec.dockerEcho ? { ...current, spec } : current;
   if (!deepEqual(service.spec, spec)) {
-    const held = holdChange(service, withSpec(service, spec, nowMs), 'update');
+    const held = holdChange(service, withOpenUpdate(service, withSpec(service, spec, nowMs)), 'update');
     const changed =
       isReturn || runSameTasks(service.spec, spec) ? held : withDependencyStatus(held, { spared: undefined });
     const keepsTarget = deepEqual(

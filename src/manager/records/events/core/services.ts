@@ -53,7 +53,8 @@ function modeText({ spec: { mode, schedule } }: Service): string {
 
 /** Whether this change begins a rollback, which swaps the spec. */
 function isRolledBack({ before, after }: Step): boolean {
-  return after.specVersion !== before.specVersion && isRollback(after.updateStatus);
+  const isNew = after.updateStatus?.startedAt !== before.updateStatus?.startedAt;
+  return after.specVersion !== before.specVersion && isNew && isRollback(after.updateStatus);
 }
 
 function specEvents(step: Step): void {
