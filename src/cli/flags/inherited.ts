@@ -1,5 +1,6 @@
 /** Flags that may precede or follow the name of a command. */
 import type { SwarmdCommand } from '../command.ts';
+import type { CliEnv } from '../context.ts';
 
 /** The text flags of a command and of its parents, by attribute name; the innermost wins. */
 export function inheritedFlags(command: SwarmdCommand): Readonly<Record<string, string | undefined>> {
@@ -11,4 +12,9 @@ export function inheritedFlags(command: SwarmdCommand): Readonly<Record<string, 
     }
   }
   return merged;
+}
+
+/** The name that the command line or the shell gives a project. */
+export function chosenName({ env }: CliEnv, command: SwarmdCommand): string | undefined {
+  return inheritedFlags(command)['projectName'] ?? (env['COMPOSE_PROJECT_NAME'] || undefined);
 }

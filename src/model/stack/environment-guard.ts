@@ -32,7 +32,8 @@ export interface Difference {
 
 export interface Comparison {
   readonly differences: readonly Difference[];
-  readonly isOtherApplication: boolean;
+  /** `other-repository` is another application that the stack follows. */
+  readonly kind: 'same-application' | 'other-application' | 'other-repository';
 }
 
 export function followedSide({ url, branch, tag, composeFiles, envFiles }: SourceSpec): Side {
@@ -65,7 +66,9 @@ export function compareSides(deployed: Side, next: Side): Comparison {
     ...(isSameWay ? lists('envFiles', 'no --env-file') : []),
     ...lists('valueFiles', 'values from no file'),
   ];
-  return { differences, isOtherApplication };
+  if (!isOtherApplication) return { differences, kind: 'same-application' };
+  const followsOther = deployed.isFollowed && isSameOrigin(deployed, next) === false;
+  return { differences, kind: followsOther ? 'other-repository' : 'other-application' };
 }
 
 /**
@@ -73,12 +76,12 @@ export function compareSides(deployed: Side, next: Side): Comparison {
  * @param isNamed whether the command names the stack, so that no directory or file has chosen it.
  */
 export function verdictOf(
-  { differences, isOtherApplication }: Comparison,
+  { differences, kind }: Comparison,
   replaced: readonly string[],
   isNamed: boolean,
 ): 'deploy' | 'confirm' | 'needs-name' {
   if (differences.length === 0) return 'deploy';
-  return !isNamed && (isOtherApplication || replaced.length > 0) ? 'needs-name' : 'confirm';
+  return !isNamed && (kind !== 'same-application' || replaced.length > 0) ? 'needs-name' : 'confirm';
 }
 
 function isOtherRef({ ref: deployed, isFollowed }: Side, { ref: next, ...side }: Side): boolean {

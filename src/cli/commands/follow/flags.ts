@@ -14,6 +14,7 @@ export interface ValueFlags {
   readonly env: readonly string[];
   readonly envFile: readonly string[];
   readonly secretFile: readonly string[];
+  readonly previousValues?: boolean;
 }
 
 /** The options that mean nothing without `--follow`. */
@@ -25,6 +26,7 @@ const FOLLOW_OPTIONS = [
   'gitCredentials',
   'env',
   'secretFile',
+  'previousValues',
   'acceptChanges',
 ];
 
@@ -50,6 +52,10 @@ export function withValueFlags(command: SwarmdCommand): SwarmdCommand {
     .list(
       '--secret-file <path[=file]>',
       'file that a followed stack keeps at this path of its repository; "-" reads standard input',
+    )
+    .flag(
+      '--previous-values',
+      'bring back the values of a followed stack that were replaced or removed last',
     );
 }
 

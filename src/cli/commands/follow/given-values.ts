@@ -1,11 +1,12 @@
 /** Reads the values that flags give to a followed stack. No error quotes a value. */
 import { statSync } from 'node:fs';
-import { normalize, resolve } from 'node:path';
+import { normalize, relative, resolve } from 'node:path';
 import { invalidArgument } from '../../../base/errors.ts';
 import { isRepositoryPath } from '../../../model/follow/git-names.ts';
 import {
   type SourceValues,
   type ValueFile,
+  type ValueNames,
   VALUES_BYTES_MAX,
   VARIABLE_NAME,
 } from '../../../model/follow/values.ts';
@@ -13,6 +14,7 @@ import { parseEnvFile } from '../../../stacks/compose/env-file.ts';
 import type { CliEnv } from '../../context.ts';
 import { printWarnings } from '../../output/format.ts';
 import { readGivenBytes } from '../stack/compose-files.ts';
+import type { Checkout } from './checkout.ts';
 import type { ValueFlags } from './flags.ts';
 
 /** `-e` wins over the files of variables, and a later file over an earlier one. */
@@ -30,6 +32,24 @@ export async function givenValues(cli: CliEnv, flags: ValueFlags): Promise<Sourc
     files.set(normalize(path), await readValueFile(cli, file));
   }
   return { variables: await readVariables(cli, flags.envFile, named), files: Object.fromEntries(files) };
+}
+
+/**
+ * The files of variables that the stack also keeps as files, such as that of `env_file: .env.prod`, by their paths.
+ * The services read the kept file, so the variables alone would not reach them.
+ */
+export async function alsoKeptFiles(
+  cli: CliEnv,
+  checkout: Checkout | null,
+  envFiles: readonly string[],
+  kept: ValueNames,
+): Promise<Record<string, ValueFile>> {
+  const files = new Map<string, ValueFile>();
+  for (const file of envFiles) {
+    const path = checkout?.pathOf(file) ?? relative(cli.cwd, resolve(cli.cwd, file));
+    if (kept.files.includes(path)) files.set(path, await readValueFile(cli, file));
+  }
+  return Object.fromEntries(files);
 }
 
 function splitPair(text: string): [string, string?] {

@@ -4,8 +4,13 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import { isRepositoryPath, isSameRepository, repositoryName } from '../../../model/follow/git-names.ts';
-import type { SourceSpec } from '../../../model/follow/source.ts';
-import { changeValues, NO_DOT_ENV, type SourceValues, valueNames } from '../../../model/follow/values.ts';
+import { refollowCommand, type SourceSpec } from '../../../model/follow/source.ts';
+import {
+  NO_DOT_ENV,
+  type SourceValues,
+  valueNames,
+  type ValuesChange,
+} from '../../../model/follow/values.ts';
 import type { StackView } from '../../../model/stack/api.ts';
 import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
 import { type Project, type ProjectFlags, readProject } from '../../../projects/find.ts';
@@ -13,16 +18,21 @@ import { readStackName } from '../../../stacks/compose/load-stack.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { chosenName } from '../../flags/inherited.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { workspaceOf } from '../stack/compose-files.ts';
 import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { specOf, startFollowing } from '../stack/follow.ts';
-import { requireLevel } from '../../../projects/level.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { lastingNames } from '../stack/deployed-from.ts';
+import { projectIntent } from '../stack/guard.ts';
+import { clusterLevel, requireLevel } from '../../../projects/level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { withCheckoutValues } from './checkout-values.ts';
 import { type Checkout, findCheckout } from './checkout.ts';
 import { givenFlags, type ValueFlags } from './flags.ts';
-import { givenValues } from './given-values.ts';
+import { alsoKeptFiles, givenValues } from './given-values.ts';
+import { guardFollowing } from './guard.ts';
+import { compareValues, keptNames, previousChange, reportReplaced } from './replaced-values.ts';
 
 interface UpFollowFlags extends ProjectFlags, ValueFlags {
   readonly follow: string;
@@ -106,17 +116,19 @@ export async function followProject(
   return await withApi(command, cli, async (api) => {
     await requireLevel(api, LEVEL_0_4, 'up --follow');
     const stacks = await api.call('stack.list', {});
-    const chosen = flags.projectName ?? (cli.env['COMPOSE_PROJECT_NAME'] || undefined);
+    const chosen = chosenName(cli, command);
     const stack =
       chosen ??
       (local
         ? nameInCheckout(local, spec.url, stacks)
         : await api.call('source.name', { spec, values: given }).catch(adviseName));
-    const { source } = stacks.find(({ id }) => id === stack) ?? {};
+    const deployed = stacks.find(({ id }) => id === stack);
+    const { source } = deployed ?? {};
     const isDeployed = source !== undefined && source.applied.id !== '';
     if (chosen === undefined) requireClearName(stack, spec, stacks);
     // Later, the command may run in a checkout whose .env is meant for development.
-    const isFirst = !isDeployed && !(await hasValues(api, stack));
+    const kept = await keptNames(api, stack);
+    const isFirst = !isDeployed && kept.variables.length + kept.files.length === 0;
     const read =
       checkout && local && isFirst
         ? await withCheckoutValues(cli, checkout, local, given, await api.call('service.list', { stack }))
@@ -124,11 +136,23 @@ export async function followProject(
     if (read === given && flags.envFile.length === 0) noteUnsent(cli, stack, checkout, isFirst);
     // It is a value, so that it lasts when the command is repeated without the file.
     const replacesDotEnv = ownEnvFiles.length > 0 && flags.envFile.every((file) => basename(file) !== '.env');
-    const values = changeValues(read, replacesDotEnv ? { variables: { [NO_DOT_ENV]: '1' } } : {});
+    const also = await alsoKeptFiles(cli, checkout, ownEnvFiles, kept);
+    const valueFiles = read !== given && flags.envFile.length === 0 ? local?.files.envFile : ownEnvFiles;
+    const values = {
+      variables: { ...read.variables, ...(replacesDotEnv && { [NO_DOT_ENV]: '1' }) },
+      files: { ...also, ...read.files },
+      ...(await previousChange(api, flags)),
+      ...(await namingFiles(cli, api, checkout, valueFiles ?? [])),
+    };
+    const [following, comparison] = [{ stack, spec, values }, await compareValues(api, stack, values)];
+    const intent = projectIntent(cli, command);
+    await guardFollowing(cli, api, { ...intent, following, deployed, values: comparison }, options);
     const names = Object.values(valueNames(read)).flat();
     if (names.length > 0 && !options.quiet)
       printLine(cli, escapeValue(`Sending values that are not in git: ${names.join(', ')}`));
-    const started = startFollowing(cli, api, { stack, spec, values }, options);
+    const undo = source?.spec.project ? refollowCommand(stack, source.spec) : `swarmd stack values ${stack}`;
+    if (!options.quiet && !options.dryRun) await reportReplaced(cli, api, comparison, undo);
+    const started = startFollowing(cli, api, following, options);
     return await (chosen === undefined ? started.catch(adviseName) : started);
   });
 }
@@ -194,10 +218,6 @@ function nameInCheckout({ input }: Project, url: string, stacks: readonly StackV
 /** Compose names every project in `deploy/compose.yaml` "deploy", even a project that has just moved there. */
 function requireClearName(stack: string, { url }: SourceSpec, stacks: readonly StackView[]): void {
   const named = stacks.find(({ id }) => id === stack);
-  if (named?.source !== undefined && !isSameRepository(named.source.spec.url, url))
-    throw failedPrecondition(
-      `stack ${stack} follows another repository; give -p another name, or add -p ${stack} to replace it`,
-    );
   const broken = stacks.find(
     ({ source }) =>
       source?.problem?.reason === 'InvalidFiles' &&
@@ -216,14 +236,15 @@ function adviseName(cause: unknown): never {
   throw new SwarmdError('PERMISSION_DENIED', message, { cause });
 }
 
-async function hasValues(api: ApiConnection, stack: string): Promise<boolean> {
-  try {
-    return Object.values(await api.call('source.values', { stack })).flat().length > 0;
-  } catch (error) {
-    // If the stack is out of the caller's reach, `source.follow` says so.
-    if (hasCode(error, 'NOT_FOUND', 'PERMISSION_DENIED')) return false;
-    throw error;
-  }
+/** Lets the stack remember which files its variables came from, so that it notices another environment's. */
+async function namingFiles(
+  cli: CliEnv,
+  api: ApiConnection,
+  checkout: Checkout | null,
+  files: readonly string[],
+): Promise<ValuesChange> {
+  const valueFiles = lastingNames(cli, checkout?.root ?? cli.cwd, files) ?? [];
+  return valueFiles.length > 0 && (await clusterLevel(api)) >= LEVEL_0_5 ? { valueFiles } : {};
 }
 
 function noteUnsent(cli: CliEnv, stack: string, checkout: Checkout | null, isFirst: boolean): void {

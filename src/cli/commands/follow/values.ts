@@ -10,7 +10,10 @@ import { deployOptionsOf, TIMEOUT } from '../stack/deploy-options.ts';
 import { syncNow } from '../stack/follow.ts';
 import { requireLevel } from '../../../projects/level.ts';
 import { type ValueFlags, withValueFlags } from './flags.ts';
-import { givenValues } from './given-values.ts';
+import { findStack } from '../stack/guard.ts';
+import { findCheckout } from './checkout.ts';
+import { alsoKeptFiles, givenValues } from './given-values.ts';
+import { compareValues, previousChange, reportReplaced } from './replaced-values.ts';
 
 export function registerStackValues(parent: SwarmdCommand, run: Run): void {
   const command = parent
@@ -29,7 +32,8 @@ export function registerStackValues(parent: SwarmdCommand, run: Run): void {
     const { quiet } = deployOptionsOf(cli, command);
     await requireLevel(api, LEVEL_0_4, 'stack values');
     const names = await api.call('source.values', { stack });
-    if ([flags.env, flags.envFile, flags.secretFile, flags.rm].flat().length === 0) {
+    const previous = await previousChange(api, flags);
+    if ([flags.env, flags.envFile, flags.secretFile, flags.rm].flat().length === 0 && !flags.previousValues) {
       const rows = [
         ...names.variables.map((name) => ({ Name: name, Kind: 'variable' })),
         ...names.files.map((name) => ({ Name: name, Kind: 'file' })),
@@ -38,12 +42,18 @@ export function registerStackValues(parent: SwarmdCommand, run: Run): void {
       return 0;
     }
     const [removed, given] = [removalOf(stack, names, flags.rm), await givenValues(cli, flags)];
+    const { source } = (await findStack(api, stack)) ?? {};
+    const checkout = source && flags.envFile.length > 0 ? findCheckout(cli, source.spec.url) : null;
+    const also = await alsoKeptFiles(cli, checkout, flags.envFile, names);
     const values = {
+      ...previous,
       variables: { ...removed.variables, ...given.variables },
-      files: { ...removed.files, ...given.files },
+      files: { ...also, ...removed.files, ...given.files },
     };
+    const comparison = await compareValues(api, stack, values);
     await api.call('source.setValues', { stack, values, redeploy: flags.redeploy === true });
     if (!quiet) printLine(cli, `Stored the values of stack ${stack}`);
+    if (!quiet) await reportReplaced(cli, api, comparison, `swarmd stack values ${stack}`);
     return await syncNow(cli, command, api, stack);
   });
 }

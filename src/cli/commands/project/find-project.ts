@@ -6,6 +6,7 @@ import type { SwarmdCommand } from '../../command.ts';
 import type { ApiCaller, Workspace } from '../../../projects/ports.ts';
 import { withApi } from '../../connection/host.ts';
 import { workspaceOf } from '../stack/compose-files.ts';
+import { chosenName } from '../../flags/inherited.ts';
 import { inLogicalDirectory } from './logical-directory.ts';
 
 export function withProjectFlags(command: SwarmdCommand, fileFlag = '-f, --file <file>'): SwarmdCommand {
@@ -50,7 +51,7 @@ export async function projectName(
   command: SwarmdCommand,
   found: Project | null = null,
 ): Promise<string> {
-  const named = command.opts<ProjectFlags>().projectName ?? (cli.env['COMPOSE_PROJECT_NAME'] || undefined);
+  const named = chosenName(cli, command);
   if (named !== undefined) return named;
   const { readStackName } = await import('../../../stacks/compose/load-stack.ts');
   return readStackName((found ?? (await findProject(cli, command))).input);

@@ -5,7 +5,7 @@ import type { SwarmdCommand } from '../../command.ts';
 const IGNORED: Readonly<Record<string, readonly string[]>> = {
   compose: ['--all-resources', '--parallel <number>', '--no-ansi', '--verbose'],
   // 0.3.0 accepted the negation of each flag that it refused.
-  up: ['--no-color', '-y, --yes', '--no-no-start'],
+  up: ['--no-color', '--no-no-start'],
   create: ['--quiet-pull', '-y, --yes'],
   build: ['--parallel', '--compress', '--force-rm', '--progress <type>'],
   pull: ['--parallel', '--no-parallel'],

@@ -19,6 +19,8 @@ import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
 import { projectOptionsOf } from './options.ts';
 import { INTERRUPTED } from './one-off.ts';
 import { loadSelection } from './selection.ts';
+import type { Planner } from '../../../projects/ports.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { ProjectPlan } from '../../../projects/load.ts';
 import { withRecreationNotes } from './outdated.ts';
 import { withMonitor } from './monitor.ts';
@@ -26,6 +28,8 @@ import { attaches, attachmentOf, withAttachFlags, withSingleRun } from './attach
 import { awaitScaleDown } from './replicas.ts';
 import { orphanPolicy, prepareProject, warnOfOrphans } from '../../../projects/prepare.ts';
 import { plannerOf } from '../../planner.ts';
+import { guardByHand } from '../stack/guard-by-hand.ts';
+import { projectIntent } from '../stack/guard.ts';
 
 interface UpFlags extends ProjectFlags {
   readonly build: boolean;
@@ -75,6 +79,7 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
     .value('--wait-timeout <seconds>', 'how long to wait, in seconds')
     .on('option:wait-timeout', (seconds) => command.setOptionValue('timeout', `${seconds}s`))
     .value(...MONITOR_FLAG)
+    .flag('-y, --yes', 'do not ask before replacing what was deployed from elsewhere')
     .flag('-q, --quiet', 'suppress progress output')
     .flag('--strict', 'treat warnings about the files, and a rollback while waiting, as errors');
   withConnectionFlags(withProjectFollowFlags(withAttachFlags(withResolveFlag(command)))).run(
@@ -163,10 +168,13 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   return await withApi(command, cli, async (api) => {
     const timeout = await timeoutLabels(api, loaded.name, flags.t);
     const planner = plannerOf(cli, command, api);
+    const choice = { names, deps: flags.deps, builds: flags.build ? 'all' : 'none' } as const;
+    const prepare = async (one: Planner): Promise<StackPlan> =>
+      (await prepareProject(one, loaded, { ...choice, dryRun: true })).plan;
+    const byHand = { ...projectIntent(cli, command), plan: loaded, project: selection, planner, prepare };
+    const remembered = await guardByHand(cli, api, byHand, options);
     const prepared = await prepareProject(planner, loaded, {
-      names,
-      deps: flags.deps,
-      builds: flags.build ? 'all' : 'none',
+      ...choice,
       dryRun: options.dryRun,
       backup: flags.backup === true,
     });
@@ -182,7 +190,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       .filter((name) => !renewed.includes(name))
       .filter((name) => (isForced && names.includes(name)) || whole.outdated?.has(name));
     const recreated = options.atomic ? [] : due;
-    const sparing = { ...options, ...(await sparingOthers(api, plan.name, plan.services)) };
+    const sparing = { ...options, ...remembered, ...(await sparingOthers(api, plan.name, plan.services)) };
     if (flags.start === false)
       return await createContainers(cli, api, plan, flags.recreate ? recreated : null, sparing);
     const ordered = { ...sparing, ...(await skippingOthers(api, plan.services)) };

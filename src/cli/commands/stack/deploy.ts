@@ -4,6 +4,8 @@ import { withApi } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
 import { buildImages, keepBuiltImages, withSkippedBuilds } from '../../../projects/builds.ts';
 import { ENV_FILE, FILES_FLAG, PROFILE, TRAEFIK_FLAG } from './compose-files.ts';
+import type { Planner } from '../../../projects/ports.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { StackFiles } from '../../../projects/sources.ts';
 import { readStack } from './manifests.ts';
 import { deployOptionsOf, PLAN_FLAG, withDeployFlags } from './deploy-options.ts';
@@ -57,7 +59,17 @@ async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null):
   return await withApi(command, cli, async (api) => {
     const planner = (await import('../../planner.ts')).plannerOf(cli, command, api);
     const { prepareBinds } = await import('../../../projects/binds/prepare.ts');
-    const built = await (builds ? buildImages(planner, plan, options.dryRun) : keepBuiltImages(api, plan));
+    const withImages = (one: Planner, dryRun: boolean): Promise<StackPlan> =>
+      builds ? buildImages(one, plan, dryRun) : keepBuiltImages(api, plan);
+    const { guardByHand } = await import('./guard-by-hand.ts');
+    const intent = { isNamed: name !== null, isConfirmed: options.digest !== undefined };
+    await guardByHand(
+      cli,
+      api,
+      { ...intent, nameFlag: 'the argument ', plan, planner, prepare: (one) => withImages(one, true) },
+      options,
+    );
+    const built = await withImages(planner, options.dryRun);
     await prepareBinds(planner, plan, options.dryRun);
     return await deployStack(cli, api, built, options);
   });

@@ -23,6 +23,8 @@ import { registryAuthFor } from '../../registry-auth.ts';
 import { printDiff } from '../../output/diff.ts';
 import { watchAttempt, type WatchOptions } from '../follow/attempt.ts';
 import type { FollowFlags } from '../follow/flags.ts';
+import { guardFollowing } from '../follow/guard.ts';
+import { findStack } from './guard.ts';
 import type { StackFiles } from '../../../projects/sources.ts';
 import { type DeployOptions, deployOptionsOf } from './deploy-options.ts';
 import { requireLevel, requireStacks } from '../../../projects/level.ts';
@@ -51,6 +53,9 @@ export function follow(cli: CliEnv, command: SwarmdCommand, stack: string | null
   const spec = specOf(command.opts<SourceFlags>(), options);
   return withApi(command, cli, async (api) => {
     await requireStacks(api, '--follow');
+    const intent = { isNamed: true, nameFlag: 'the argument ', isConfirmed: false } as const;
+    const deployed = await findStack(api, stack);
+    await guardFollowing(cli, api, { ...intent, following: { stack, spec }, deployed }, options);
     return await startFollowing(cli, api, { stack, spec }, options);
   });
 }

@@ -1,0 +1,49 @@
+/** Finds out where the files of a deployment by hand come from (ADR 174). */
+import { spawnSync } from 'node:child_process';
+import { hash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { hostname, tmpdir } from 'node:os';
+import { dirname, join, relative, resolve } from 'node:path';
+import { compact } from '../../../base/compact.ts';
+import { isRepositoryPath } from '../../../model/follow/git-names.ts';
+import type { DeployedFrom } from '../../../model/stack/objects.ts';
+import type { StackFiles } from '../../../projects/sources.ts';
+import type { CliEnv } from '../../context.ts';
+
+const NAMES_MAX = 20;
+
+/** The root of the checkout that has the directory; null if there is none. */
+export function checkoutRoot(directory: string): string | null {
+  if (existsSync(join(directory, '.git'))) return directory;
+  return directory === dirname(directory) ? null : checkoutRoot(dirname(directory));
+}
+
+/** The names by which a later command knows these files again; undefined if one has a temporary name, or none. */
+export function lastingNames({ cwd }: CliEnv, root: string, files: readonly string[]): string[] | undefined {
+  const paths = files.map((file) => resolve(cwd, file));
+  const isPassing = (path: string): boolean => dirname(path) === tmpdir() || /^\/(?:dev|proc)\//.test(path);
+  if (files.includes('-') || files.length > NAMES_MAX || paths.some(isPassing)) return undefined;
+  return paths.map((path) => (isRepositoryPath(relative(root, path)) ? relative(root, path) : path));
+}
+
+/** @param directory the project's. */
+export function deployedFromOf(cli: CliEnv, directory: string, files: StackFiles): DeployedFrom {
+  const root = checkoutRoot(directory);
+  const git = (...args: string[]): string | undefined => {
+    if (root === null) return undefined;
+    const { status, stdout } = spawnSync('git', args, { cwd: root, env: cli.env, encoding: 'utf8' });
+    return status === 0 ? stdout.trim() : undefined;
+  };
+  const branch = git('symbolic-ref', '--quiet', '--short', 'HEAD');
+  const defaults = [directory, cli.cwd].map((one) => join(one, '.env'));
+  const { composeFile, envFile = [] } = files;
+  const isDefault = envFile.every((file) => defaults.includes(resolve(cli.cwd, file)));
+  return compact({
+    // The URL of a CI job has its token.
+    repository: git('config', '--get', 'remote.origin.url')?.replace(/(?<=^\w+:\/\/)[^/]*@|[?#].*/g, ''),
+    ref: branch === undefined ? undefined : { branch, tag: '' },
+    composeFiles: lastingNames(cli, root ?? directory, composeFile),
+    envFiles: lastingNames(cli, root ?? directory, isDefault ? [] : envFile),
+    directory: hash('sha256', JSON.stringify([hostname(), directory])).slice(0, 16),
+  });
+}

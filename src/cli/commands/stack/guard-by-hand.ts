@@ -1,0 +1,134 @@
+/** The guard of `up` and `stack deploy` against replacing another environment or application (ADR 174). */
+import { existsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { LEVEL_0_4, LEVEL_0_5, STACKS_LEVEL } from '../../../base/feature-level.ts';
+import { NO_DOT_ENV, type ValueFile, VALUES_BYTES_MAX } from '../../../model/follow/values.ts';
+import type { Service } from '../../../model/objects.ts';
+import { containersOf } from '../../../model/pod.ts';
+import type { StackChanges } from '../../../model/stack/api.ts';
+import { compareSides, followedSide, programOf, type Side } from '../../../model/stack/environment-guard.ts';
+import type { DeployedFrom } from '../../../model/stack/objects.ts';
+import type { Project } from '../../../projects/find.ts';
+import { clusterLevel } from '../../../projects/level.ts';
+import type { Planner } from '../../../projects/ports.ts';
+import { targetOf } from '../../../projects/target.ts';
+import type { LoadStackInput, StackPlan } from '../../../stacks/compose/load-stack.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { findCheckout } from '../follow/checkout.ts';
+import { readValueFile } from '../follow/given-values.ts';
+import { compareValues, keptNames } from '../follow/replaced-values.ts';
+import type { DeployOptions } from './deploy-options.ts';
+import { checkoutRoot, deployedFromOf } from './deployed-from.ts';
+import { findStack, guardDeployment, type Intent } from './guard.ts';
+
+interface ByHand extends Intent {
+  readonly plan: StackPlan;
+  /** Absent for `stack deploy`, which is guarded only if the stack follows a repository. */
+  readonly project?: Project;
+  readonly planner: Planner;
+  /** The plan as a dry run prepares it. */
+  readonly prepare: (planner: Planner) => Promise<StackPlan>;
+}
+
+/** Resolves to the options with which the stack remembers where this deployment came from. */
+export async function guardByHand(
+  cli: CliEnv,
+  api: ApiConnection,
+  byHand: ByHand,
+  options: DeployOptions,
+): Promise<Pick<DeployOptions, 'deployedFrom'>> {
+  const { plan, project } = byHand;
+  const level = await clusterLevel(api);
+  if (level < STACKS_LEVEL) return {};
+  const from = project && deployedFromOf(cli, project.input.directory, project.files);
+  const remembered = from && level >= LEVEL_0_5 ? { deployedFrom: from } : {};
+  const { source, deployedFrom } = (await findStack(api, plan.name)) ?? {};
+  const deployed: Side | undefined = source
+    ? followedSide(source.spec)
+    : project && deployedFrom && { ...deployedFrom, isFollowed: false };
+  if (deployed === undefined) return remembered;
+  const existing = await api.call('service.list', { stack: plan.name });
+  if (existing.length === 0 && source === undefined) return remembered;
+  const next = sideOf(cli, byHand, from, source?.spec.url);
+  const comparison = compareSides(
+    { ...deployed, services: existing.map(({ spec }) => programOf(spec)) },
+    next,
+  );
+  const planner = { ...byHand.planner, report: () => {} };
+  await guardDeployment(
+    cli,
+    {
+      ...byHand,
+      stack: plan.name,
+      comparison,
+      showsDiff: options.showDiff === true,
+      preview: async () =>
+        api.call('stack.plan', await targetOf(planner, await byHand.prepare(planner), existing, options)),
+      replaced: async (preview) =>
+        source?.spec.project !== undefined && level >= LEVEL_0_4
+          ? await keptOtherwise(cli, api, plan.name, project?.input)
+          : changedCredentials(await preview(), plan, existing),
+    },
+    options,
+  );
+  return remembered;
+}
+
+function sideOf(cli: CliEnv, { plan, project }: ByHand, from: DeployedFrom = {}, followed?: string): Side {
+  const isCheckout = project && followed && findCheckout({ ...cli, cwd: project.input.directory }, followed);
+  const built = new Set(plan.builds.map(({ service }) => service));
+  return {
+    ...from,
+    isFollowed: false,
+    // It may have that repository under any remote.
+    ...(isCheckout && { repository: followed }),
+    // Without git, the same `name` in two files says more than their images do.
+    ...((from.repository !== undefined || plan.name === project?.input.fallbackName) && {
+      services: plan.services.map((spec) => programOf(spec, built.has(spec.name))),
+    }),
+  };
+}
+
+/** The values of a followed stack that this machine lacks, or has with another content. */
+async function keptOtherwise(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  input: LoadStackInput | undefined,
+): Promise<readonly string[]> {
+  const kept = await keptNames(api, stack);
+  const variables = kept.variables
+    .filter((name) => name !== NO_DOT_ENV)
+    .map((name) => [name, input?.environment(name) ?? null] as const);
+  const root = input && (checkoutRoot(input.directory) ?? input.directory);
+  const files = new Map<string, ValueFile | null>();
+  for (const path of kept.files) {
+    const file = root === undefined ? '' : join(root, path);
+    const isHere = existsSync(file) && statSync(file).isFile() && statSync(file).size <= VALUES_BYTES_MAX;
+    files.set(path, isHere ? await readValueFile(cli, file) : null);
+  }
+  const change = { variables: Object.fromEntries(variables), files: Object.fromEntries(files) };
+  return (await compareValues(api, stack, change)).replaced;
+}
+
+/** A stack that keeps no values has its passwords in its services' variables, and in the secrets of its files. */
+function changedCredentials(
+  planned: StackChanges | null,
+  { secrets }: StackPlan,
+  existing: readonly Service[],
+): string[] {
+  const hasVariable = (service: string, name: string): boolean =>
+    existing
+      .filter(({ spec }) => spec.name === service)
+      .flatMap(({ spec }) => containersOf(spec.task).flatMap(({ env }) => env))
+      .some((entry) => entry.startsWith(`${name}=`));
+  const names = (planned?.changes ?? []).flatMap(({ kind, name, fields }) =>
+    fields.flatMap(({ path, masked }) => {
+      if (masked !== true) return [];
+      if (kind === 'secret') return secrets.flatMap((one) => (name.startsWith(one.name) ? one.name : []));
+      const variable = path.at(-1) ?? '';
+      return path.at(-2) === 'env' && hasVariable(name, variable) ? variable : [];
+    }),
+  );
+  return [...new Set(names)];
+}
