@@ -7,6 +7,7 @@ import { LEVEL_0_3, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts'
 import { ok, refuse, type Result } from '../../base/result.ts';
 import type { LoadedStack, ProjectOutcome } from '../../manager/calls/repositories.ts';
 import { COMMIT_VARIABLE, type SourceProblem } from '../../model/follow/source.ts';
+import { NO_VALUES } from '../../model/follow/values.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
 import { exists } from '../../projects/files.ts';
@@ -28,6 +29,7 @@ import { CommitFiles, isVirtualPath, ROOT, shown } from './commit-files.ts';
 import { readCommit } from './commit-input.ts';
 import type { LoadPorts, LoadRequest } from './load-request.ts';
 import { planCommit } from './plan-commit.ts';
+import { watchValues } from './value-use.ts';
 
 /** Errors and warnings are stored in the cluster's state. */
 const LINES_MAX = 20;
@@ -71,8 +73,9 @@ async function load(
   const files = new CommitFiles(ports.objects, values?.files);
   // A placeholder in the `.env` that a checkout has sent must not stand for every commit.
   const env = { PWD: ROOT, ...values?.variables, [COMMIT_VARIABLE]: request.commit };
-  const workspace = { files, cwd: ROOT, env, report };
-  const project = await readCommit(request, workspace);
+  const use = watchValues(values ?? NO_VALUES, files);
+  const workspace = { files, cwd: ROOT, env: use.watchedVariables(env), report };
+  const project = use.watchedProject(await readCommit(request, workspace));
   const { input } = project;
   const manifests = readManifests(input.sources);
   if (stack === '') {
@@ -80,8 +83,14 @@ async function load(
     const name = manifests === null ? readStackName(input) : (input.fallbackName ?? '');
     return { definition: { ...none, name, services: [], external: none, versioned: none }, warnings: [] };
   }
-  if (manifests?.format === 'kubernetes' && level >= LEVEL_0_3)
-    return { definition: null, manifests: givenManifests(manifests.documents, input.sources), warnings: [] };
+  const unusedBy = (plan?: StackPlan): ProjectOutcome => {
+    const valueWarnings = shortened(use.warnings(stack, project, plan));
+    return valueWarnings.length === 0 ? {} : { valueWarnings };
+  };
+  if (manifests?.format === 'kubernetes' && level >= LEVEL_0_3) {
+    const given = givenManifests(manifests.documents, input.sources);
+    return { definition: null, manifests: given, warnings: [], ...unusedBy() };
+  }
   const read = (given: LoadStackInput): StackPlan => {
     if (manifests !== null) return loadManifests(manifests, stack, undefined, level);
     if (spec.project === undefined) return withoutOptionalBuilds(loadStack(given));
@@ -100,7 +109,7 @@ async function load(
   // The planner may have found the directory that an earlier `up` on a node used.
   const problems = isApplied(outcome, request) ? [] : pathsOnNodes(plan);
   if (problems.length > 0) throw new SwarmdError('COMPOSE', problems.join('\n'));
-  return { ...outcome, definition: definitionOf(plan), warnings: [] };
+  return { ...outcome, definition: definitionOf(plan), warnings: [], ...unusedBy(selection.plan) };
 }
 
 function isApplied({ digest }: ProjectOutcome, { planning }: LoadRequest): boolean {

@@ -51,6 +51,8 @@ export interface ProjectOutcome {
   /** Only of a dry run: the images that its builds start from. */
   readonly baseImages?: readonly string[];
   readonly relativeBinds?: readonly RelativeBind[];
+  /** About the kept values that reach nothing. Unlike other warnings, they count if nothing is deployed. */
+  readonly valueWarnings?: readonly string[];
   /** To take just before the deployment. */
   readonly backup?: ApiParams<'stack.backup'>;
   readonly target?: Pick<StackTarget, 'prune' | 'skipDependencies' | 'skipDependants'>;

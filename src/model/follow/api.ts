@@ -23,4 +23,6 @@ export interface AttemptProgress {
   readonly offset: number;
   /** Whether output before `log` was dropped. */
   readonly isCut: boolean;
+  /** About the kept values that reach nothing, for a client that does not show the log. */
+  readonly valueWarnings?: readonly string[];
 }

@@ -85,6 +85,8 @@ export interface StoredAttempt extends Attempt {
   readonly log: AttemptLog;
   /** The version of the stack's values with which it began. */
   readonly values: string;
+  /** About those that reach nothing. The log has them too. Since feature level 10. */
+  readonly valueWarnings?: readonly string[];
   /** The digests of the images whose loss began it. */
   readonly lostImages?: readonly string[];
   /** How often it has failed before its commit was applied, and why it last did. */

@@ -72,7 +72,10 @@ async function showBuild(
     const { attempt } = page;
     if (!isQuiet) cli.terminal.stderr.write(logText(page));
     else if (attempt.state === 'failed') cli.terminal.stderr.write(logText(await read(0)));
-    if (!isOpen(attempt) || attempt.revision !== undefined) return attempt;
+    if (!isOpen(attempt) || attempt.revision !== undefined) {
+      if (isQuiet && attempt.state !== 'failed') printWarnings(cli, page.valueWarnings);
+      return attempt;
+    }
     await sleep(cli.clock, POLL_MS, cli.interrupt);
   }
 }

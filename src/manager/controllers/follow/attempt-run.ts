@@ -9,6 +9,7 @@ import { assertDefined } from '../../../base/assert.ts';
 import { type Clock, sleep, type Timer } from '../../../base/clock.ts';
 import { escapeText } from '../../../base/control-characters.ts';
 import { errorMessage, hasCode } from '../../../base/errors.ts';
+import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { Semaphore } from '../../../base/semaphore.ts';
 import { type AttemptLog, STORED_LOG_LENGTH_MAX, type StoredAttempt } from '../../../model/follow/attempt.ts';
 import {
@@ -30,6 +31,7 @@ import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { isDue } from '../../state/deadline.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import { unsettledOperations } from '../../state/stack-operations.ts';
 import { stackInventory } from '../stacks/inventory.ts';
 import { deploy, parseTarget, planStack } from '../stacks/methods.ts';
@@ -127,6 +129,7 @@ export class AttemptRun {
     if (!load.ok) return load.reason;
     const loaded = load.value;
     this.#attempt = { ...this.#attempt, commit: loaded.commit };
+    this.#warnOfValues(loaded);
     // Deploying the same files again would pin newer images, and undo changes by hand.
     if (filesDigest(loaded) === options.appliedDigest)
       return await this.#write(() => this.#passed(loaded.commit));
@@ -167,6 +170,12 @@ export class AttemptRun {
     this.#attempt = { ...this.#attempt, commit };
     this.#printLine(`Fetched commit ${shortCommit(commit.id)}: ${commit.subject}`);
     await this.#save();
+  }
+
+  #warnOfValues({ valueWarnings }: LoadedCommit): void {
+    for (const warning of valueWarnings ?? []) this.#printLine(`warning: ${warning}`);
+    if (valueWarnings !== undefined && clusterLevel(this.#context.view) >= LEVEL_0_5)
+      this.#attempt = { ...this.#attempt, valueWarnings };
   }
 
   /** Waits for a backup or restore of the stack, and for a migration that the previous commit has started. */

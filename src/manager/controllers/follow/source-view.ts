@@ -103,5 +103,9 @@ export function inspectAttempt(
       'NOT_FOUND',
       `stack ${stack} has no attempt ${number}; the last ${ATTEMPTS_MAX} are kept`,
     );
-  return { attempt: attemptView(stored), ...readLog(following?.logOf(stored.id) ?? stored.log, offset) };
+  return {
+    attempt: attemptView(stored),
+    ...readLog(following?.logOf(stored.id) ?? stored.log, offset),
+    ...compact({ valueWarnings: stored.valueWarnings }),
+  };
 }

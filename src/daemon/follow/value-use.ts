@@ -1,0 +1,139 @@
+/** Watches a commit being loaded, to name the kept values that reach nothing (ADR 174). No warning quotes a value. */
+import { join, relative, resolve } from 'node:path/posix';
+import { shellWord } from '../../base/shell-word.ts';
+import { type SourceValues, valueNames } from '../../model/follow/values.ts';
+import { pathInside } from '../../model/volumes/directories.ts';
+import type { Project } from '../../projects/find.ts';
+import { parseEnvFile } from '../../stacks/compose/env-file.ts';
+import type { ReadFile } from '../../stacks/compose/load-context.ts';
+import type { StackPlan } from '../../stacks/compose/load-stack.ts';
+import { type CommitFiles, ROOT } from './commit-files.ts';
+
+const SHOWN_MAX = 10;
+
+type Variables = Readonly<Record<string, string>>;
+
+export interface ValueUse {
+  /** The same variables, which record each lookup. */
+  readonly watchedVariables: (env: Variables) => Variables;
+  /** The same project, which records each file that it reads. */
+  readonly watchedProject: (project: Project) => Project;
+  /** @param plan absent for Kubernetes manifests, which use no values. */
+  readonly warnings: (stack: string, project: Project, plan?: StackPlan) => string[];
+}
+
+export function watchValues(values: SourceValues, files: CommitFiles): ValueUse {
+  const [lookedUp, read] = [new Set<unknown>(), new Set<string>()];
+  const real = (path: string): string => {
+    const found = files.realPath(resolve(ROOT, path));
+    return found.ok ? found.value : path;
+  };
+  return {
+    watchedVariables: (env) =>
+      new Proxy(env, {
+        get(target, name): unknown {
+          lookedUp.add(name);
+          return Reflect.get(target, name);
+        },
+      }),
+    watchedProject(project) {
+      const readFile: ReadFile = (path) => {
+        read.add(path);
+        return project.input.readFile(path);
+      };
+      return { ...project, input: { ...project.input, readFile } };
+    },
+    warnings(stack, { input, files: { composeFile, envFile = [] } }, plan) {
+      if (Object.values(valueNames(values)).flat().length === 0) return [];
+      const dotEnv = join(input.directory, '.env');
+      // `env_file: .env` passes every variable on.
+      const isUsed = (name: string): boolean => lookedUp.has(name) || read.has(dotEnv);
+      const opened = new Set([...composeFile, ...envFile, ...read].map(real));
+      const sources = [...opened, ...(plan ? deliveredPaths(plan).map(real) : [])];
+      const unused = valueNames(values).files.filter((path) =>
+        sources.every((source) => pathInside(source, join(ROOT, path)) === null),
+      );
+      const losers = new Set([dotEnv, ...envFile].map(real));
+      const definers = [...opened].map((path) => ({
+        path: relative(ROOT, path),
+        loses: losers.has(path) && (path === real(dotEnv) || !read.has(path)),
+        variables: variablesIn(files, path),
+      }));
+      return [
+        ...variableWarnings(stack, values, isUsed, definers),
+        ...listed(
+          unused,
+          (names) => `nothing uses the file ${names}; its path must start at the repository's root`,
+        ),
+      ];
+    },
+  };
+}
+
+/** A file that the project has read, and what it defines if it is a file of variables. */
+interface Definer {
+  readonly path: string;
+  /** A kept variable wins over this file. */
+  readonly loses: boolean;
+  readonly variables: ReadonlyMap<string, string>;
+}
+
+function variablesIn(files: CommitFiles, path: string): Map<string, string> {
+  const content = files.readFile(path);
+  const parsed = content.ok ? parseEnvFile(content.value, 'compose-or-raw', () => undefined) : content;
+  return new Map(parsed.ok ? parsed.value.assignments.map(({ name, value }) => [name, value]) : []);
+}
+
+function variableWarnings(
+  stack: string,
+  { variables, files }: SourceValues,
+  isUsed: (name: string) => boolean,
+  definers: readonly Definer[],
+): string[] {
+  const names = Object.keys(variables).filter((name) => !name.startsWith('COMPOSE_'));
+  const conflicts = definers.flatMap(({ path, loses, variables: own }) => {
+    const isKept = Object.hasOwn(files, path);
+    // A committed file may give one service a value of its own, under a name that is used elsewhere.
+    const differing = names.filter(
+      (name) => own.has(name) && own.get(name) !== variables[name] && (isKept || !(loses || isUsed(name))),
+    );
+    const command = `swarmd stack values ${stack} ${loses ? '--env-file' : '--secret-file'} ${shellWord(path)}`;
+    return listed(differing, (shown) =>
+      loses
+        ? `the kept variable ${shown} wins over the value in ${path}; to change both: ${command}`
+        : `services get ${shown} from ${path}, which has another value than the kept variable; to change the file: ${command}`,
+    );
+  });
+  const isDefined = (name: string): boolean =>
+    definers.some(({ loses, variables: own }) => !loses && own.has(name));
+  const unused = names.filter((name) => !isUsed(name) && !isDefined(name));
+  return [
+    ...conflicts,
+    ...listed(
+      unused,
+      (shown) => `nothing uses the variable ${shown}; name it under \`environment\` of a service`,
+    ),
+  ];
+}
+
+/** The files and directories that reach a service or a build without being read here. */
+function deliveredPaths({ binds, builds }: StackPlan): string[] {
+  const ofBuilds = builds.flatMap(({ recipe }) =>
+    'error' in recipe
+      ? []
+      : [
+          recipe.context,
+          resolve('/', recipe.context, recipe.dockerfile),
+          ...Object.values(recipe.additionalContexts),
+          ...recipe.secrets.flatMap((secret) => ('file' in secret ? secret.file : [])),
+        ],
+  );
+  return [...binds.map(({ source }) => source), ...ofBuilds].filter(
+    (path) => pathInside(ROOT, path) !== null,
+  );
+}
+
+function listed(names: readonly string[], text: (shown: string) => string): string[] {
+  const more = names.length > SHOWN_MAX ? ` and ${names.length - SHOWN_MAX} more` : '';
+  return names.length === 0 ? [] : [text(`${names.slice(0, SHOWN_MAX).join(', ')}${more}`)];
+}
