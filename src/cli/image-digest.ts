@@ -4,6 +4,7 @@
  * Docker CLI.
  */
 import type { ResolveMode } from '../model/image-origin.ts';
+import { registryFailure } from '../model/images/registry-failure.ts';
 import { exactImage } from '../model/images/resolve.ts';
 import {
   type QueryEngine,
@@ -16,10 +17,12 @@ import type { CliEnv } from './context.ts';
 import { listPushed } from '../projects/pushed.ts';
 import { endpointOf } from './connection/host.ts';
 import { mayCall } from '../projects/permitted.ts';
-import { printError } from './output/format.ts';
+import { printError, reporterOf } from './output/format.ts';
 import type { ApiCaller, Registries } from '../projects/ports.ts';
 import { registryAuthFor } from './registry-auth.ts';
 import { timeLimit } from '../base/abort.ts';
+import { compact } from '../base/compact.ts';
+import { resolveForStack, type StackLookup } from '../projects/stack-lookup.ts';
 
 export type { ResolvedImage, ResolveMode };
 
@@ -49,6 +52,7 @@ async function queryRegistry(
   api: ApiCaller,
   image: string,
   registryAuth: string | undefined,
+  onRefusal?: () => Promise<ResolvedImage | null>,
 ): Promise<ResolvedImage | null> {
   if (image === '') return { image };
   const seesLocalImages = await mayCall(api, 'engine.read');
@@ -56,10 +60,14 @@ async function queryRegistry(
   const timer = cli.clock.setTimer(RESOLVE_TIMEOUT_MS, () => timeout.abort());
   const signal = AbortSignal.any([cli.interrupt, timeout.signal]);
   const headers = registryAuth === undefined ? {} : { 'X-Registry-Auth': registryAuth };
+  let isRefused = false;
   const query: QueryEngine = async (path) => {
     const isLocal = path.startsWith('/images/');
     if (isLocal && !seesLocalImages) return { status: 404, body: null };
-    return await cli.queryEngine(endpointOf(command, cli), path, isLocal ? {} : headers, signal);
+    const response = await cli.queryEngine(endpointOf(command, cli), path, isLocal ? {} : headers, signal);
+    const { message = '' } = (response.body ?? {}) as { readonly message?: string };
+    isRefused = !isLocal && ['denied', 'missing'].includes(registryFailure(image, message));
+    return response;
   };
   let found: ResolvedImage | null = null;
   try {
@@ -69,17 +77,31 @@ async function queryRegistry(
   } finally {
     timer.cancel();
   }
+  if (found === null && isRefused) found = (await onRefusal?.()) ?? null;
   // A reference with a digest means the same on every node without a registry's help.
   return found ?? (image.includes('@') ? { image } : null);
 }
 
-/** Asks through the daemon's engine, with the user's credentials if the command has `--with-registry-auth`. */
-export function registriesOf(cli: CliEnv, command: SwarmdCommand, api: ApiCaller): Registries {
+/**
+ * Asks through the daemon's engine, with the user's credentials if the command has `--with-registry-auth`.
+ * @param stack if given, the managers ask again for an image that its registry has refused.
+ */
+export function registriesOf(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  api: ApiCaller,
+  stack?: StackLookup,
+): Registries {
   const { withRegistryAuth } = command.opts<{ withRegistryAuth?: boolean }>();
   const authOf = (image: string): string | undefined =>
     withRegistryAuth === true ? registryAuthFor(cli, image).registryAuth : undefined;
   return {
-    resolve: (image) => queryRegistry(cli, command, api, image, authOf(image)),
+    resolve: (image) => {
+      const registryAuth = authOf(image);
+      const cluster = { api, ...reporterOf(cli) };
+      const askAgain = stack && (() => resolveForStack(cluster, stack, image, compact({ registryAuth })));
+      return queryRegistry(cli, command, api, image, registryAuth, askAgain);
+    },
     has: async (image) => {
       const auth = authOf(image);
       const headers = auth === undefined ? {} : { 'X-Registry-Auth': auth };

@@ -52,6 +52,7 @@ const FAILURES: Readonly<Record<SourceProblem['reason'], string>> = {
   Refused: 'refused',
   BuildInterrupted: 'build interrupted',
   BackupFailed: 'backup failed',
+  ImageUnavailable: 'waiting for image',
   InvalidFiles: 'invalid files',
   TooLarge: 'too large',
   NeedsApproval: 'needs approval',

@@ -1,6 +1,6 @@
 /** The API methods of cluster images. */
 import { shownImage, shownImages } from '../access/shown.ts';
-import { lookUpForCaller } from '../controllers/follow/image-lookup.ts';
+import { lookUpForCaller } from '../controllers/follow/stack-images.ts';
 import { inspectImage, listImages } from '../controllers/images/records.ts';
 import { shareImage } from '../controllers/images/share.ts';
 import { untagImage } from '../controllers/images/untag.ts';

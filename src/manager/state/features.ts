@@ -279,6 +279,12 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => 'object' in action && 'valueWarnings' in action.object,
   },
   {
+    name: 'a commit that waits for an image',
+    level: LEVEL_0_5,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'attempt' && action.object.lastReason === 'ImageUnavailable',
+  },
+  {
     name: 'a choice of the ingress nodes',
     level: SCHEDULING_LEVEL,
     isUsedBy: (action) =>

@@ -114,8 +114,14 @@ export const resourceContracts = {
     'image.inspect': onManager<{ ref: string }, ImageView>('viewer', 'read'),
     /** Returns the image with its digest, or unchanged if no registry applies or the lookup fails with `problem`. */
     'image.lookup': onLeader<
-      { image: string },
-      { image: string; platforms?: Placement['platforms']; problem?: string }
+      { image: string; stack?: string; registryAuth?: string },
+      {
+        image: string;
+        platforms?: Placement['platforms'];
+        problem?: string;
+        /** Only with `stack`: the registry refuses or lacks the image, and neither the stack nor a node has it. */
+        isLacking?: true;
+      }
     >('deployer', 'read'),
     /** Removes a name, and the image if it has no other and nothing needs it. Returns the image if it stays. */
     'image.untag': onLeader<{ ref: string }, ImageView | null>('admin', 'change', { locks: 'none' }),

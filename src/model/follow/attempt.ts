@@ -8,6 +8,9 @@ export const STORED_LOG_LENGTH_MAX = 32_768;
 /** A builder or a git server is usually back before this many failures. */
 export const FAILURES_FOR_ALERT = 3;
 
+/** About 20 minutes of tries, in which a pipeline has usually pushed the image of its commit. */
+export const IMAGE_FAILURES_FOR_ALERT = 42;
+
 export interface Commit {
   readonly id: string;
   readonly subject: string;
@@ -17,12 +20,13 @@ export interface Commit {
 
 /** Why the stack is not at the repository's latest commit. */
 export interface SourceProblem {
-  /** The first four are retried with backoff; the others when there is another commit. */
+  /** The first five are retried with backoff; the others when there is another commit. */
   readonly reason:
     | 'FetchFailed'
     | 'Refused'
     | 'BuildInterrupted'
     | 'BackupFailed'
+    | 'ImageUnavailable'
     | 'InvalidFiles'
     | 'NeedsApproval'
     | 'TooLarge'

@@ -522,7 +522,11 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   'image.inspect': { summary: 'Returns a cluster image.', parameters: { ref } },
   'image.lookup': {
     summary: "Asks an image's registry for its digest and platforms, through a node's engine.",
-    parameters: { image: string('The reference of the image.') },
+    parameters: {
+      image: string('The reference of the image.'),
+      stack: string('Uses the login that this stack keeps for the registry.').optional(),
+      registryAuth,
+    },
   },
   'image.untag': {
     summary: 'Removes the name of a cluster image, and the image unless it is still named or needed.',

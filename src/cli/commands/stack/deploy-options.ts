@@ -121,7 +121,10 @@ export function deployOptionsOf(cli: CliEnv, command: SwarmdCommand): DeployOpti
     withRegistryAuth,
     withImages: (api, services, existing) =>
       pinStack(
-        { ...clusterOf(cli, api), registries: registriesOf(cli, command, api) },
+        {
+          ...clusterOf(cli, api),
+          registries: registriesOf(cli, command, api, { services, dryRun: flags.dryRun === true }),
+        },
         flags.resolveImage ?? 'always',
         services,
         existing,

@@ -14,8 +14,11 @@ import {
 import { registryOf } from '../../../model/image-reference.ts';
 import { seenByStack } from '../../../model/images/stack-names.ts';
 import { NEW_META } from '../../../model/meta.ts';
+import type { Service } from '../../../model/objects.ts';
+import { containersOf } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
+import { pinsDigest } from '../../../model/workload/pull-policy.ts';
 import { pinServices } from '../../../registry/pin-images.ts';
 import type { ResolvedImage } from '../../../registry/resolve-image.ts';
 import type { FollowContext } from '../../calls/context.ts';
@@ -27,9 +30,9 @@ import type { DeploymentRequest } from '../stacks/deployment.ts';
 import type { StoredAttempt } from '../../../model/follow/attempt.ts';
 import { servicesOfCommit } from './commit-services.ts';
 import { filesDigest, revisionNote } from './core/source.ts';
-import { sourceLookup } from './image-lookup.ts';
 import { lapseOf } from './owner.ts';
 import { revisionDigest } from './source-view.ts';
+import { sourceLookup } from './stack-images.ts';
 
 /** What a deployment needs of a source, which may not be stored yet. */
 export type Target = Pick<FollowedSource, 'id' | 'spec' | 'registryAuth' | 'by' | 'admin'>;
@@ -68,10 +71,14 @@ export async function prepareCommit(
   const target = { stack, revision: null, prune: spec.prune, isFromSource: true, ...(by && { by }) } as const;
   const files = await servicesOfCommit(context, target, loaded, spec.strict);
   const warnings = [...files.warnings];
-  const lookUp = sourceLookup(context, { id: stack, registryAuth });
+  const lookup = sourceLookup(
+    context,
+    { id: stack, spec, registryAuth, ...(by && { by }) },
+    loaded.definition === null,
+  );
   const lookups = new Semaphore(LOOKUPS_MAX);
   const resolve = async (image: string): Promise<ResolvedImage> => {
-    const found = await lookups.run(signal, () => lookUp(image, signal));
+    const found = await lookups.run(signal, () => lookup.resolve(image, signal));
     if (found.ok) return found.value;
     warnings.push(
       `cannot resolve the digest of ${image}, so services that run it keep their version and others pull it by its tag: ${found.reason}`,
@@ -87,6 +94,8 @@ export async function prepareCommit(
           resolve,
         )
       : files.services;
+  if (spec.resolveImage !== 'never')
+    for (const image of unpinnedPulls(services, existing)) await lookup.resolve(image, signal);
   const serviceAuths = services.flatMap(({ name, task }) => {
     const auth = auths.get(registryOf(task.container.image));
     return auth === undefined || task.container.image === '' ? [] : [[name, auth] as const];
@@ -105,6 +114,15 @@ export async function prepareCommit(
     ...(spec.atomicTimeoutMs === undefined ? {} : { atomicTimeoutMs: spec.atomicTimeoutMs }),
   };
   return { request, warnings, written: files.services };
+}
+
+/** The new images that nodes will pull although their policy keeps them from being pinned. */
+function unpinnedPulls(services: readonly ServiceSpec[], existing: readonly Service[]): Set<string> {
+  const running = new Set(existing.flatMap(({ spec }) => containersOf(spec.task).map(({ image }) => image)));
+  const pulled = services
+    .flatMap(({ task }) => containersOf(task))
+    .filter(({ pullPolicy }) => !pinsDigest(pullPolicy) && pullPolicy !== 'never');
+  return new Set(pulled.map(({ image }) => image)).difference(running);
 }
 
 /** The secret is read at every poll, so that replacing it rotates the credentials. */

@@ -1,16 +1,13 @@
 /** Resolves an image for the leader, through the engine of a node: a manager need not have one. */
-import { errorMessage, invalidArgument } from '../../../base/errors.ts';
+import { errorMessage } from '../../../base/errors.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
-import { isPermitted } from '../../../model/access/permissions.ts';
-import type { ApiParams, ApiResult } from '../../../model/api.ts';
-import type { FollowedSource } from '../../../model/follow/source.ts';
 import type { ServiceId } from '../../../model/ids.ts';
-import { imageReferenceProblem, registryOf, withoutDigest } from '../../../model/image-reference.ts';
+import { imageReferenceProblem, withoutDigest } from '../../../model/image-reference.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
+import { type RegistryFailure, registryFailure } from '../../../model/images/registry-failure.ts';
 import { RESOLVE_TIMEOUT_MS, type ResolvedImage } from '../../../registry/resolve-image.ts';
 import type { FollowContext } from '../../calls/context.ts';
-import { objectsOf } from '../../records/stacks/snapshot.ts';
-import { lookupNodes, pushedImage, storedAuth } from './core/auto-update.ts';
+import { lookupNodes, pushedImage } from './core/auto-update.ts';
 
 export const RESOLVE_IMAGE_METHOD = 'image.resolve';
 
@@ -21,21 +18,31 @@ export interface ImageQuery {
   readonly keepsLocal: boolean;
 }
 
+export interface LookupFailure {
+  /** `unasked`: nothing is known of the registry. */
+  readonly kind: RegistryFailure | 'unasked';
+  readonly text: string;
+}
+
 const MESSAGE_LENGTH_MAX = 400;
 
 /** @param services those that use the image; their nodes already hold its credentials. */
-export async function lookUpImage(
+export async function askRegistry(
   { view, connectionOf }: FollowContext,
   query: ImageQuery,
   services: readonly ServiceId[],
   signal: AbortSignal,
-): Promise<Result<ResolvedImage>> {
-  if (query.image.startsWith(CLUSTER_IMAGE_PREFIX)) return pushedImage(view, query.image);
+): Promise<Result<ResolvedImage, LookupFailure>> {
+  const unasked = (text: string): Result<never, LookupFailure> => refuse({ kind: 'unasked', text });
+  if (query.image.startsWith(CLUSTER_IMAGE_PREFIX)) {
+    const pushed = pushedImage(view, query.image);
+    return pushed.ok ? pushed : unasked(pushed.reason);
+  }
   const nodeId = lookupNodes(view, services, query.registryAuth !== null).find(
     (id) => connectionOf(id) !== null,
   );
   const connection = nodeId === undefined ? null : connectionOf(nodeId);
-  if (connection === null) return refuse('no node with a container engine is available to ask the registry');
+  if (connection === null) return unasked('no node with a container engine is available to ask the registry');
   try {
     const options = { signal, timeoutMs: RESOLVE_TIMEOUT_MS };
     const found = (await connection.call(RESOLVE_IMAGE_METHOD, query, options)) as ResolvedImage;
@@ -43,48 +50,17 @@ export async function lookUpImage(
     const isSame =
       withoutDigest(found.image) === withoutDigest(query.image) &&
       imageReferenceProblem(found.image) === null;
-    return isSame ? ok(found) : refuse(`node ${nodeId} returned another image`);
+    return isSame ? ok(found) : unasked(`node ${nodeId} returned another image`);
   } catch (error) {
     signal.throwIfAborted();
     const reason = errorMessage(error).replace(/\s+/g, ' ').trim().slice(0, MESSAGE_LENGTH_MAX);
-    return refuse(`${reason} (node ${view.get('node', nodeId ?? '')?.description.hostname})`);
+    const text = `${reason} (node ${view.get('node', nodeId ?? '')?.description.hostname})`;
+    return refuse({ kind: registryFailure(query.image, reason), text });
   }
 }
 
-/**
- * Resolves the images of a commit with the source's credentials, or else with those of the stack's services.
- */
-export function sourceLookup(
-  context: FollowContext,
-  source: Pick<FollowedSource, 'id' | 'registryAuth'>,
-): (image: string, signal: AbortSignal) => Promise<Result<ResolvedImage>> {
-  const { view } = context;
-  const auths = new Map(Object.entries(source.registryAuth));
-  const holdersByRegistry = new Map<string, ServiceId[]>();
-  for (const { id } of objectsOf(view, source.id).services)
-    for (const registry of Object.keys(view.get('credential', id)?.auths ?? {}))
-      holdersByRegistry.getOrInsert(registry, []).push(id);
-  return async (image, signal) => {
-    if (image === '') return ok({ image });
-    const holders = holdersByRegistry.get(registryOf(image)) ?? [];
-    const registryAuth =
-      auths.get(registryOf(image)) ?? (holders[0] === undefined ? null : storedAuth(view, holders[0], image));
-    const found = await lookUpImage(context, { image, registryAuth, keepsLocal: true }, holders, signal);
-    return found.ok || !image.includes('@') ? found : ok({ image });
-  };
-}
-
-/** `image.lookup`: what a client with Docker's API would ask the engine. No service's credentials are used. */
-export async function lookUpForCaller(
-  context: FollowContext,
-  { image }: ApiParams<'image.lookup'>,
-  signal: AbortSignal,
-): Promise<ApiResult<'image.lookup'>> {
-  const problem = imageReferenceProblem(image);
-  if (problem !== null) throw invalidArgument(`invalid image: ${problem}`);
-  // No registry has these, and `image.list` shows the caller those that it may see.
-  if (image.startsWith(CLUSTER_IMAGE_PREFIX)) return { image };
-  const query = { image, registryAuth: null, keepsLocal: isPermitted(context.caller, 'engine.read') };
-  const found = await lookUpImage(context, query, [], signal);
-  return found.ok ? found.value : { image, problem: found.reason };
+/** {@link askRegistry}, with only the text of a failure. */
+export async function lookUpImage(...args: Parameters<typeof askRegistry>): Promise<Result<ResolvedImage>> {
+  const found = await askRegistry(...args);
+  return found.ok ? found : refuse(found.reason.text);
 }

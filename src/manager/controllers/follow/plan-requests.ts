@@ -5,18 +5,17 @@
 import { failedPrecondition, SwarmdError, toSwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { clusterCaller } from '../../../model/access/caller.ts';
-import type { FollowedSource, SourceProblem } from '../../../model/follow/source.ts';
+import type { SourceProblem } from '../../../model/follow/source.ts';
 import type { SourceValues } from '../../../model/follow/values.ts';
-import { registryOf } from '../../../model/image-reference.ts';
 import { admitBuild } from '../../admission/builds.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import type { Planning, PlanRequest } from '../../calls/repositories.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
 import type { CommitBuilds } from '../images/builds.ts';
-import { lookUpImage, sourceLookup } from './image-lookup.ts';
+import { type LookupSource, sourceLookup } from './stack-images.ts';
 
 export interface PlannedSource
-  extends Pick<FollowedSource, 'id' | 'by' | 'registryAuth'>,
+  extends LookupSource,
     Pick<Planning, 'dryRun' | 'appliedDigest'>,
     Pick<CommitBuilds, 'isLastTry'> {
   readonly values: SourceValues;
@@ -37,20 +36,17 @@ const READS: ReadonlySet<string> = new Set([
 const CHANGES: ReadonlySet<string> = new Set(['image.share', 'volume.abandon', 'volume.create-directory']);
 
 export function servingPlanner(context: FollowContext, source: PlannedSource): Planning['serve'] {
-  const lookUp = sourceLookup(context, source);
+  const lookup = sourceLookup(context, source);
   return async (request, readContext, signal) => {
     switch (request.kind) {
       case 'call':
         return await call(context, source, request, signal);
       case 'log':
         return source.onLog(request.text);
-      case 'registry': {
-        const { image } = request;
-        const registryAuth = new Map(Object.entries(source.registryAuth)).get(registryOf(image)) ?? null;
-        return (await lookUpImage(context, { image, registryAuth, keepsLocal: false }, [], signal)).ok;
-      }
+      case 'registry':
+        return await lookup.has(request.image, signal);
       case 'resolve':
-        return await lookUp(request.image, signal);
+        return await lookup.resolve(request.image, signal);
       case 'build':
         return await build(context, source, { builds: request.builds, readContext }, signal);
     }

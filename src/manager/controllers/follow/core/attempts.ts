@@ -1,6 +1,10 @@
 /** Decides when an attempt at a project's commit begins, is tried again, and has ended (ADR 158). */
 import { backoffMs } from '../../../../base/backoff.ts';
-import type { Attempt, StoredAttempt } from '../../../../model/follow/attempt.ts';
+import {
+  type Attempt,
+  IMAGE_FAILURES_FOR_ALERT,
+  type StoredAttempt,
+} from '../../../../model/follow/attempt.ts';
 import { type FollowedSource, keepsHistory, type SourceProblem } from '../../../../model/follow/source.ts';
 import type { Stack } from '../../../../model/stack/objects.ts';
 import { isDue } from '../../../state/deadline.ts';
@@ -8,6 +12,8 @@ import { isRetried, type SyncMode } from './source.ts';
 
 const RETRY_MS_MIN = 5_000;
 const RETRY_MS_MAX = 600_000;
+/** While a pipeline may still push the image, its commit should follow soon. */
+const IMAGE_RETRY_MS_MAX = 30_000;
 /** About 20 minutes. A mistyped host in a Dockerfile looks like a failure of the network. */
 const NETWORK_RETRIES_MAX = 8;
 /** How long a build that has replaced another is safe from the next push. */
@@ -71,7 +77,8 @@ export function loadOptions(
   { spec, applied, digests, failure, forcedCommit }: FollowedSource,
   { commit, failures, lastReason }: StoredAttempt,
 ): LoadOptions {
-  const hasBuilt = lastReason === 'Refused' || lastReason === 'BackupFailed';
+  const hasBuilt =
+    lastReason === 'Refused' || lastReason === 'BackupFailed' || lastReason === 'ImageUnavailable';
   // After a failed rollout, the same files are worth another try.
   const digest = forcedCommit === undefined && failure === undefined ? digests.files : '';
   return {
@@ -87,7 +94,8 @@ export function retryDelayMs(source: FollowedSource, latest: StoredAttempt, nowM
   const problem = preparationProblem(latest);
   // While even the polls fail, a retry would too.
   if (problem === undefined || !isRetried(problem) || source.problem?.commit === '') return Infinity;
-  const delayMs = backoffMs(failures, RETRY_MS_MIN, RETRY_MS_MAX);
+  const isExpected = problem.reason === 'ImageUnavailable' && failures < IMAGE_FAILURES_FOR_ALERT;
+  const delayMs = backoffMs(failures, RETRY_MS_MIN, isExpected ? IMAGE_RETRY_MS_MAX : RETRY_MS_MAX);
   return isDue(endedAt, delayMs, nowMs) ? 0 : endedAt + delayMs - nowMs;
 }
 

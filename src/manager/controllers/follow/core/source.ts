@@ -27,7 +27,7 @@ export type SourceStep =
 
 /** Whether a problem can end without a new commit. */
 export function isRetried({ reason }: SourceProblem): boolean {
-  return ['FetchFailed', 'Refused', 'BuildInterrupted', 'BackupFailed'].includes(reason);
+  return ['FetchFailed', 'Refused', 'BuildInterrupted', 'BackupFailed', 'ImageUnavailable'].includes(reason);
 }
 
 /** The problem as it is stored. The count stops at the alert, so that later polls write nothing. */

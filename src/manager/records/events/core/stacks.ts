@@ -1,6 +1,12 @@
 /** The events of stacks, and of networks, secrets and configs. */
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import { ATTEMPTS_MAX, FAILURES_FOR_ALERT, type StoredAttempt } from '../../../../model/follow/attempt.ts';
+import {
+  ATTEMPTS_MAX,
+  FAILURES_FOR_ALERT,
+  IMAGE_FAILURES_FOR_ALERT,
+  type SourceProblem,
+  type StoredAttempt,
+} from '../../../../model/follow/attempt.ts';
 import { type FollowedSource, shortCommit } from '../../../../model/follow/source.ts';
 import { chain } from '../../../../model/history/event.ts';
 import type { Config, Network, Secret } from '../../../../model/objects.ts';
@@ -57,6 +63,13 @@ export function sourceEvents(
   }
 }
 
+/** The problems that usually pass by themselves. Any other alerts at once. */
+const FAILURES_BEFORE_ALERT: Partial<Record<SourceProblem['reason'], number>> = {
+  BuildInterrupted: FAILURES_FOR_ALERT,
+  FetchFailed: FAILURES_FOR_ALERT,
+  ImageUnavailable: IMAGE_FAILURES_FOR_ALERT,
+};
+
 /** A failed rollout has the alert of its atomic deployment. A problem's message may quote values, so no event has it. */
 export function attemptEvents(entry: Entry, before: StoredAttempt | null, after: StoredAttempt | null): void {
   if (after === null || after.state === before?.state) return;
@@ -65,9 +78,9 @@ export function attemptEvents(entry: Entry, before: StoredAttempt | null, after:
   const commit = shortCommit(after.commit.id);
   if (state === 'failed' && problem !== undefined && after.revision === undefined) {
     const { reason } = problem;
-    const isTransient = reason === 'BuildInterrupted' || reason === 'FetchFailed';
+    const alertsAt = FAILURES_BEFORE_ALERT[reason];
     const isRepeated = failures > 1 && before?.lastReason === reason;
-    const isAlert = isTransient ? failures === FAILURES_FOR_ALERT : !isRepeated;
+    const isAlert = alertsAt === undefined ? !isRepeated : failures === alertsAt;
     const text = `stack ${stack} cannot deploy commit ${commit} (${reason}); see "swarmd stack commits ${stack} ${commit}"`;
     if (isAlert || !isRepeated)
       emit(entry, subject, 'commit-failed', text, {

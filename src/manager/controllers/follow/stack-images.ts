@@ -1,0 +1,157 @@
+/**
+ * Looks up the images of a stack with its logins, and finds those that no node could get (ADR 176).
+ * Invariant: an image that the stack runs, or that a node may have, never holds up a deployment.
+ */
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_5 } from '../../../base/feature-level.ts';
+import { ok, refuse, type Result } from '../../../base/result.ts';
+import { type Caller, isInScope, LOCAL_ADMIN } from '../../../model/access/caller.ts';
+import { isPermitted } from '../../../model/access/permissions.ts';
+import type { ApiParams, ApiResult } from '../../../model/api.ts';
+import type { FollowedSource, SourceProblem } from '../../../model/follow/source.ts';
+import { imageReferenceProblem, registryOf, withoutDigest } from '../../../model/image-reference.ts';
+import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
+import { isNodeUp, STACK_IMAGE_LABEL } from '../../../model/objects.ts';
+import { containersOf } from '../../../model/pod.ts';
+import type { ResolvedImage } from '../../../registry/resolve-image.ts';
+import type { FollowContext } from '../../calls/context.ts';
+import { isEmptyAuth } from '../../calls/credentials.ts';
+import { loginHolders, loginsOf } from '../../calls/stack-logins.ts';
+import { objectsOf } from '../../records/stacks/snapshot.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
+import { stackInventory } from '../stacks/inventory.ts';
+import { storedAuth } from './core/auto-update.ts';
+import { askRegistry, type ImageQuery, type LookupFailure, lookUpImage } from './image-lookup.ts';
+
+interface StackQuery extends ImageQuery {
+  readonly stack: string;
+  /** Whose rights decide which of the stack's logins it may use, if `registryAuth` is null. */
+  readonly by: Caller | undefined;
+}
+
+type StackFailure = LookupFailure & { readonly hadLogin: boolean };
+
+async function lookUpForStack(
+  context: FollowContext,
+  { stack, by, ...query }: StackQuery,
+  signal: AbortSignal,
+): Promise<Result<ResolvedImage, StackFailure>> {
+  const { view } = context;
+  const holders = loginHolders(view, stack, by).filter(
+    ({ id }) => storedAuth(view, id, query.image) !== null,
+  );
+  const registryAuth = query.registryAuth ?? loginsOf(view, holders).get(registryOf(query.image)) ?? null;
+  const ids = holders.map(({ id }) => id);
+  const found = await askRegistry(context, { ...query, registryAuth }, ids, signal);
+  return found.ok ? found : refuse({ ...found.reason, hadLogin: registryAuth !== null });
+}
+
+/** Whether the stack can do without the registry. */
+async function isAtHand(
+  context: FollowContext,
+  stack: string,
+  image: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { view } = context;
+  const isRun = objectsOf(view, stack).services.some(
+    ({ spec }) =>
+      spec.labels[STACK_IMAGE_LABEL] === image ||
+      containersOf(spec.task).some((one) => [one.image, withoutDigest(one.image)].includes(image)),
+  );
+  if (isRun) return true;
+  const query = { stack, volumes: [], images: [image] };
+  const { nodes } = await stackInventory({ ...context, caller: LOCAL_ADMIN }, query, signal);
+  return nodes.some(({ nodeId, isCurrent, images }) => {
+    if (isCurrent) return images.length > 0;
+    const node = view.get('node', nodeId);
+    return node !== undefined && isNodeUp(node) && node.description.engineVersion !== '';
+  });
+}
+
+function denialText(image: string, { text, hadLogin }: StackFailure): string {
+  const registry = registryOf(image);
+  const problem = hadLogin ? `refuses the login for ${image}` : `needs a login for ${image}`;
+  return `${registry} ${problem}, or has no such image: ${text}. Check the name, or run "docker login ${registry}" and deploy with --with-registry-auth`;
+}
+
+/** `image.lookup`: what a client with Docker's API would ask the engine. */
+export async function lookUpForCaller(
+  context: FollowContext,
+  { image, stack, registryAuth: given }: ApiParams<'image.lookup'>,
+  signal: AbortSignal,
+): Promise<ApiResult<'image.lookup'>> {
+  const { caller } = context;
+  const problem = imageReferenceProblem(image);
+  if (problem !== null) throw invalidArgument(`invalid image: ${problem}`);
+  // No registry has these, and `image.list` shows the caller those that it may see.
+  if (image.startsWith(CLUSTER_IMAGE_PREFIX)) return { image };
+  const registryAuth = given === undefined || isEmptyAuth(given) ? null : given;
+  const query = { image, registryAuth, keepsLocal: isPermitted(caller, 'engine.read') };
+  if (stack === undefined || !isInScope(caller, stack)) {
+    const found = await lookUpImage(context, query, [], signal);
+    return found.ok ? found.value : { image, problem: found.reason };
+  }
+  const found = await lookUpForStack(context, { ...query, stack, by: caller }, signal);
+  if (found.ok) return found.value;
+  const { kind, text } = found.reason;
+  if ((kind !== 'denied' && kind !== 'missing') || (await isAtHand(context, stack, image, signal)))
+    return { image, problem: text };
+  const missing = `image ${image} is not in its registry: ${text}. Push it, or correct its name`;
+  return { image, problem: kind === 'denied' ? denialText(image, found.reason) : missing, isLacking: true };
+}
+
+export type LookupSource = Pick<FollowedSource, 'id' | 'registryAuth' | 'by'> &
+  Partial<Pick<FollowedSource, 'spec'>>;
+
+export interface SourceLookup {
+  /** Throws a refusal if the commit has to wait for the image. */
+  resolve(image: string, signal: AbortSignal): Promise<Result<ResolvedImage>>;
+  /** Whether a registry has the image, whatever the engines hold. */
+  has(image: string, signal: AbortSignal): Promise<boolean>;
+}
+
+/**
+ * Looks up the images of a commit with the source's logins, or else with the stack's.
+ * @param hasOwnLogins whether its pods may have logins that no lookup has.
+ */
+export function sourceLookup(
+  context: FollowContext,
+  source: LookupSource,
+  hasOwnLogins = false,
+): SourceLookup {
+  const { id: stack, by, spec } = source;
+  const auths = new Map(Object.entries(source.registryAuth));
+  const lookUp = (
+    image: string,
+    keepsLocal: boolean,
+    signal: AbortSignal,
+  ): ReturnType<typeof lookUpForStack> =>
+    lookUpForStack(
+      context,
+      { stack, by, image, registryAuth: auths.get(registryOf(image)) ?? null, keepsLocal },
+      signal,
+    );
+  return {
+    has: async (image, signal) => (await lookUp(image, false, signal)).ok,
+    async resolve(image, signal) {
+      if (image === '') return ok({ image });
+      const found = await lookUp(image, true, signal);
+      if (found.ok) return found;
+      const { kind, text } = found.reason;
+      const isOpen = kind === 'unasked' || (kind === 'denied' && hasOwnLogins);
+      if (isOpen || (await isAtHand(context, stack, image, signal)))
+        return image.includes('@') ? ok({ image }) : refuse(text);
+      // Only a project counts its tries, so only its alert can wait. A refusal is tried again too.
+      const isQuiet =
+        kind !== 'denied' && spec?.project !== undefined && clusterLevel(context.view) >= LEVEL_0_5;
+      const sourceProblem: SourceProblem['reason'] = isQuiet ? 'ImageUnavailable' : 'Refused';
+      const awaited =
+        kind === 'missing'
+          ? `image ${image}, which is not in its registry yet`
+          : `the registry of image ${image}`;
+      const message = kind === 'denied' ? denialText(image, found.reason) : `waiting for ${awaited}: ${text}`;
+      throw new SwarmdError('FAILED_PRECONDITION', message, { details: { sourceProblem } });
+    },
+  };
+}
