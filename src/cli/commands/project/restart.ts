@@ -3,7 +3,7 @@ import { sleep } from '../../../base/clock.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { ServiceView } from '../../../model/api.ts';
-import type { Task } from '../../../model/objects.ts';
+import type { Service, Task } from '../../../model/objects.ts';
 import { needsRunning } from '../../../model/placement/sharing.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
 import { isStarting, wholeMember } from '../../../model/status/restarts.ts';
@@ -71,6 +71,7 @@ async function restart(
   warnOfCopies(cli, runningContainers(project));
   const canConverge = (one: ServiceView): boolean =>
     !isInPlace(one) || isStartable(one, tasks) || !hasOpenUpdate(one);
+  const written: Service[] = [];
   for (let rest = services; rest.length > 0; ) {
     const wave = rest.filter((one) => !rest.some((other) => follows(one, other)));
     for (const service of wave) {
@@ -80,24 +81,28 @@ async function restart(
         [service, ...followed].map(({ spec }) => spec),
       );
       if (updated.includes(service))
-        await changeService(cli, api, service.id, (spec) => restarted(spec, labels), {
-          ...skipped,
-          ...spared,
-        });
+        written.push(
+          await changeService(cli, api, service.id, (spec) => restarted(spec, labels), {
+            ...skipped,
+            ...spared,
+          }),
+        );
       else if (isStartable(service, tasks) || hasFinishedSlot(service, tasks))
-        await startService(cli, api, service.id, undefined, skipped);
+        written.push(await startService(cli, api, service.id, undefined, skipped));
     }
     await Promise.all(wave.filter(isInPlace).map((one) => restartReplicas(cli, api, one, tasks, timeout)));
     rest = rest.filter((one) => !wave.includes(one));
     const needed = wave.filter((one) => rest.some((next) => isInPlace(next) && awaits(next, one)));
     const exitCode = await awaitServices(cli, api, stack, needed.filter(canConverge), {
       changed: [],
+      written,
       earlierTasks: tasks,
     });
     if (exitCode !== 0) return exitCode;
   }
   return await awaitServices(cli, api, stack, services.filter(canConverge), {
     changed: replaced,
+    written,
     earlierTasks: tasks,
   });
 }

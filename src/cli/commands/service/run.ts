@@ -1,9 +1,10 @@
 /** `service run`. */
+import type { Service } from '../../../model/objects.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { printLine } from '../../output/format.ts';
-import { reportOutcome, waitForService } from '../../wait.ts';
+import { afterChange, reportOutcome, waitForService } from '../../wait.ts';
 import { findService } from './list.ts';
 
 export function registerServiceRun(parent: SwarmdCommand, run: Run): void {
@@ -21,11 +22,16 @@ export function registerServiceRun(parent: SwarmdCommand, run: Run): void {
     return withApi(self, cli, async (api) => {
       const { id } = await findService(cli, api, ref);
       const replace = flags.bool('replace') === true;
-      await api.call('service.run', { ref: id, replace });
+      const started = await api.call('service.run', { ref: id, replace });
       printLine(cli, ref);
       if (flags.bool('detach') === true) return 0;
       const quiet = flags.bool('quiet') === true;
-      const wait = { quiet, strict: false, watchMaxMs: 0, timeoutMs, isRun: true };
+      const own = afterChange(started, started);
+      // A run that the schedule starts may follow this run at once.
+      const isSuperseded = (now: Service): boolean =>
+        own.isSuperseded(now) ||
+        (now.jobIteration !== started.jobIteration && now.scheduleStatus?.lastRun?.dueAt === undefined);
+      const wait = { quiet, strict: false, watchMaxMs: 0, timeoutMs, isRun: true, isSuperseded };
       const outcome = await waitForService(cli, api, id, wait);
       return reportOutcome(cli, outcome, false, ref);
     });

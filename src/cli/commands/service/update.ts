@@ -20,10 +20,16 @@ import { registryAuthFor } from '../../registry-auth.ts';
 import { changeSpec } from '../../flags/service-change.ts';
 import { addServiceFlags } from '../../flags/service.ts';
 import { findService, inspectService } from './list.ts';
-import { reportOutcome, waitForService } from '../../wait.ts';
+import { afterChange, reportOutcome, waitForService } from '../../wait.ts';
 import { withCompletions } from '../../../model/workload/jobs.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';
 import { reportTaskWarnings } from '../stack/task-warnings.ts';
+
+/** A service before and after a command's write. */
+interface Change {
+  readonly before: Service;
+  readonly written: Service;
+}
 
 export function registerServiceUpdate(parent: SwarmdCommand, run: Run): void {
   const command = parent
@@ -66,7 +72,7 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
       return 0;
     }
     let resolved: ResolvedImage | undefined;
-    const service = await retryOnConflict(async () => {
+    const change = await retryOnConflict(async () => {
       const { service: latest, spec } = await changed();
       const { image, pullPolicy } = spec.task.container;
       const credentials = flags.bool('with-registry-auth') === true ? registryAuthFor(cli, image) : {};
@@ -80,12 +86,12 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
       warnOfSelection(cli, updated);
       if (flags.has('user')) await warnOfRootProcesses(clusterOf(cli, api), [spec]);
       warnOfLocalVolumes(reporterOf(cli), 'flag', [named], [latest]);
-      return latest;
+      return { before: latest, written: updated };
     });
     printLine(cli, ref);
-    const exitCode = await waitUnlessDetached(cli, api, service, { ref, flags, timeoutMs });
+    const exitCode = await waitUnlessDetached(cli, api, change, { ref, flags, timeoutMs });
     if (flags.has('route-add') || flags.has('route-update'))
-      await reportRoutes(cli, api, { service: service.id }, flags.bool('quiet') === true);
+      await reportRoutes(cli, api, { service: change.written.id }, flags.bool('quiet') === true);
     return exitCode;
   });
 }
@@ -102,15 +108,15 @@ function ignoredByRollback(command: SwarmdCommand): string[] {
 async function waitUnlessDetached(
   cli: CliEnv,
   api: ApiConnection,
-  { id, updateStatus: before }: Service,
+  { before, written }: Change,
   { ref, flags, timeoutMs }: { ref: string; flags: FlagReader; timeoutMs: number | null },
 ): Promise<number> {
   if (flags.bool('detach') === true) return 0;
   const strict = flags.bool('strict') === true;
   const isRun = flags.bool('force') === true;
   const quiet = flags.bool('quiet') === true;
-  const wait = { quiet, strict, watchMaxMs: Infinity, timeoutMs, before, isRun };
-  const outcome = await waitForService(cli, api, id, wait);
+  const wait = { quiet, strict, watchMaxMs: Infinity, timeoutMs, isRun, ...afterChange(before, written) };
+  const outcome = await waitForService(cli, api, written.id, wait);
   return reportOutcome(cli, outcome, strict, ref);
 }
 
@@ -130,15 +136,16 @@ async function rollback(cli: CliEnv, command: SwarmdCommand, ref: string): Promi
   const timeoutMs = flags.durationMs('timeout') ?? null;
   return withApi(command, cli, async (api) => {
     const service = await findService(cli, api, ref);
-    await retryOnConflict(async () => {
+    const written = await retryOnConflict(async () => {
       const { specVersion, meta } = await inspectService(api, service.id);
       requireSameSpec(ref, service, { specVersion }, 'inspect it, then roll it back');
-      const params = { ref: service.id, version: meta.version };
-      printWarnings(cli, (await api.call('service.rollback', params)).warnings);
+      return await api.call('service.rollback', { ref: service.id, version: meta.version });
     });
+    printWarnings(cli, written.warnings);
     printLine(cli, ref);
     const quiet = flags.bool('quiet') === true;
-    const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, isRollback: true };
+    const { isSuperseded } = afterChange(service, written);
+    const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, isRollback: true, isSuperseded };
     const outcome = flags.bool('detach') === true ? null : await waitForService(cli, api, service.id, wait);
     const { name, labels, task } = service.spec;
     const stack = labels[STACK_LABEL];
@@ -170,13 +177,13 @@ async function promote(cli: CliEnv, command: SwarmdCommand, ref: string): Promis
   const timeoutMs = flags.durationMs('timeout') ?? null;
   return withApi(command, cli, async (api) => {
     const service = await findService(cli, api, ref);
-    await retryOnConflict(async () => {
+    const written = await retryOnConflict(async () => {
       const { specVersion, meta } = await inspectService(api, service.id);
       requireSameSpec(ref, service, { specVersion }, 'inspect it, then promote it');
-      await api.call('service.promote', { ref: service.id, version: meta.version });
+      return await api.call('service.promote', { ref: service.id, version: meta.version });
     });
     printLine(cli, ref);
-    return waitUnlessDetached(cli, api, service, { ref, flags, timeoutMs });
+    return waitUnlessDetached(cli, api, { before: service, written }, { ref, flags, timeoutMs });
   });
 }
 
@@ -219,7 +226,7 @@ async function scale(cli: CliEnv, command: SwarmdCommand, args: readonly string[
   const { detach, dryRun, quiet = false } = command.opts<ScaleFlags>();
   const timeoutMs = new FlagReader(command.opts()).durationMs('timeout') ?? null;
   return withApi(command, cli, async (api) => {
-    const scaled: Service[] = [];
+    const scaled: Change[] = [];
     let exitCode = await forEachRef(cli, [...wanted.keys()], async (ref) => {
       const replicas = wanted.get(ref) ?? 0;
       try {
@@ -229,10 +236,10 @@ async function scale(cli: CliEnv, command: SwarmdCommand, args: readonly string[
       }
     });
     if (detach === true || dryRun === true) return exitCode;
-    for (const { id, spec, updateStatus: before } of scaled) {
-      const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, before };
-      const outcome = await waitForService(cli, api, id, wait);
-      exitCode = Math.max(exitCode, reportOutcome(cli, outcome, false, spec.name));
+    for (const { before, written } of scaled) {
+      const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, ...afterChange(before, written) };
+      const outcome = await waitForService(cli, api, written.id, wait);
+      exitCode = Math.max(exitCode, reportOutcome(cli, outcome, false, written.spec.name));
       if (outcome.kind === 'interrupted') break;
     }
     return exitCode;
@@ -250,14 +257,13 @@ function asTyped(error: unknown, typed: string): unknown {
   );
 }
 
-/** Scales one service and returns its previous state. */
 async function scaleOne(
   cli: CliEnv,
   api: ApiConnection,
   ref: string,
   replicas: number,
   dryRun: boolean,
-): Promise<Service> {
+): Promise<Change> {
   const service = await findService(cli, api, ref);
   const { mode } = service.spec;
   if (mode.kind !== 'replicated' && mode.kind !== 'replicated-job') {
@@ -271,10 +277,10 @@ async function scaleOne(
   if (dryRun) {
     printLine(cli, `${ref} scaled to ${replicas} would mean:`);
     printForecast(cli, await api.call('service.forecast', { service: service.id, spec }), undefined);
-    return service;
+    return { before: service, written: service };
   }
   const scaled = await api.call('service.update', { ref: service.id, version: service.meta.version, spec });
   printWarnings(cli, scaled.warnings);
   printLine(cli, `${ref} scaled to ${replicas}`);
-  return service;
+  return { before: service, written: scaled };
 }

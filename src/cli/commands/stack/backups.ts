@@ -16,6 +16,7 @@ import { columnsOf, printError, printLine, printList, clusterOf } from '../../ou
 import { backupChoice } from '../volume/backup-choice.ts';
 import { followOperation } from '../volume/operations.ts';
 import { deployOptionsOf, TIMEOUT } from './deploy-options.ts';
+import { byName } from './own-deployment.ts';
 import { waitForStack } from './wait.ts';
 import { type PlannedBackup, startBackup, takeBackup, undoText } from '../../../projects/backup.ts';
 
@@ -130,9 +131,18 @@ function restore(cli: CliEnv, command: SwarmdCommand, source: string): Promise<n
     const services = (await api.call('service.list', { stack })).filter(
       ({ pendingDelete, spec }) => !pendingDelete && !isOneOff(spec),
     );
-    const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
+    const before = byName(services);
     const names = [...before.keys()];
-    const deployed = { stack, services: names, changed: new Set(names), before, revision: null };
-    return names.length === 0 ? 0 : await waitForStack(cli, api, deployed, options);
+    if (names.length === 0) return 0;
+    const { revision: lastRevision } = await api.call('stack.inspect', { stack });
+    const deployed = {
+      stack,
+      services: names,
+      changed: new Set(names),
+      before,
+      revision: null,
+      lastRevision,
+    };
+    return await waitForStack(cli, api, deployed, options);
   });
 }
