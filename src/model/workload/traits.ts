@@ -51,6 +51,8 @@ export interface Traits {
   readonly keepsFirstReplica: boolean;
   /** Scaling or a label leaves an unfinished update as it is. After a pause, new replicas run what still serves. */
   readonly scalesWithoutResuming: boolean;
+  /** Its tasks stay when a deployment changes only the labels of their volumes, which existing volumes never get. */
+  readonly outlastsVolumeLabels: boolean;
   /** Further replicas use the local volumes of the first, unless the spec spreads them. */
   readonly sharesVolumes: boolean;
   /** A missing host path is created empty, so a task on another node would start without its files. */
@@ -94,6 +96,7 @@ const SWARM: Traits = {
   pinFollowsData: false,
   keepsFirstReplica: false,
   scalesWithoutResuming: false,
+  outlastsVolumeLabels: false,
   sharesVolumes: false,
   createsHostPaths: false,
   recordsHostPaths: false,
@@ -124,6 +127,7 @@ const PROJECT: Traits = {
   pinFollowsData: true,
   keepsFirstReplica: true,
   scalesWithoutResuming: true,
+  outlastsVolumeLabels: true,
   sharesVolumes: true,
   createsHostPaths: true,
   recordsHostPaths: true,

@@ -18,6 +18,7 @@ import type { StackDefinition } from '../../model/stack/definition.ts';
 import { isOfProject } from '../../model/stack/project.ts';
 import { withoutLateDeletions } from '../../model/stack/sent-files.ts';
 import { keepUnmarkedTask } from '../../compat/stacks/translations.ts';
+import { keepVolumeLabels, labelWarnings, volumeLabelWarnings } from './fixed-labels.ts';
 import { keepEquivalent } from './equivalent.ts';
 import { type IdsByName, located, resolveSpec } from './resolve.ts';
 import { ordinalProblem } from '../../model/workload/identity.ts';
@@ -91,9 +92,10 @@ export function planPrerequisites(definition: StackDefinition, existing: Existin
       notes.push(
         `network ${spec.name} has different options than in the file; to apply them, give it another name${spec.subnet ? ' and subnet' : ''} in the file`,
       );
-    }
+    } else notes.push(...labelWarnings(`network ${spec.name}`, found.spec.labels, spec.labels));
     return false;
   });
+  notes.push(...volumeLabelWarnings(definition.services, existing.services));
   // Their content was compared when their versions were chosen.
   const isNew = (objects: readonly (Secret | Config)[]): ((spec: SecretSpec | ConfigSpec) => boolean) => {
     const names = new Set(objects.map(({ spec }) => spec.name));
@@ -175,10 +177,8 @@ export function planServices(
     // Keep the fields stored for Docker clients, so that they do not count as a change.
     const { dockerEcho } = found.spec;
     const echo = dockerEcho === undefined ? {} : { dockerEcho };
-    const stated = keepEquivalent(
-      keepIgnoredKeys(keepUnmarkedTask({ ...resolved.value, task, ...echo }, found.spec), found),
-      found.spec,
-    );
+    const known = keepIgnoredKeys(keepUnmarkedTask({ ...resolved.value, task, ...echo }, found.spec), found);
+    const stated = keepEquivalent(keepVolumeLabels(known, found.spec), found.spec);
     const scaled = rescaled?.has(named.name) === true ? stated : keepScaledReplicas(stated, found.spec);
     const spec = withoutLateDeletions(scaled, found.spec);
     changes.push({ kind: deepEqual(spec, found.spec) ? 'unchanged' : 'update', spec, existing: found });
