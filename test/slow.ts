@@ -26,6 +26,11 @@ export const slowSuites: ProgramTable = {
       'root, engine, PostgreSQL, kubectl, helm',
     ],
     corpus: ['corpus/run', 'public Kubernetes and Marathon examples', 'root, engine, the shared data'],
+    dockerignore: [
+      'programs/dockerignore/run',
+      'generated .dockerignore files beside BuildKit',
+      'root, engine, buildx',
+    ],
     drill: [
       'programs/drill/run',
       'recovery after the loss of all machines',

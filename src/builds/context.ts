@@ -1,14 +1,11 @@
 /** Packs a build context for the engine's API, without the files that `.dockerignore` excludes. */
 import { createReadStream, type Dirent } from 'node:fs';
 import { lstat, readdir, readFile, readlink } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import library from '@balena/dockerignore';
 import { pack } from 'tar-stream';
 import { systemErrorCode } from '../base/errors.ts';
-
-/** The package is CommonJS and exports the function itself; its typings declare a default export. */
-const dockerignore = library as unknown as typeof library.default;
+import { parseDockerignore, type Verdict } from './dockerignore.ts';
 
 /** The Dockerfile's name in the archive. The real one may be inline, ignored, or outside the context. */
 export const PACKED_DOCKERFILE = '.swarmd.Dockerfile';
@@ -35,27 +32,24 @@ export async function* contextPaths(
   ignored: string,
   list: Listing = (path) => readdir(path, { withFileTypes: true }),
 ): AsyncGenerator<string> {
-  const lines = ignored.split(/\r?\n/).map((line) => line.trim());
-  const filter = dockerignore({ ignorecase: false }).add(lines);
-  const exceptions = lines.flatMap((line) =>
-    line.startsWith('!') ? [line.replace(/^!\s*(\.?\/)*/, '')] : [],
-  );
-  // An excluded directory may be huge or unreadable, so it is entered only if an exception can match in it.
-  const mayHaveException = (path: string): boolean =>
-    exceptions.some((pattern) => {
-      const literal = pattern.replace(/[*?[\\].*$/, '');
-      return literal.startsWith(`${path}/`) || (literal !== pattern && `${path}/`.startsWith(literal));
-    });
-  async function* walk(parent: string): AsyncGenerator<string> {
+  const rules = parseDockerignore(ignored);
+  async function* walk(parent: string, above?: Verdict): AsyncGenerator<string> {
     const entries = await list(join(directory, parent));
     for (const entry of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
       const path = parent === '' ? entry.name : `${parent}/${entry.name}`;
-      const isIgnored = filter.ignores(path);
-      if (!isIgnored) yield path;
-      if (entry.isDirectory() && (!isIgnored || mayHaveException(path))) yield* walk(path);
+      const verdict = rules.judge(path, above);
+      if (!verdict.isExcluded) yield path;
+      // An excluded directory may be huge or unreadable, so it is entered only if an exception can match in it.
+      if (entry.isDirectory() && (!verdict.isExcluded || rules.mayKeepBelow(path)))
+        yield* walk(path, verdict);
     }
   }
   yield* walk('');
+}
+
+/** An exception in `.dockerignore` can keep a file without its directory, which would then get the node's umask. */
+export function withParents(name: string): string[] {
+  return name === '.' ? [] : [...withParents(dirname(name)), name];
 }
 
 /** The context as a tar archive. Files belong to root, as in Docker's own client. */

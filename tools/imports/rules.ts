@@ -287,7 +287,7 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'builds/**', 'stacks/compose/**', 'registry/**', 'system/**'],
   },
   {
-    files: ['builds/pack.ts', 'builds/node/**'],
+    files: ['builds/{archive-index,pack}.ts', 'builds/node/**'],
     mayImport: [
       ...LEAVES,
       'builds/**',
@@ -404,7 +404,6 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   aws4: ['worker/volumes/restic/**'],
   'tar-fs': ['cli/**'],
   'tar-stream': ['worker/runtime/artifacts/entries.ts', 'worker/images/archive.ts', 'builds/context.ts'],
-  '@balena/dockerignore': ['builds/context.ts'],
   yauzl: ['worker/runtime/artifacts/entries.ts'],
   zod: [
     'model/validation/**',
@@ -413,6 +412,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
     'dashboard/browser/pages/deploy/loader/globals.ts',
   ],
   re2js: [
+    'builds/dockerignore.ts',
     'model/placement/pattern.ts',
     'stacks/compose/traefik/patterns.ts',
     'dashboard/browser/pages/deploy/loader/node/module.ts',
