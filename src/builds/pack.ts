@@ -5,13 +5,10 @@
  * - An archive has no times and no owners, so equal files give an equal id.
  */
 import { createHash } from 'node:crypto';
-import { createWriteStream } from 'node:fs';
-import { rename, statfs } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path/posix';
-import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
+import { open, rename, statfs, writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path/posix';
 import { errorMessage, hasCode, SwarmdError } from '../base/errors.ts';
-import { buildLimits, type PackedBuild } from '../model/images/builds.ts';
+import { buildLimits, indexFileOf, type PackedBuild } from '../model/images/builds.ts';
 import type { BuildRecipe } from '../model/images/recipe.ts';
 import { imageName } from '../model/images/reference.ts';
 import type { ServiceSpec } from '../model/spec.ts';
@@ -19,11 +16,14 @@ import { readTarget, realPath, statTarget } from '../projects/files.ts';
 import type { ProjectFiles } from '../projects/ports.ts';
 import { isRemoteContext, type ServiceBuild } from '../stacks/compose/service/build.ts';
 import { type Entry, tarOf } from '../worker/runtime/artifacts/entries.ts';
-import { contextPaths, type Listing } from './context.ts';
+import { digestsOf, indexArchive } from './archive-index.ts';
+import { contextPaths, type Listing, withParents } from './context.ts';
 import { baseImages } from './base-images.ts';
 import { buildError, buildLabel, inBuildOrder } from './order.ts';
 
-/** Writes the archives into `directory`, named by their ids. Returns the builds in their order. Throws COMPOSE. */
+const WRITE_BYTES = 2 ** 20;
+
+/** Writes each archive and its index into `directory`, by its id. Returns the builds in their order. Throws COMPOSE. */
 export async function packBuilds(
   builds: readonly ServiceBuild[],
   files: ProjectFiles,
@@ -74,9 +74,24 @@ function usedImages({ dockerfileInline = '', args, additionalContexts }: BuildRe
   return [...baseImages(dockerfileInline, args), ...named];
 }
 
-/** An exception in `.dockerignore` can keep a file without its directory, which would then get the node's umask. */
-function withParents(name: string): string[] {
-  return name === '.' ? [] : [...withParents(dirname(name)), name];
+/** Returns the SHA-256. An archive has three chunks for each file, and a write for each would take most of the time. */
+async function writeHashed(path: string, chunks: AsyncIterable<Uint8Array>): Promise<string> {
+  await using file = await open(path, 'w', 0o600);
+  const hash = createHash('sha256');
+  let [held, heldBytes]: [Uint8Array[], number] = [[], 0];
+  const flush = async (): Promise<void> => {
+    const data = held.length === 1 ? (held[0] as Uint8Array) : Buffer.concat(held);
+    [held, heldBytes] = [[], 0];
+    hash.update(data);
+    await file.appendFile(data);
+  };
+  for await (const chunk of chunks) {
+    if (heldBytes + chunk.length > WRITE_BYTES) await flush();
+    held.push(chunk);
+    heldBytes += chunk.length;
+  }
+  await flush();
+  return hash.digest('hex');
 }
 
 class Packer {
@@ -187,13 +202,14 @@ class Packer {
       throw new SwarmdError('UNAVAILABLE', "the leader's disk has no room for the build context", {
         details: { sourceProblem: 'BuildInterrupted' },
       });
-    const hash = createHash('sha256');
     const partial = join(this.#directory, 'context.partial');
-    const archive = Readable.from(tarOf(this.#entries(root, names))).on('data', (chunk: Uint8Array) =>
-      hash.update(chunk),
-    );
-    await pipeline(archive, createWriteStream(partial, { mode: 0o600 }));
-    const id = hash.digest('hex');
+    const digests: [string, string][] = [];
+    const entries = this.#entries(root, names).map((entry) => {
+      digests.push(digestsOf(entry));
+      return entry;
+    });
+    const id = await writeHashed(partial, tarOf(entries));
+    await writeFile(join(this.#directory, indexFileOf(id)), JSON.stringify(indexArchive(partial, digests)));
     await rename(partial, join(this.#directory, id));
     return id;
   }

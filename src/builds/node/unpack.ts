@@ -15,8 +15,9 @@ const FLAGS = [
   '--ignore-zeros',
 ];
 
+/** `root` may have files of an earlier archive, but no links. */
 export async function unpackContext(archive: AsyncIterable<Uint8Array>, root: string): Promise<void> {
-  await mkdir(root);
+  await mkdir(root, { recursive: true });
   // The daemon's umask must not reach the image.
   await chmod(root, 0o755);
   const input = Readable.from(archive);

@@ -22,6 +22,8 @@ export const buildLimits = {
   cacheBytes: 20 * 2 ** 30,
   /** Unnamed images of the classic builder: earlier stages, and failed builds. */
   cachedStages: 20,
+  /** Of the contexts that a node keeps for its next builds. */
+  keptContextBytes: 2 ** 30,
 };
 
 /** A build that names no file of any machine. */
@@ -53,6 +55,19 @@ export interface BuildOrder extends Pick<PackedBuild, 'image' | 'recipe' | 'secr
   readonly bases: readonly BuiltBase[];
   /** The source's `X-Registry-Auth` values. */
   readonly registryAuths: readonly string[];
+  /**
+   * For a node of feature level 10. The leader first sends the bytes of each archive's index and a null. The node
+   * answers with `wanted`, and gets only those entries of the archive.
+   */
+  readonly sendsChanges?: boolean;
+}
+
+/** For each entry of an archive, in order: the digests of its path and of its content, and its bytes in the archive. */
+export type ArchiveIndex = readonly (readonly [path: string, content: string, bytes: number])[];
+
+/** The file beside an archive that has its index, as JSON. */
+export function indexFileOf(id: string): string {
+  return `${id}.index`;
 }
 
 /** Output comes in whole lines. Another node would have the same fault, unless the build filled a disk. */
@@ -60,6 +75,11 @@ export type BuildMessage =
   | { readonly output: string }
   | { readonly built: ImageRegistration }
   | { readonly fault: string; readonly isTransient: boolean; readonly filledDisk: boolean };
+
+/** Positions in an {@link ArchiveIndex}. */
+export interface WantedEntries {
+  readonly wanted: readonly number[];
+}
 
 /** An archive's id is the SHA-256 of its bytes. */
 export function isArchiveId(place: string): boolean {
