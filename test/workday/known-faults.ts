@@ -60,20 +60,6 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
     rules: ['wrong version', 'wrong containers', 'lost rows', 'second writer'],
     when: ({ act }) => act === 'follow-without-name',
   },
-  'an image for another processor stops the service': {
-    issue: 76,
-    rules: ['touched', 'wrong containers'],
-    when: ({ act, subject, env }) =>
-      act === 'bad-release' && subject !== 'db' && env.head.defect === 'processor',
-  },
-  'a new service lacks the registry login': {
-    issue: 76,
-    rules: ['refused', 'false alert'],
-    when: ({ env, detail }) =>
-      env.acts.includes('add-service') &&
-      /_worker.*may not be pulled/.test(detail) &&
-      env.head.image === 'private',
-  },
   'a superseded up reports success': {
     issue: 76,
     rules: ['wrong result'],
