@@ -13,6 +13,7 @@ import { EventFeed } from '../../src/http/docker/event-feed.ts';
 import { HttpServer } from '../../src/http/server.ts';
 import { eventsOf } from '../../src/manager/api/events.ts';
 import { isLeaderMethod, runMethod } from '../../src/manager/api/methods.ts';
+import type { Repositories } from '../../src/manager/calls/repositories.ts';
 import { initialActions } from '../../src/manager/cluster/initial-state.ts';
 import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
 import { isForOwnContainers } from '../../src/manager/api/container-attachments.ts';
@@ -62,6 +63,7 @@ export async function startApiNode(
     readonly isWorker?: boolean;
     readonly projects?: ProjectSource;
     readonly networks?: () => NodeNetworks;
+    readonly repositories?: Repositories;
   } = {},
 ): Promise<ApiNode> {
   const random = seededRandom(7);
@@ -97,6 +99,7 @@ export async function startApiNode(
     ...apiContext(log, [member]),
     // A second generator could have the same seed, and repeat the ids above.
     random,
+    ...(options.repositories && { repositories: options.repositories }),
     connectionOf: (id: NodeId) => api.connections.get(id) ?? null,
   };
   const logBatches: ServiceLogBatch[] = [];

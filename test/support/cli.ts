@@ -20,6 +20,7 @@ export class TestCli {
   cwd = '/nowhere';
   home = '/home/user';
   isTty = false;
+  isInputTty = false;
   color = false;
   executable: string | null = null;
   startNode: CliEnv['startNode'] = () => Promise.reject(new Error('no daemon in this test'));
@@ -52,6 +53,7 @@ export class TestCli {
         stdout: { write: (text) => write('stdout', text) },
         stderr: { write: (text) => write('stderr', text) },
         isTty: this.isTty,
+        isInputTty: this.isInputTty,
         columns: 100,
         color: this.color,
       },

@@ -62,7 +62,7 @@ export function compareSides(deployed: Side, next: Side): Comparison {
       : []),
     ...(isOtherApplication ? applicationDifference(deployed, next) : []),
     ...(isOtherRef(deployed, next) ? both(({ ref }) => (ref ? refText(ref) : '')) : []),
-    ...(isSameWay ? lists('composeFiles', 'the default compose files') : []),
+    ...(isSameWay || isNamesake(deployed, next) ? lists('composeFiles', 'the default compose files') : []),
     ...(isSameWay ? lists('envFiles', 'no --env-file') : []),
     ...lists('valueFiles', 'values from no file'),
   ];
@@ -99,7 +99,7 @@ function isSameOrigin({ repository: deployed }: Side, { repository: next }: Side
 
 function isOther(deployed: Side, next: Side): boolean {
   const isSame = isSameOrigin(deployed, next);
-  if (isSame === true) return deployed.isFollowed === next.isFollowed && isNamesake(deployed, next);
+  if (isSame === true) return isNamesake(deployed, next);
   if (deployed.directory !== undefined && deployed.directory === next.directory) return false;
   if (isSame === undefined) return runsOtherPrograms(deployed, next);
   // A fork or a mirror has the same name. A followed stack would take its commits from there, though.

@@ -69,3 +69,55 @@ test('an optional variable, and a password with a default, cause warnings', asyn
   assert.deepEqual(env, ['A=', 'B=x']);
   assert.match(text, /the default applies: TOKEN;.*COLOR is not set/);
 });
+
+/** What the loader says about the kept values. */
+async function unused(service: string, variables: object, kept: object = {}, committed: CommitTree = {}) {
+  const spec = parseSourceSpec({ url: '/shop', project: {} });
+  assert.ok(spec.ok);
+  const files = Object.fromEntries(
+    Object.entries(kept).map(([path, text]) => [path, { data: btoa(String(text)), mode: 0o600 }]),
+  );
+  const result = await loadTree(
+    { 'compose.yaml': `services: {web: {image: web, ${service}}}`, ...committed },
+    { stack: 'shop', spec: spec.value, isProject: true, values: { variables: { ...variables }, files } },
+  );
+  assert.ok(result.ok, JSON.stringify(result));
+  const text = result.value.valueWarnings?.join('\n') ?? '';
+  assert.doesNotMatch(text, /PLANTED/);
+  return text;
+}
+
+test('a value that arrives, by any way, gets no warning', async () => {
+  const key = { KEY: 'PLANTED', COMPOSE_DISABLE_ENV_FILE: '1' };
+  for (const service of [
+    'command: "x ${KEY}"',
+    'environment: [KEY]',
+    'env_file: .env',
+    'build: {args: [KEY]}',
+  ])
+    assert.equal(await unused(service, key), '', service);
+  assert.equal(await unused('env_file: a/prod.env', key, { 'a/prod.env': 'KEY=PLANTED' }), '');
+  assert.equal(await unused('env_file: a.env', key, {}, { 'a.env': 'URL=db/${KEY}' }), '');
+  assert.equal(await unused('command: "${URL}"', { KEY: 'x' }, {}, { '.env': 'URL=db/${KEY}' }), '');
+  assert.equal(await unused('env_file: link', {}, { real: 'A=1' }, { link: ['120000', 'real'] }), '');
+  assert.equal(await unused('command: x', {}, { 'compose.override.yaml': 'services: {}' }), '');
+});
+
+test('a value that reaches nothing is named, with the file that has its place', async () => {
+  const key = { KEY: 'PLANTED' };
+  assert.match(await unused('command: x', key), /^nothing uses the variable KEY;/);
+  assert.match(
+    await unused('command: x', key, {}, { '.env': 'KEY=example' }),
+    /^nothing uses the variable KEY;/,
+  );
+  assert.match(await unused('command: x', {}, { '.env.prod': 'A=1' }), /^nothing uses the file .env.prod;/);
+  const shadowed = /^services get KEY from .env.prod, .* shop --secret-file .env.prod$/;
+  const old = { '.env.prod': 'KEY=PLANTED2' };
+  assert.match(await unused('env_file: .env.prod', key, old), shadowed);
+  assert.match(await unused('env_file: .env.prod', key, {}, old), shadowed);
+  assert.match(await unused('env_file: .env.prod, command: "${KEY}"', key, old), shadowed);
+  assert.match(
+    await unused('env_file: .env', key, { '.env': 'KEY=PLANTED2' }),
+    /^the kept variable KEY wins over the value in .env; .* --env-file .env$/,
+  );
+});

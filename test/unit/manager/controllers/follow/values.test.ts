@@ -1,7 +1,7 @@
 /** The values of a followed project: how they are stored, and who may use them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { ok } from '../../../../../src/base/result.ts';
 import { requireSameValues } from '../../../../../src/manager/controllers/follow/takeover.ts';
 import { keptValues } from '../../../../../src/manager/controllers/follow/values.ts';
@@ -16,8 +16,8 @@ const spec = { url: 'https://example.com/shop.git', project: {} } as SourceSpec;
 const file = { data: 'AA==', mode: 0o600 };
 const FIRST = { variables: { TOKEN: 'PLANTED' }, files: { 'a/key': file } };
 
-async function aProject() {
-  const cluster = new StackCluster(LEVEL_0_4);
+async function aProject(level = LEVEL_0_4) {
+  const cluster = new StackCluster(level);
   const { context, store } = cluster;
   Object.assign(context, { repositories: { head: async () => ok('f'.repeat(40)) } });
   const follow = (values: ValuesChange = {}) =>
@@ -183,4 +183,50 @@ test('a change is refused after a rollback by hand, but not after an automatic o
   await put({ failure: { reason: 'RolloutFailed', message: '', commit: applied.id } });
   await set({ variables: { FIX: '1' } });
   assert.deepEqual(kept().variables, { TOKEN: 'new', FIX: '1' });
+});
+
+test('the last replacement can be undone, also after an addition, and so can the undoing', async () => {
+  const { set, kept } = await aProject(LEVEL_0_5);
+  await assert.rejects(set({ previous: true }), /keeps no previous values/);
+  await set({ variables: { TOKEN: 'staging', DEBUG: '1' }, files: { 'a/key': null } });
+  await set({ variables: { LATER: '1' } });
+  const replaced = kept();
+  await set({ previous: true });
+  assert.deepEqual(kept(), { ...FIRST, variables: { ...FIRST.variables, LATER: '1' } });
+  await set({ previous: true });
+  assert.deepEqual(kept(), replaced);
+  await assert.rejects((await aProject()).set({ previous: true }), /feature level/);
+});
+
+test("a deployer can neither test nor bring back an admin's values", async () => {
+  const { cluster, set, follow, become } = await aProject(LEVEL_0_5);
+  await set({ variables: { TOKEN: 'second' } });
+  const replacedBy = async (TOKEN: string) =>
+    (await cluster.call('source.values', { stack, values: { variables: { TOKEN } } })).comparison?.replaced;
+  assert.deepEqual([await replacedBy('second'), await replacedBy('wrong')], [[], ['TOKEN']]);
+  become('deployer');
+  assert.deepEqual(await replacedBy('second'), await replacedBy('wrong'));
+  await assert.rejects(follow({ ...FIRST, previous: true }), /keeps no previous values/);
+  await follow({ ...FIRST, variables: { TOKEN: 'own' } });
+  await assert.rejects(set({ previous: true }), /keeps no previous values/);
+});
+
+test('previous values that do not fit are announced, and do not stop the change', async () => {
+  const { cluster, set, kept } = await aProject(LEVEL_0_5);
+  const large = (letter: string): ValuesChange => ({ variables: { TOKEN: letter.repeat(290 * 1024) } });
+  await set(large('a'));
+  const { comparison } = await cluster.call('source.values', { stack, values: large('b') });
+  assert.equal(comparison?.isRestorable, false);
+  await set(large('b'));
+  assert.equal(kept().variables['TOKEN']?.[0], 'b');
+  await assert.rejects(set({ previous: true }), /keeps no previous values/);
+});
+
+test('a named file stays named with a new content, and needs feature level 10', async () => {
+  const named = { files: { 'a/key': { ...file, isNamed: true } } };
+  await assert.rejects((await aProject()).set(named), /feature level 10/);
+  const { set, kept } = await aProject(LEVEL_0_5);
+  await set(named);
+  await set({ files: { 'a/key': { ...file, data: 'AQ==' }, b: file } });
+  assert.deepEqual(kept().files, { 'a/key': { ...file, data: 'AQ==', isNamed: true }, b: file });
 });

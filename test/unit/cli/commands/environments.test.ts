@@ -1,0 +1,224 @@
+/**
+ * One environment or application does not replace another by accident, by any command that deploys (ADR 174).
+ * @needs git
+ */
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { ok } from '../../../../src/base/result.ts';
+import type { Repositories } from '../../../../src/manager/calls/repositories.ts';
+import { keptValues } from '../../../../src/manager/controllers/follow/values.ts';
+import { startApiNode } from '../../../support/api-node.ts';
+import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
+import { target } from '../../../support/fixtures/stack-cluster.ts';
+import { TestRepository } from '../../../support/git-repository.ts';
+
+const URL = 'https://git.example.invalid/team/shop.git';
+const COMPOSE = 'services: {web: {image: web, environment: {PASSWORD: "${PASSWORD:-none}"}}}';
+const FILES = {
+  'compose.yaml': COMPOSE,
+  '.env.production': 'PASSWORD=PLANTED1',
+  '.env.staging': 'PASSWORD=PLANTED2',
+};
+const UP = ['up', '--no-wait', '--resolve-image', 'never'];
+const FOLLOW = [...UP, '--follow', URL];
+const [PRODUCTION, STAGING] = [
+  ['--env-file', '.env.production'],
+  ['--env-file', '.env.staging'],
+];
+
+/** Every commit has one service, whose image is the branch or tag. No attempt runs. */
+const repositories: Repositories = {
+  head: async () => ok('f'.repeat(40)),
+  async load({ spec }, stack) {
+    const text = `services: {web: {image: "web:${spec.branch}${spec.tag}"}}`;
+    const definition = target(text, {}, stack || 'shop').definition ?? assert.fail();
+    return ok({ commit: { id: 'f'.repeat(40), subject: 'Change' }, definition, warnings: [] });
+  },
+};
+
+async function aTeam(t: TestContext) {
+  const node = await startApiNode({ repositories });
+  const root = mkdtempSync(join(tmpdir(), 'swarmd-environments-'));
+  t.after(async () => {
+    await node.close();
+    rmSync(root, { recursive: true });
+  });
+  const cli = new ManagedCli(node);
+  cli.env['PATH'] = process.env['PATH'];
+  const { store } = node.log;
+  const enter = (directory: string, files: Readonly<Record<string, string>> = {}): void => {
+    cli.cwd = join(root, directory);
+    for (const [name, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(cli.cwd, name)), { recursive: true });
+      writeFileSync(join(cli.cwd, name), text);
+    }
+  };
+  const clone = (directory: string, url = URL): TestRepository => {
+    const repository = new TestRepository(join(root, directory));
+    repository.git('remote', 'add', 'origin', url);
+    enter(directory, { ...FILES, '.gitignore': '.env*' });
+    repository.commit('Start');
+    return repository;
+  };
+  /** @param answer what the user types on a terminal; without it, the command is part of a script. */
+  const run = async (args: readonly string[], exitCode = 0, answer?: string): Promise<string> => {
+    const isTty = answer !== undefined;
+    Object.assign(cli, { isTty, isInputTty: isTty, stdin: answer ?? '' });
+    cli.interceptors.set('source.attempt', async () => ({ attempt: { state: 'unchanged' }, log: '' }));
+    const result = await cli.run(...args);
+    const output = result.stdout + result.stderr;
+    assert.equal(result.exitCode, exitCode, output);
+    assert.doesNotMatch(output, /PLANTED/);
+    return output;
+  };
+  return {
+    ...{ store, enter, clone, run },
+    followed: () => [
+      store.get('source', 'shop')?.spec.branch,
+      keptValues(store, 'shop').variables['PASSWORD'],
+    ],
+    running: (name = 'shop_web') => store.byName('service', name)?.spec.task.container.env.join(),
+  };
+}
+
+test('another branch with its own values needs -p, also after down, and the printed command undoes it', async (t) => {
+  const { clone, run, followed } = await aTeam(t);
+  clone('shop');
+  await run([...FOLLOW, '--branch', 'main', ...PRODUCTION]);
+  const staging = [...FOLLOW, '--branch', 'staging', ...STAGING];
+  const refusal = await run(staging, 1);
+  assert.match(
+    refusal,
+    /\+ service shop_web[^]*branch main; now: branch staging[^]*PASSWORD[^]*add -p shop\n/,
+  );
+  await run([...staging, '--yes'], 1, 'y');
+  assert.match(await run([...staging, '--dry-run']), /would be refused/);
+  await run([...FOLLOW, '--branch', 'main', ...STAGING], 1);
+  await run([...FOLLOW, '--branch', 'staging', '-e', 'PASSWORD=other'], 1);
+  assert.doesNotMatch(await run([...staging, '-p', 'shop-staging'], 0, 'n'), /y\/N|warning: stack/);
+  assert.deepEqual(followed(), ['main', 'PLANTED1']);
+
+  const [, undo = ''] = /previous PASSWORD: swarmd (.*)/.exec(await run([...staging, '-p', 'shop'])) ?? [];
+  assert.deepEqual(followed(), ['staging', 'PLANTED2']);
+  await run([...undo.split(' '), '--no-wait']);
+  assert.deepEqual(followed(), ['main', 'PLANTED1']);
+  await run([...FOLLOW, '--branch', 'main', ...STAGING], 1);
+
+  await run(['stack', 'unfollow', 'shop']);
+  await run(['down']);
+  await run(staging, 1);
+  await run([...FOLLOW, '--branch', 'main', ...PRODUCTION], 0, 'n');
+});
+
+test('another branch with the same values asks on a terminal, and warns in a script', async (t) => {
+  const { clone, run, followed } = await aTeam(t);
+  clone('shop');
+  await run([...FOLLOW, '--branch', 'main', ...PRODUCTION]);
+  const next = [...FOLLOW, '--branch', 'next', ...PRODUCTION];
+  for (const answer of ['', 'n']) assert.match(await run([...next, '-p', 'shop'], 1, answer), /\[y\/N\]/);
+  assert.deepEqual(followed(), ['main', 'PLANTED1']);
+  await run(next, 0, 'y');
+  assert.doesNotMatch(await run([...FOLLOW, '--branch', 'third', '--yes'], 0, 'n'), /y\/N/);
+  assert.match(
+    await run([...FOLLOW, '--branch', 'main']),
+    /warning: stack shop .*\n.*third; now: branch main/,
+  );
+});
+
+test('a script moves a stack to the next tag, with new values, unasked', async (t) => {
+  const { clone, run } = await aTeam(t);
+  clone('shop');
+  for (const tag of ['v1.9', 'v1.10', '2027-01-rc'])
+    assert.doesNotMatch(
+      await run([...FOLLOW, '--tag', tag, ...PRODUCTION, '-e', `VERSION=${tag}`], 0, 'n'),
+      /warning: stack/,
+    );
+  await run([...FOLLOW, '--tag', 'staging', '-e', 'PASSWORD=other'], 1);
+});
+
+test("by hand, a followed stack takes a developer's values only with its name", async (t) => {
+  const { clone, run, running } = await aTeam(t);
+  clone('shop');
+  await run([...FOLLOW, ...PRODUCTION]);
+  for (const flags of [[], STAGING]) assert.match(await run([...UP, ...flags], 1), /change: PASSWORD\n/);
+  await run([...UP, ...PRODUCTION], 1, 'n');
+  const deploy = ['stack', 'deploy', '--resolve-image', 'never', '-c', 'compose.yaml', 'shop'];
+  assert.match(await run(deploy, 1, 'n'), /\+ service shop_web[^]*y\/N/);
+  assert.equal(running(), undefined);
+  assert.match(await run([...UP, ...PRODUCTION]), /now: the files on this machine/);
+  await run([...UP, ...STAGING, '-p', 'shop']);
+  assert.equal(running(), 'PASSWORD=PLANTED2');
+});
+
+test('stack deploy --follow asks before it changes the branch', async (t) => {
+  const { run, followed } = await aTeam(t);
+  const follow = ['stack', 'deploy', '--resolve-image', 'never', '--follow', URL, 'shop', '--branch'];
+  await run([...follow, 'main'], 0, 'n');
+  assert.match(await run([...follow, 'staging'], 1, 'n'), /web:main.*web:staging[^]*y\/N/);
+  assert.equal(followed()[0], 'main');
+  await run([...follow, 'staging']);
+});
+
+test('up notices another branch and other files, but not a colleague or a new password', async (t) => {
+  const { clone, enter, run, running, store } = await aTeam(t);
+  clone('shop', URL.replace('//', '//ci:PLANTED@'));
+  await run([...UP, ...PRODUCTION], 0, 'n');
+  assert.equal(store.get('stack', 'shop')?.deployedFrom?.repository, URL);
+  for (const flags of [[], STAGING]) assert.match(await run([...UP, ...flags], 1), /change: PASSWORD\n/);
+  const colleague = clone('laptop/shop', 'git@git.example.invalid:fork/shop');
+  enter('laptop/shop', { '.env.production': 'PASSWORD=PLANTED3', 'other.yaml': COMPOSE });
+  await run([...UP, ...PRODUCTION], 0, 'n');
+  assert.equal(running(), 'PASSWORD=PLANTED3');
+  assert.match(await run([...UP, ...PRODUCTION, '-f', 'other.yaml'], 1, 'n'), /now: other.yaml/);
+  colleague.git('switch', '-c', 'experiment');
+  assert.match(await run([...UP, ...PRODUCTION], 1, 'n'), /now: branch experiment/);
+  await run([...UP, ...PRODUCTION]);
+});
+
+test('another application under the same derived name needs -p', async (t) => {
+  const { clone, enter, run, store } = await aTeam(t);
+  const other = /runs another application/;
+  const app = (image: string, command = 'serve') => ({
+    'compose.yaml': `services: {web: {image: "${image}", command: ${command}}, db: {image: db, command: ${command}}}`,
+  });
+  enter('shop/app', app('shop:1'));
+  await run(UP);
+  enter('next/app', app('shop:2'));
+  await run(UP, 0, 'n');
+  for (const files of [app('blog'), app('shop:2', 'blog')]) {
+    enter('blog/app', files);
+    assert.match(await run(UP, 1), other);
+  }
+  enter('next/app', app('rewritten'));
+  await run(UP, 0, 'n');
+
+  clone('one');
+  enter('one/shop/deploy', FILES);
+  await run(UP);
+  enter('one/blog/deploy', FILES);
+  assert.match(await run(UP, 1), other);
+  assert.match(await run([...FOLLOW, '-f', 'compose.yaml'], 1), other);
+  clone('two', URL.replace('shop', 'blog'));
+  enter('two/shop/deploy', FILES);
+  assert.match(await run(UP, 1), other);
+  assert.match(await run([...FOLLOW.with(-1, URL.replace('shop', 'blog')), '-f', 'compose.yaml'], 1), other);
+  assert.equal(store.count('source'), 0);
+  await run([...UP, '-p', 'deploy']);
+});
+
+test('--env-file also replaces the kept file that a service reads', async (t) => {
+  const { clone, enter, run, store } = await aTeam(t);
+  clone('shop');
+  const files = { 'compose.yaml': 'services: {web: {image: web, env_file: conf/.env.prod}}' };
+  enter('shop', { ...files, 'conf/.env.prod': 'KEY=leaked' });
+  await run(FOLLOW);
+  const kept = (): string => atob(keptValues(store, 'shop').files['conf/.env.prod']?.data ?? '');
+  enter('shop/conf', { '.env.prod': 'KEY=fresh' });
+  await run(['stack', 'values', 'shop', '-d', '--env-file', '.env.prod']);
+  assert.equal(kept(), 'KEY=fresh');
+  await run(['stack', 'values', 'shop', '-d', '--previous-values']);
+  assert.equal(kept(), 'KEY=leaked');
+});
