@@ -1,5 +1,5 @@
 /** The order in which a stack's images are built. */
-import { SwarmdError } from '../base/errors.ts';
+import { hasCode, SwarmdError } from '../base/errors.ts';
 import { imageName } from '../model/images/reference.ts';
 import { withPrerequisites } from '../model/stack/dependencies.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
@@ -10,8 +10,10 @@ export function buildLabel({ file, line, key }: ServiceBuild): string {
   return `${file}:${line}: services.${key}.build`;
 }
 
+/** It keeps the code of a `cause` that is a limit. */
 export function buildError(build: ServiceBuild, reason: string, cause?: unknown): SwarmdError {
-  return new SwarmdError('COMPOSE', `${buildLabel(build)}: ${reason}`, { cause });
+  const code = hasCode(cause, 'RESOURCE_EXHAUSTED') ? 'RESOURCE_EXHAUSTED' : 'COMPOSE';
+  return new SwarmdError(code, `${buildLabel(build)}: ${reason}`, { cause });
 }
 
 /** The builds in the order of the file, except that a service's dependencies come before it. */

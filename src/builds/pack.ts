@@ -18,12 +18,12 @@ import { isRemoteContext, type ServiceBuild } from '../stacks/compose/service/bu
 import { type Entry, tarOf } from '../worker/runtime/artifacts/entries.ts';
 import { digestsOf, indexArchive } from './archive-index.ts';
 import { contextPaths, type Listing, withParents } from './context.ts';
-import { baseImages } from './base-images.ts';
+import { usedImages } from './dockerfile.ts';
 import { buildError, buildLabel, inBuildOrder } from './order.ts';
 
 const WRITE_BYTES = 2 ** 20;
 
-/** Writes each archive and its index into `directory`, by its id. Returns the builds in their order. Throws COMPOSE. */
+/** Writes each archive and its index into `directory`, by its id. Returns the builds in their order. Throws COMPOSE, or RESOURCE_EXHAUSTED at a limit. */
 export async function packBuilds(
   builds: readonly ServiceBuild[],
   files: ProjectFiles,
@@ -31,8 +31,10 @@ export async function packBuilds(
   services: readonly ServiceSpec[] = [],
 ): Promise<PackedBuild[]> {
   const excess = builds[buildLimits.imagesPerCommit];
-  if (excess !== undefined)
-    throw buildError(excess, `a commit builds at most ${buildLimits.imagesPerCommit} images`);
+  if (excess !== undefined) {
+    const cause = overLimit(`a commit builds at most ${buildLimits.imagesPerCommit} images`);
+    throw buildError(excess, cause.message, cause);
+  }
   const packer = new Packer(files, directory);
   const packed = new Map<ServiceBuild, Sources>();
   for (const [build, recipe] of inBuildOrder(builds)) {
@@ -44,7 +46,9 @@ export async function packBuilds(
     });
     packed.set(build, sources);
   }
-  const used = new Map(Array.from(packed, ([build, { recipe }]) => [build, usedImages(recipe)]));
+  const used = new Map(
+    Array.from(packed, ([build, { recipe }]) => [build, usedImages(recipe, recipe.dockerfileInline ?? '')]),
+  );
   const ordered: PackedBuild[] = [];
   for (const build of inBuildOrder(builds, used).keys()) {
     const names = new Set(used.get(build)?.map(imageName));
@@ -67,11 +71,8 @@ export async function packBuilds(
 
 type Sources = Pick<PackedBuild, 'recipe' | 'secrets'>;
 
-function usedImages({ dockerfileInline = '', args, additionalContexts }: BuildRecipe): string[] {
-  const named = Object.values(additionalContexts).flatMap(
-    (place) => /^docker-image:\/\/(.+)/.exec(place)?.[1] ?? [],
-  );
-  return [...baseImages(dockerfileInline, args), ...named];
+function overLimit(message: string): SwarmdError {
+  return new SwarmdError('RESOURCE_EXHAUSTED', message);
 }
 
 /** Returns the SHA-256. An archive has three chunks for each file, and a write for each would take most of the time. */
@@ -139,7 +140,7 @@ class Packer {
     const stat = statTarget(this.#files, path);
     if (stat?.type !== 'file') return undefined;
     if (stat.size > buildLimits.fileBytes)
-      throw new Error(`${path} is larger than ${buildLimits.fileBytes / 1024} KiB`);
+      throw overLimit(`${path} is larger than ${buildLimits.fileBytes / 1024} KiB`);
     return readTarget(this.#files, path);
   }
 
@@ -164,7 +165,7 @@ class Packer {
   async #measure(root: string, ignored: string): Promise<string[]> {
     const { contextFiles, contextBytes } = buildLimits;
     const tooLarge = (limit: string): Error =>
-      new Error(
+      overLimit(
         `the build contexts have more than ${limit}; list what the build does not need in .dockerignore`,
       );
     const list: Listing = (directory) => {

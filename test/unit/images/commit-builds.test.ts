@@ -196,7 +196,10 @@ describe('a packed context', () => {
     const files = filesOf(FILES);
     const stat = (path) =>
       path === '/cwd/app' ? { type: 'file', size: buildLimits.contextBytes } : files.stat(path);
-    await assert.rejects(packProject(directory, { ...files, stat }), { code: 'COMPOSE', message: /512 MiB/ });
+    await assert.rejects(packProject(directory, { ...files, stat }), {
+      code: 'RESOURCE_EXHAUSTED',
+      message: /512 MiB/,
+    });
     const read = (path) => (path === '/cwd/app' ? assert.fail('in LFS') : files.read(path));
     await assert.rejects(packProject(directory, { ...files, read }), /build: in LFS/);
     await assert.rejects(
