@@ -77,7 +77,14 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
       const { image, pullPolicy } = spec.task.container;
       const credentials = flags.bool('with-registry-auth') === true ? registryAuthFor(cli, image) : {};
       if (flags.has('image') && flags.bool('resolve-image') !== false && pinsDigest(pullPolicy))
-        resolved ??= await resolveImage(cli, command, api, image, credentials.registryAuth);
+        resolved ??= await resolveImage(
+          cli,
+          command,
+          api,
+          image,
+          credentials.registryAuth,
+          spec.labels[STACK_LABEL],
+        );
       const named = flags.has('image') ? withImage(spec, resolved ?? { image }, latest.spec) : spec;
       const params = { ref: latest.id, version: latest.meta.version, spec: named, ...credentials };
       const updated = await api.call('service.update', params);
