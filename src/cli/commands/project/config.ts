@@ -4,7 +4,12 @@ import { resolve } from 'node:path';
 import { errorMessage, invalidArgument } from '../../../base/errors.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
-import { printLine, printRaw, reporterOf } from '../../output/format.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { nameOf } from '../../../projects/find.ts';
+import { withApi } from '../../connection/host.ts';
+import { chosenName } from '../../flags/inherited.ts';
+import { projectIfAny } from './find-project.ts';
+import { printLine, printRaw, printWarnings, reporterOf } from '../../output/format.ts';
 import { reportWarnings } from '../../../projects/warnings.ts';
 import { keyOf, SERVICES_ARGUMENT } from './deployed.ts';
 import { loadSelection } from './selection.ts';
@@ -30,31 +35,87 @@ export function registerProjectConfig(compose: SwarmdCommand, run: Run): void {
   command.run(run, (keys) => config(run.cli, command, keys));
 }
 
+/** A project as one file, and the lists that the flags choose. */
+interface Configuration {
+  readonly document: Readonly<Record<string, unknown>>;
+  readonly services: readonly ServiceSpec[];
+  readonly stack: string;
+  readonly hasDefaultNetwork: boolean;
+  profiles(): readonly string[];
+}
+
 async function config(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]): Promise<void> {
   const flags = command.opts<ConfigFlags>();
-  const { input, plan, names } = await loadSelection(cli, command, keys);
-  reportWarnings(reporterOf(cli), plan, false);
+  // People check their edits with this command, so files come first also for a followed stack.
+  const named = chosenName(cli, command);
+  const isDeployed = named !== undefined && (await projectIfAny(cli, command)) === null;
+  const { document, services, stack, hasDefaultNetwork, profiles } = await (isDeployed
+    ? ofDeployed(cli, command, named, keys)
+    : ofFiles(cli, command, keys));
   if (flags.quiet === true) return;
-  const { services } = partOf(plan, withPrerequisites(plan.services, names));
-  const selected = services.map(({ name }) => keyOf(plan.name, name));
-  const { declaredProfiles, projectDocument, toYaml } = await import('../../../stacks/compose/render.ts');
-  const document = projectDocument(input, selected);
   const list = LISTS.find((one) => flags[one] === true);
   if (list !== undefined) {
-    const hasDefault = plan.networks.some(({ name }) => name === `${plan.name}_default`);
     const lists = {
-      services: () => selected,
+      services: () => services.map(({ name }) => keyOf(stack, name)),
       volumes: () => Object.keys(document['volumes'] ?? {}),
-      networks: () => [...Object.keys(document['networks'] ?? {}), ...(hasDefault ? ['default'] : [])],
-      profiles: () => declaredProfiles(input),
+      networks: () => [...Object.keys(document['networks'] ?? {}), ...(hasDefaultNetwork ? ['default'] : [])],
+      profiles,
       images: () => services.map(({ task }) => task.container.image),
     };
     for (const line of new Set(lists[list]())) printLine(cli, line);
     return;
   }
+  const { toYaml } = await import('../../../stacks/compose/render.ts');
   const text = flags.format === 'json' ? `${JSON.stringify(document, null, 2)}\n` : toYaml(document);
   if (flags.output === undefined) return printRaw(cli, text);
   await writeFile(resolve(cli.cwd, flags.output), text).catch((error: unknown) => {
     throw invalidArgument(`cannot write ${flags.output}: ${errorMessage(error)}`);
   });
+}
+
+async function ofFiles(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]): Promise<Configuration> {
+  const { input, plan, names } = await loadSelection(cli, command, keys);
+  reportWarnings(reporterOf(cli), plan, false);
+  const { services } = partOf(plan, withPrerequisites(plan.services, names));
+  const { declaredProfiles, projectDocument } = await import('../../../stacks/compose/render.ts');
+  return {
+    stack: plan.name,
+    services,
+    document: projectDocument(
+      input,
+      services.map(({ name }) => keyOf(plan.name, name)),
+    ),
+    hasDefaultNetwork: plan.networks.some(({ name }) => name === `${plan.name}_default`),
+    profiles: () => declaredProfiles(input),
+  };
+}
+
+/** What `stack export` prints. */
+async function ofDeployed(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  stack: string,
+  keys: readonly string[],
+): Promise<Configuration> {
+  const { fetchRunningStack, requireValues } = await import('../stack/export.ts');
+  const { exportStack } = await import('../../../stacks/compose/export/export-stack.ts');
+  const running = await withApi(command, cli, async (api) => {
+    await requireValues(api, stack);
+    return await fetchRunningStack(api, stack);
+  });
+  const all = running.services.map(({ name }) => name);
+  const names = withPrerequisites(
+    running.services,
+    keys.length === 0 ? all : keys.map((key) => nameOf(stack, all, key)),
+  );
+  const services = running.services.filter(({ name }) => names.includes(name));
+  const { text, warnings } = exportStack({ ...running, services });
+  printWarnings(cli, warnings);
+  return {
+    stack,
+    services,
+    document: { name: stack, ...((await import('js-yaml')).load(text) as object) },
+    hasDefaultNetwork: running.networks.some(({ name }) => name === `${stack}_default`),
+    profiles: () => [],
+  };
 }

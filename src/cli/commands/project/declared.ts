@@ -5,6 +5,7 @@ import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { type DeployedProject, findDeployed, narrowed } from './deployed.ts';
 import { nameOf, type Project, type ProjectFlags } from '../../../projects/find.ts';
+import { storesStacks } from '../../../projects/level.ts';
 import { findProject } from './find-project.ts';
 
 /** Null if the files are missing or do not load, which must not prevent a stop or a removal. */
@@ -24,6 +25,11 @@ export function declaredNames(plan: StackPlan | null): string[] {
   return plan === null ? [] : [...plan.services.map(({ name }) => name), ...plan.disabledServices];
 }
 
+async function isFollowed(api: ApiConnection, stack: string): Promise<boolean> {
+  const { findStack } = await import('../stack/guard.ts');
+  return (await storesStacks(api)) && (await findStack(api, stack))?.source !== undefined;
+}
+
 /**
  * Like {@link findDeployed}, but a service of the files need not be deployed. Several files may share a
  * project, so with `-f` and without names, it selects only the services of those files.
@@ -40,8 +46,10 @@ export async function findDeclared(
   const deployed = whole.all.map(({ spec }) => spec.name);
   const needsFiles =
     keys.length === 0 ? flags.file.length > 0 : keys.some((key) => !deployed.includes(`${stack}_${key}`));
-  const plan =
-    needsFiles && !flags.file.includes('-') ? await planIfLoadable(findProject(cli, command)) : null;
+  // A service that only this machine's files have is unknown to a followed stack.
+  const readsFiles =
+    needsFiles && !flags.file.includes('-') && (keys.length === 0 || !(await isFollowed(api, stack)));
+  const plan = readsFiles ? await planIfLoadable(findProject(cli, command)) : null;
   if (keys.length === 0 && plan === null) return whole;
   const declared = declaredNames(plan);
   const wanted =

@@ -11,6 +11,7 @@ import { endpointOf, isRemote } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { diskFiles } from '../stack/compose-files.ts';
 import { printError } from '../../output/format.ts';
+import { authorityOf } from './authority.ts';
 import { planIfLoadable } from './declared.ts';
 import { findProject } from './find-project.ts';
 import type { ProjectFlags } from '../../../projects/find.ts';
@@ -26,6 +27,7 @@ export async function warnOfEditedFiles(
   const flags = command.opts<ProjectFlags>();
   const specs = services.map(({ spec }) => spec).filter((spec) => filesOf(spec).length > 0);
   if (specs.length === 0 || flags.file.includes('-')) return;
+  if (!(await isCheckout(cli, api, command))) return;
   const project = findProject(cli, command);
   const active = await planIfLoadable(project);
   const loaded = active?.disabledServices.length
@@ -47,6 +49,16 @@ export async function warnOfEditedFiles(
       );
   } catch (error) {
     if (!(error instanceof SwarmdError)) throw error;
+  }
+}
+
+/** The files of a followed stack, or of another environment, are meant to differ. */
+async function isCheckout(cli: CliEnv, api: ApiConnection, command: SwarmdCommand): Promise<boolean> {
+  try {
+    return (await authorityOf(cli, api, command)).kind === 'checkout';
+  } catch (error) {
+    if (error instanceof SwarmdError) return false;
+    throw error;
   }
 }
 

@@ -1,5 +1,5 @@
 /** The flags that name a project, and the project that they find on this machine. */
-import { hasCode } from '../../../base/errors.ts';
+import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { CliEnv } from '../../context.ts';
 import { type Project, type ProjectFlags, readProject, withPwd } from '../../../projects/find.ts';
 import type { SwarmdCommand } from '../../command.ts';
@@ -16,8 +16,25 @@ export function withProjectFlags(command: SwarmdCommand, fileFlag = '-f, --file 
     .list('--env-file <file>', 'file of variables for the compose files (default: .env)');
 }
 
+/** A command reads its files once, because one of them may be a pipe. */
+const projects = new WeakMap<SwarmdCommand, Promise<Project>>();
+
 /** Reads the project's files. Throws COMPOSE if there are none. */
-export async function findProject(cli: CliEnv, command: SwarmdCommand): Promise<Project> {
+export function findProject(cli: CliEnv, command: SwarmdCommand): Promise<Project> {
+  return projects.getOrInsertComputed(command, () => readProjectOf(cli, command));
+}
+
+/** Null if there is no compose file. */
+export async function projectIfAny(cli: CliEnv, command: SwarmdCommand): Promise<Project | null> {
+  try {
+    return await findProject(cli, command);
+  } catch (error) {
+    if (error instanceof SwarmdError && error.details['hasFiles'] === false) return null;
+    throw error;
+  }
+}
+
+async function readProjectOf(cli: CliEnv, command: SwarmdCommand): Promise<Project> {
   const flags = command.opts<ProjectFlags>();
   const isElsewhere = flags.projectDirectory !== undefined && flags.file.length === 0;
   let stdin: ReturnType<CliEnv['readStdin']> | undefined;

@@ -12,6 +12,11 @@ import { printFailure } from '../../output/errors.ts';
 import { printError } from '../../output/format.ts';
 import { buildImages } from '../../../projects/builds.ts';
 import { REGISTRY_AUTH } from '../stack/deploy-options.ts';
+import { clusterDigest } from '../../../model/images/reference.ts';
+import { withoutStop } from '../../../model/stack/stopped.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { selectDeployed } from './as-deployed.ts';
+import { authorityOf } from './authority.ts';
 import { hasStarted, SERVICES_ARGUMENT } from './deployed.ts';
 import { withValues } from './exec.ts';
 import { requireProjectNodes, withOneOff } from './one-off.ts';
@@ -86,6 +91,22 @@ export function registerProjectPull(compose: SwarmdCommand, run: Run): void {
   runWithApi(command, run, (api, cli, keys) => pull(cli, api, command, keys));
 }
 
+/** The project's services, and the full names of those that the command selects. */
+async function pullable(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  keys: readonly string[],
+): Promise<{ plan: Pick<StackPlan, 'name' | 'services' | 'builds'>; names: readonly string[] }> {
+  const authority = await authorityOf(cli, api, command, keys);
+  if (authority.kind !== 'deployed') return await loadSelection(cli, command, keys, { startsNothing: true });
+  const { stack, all, services } = await selectDeployed(api, command, authority, keys);
+  return {
+    plan: { name: stack, services: all.map(({ spec }) => withoutStop(spec)), builds: [] },
+    names: services.map(({ spec }) => spec.name),
+  };
+}
+
 async function pull(
   cli: CliEnv,
   api: ApiConnection,
@@ -93,11 +114,9 @@ async function pull(
   keys: readonly string[],
 ): Promise<number> {
   const flags = command.opts<PullFlags>();
-  const { plan, names } = await loadSelection(cli, command, keys, { startsNothing: true });
-  const { services } = partOf(
-    plan,
-    flags.includeDeps === true ? withPrerequisites(plan.services, names) : names,
-  );
+  const { plan, names } = await pullable(cli, api, command, keys);
+  const wanted = flags.includeDeps === true ? withPrerequisites(plan.services, names) : names;
+  const services = plan.services.filter(({ name }) => wanted.includes(name));
   await requireProjectNodes(api);
   const tasks = (await api.call('task.list', { service: null, node: null, stack: plan.name })).filter(
     hasStarted,
@@ -108,7 +127,11 @@ async function pull(
       .filter((one) => one.serviceAnnotations.name === spec.name)
       .map(({ nodeId }) => [`node.id==${nodeId}`]);
     for (const { image, pullPolicy } of containersOf(spec.task)) {
-      if (pullPolicy === 'never' || plan.builds.some((build) => build.image === image))
+      if (
+        pullPolicy === 'never' ||
+        clusterDigest(image) !== null ||
+        plan.builds.some((build) => build.image === image)
+      )
         printError(cli, `Skipped ${image}, which is built or never pulled`);
       else
         for (const pin of pins.length > 0 ? pins : [[]])

@@ -20,12 +20,17 @@ import { projectOptionsOf } from './options.ts';
 import { applyStack } from '../stack/deployment.ts';
 import { reportWarnings } from '../../../projects/warnings.ts';
 import { warnOfOtherFiles } from '../stack/other-files.ts';
-import { TRAEFIK_FLAG } from '../stack/compose-files.ts';
+import { TRAEFIK_FLAG, workspaceOf } from '../stack/compose-files.ts';
 import { requireUnpaused } from '../stack/paused.ts';
 import { replacedBy } from './recreate.ts';
 import { sparingOthers } from '../../../projects/no-deps.ts';
-import { AUTO_REMOVE_LABEL, ONE_OFF_CLIENT_WAIT_MS } from '../../../model/stack/one-off.ts';
+import { AUTO_REMOVE_LABEL, isOneOff, ONE_OFF_CLIENT_WAIT_MS } from '../../../model/stack/one-off.ts';
 import { withLabels } from './change.ts';
+import { type ProjectFlags, projectVariables } from '../../../projects/find.ts';
+import type { Lookup } from '../../../stacks/compose/substitute.ts';
+import { prerequisiteNames, releasedSpec, selectDeployed, startPrerequisites } from './as-deployed.ts';
+import { authorityOf, type Deployed } from './authority.ts';
+import { declaredNames } from './declared.ts';
 import { hasStarted } from './deployed.ts';
 import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
 import { overridesOf, type RunFlags, variablesOf, withRunFlags } from './run-flags.ts';
@@ -59,6 +64,65 @@ function specOf({ services }: StackPlan, name: string): ServiceSpec {
   );
 }
 
+/** The service that a one-off copies. */
+interface Origin {
+  readonly stack: string;
+  readonly spec: ServiceSpec;
+  /** The full names of the project's services. */
+  readonly names: readonly string[];
+  /** Gives `--env NAME` its value. */
+  readonly variables: Lookup;
+  /** Provides what the service needs. Resolves to its final spec. */
+  prepare(cli: CliEnv): Promise<ServiceSpec>;
+}
+
+async function fromFiles(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  key: string,
+  sparesDeployed: boolean,
+): Promise<Origin> {
+  const { plan, names, input } = await loadSelection(cli, command, [key]);
+  const [name = ''] = names;
+  reportWarnings(reporterOf(cli), plan, false);
+  return {
+    stack: plan.name,
+    spec: specOf(plan, name),
+    names: declaredNames(plan),
+    variables: input.environment,
+    prepare: (aside) => prepare(aside, api, command, plan, { name, sparesDeployed }),
+  };
+}
+
+/** The job is still the caller's own `service.create`, so it gets no access that only the stack's deployer had. */
+async function fromDeployed(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  authority: Deployed,
+  key: string,
+): Promise<Origin> {
+  const { stack, why } = authority;
+  const flags = command.opts<RunFlags>();
+  const project = await selectDeployed(api, command, authority, [key]);
+  const spec = releasedSpec(assertDefined(project.services[0], 'a named service is selected'));
+  const needsVariables = flags.envFromFile.length > 0 || flags.env.some((entry) => !entry.includes('='));
+  return {
+    stack,
+    spec,
+    names: project.all.flatMap((one) => (isOneOff(one.spec) ? [] : one.spec.name)),
+    variables: needsVariables
+      ? await projectVariables(workspaceOf(cli), command.opts<ProjectFlags>())
+      : () => undefined,
+    async prepare() {
+      printError(cli, `note: using the deployed image and settings, because stack ${stack} ${why}`);
+      if (flags.deps) await startPrerequisites(cli, api, stack, prerequisiteNames(project));
+      return spec;
+    },
+  };
+}
+
 async function runOnce(
   cli: CliEnv,
   api: ApiConnection,
@@ -67,23 +131,24 @@ async function runOnce(
   words: readonly string[],
 ): Promise<number> {
   const flags = command.opts<RunFlags>();
-  const { plan, names, input } = await loadSelection(cli, command, [key]);
-  const [name = ''] = names;
-  requireRunnable(specOf(plan, name));
-  const taken = [...plan.services.map((spec) => spec.name), ...plan.disabledServices];
-  if (flags.name !== undefined && taken.includes(`${plan.name}_${flags.name}`))
+  const authority = await authorityOf(cli, api, command, [key], flags.build === true);
+  const origin = await (authority.kind === 'deployed'
+    ? fromDeployed(cli, api, command, authority, key)
+    : fromFiles(cli, api, command, key, authority.kind === 'other-files'));
+  const { stack } = origin;
+  requireRunnable(origin.spec);
+  if (flags.name !== undefined && origin.names.includes(`${stack}_${flags.name}`))
     throw failedPrecondition(`--name: the project has a service ${flags.name}; choose another name`);
   // Read once: a file may be a pipe.
-  const variables = variablesOf(cli, flags, input.environment);
+  const variables = variablesOf(cli, flags, origin.variables);
   // Rejects bad flags before anything is deployed.
-  overridesOf(cli, command, specOf(plan, name), words, variables);
-  reportWarnings(reporterOf(cli), plan, false);
+  overridesOf(cli, command, origin.spec, words, variables);
   await requireProjectNodes(api);
   // Standard output belongs to the command.
   const aside = { ...cli, terminal: { ...cli.terminal, stdout: cli.terminal.stderr, isTty: false } };
-  const spec = await prepare(aside, api, command, plan, name);
+  const spec = await origin.prepare(aside);
   const overrides = overridesOf(cli, command, spec, words, variables);
-  const constraints = await nodeConstraints(api, plan.name, spec, flags.volume.length > 0);
+  const constraints = await nodeConstraints(api, stack, spec, flags.volume.length > 0);
   const job = oneOffSpec(flags.deps ? spec : { ...spec, dependsOn: [] }, { ...overrides, constraints });
   // A script names the container to copy files from it afterwards. But a job also keeps its ports from the next command.
   const stays =
@@ -134,7 +199,7 @@ async function prepare(
   api: ApiConnection,
   command: SwarmdCommand,
   whole: ProjectPlan,
-  name: string,
+  { name, sparesDeployed }: { readonly name: string; readonly sparesDeployed: boolean },
 ): Promise<ServiceSpec> {
   const flags = command.opts<RunFlags>();
   const options = projectOptionsOf(cli, command);
@@ -144,7 +209,11 @@ async function prepare(
     deps: flags.deps,
     builds: flags.build === true ? 'all' : 'missing',
   });
-  const others = partOf(plan, needed.slice(0, -1));
+  const present = sparesDeployed ? await api.call('service.list', { stack: plan.name }) : [];
+  const { spared = [], deploys = [] } = Object.groupBy(needed.slice(0, -1), (one) =>
+    present.some(({ spec }) => spec.name === one) ? 'spared' : 'deploys',
+  );
+  const others = partOf(plan, deploys);
   let changes: readonly ObjectChange[] = [];
   await applyStack(cli, api, await keepBuiltImages(api, others), {
     ...options,
@@ -156,10 +225,11 @@ async function prepare(
   });
   for (const one of changes)
     if (one.action !== 'keep') printError(cli, `${one.action}d ${one.kind} ${one.name}`);
+  if (spared.length > 0) await startPrerequisites(cli, api, plan.name, spared);
   const replaced = replacedBy(changes);
   requireUnpaused(
     plan.name,
-    needed.slice(0, -1).filter((one) => !replaced.includes(one)),
+    deploys.filter((one) => !replaced.includes(one)),
     await api.call('task.list', { service: null, node: null, stack: plan.name }),
   );
   const existing = await api.call('service.list', { stack: plan.name });

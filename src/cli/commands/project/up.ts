@@ -26,6 +26,7 @@ import { withRecreationNotes } from './outdated.ts';
 import { withMonitor } from './monitor.ts';
 import { attaches, attachmentOf, withAttachFlags, withSingleRun } from './attached/flags.ts';
 import { awaitScaleDown } from './replicas.ts';
+import { parseScale, withReplicas } from './scaling.ts';
 import { orphanPolicy, prepareProject, warnOfOrphans } from '../../../projects/prepare.ts';
 import { plannerOf } from '../../planner.ts';
 import { guardByHand } from '../stack/guard-by-hand.ts';
@@ -97,7 +98,7 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
 export function registerCreate(compose: SwarmdCommand, run: Run): void {
   const command = compose.sub('create', 'the same as "up --no-start"').argument(...SERVICES_ARGUMENT);
   withConnectionFlags(withCreationFlags(command)).run(run, (keys, self) =>
-    up(run.cli, self.setOptionValue('start', false).setOptionValue('deps', true), keys),
+    upOrAsDeployed(run.cli, self.setOptionValue('start', false).setOptionValue('deps', true), keys),
   );
 }
 
@@ -111,7 +112,7 @@ export function registerScale(compose: SwarmdCommand, run: Run): void {
     .flag(...REGISTRY_AUTH);
   withConnectionFlags(command).run(run, (pairs) => {
     command.setOptionValue('scale', pairs).setOptionValue('recreate', false).setOptionValue('wait', true);
-    return up(
+    return upOrAsDeployed(
       run.cli,
       command,
       pairs.map((pair) => pair.replace(/=.*/, '')),
@@ -213,19 +214,20 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
 }
 
 function scaled(command: SwarmdCommand, plan: ProjectPlan, text: string): ProjectPlan {
-  const [, key, count] = /^(.+)=(\d{1,9})$/.exec(text) ?? [];
-  if (key === undefined)
-    throw new UsageError(`--scale takes SERVICE=NUMBER, not "${text}"`, fullName(command));
+  const [key, count] = parseScale(command, text);
   const name = nameOf(
     plan.name,
     plan.services.map((spec) => spec.name),
     key,
   );
-  const services = plan.services.map((spec) => {
-    if (spec.name !== name) return spec;
-    if (spec.mode.kind !== 'replicated' || spec.autoscale !== undefined)
-      throw new UsageError(`--scale: ${key} has no fixed number of replicas`, fullName(command));
-    return { ...spec, mode: { ...spec.mode, replicas: Number(count) } };
-  });
+  const services = plan.services.map((spec) =>
+    spec.name === name ? withReplicas(command, plan.name, spec, count) : spec,
+  );
   return { ...plan, services };
+}
+
+/** For `create` and `scale`, which deploy files only from the stack's checkout. */
+async function upOrAsDeployed(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]): Promise<number> {
+  const { changeAsDeployed } = await import('./as-deployed.ts');
+  return (await changeAsDeployed(cli, command, keys)) ?? (await up(cli, command, keys));
 }

@@ -20,12 +20,7 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
   withConnectionFlags(command).run(run, ([stack = ''], self) => {
     const revision = new FlagReader(self.opts()).count('revision');
     return withApi(self, cli, async (api) => {
-      // Whoever may not read revisions gets masks and empty configs, which would look like the stack's values.
-      if (!(await mayCall(api, 'stack.revision')))
-        throw new SwarmdError(
-          'PERMISSION_DENIED',
-          `a viewer cannot export stack ${stack}, because the values of its variables and configs are hidden; it needs the role deployer`,
-        );
+      await requireValues(api, stack);
       const { exportStack } = await import('../../../stacks/compose/export/export-stack.ts');
       const { text, warnings } = exportStack(
         revision === undefined
@@ -38,8 +33,17 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
   });
 }
 
+/** Whoever may not read revisions gets masks and empty configs, which would look like the stack's values. */
+export async function requireValues(api: ApiConnection, stack: string): Promise<void> {
+  if (!(await mayCall(api, 'stack.revision')))
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `a viewer cannot export stack ${stack}, because the values of its variables and configs are hidden; it needs the role deployer`,
+    );
+}
+
 /** Uses only methods that every version has, and finds the stack's objects by their label. */
-async function fetchRunningStack(api: ApiConnection, stack: string): Promise<ExportedStack> {
+export async function fetchRunningStack(api: ApiConnection, stack: string): Promise<ExportedStack> {
   const [services, networks, allConfigs, ownConfigs] = await Promise.all([
     api.call('service.list', { stack }),
     api.call('network.list', { stack: null }),

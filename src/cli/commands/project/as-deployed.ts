@@ -1,0 +1,139 @@
+/** What `run`, `scale` and `create` do from the deployed services, without files. None replaces a running task (ADR 173). */
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import type { ServiceView } from '../../../model/api.ts';
+import { stableService } from '../../../model/canary/status.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+import { isStoppedService, startsNoTask, withoutStop } from '../../../model/stack/stopped.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
+import { nameOf } from '../../../projects/find.ts';
+import { skippingOthers, sparingOthers } from '../../../projects/no-deps.ts';
+import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
+import { withApi } from '../../connection/host.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError, printLine } from '../../output/format.ts';
+import { requireUnpaused } from '../stack/paused.ts';
+import { authorityOf, type Deployed } from './authority.ts';
+import { changeService, startService } from './change.ts';
+import { type DeployedProject, isStartable, keyOf, narrowed, readDeployed } from './deployed.ts';
+import { awaitServices, inStartOrder } from './lifecycle.ts';
+import { awaitScaleDown } from './replicas.ts';
+import { parseScale, withReplicas } from './scaling.ts';
+
+/** The flags that only the files can carry out. */
+const FILE_FLAGS = ['build', 'force-recreate', 'remove-orphans'];
+
+/** The project with the named services. Throws for an unknown name, and for a flag that needs the files. */
+export async function selectDeployed(
+  api: ApiConnection,
+  command: SwarmdCommand,
+  { stack, why }: Deployed,
+  keys: readonly string[],
+): Promise<DeployedProject> {
+  for (const option of command.options.filter((one) => FILE_FLAGS.includes(one.name()))) {
+    const key = option.attributeName();
+    if (command.getOptionValue(key) === true && command.getOptionValueSource(key) === 'cli')
+      throw failedPrecondition(
+        `stack ${stack} ${why}, so this command uses what is deployed; leave out --${option.name()}`,
+      );
+  }
+  const project = await readDeployed(api, stack);
+  const names = project.all.flatMap(({ spec, launch }) => (isOneOff(spec) || launch ? [] : spec.name));
+  try {
+    const wanted = keys.length === 0 ? names : keys.map((key) => nameOf(stack, names, key));
+    return narrowed(project, ({ spec }) => wanted.includes(spec.name));
+  } catch (error) {
+    if (!(error instanceof SwarmdError)) throw error;
+    throw new SwarmdError(
+      error.code,
+      `${error.message}\nOnly deployed services count, because the stack ${why}`,
+    );
+  }
+}
+
+/** What a new replica would run. During an update that is held or has canaries, that is the earlier version. */
+export function releasedSpec(service: ServiceView): ServiceSpec {
+  const { spec, dependencyStatus } = stableService(service);
+  return withoutStop({ ...spec, task: dependencyStatus?.hold?.released?.task ?? spec.task });
+}
+
+/**
+ * Starts those of the named services that are deployed and do not run. Resolves to them.
+ * A migration that has completed does not run again.
+ */
+export async function startPrerequisites(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  names: readonly string[],
+): Promise<ServiceView[]> {
+  const { all, tasks } = await readDeployed(api, stack);
+  const needed = names.flatMap((name) => all.filter(({ spec }) => spec.name === name));
+  requireUnpaused(stack, names, tasks);
+  const idle = needed.filter((one) =>
+    one.runsOnce === true || isJob(one.spec)
+      ? isStoppedService(one.spec) || startsNoTask(one.spec)
+      : isStartable(one, tasks),
+  );
+  for (const { id, spec } of idle) {
+    await startService(cli, api, id, undefined, await sparingOthers(api, stack, [spec]));
+    printError(cli, `started service ${spec.name}`);
+  }
+  return idle;
+}
+
+/** The names of the services that the selected ones depend on, in the order of their start. */
+export function prerequisiteNames(project: DeployedProject): string[] {
+  return inStartOrder(project).flatMap((one) => (project.services.includes(one) ? [] : one.spec.name));
+}
+
+/** `scale` and `create`. Resolves to null, and does nothing, if the files decide. */
+export async function changeAsDeployed(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  keys: readonly string[],
+): Promise<number | null> {
+  const flags = command.opts<{ scale: string[] }>();
+  const counts = new Map(flags.scale.map((text) => parseScale(command, text)));
+  return await withApi(command, cli, async (api) => {
+    const authority = await authorityOf(cli, api, command, keys);
+    if (authority.kind !== 'deployed') return null;
+    const project = await selectDeployed(api, command, authority, keys);
+    if (command.name() === 'scale') return await scale(cli, api, command, project, counts);
+    if (counts.size > 0)
+      throw new UsageError(`--scale needs the stack's files; use "swarmd compose scale"`, fullName(command));
+    printError(
+      cli,
+      `note: nothing to create: stack ${project.stack} ${authority.why}, and has these services`,
+    );
+    return 0;
+  });
+}
+
+async function scale(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  project: DeployedProject,
+  counts: ReadonlyMap<string, number>,
+): Promise<number> {
+  const { stack, services, tasks } = project;
+  const scaled = (spec: ServiceSpec): ServiceSpec =>
+    withReplicas(command, stack, spec, counts.get(keyOf(stack, spec.name)) ?? 0);
+  // Refuses before the first change.
+  for (const { spec } of services) scaled(spec);
+  const hasDeps = command.opts<{ deps: boolean }>().deps;
+  const started = hasDeps ? await startPrerequisites(cli, api, stack, prerequisiteNames(project)) : [];
+  const specs = services.map(({ spec }) => spec);
+  const options = {
+    ...(!hasDeps && (await skippingOthers(api, specs))),
+    ...(await sparingOthers(api, stack, specs)),
+  };
+  for (const service of services) {
+    await (isStartable(service, tasks) ? startService : changeService)(cli, api, service.id, scaled, options);
+    printLine(cli, `${service.spec.name} scaled to ${counts.get(keyOf(stack, service.spec.name))}`);
+  }
+  const exitCode = await awaitServices(cli, api, stack, [...started, ...services], { earlierTasks: tasks });
+  if (exitCode === 0) await awaitScaleDown(cli, api, stack);
+  return exitCode;
+}

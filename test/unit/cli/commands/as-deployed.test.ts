@@ -1,0 +1,197 @@
+/** The verbs of a project that is followed, or is operated from outside its checkout. No task runs. */
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { SwarmdError } from '../../../../src/base/errors.ts';
+import type { CliEnv } from '../../../../src/cli/context.ts';
+import type { Caller } from '../../../../src/model/access/caller.ts';
+import type { ServiceView } from '../../../../src/model/api.ts';
+import { isOneOff } from '../../../../src/model/stack/one-off.ts';
+import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
+import type { ServiceSpec } from '../../../../src/model/spec.ts';
+import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
+
+const FILE = `services:
+  db: {image: postgres, environment: {PASSWORD: "\${PASSWORD}"}}
+  web: {image: "web:\${TAG:-1}", depends_on: [db], environment: {PASSWORD: "\${PASSWORD}"}}
+  tool: {image: busybox, profiles: [tools], depends_on: [db]}`;
+
+/** Its nodes can run one-offs, and it can say that every stack follows a repository. */
+class ShopCli extends ManagedCli {
+  isFollowed = false;
+
+  override cliEnv(write?: Parameters<ManagedCli['cliEnv']>[0]): CliEnv {
+    const env = super.cliEnv(write);
+    const edit = (method: string, result: unknown): unknown => {
+      if (method === 'stack.inspect' && this.isFollowed) return { ...(result as object), source: {} };
+      // No node ends the task of a job that is removed.
+      if (method === 'task.list')
+        return (result as Task[]).filter((one) => !isOneOff(one.serviceAnnotations));
+      if (method !== 'node.list') return result;
+      return (result as ClusterNode[]).map((one) => ({
+        ...one,
+        description: { ...one.description, featureLevel: 10 },
+      }));
+    };
+    const connect: CliEnv['connect'] = (endpoint) => {
+      const api = env.connect(endpoint);
+      return {
+        ...api,
+        call: async (method, ...rest) => edit(method, await api.call(method, ...rest)) as never,
+      };
+    };
+    return { ...env, connect };
+  }
+}
+
+/** Production, deployed with its own variables from a directory that also has a developer's. */
+async function shop(t: TestContext, text = FILE) {
+  const cli = new ShopCli((await ManagedCli.start(t)).node);
+  const root = mkdtempSync(join(tmpdir(), 'swarmd-deployed-'));
+  t.after(() => rmSync(root, { recursive: true }));
+  const enter = (name: string, files: Record<string, string> = {}): void => {
+    mkdirSync((cli.cwd = join(root, name)), { recursive: true });
+    for (const [file, content] of Object.entries(files)) writeFileSync(join(cli.cwd, file), content);
+  };
+  const swarmd = async (line: string, exitCode = 0): Promise<string> => {
+    const { stdout, stderr, ...result } = await cli.run(...line.split(' '));
+    assert.equal(result.exitCode, exitCode, stdout + stderr);
+    return stdout + stderr;
+  };
+  const service = (name: string) => cli.node.log.store.byName('service', name) ?? assert.fail(`no ${name}`);
+  /** The job that `run` creates, before the test ends the command. */
+  const job = async (line: string): Promise<ServiceSpec> => {
+    const jobs: ServiceView[] = [];
+    cli.interceptors.set('service.create', async (call) => {
+      jobs.push((await call()) as ServiceView);
+      cli.interceptors.set('service.inspect', () => Promise.reject(new SwarmdError('UNAVAILABLE', 'enough')));
+      return jobs[0];
+    });
+    assert.match(await swarmd(line, 1), /enough/);
+    return jobs[0]?.spec ?? assert.fail('no job');
+  };
+  enter('shop', { 'compose.yaml': text, '.env': 'PASSWORD=development', 'prod.env': 'PASSWORD=production' });
+  await swarmd('up --no-wait --env-file prod.env');
+  return { cli, enter, swarmd, service, job };
+}
+
+const settings = ({ task: { container } }: ServiceSpec): string =>
+  [container.image, ...container.env].join(' ');
+
+for (const place of ['followed', 'without its flags', 'no files', 'another application'] as const)
+  test(`${place}: the verbs use what is deployed, and replace nothing`, async (t) => {
+    const { cli, enter, swarmd, service, job } = await shop(t);
+    cli.isFollowed = place === 'followed';
+    cli.env['TAG'] = '2';
+    if (place === 'no files') enter('empty');
+    if (place === 'another application')
+      enter('blog', {
+        'compose.yaml': 'services: {db: {image: mysql}, web: {image: ghost, depends_on: [db]}}',
+      });
+    const compose = place === 'followed' ? 'compose -f compose.yaml' : 'compose -p shop';
+    const [db, web] = [service('shop_db'), service('shop_web')];
+    assert.equal(settings(await job(`${compose} run --rm -e A=1 web`)), `${settings(web.spec)} A=1`);
+    assert.match(await swarmd(`${compose} create`), /nothing to create/);
+    for (const verb of ['run wbe', 'scale wbe=2', 'create wbe', 'pull wbe'])
+      assert.match(await swarmd(`${compose} ${verb}`, 1), /no such service: wbe/);
+    for (const flag of ['run --remove-orphans web', 'create --force-recreate'])
+      assert.match(await swarmd(`${compose} ${flag}`, 1), /uses what is deployed; leave out --/);
+    assert.equal(service('shop_web').specVersion, web.specVersion);
+    cli.interceptors.set('service.update', async (call) => {
+      await call();
+      throw new SwarmdError('FAILED_PRECONDITION', 'enough');
+    });
+    assert.match(await swarmd(`${compose} scale web=3`, 1), /enough/);
+    assert.deepEqual(service('shop_web').spec, { ...web.spec, mode: { kind: 'replicated', replicas: 3 } });
+    assert.equal(service('shop_db').specVersion, db.specVersion);
+  });
+
+test('a followed stack knows no service that only the files have, and builds nothing', async (t) => {
+  const { cli, swarmd } = await shop(t);
+  cli.isFollowed = true;
+  assert.match(await swarmd('compose run tool', 1), /no such service: tool[^]*follows a repository/);
+  assert.match(await swarmd('compose stop tool', 1), /no such service: tool/);
+  assert.match(await swarmd('compose run --build web', 1), /leave out --build/);
+});
+
+test('run starts a stopped dependency as it was deployed', async (t) => {
+  const { cli, swarmd, service, job } = await shop(t);
+  const { spec } = service('shop_db');
+  cli.interceptors.set('service.update', async (call) => {
+    await call();
+    throw new SwarmdError('FAILED_PRECONDITION', 'stopped');
+  });
+  await swarmd('compose stop db', 1);
+  await job('compose run --no-deps web');
+  assert.notDeepEqual(service('shop_db').spec, spec);
+  await job('compose run web');
+  assert.deepEqual(service('shop_db').spec, spec);
+});
+
+test('other files give the job its settings, and only the checkout updates a dependency', async (t) => {
+  const { cli, service, job } = await shop(t);
+  const { specVersion } = service('shop_db');
+  assert.match(settings(await job('compose -f compose.yaml run web')), /PASSWORD=development/);
+  assert.match(settings(await job('compose run tool')), /busybox/);
+  assert.equal(service('shop_db').specVersion, specVersion);
+  cli.env['PASSWORD'] = 'new';
+  await job('compose --env-file prod.env run web');
+  assert.match(settings(service('shop_db').spec), /PASSWORD=new/);
+});
+
+test("a deployer's run gains no right from an admin's deployment", async (t) => {
+  const { cli, enter, job } = await shop(
+    t,
+    'services: {web: {image: a}, agent: {image: b, privileged: true}}',
+  );
+  enter('empty');
+  const admin = cli.node.caller;
+  const as = (role: Caller['role']): void => void (cli.node.caller = { ...admin, role, stacks: ['shop'] });
+  as('deployer');
+  await job('compose -p shop run web');
+  const refused = await cli.run('compose', '-p', 'shop', 'run', 'agent');
+  assert.deepEqual([refused.exitCode, /privileged/.test(refused.stderr)], [1, true], refused.stderr);
+  assert.equal(cli.node.log.store.byName('service', 'shop_agent-run-1'), undefined);
+  as('viewer');
+  for (const verb of [['run', 'web'], ['config']])
+    assert.match((await cli.run('compose', '-p', 'shop', ...verb)).stderr, /deployer/);
+});
+
+test('config prints the deployed stack where there is no file', async (t) => {
+  const { enter, swarmd } = await shop(t);
+  enter('empty');
+  assert.match(await swarmd('compose -p shop config db'), /^name: shop\n[^]*PASSWORD.+production/);
+  assert.equal(await swarmd('compose -p shop config --services'), 'db\nweb\n');
+  assert.match(await swarmd('compose -p shop config wbe', 1), /no such service/);
+  assert.match(await swarmd('compose -p other config', 1), /nothing found in stack/);
+});
+
+test("the cluster's commands take short names in a project", async (t) => {
+  const { cli, enter, swarmd, service } = await shop(t);
+  const nameOf = (ref: string, exitCode = 0) => swarmd(`service inspect -f {{.Spec.Name}} ${ref}`, exitCode);
+  assert.equal(await nameOf('db'), 'shop_db\n');
+  await swarmd('service scale -d db=0');
+  assert.deepEqual(service('shop_db').spec.mode, { kind: 'replicated', replicas: 0 });
+  assert.match(await swarmd('task explain web.1'), /shop_web\.1/);
+  for (const line of ['port-forward wbe 80', 'events --filter service=wbe', 'service ps wbe'])
+    assert.match(await swarmd(line, 1), /wbe not found/);
+  await swarmd('service create -d --no-resolve-image --name web nginx');
+  assert.equal(await nameOf('web'), 'web\n');
+  enter('shop', { 'compose.yaml': 'services: [' });
+  assert.equal(await nameOf('shop_db'), 'shop_db\n');
+  enter('empty');
+  assert.match(await nameOf('db', 1), /not found/);
+  cli.env['COMPOSE_PROJECT_NAME'] = 'shop';
+  assert.equal(await nameOf('db'), 'shop_db\n');
+});
+
+test('ps shows the image of the container, not that of an update which has not reached it', async (t) => {
+  const { cli, swarmd } = await shop(t, 'services: {web: {image: "web:${TAG:-1}"}}');
+  const tasks = [...cli.node.log.store.all('task')];
+  cli.env['TAG'] = '2';
+  await swarmd('up --no-wait --env-file prod.env');
+  cli.interceptors.set('task.list', () => Promise.resolve(tasks));
+  assert.equal(await swarmd('ps --format {{.Image}}'), 'web:1\n');
+});
