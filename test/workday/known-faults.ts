@@ -5,7 +5,6 @@
 import { type Environment, isFollowed, type TroubleKind } from './model.ts';
 import type { Rule } from './promises.ts';
 import type { Turn } from './turn.ts';
-import { imageOf } from './world/images.ts';
 
 export interface Breach {
   readonly rule: Rule;
@@ -34,26 +33,6 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
       env.state === 'new' &&
       env.directory !== 'created' &&
       turn.way !== 'node',
-  },
-  'run in a followed stack deploys the checkout': {
-    issue: 76,
-    rules: ['wrong version', 'wrong result', 'touched'],
-    when: ({ act, subject, env }) => act === 'run' && isFollowed(env) && ['password', 'db'].includes(subject),
-  },
-  "run takes another stack's image": {
-    issue: 76,
-    rules: ['wrong result'],
-    when: ({ act, subject, env }) =>
-      act === 'run' && subject === 'code' && env.release.image === 'built-and-named',
-  },
-  'ps shows an image that does not run': {
-    issue: 76,
-    rules: ['wrong ps'],
-    when: ({ trouble, subject, env, detail }) =>
-      trouble === 'bad-release' &&
-      subject !== 'db' &&
-      env.head.defect !== null &&
-      detail.endsWith(imageOf(env.head)),
   },
   'a second branch replaces production': {
     issue: 76,
