@@ -104,7 +104,7 @@ async function load(
   if (spec.project !== undefined) hintAtTraefikLabels(workspace, selection.plan, spec.project);
   const { plan, ...outcome } =
     input.isProject === true && request.planning !== undefined
-      ? await planCommit(request, selection, { ...ports, files, report })
+      ? await planCommit(request, selection, { ...ports, files, report, onPacked: use.onPacked })
       : { plan: selection.plan };
   // The planner may have found the directory that an earlier `up` on a node used.
   const problems = isApplied(outcome, request) ? [] : pathsOnNodes(plan);

@@ -8,30 +8,31 @@ import { decodeText } from '../../base/text-file.ts';
 import { baseImages } from '../../builds/base-images.ts';
 import type { ProjectOutcome, RelativeBind } from '../../manager/calls/repositories.ts';
 import { definitionDigest } from '../../manager/controllers/follow/core/source.ts';
+import { NO_VALUES, type SourceValues } from '../../model/follow/values.ts';
 import type { ResolveMode } from '../../model/image-origin.ts';
-import type { BuildSecret } from '../../model/images/recipe.ts';
 import type { NamedImage } from '../../model/images/resolve.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
 import { bindUses } from '../../projects/binds/uses.ts';
-import { realPath, statTarget } from '../../projects/files.ts';
 import { pinStack } from '../../projects/images.ts';
 import type { Selection } from '../../projects/load.ts';
 import { watchingTags } from '../../projects/moved-tags.ts';
 import { skippingOthers, sparingOthers } from '../../projects/no-deps.ts';
-import type { ApiCaller, Planner, ProjectFiles, Reporter } from '../../projects/ports.ts';
+import type { ApiCaller, Planner, Reporter } from '../../projects/ports.ts';
 import { orphanPolicy, prepareProject, warnOfOrphans } from '../../projects/prepare.ts';
 import { finalServices, type TargetOptions, warnOfDisabled } from '../../projects/target.ts';
 import type { ResolvedImage } from '../../registry/resolve-image.ts';
 import { toDefinition } from '../../stacks/compose/definition.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
-import { CommitFiles, ROOT } from './commit-files.ts';
+import { buildFilesOf } from './build-files.ts';
+import { type CommitFiles, ROOT } from './commit-files.ts';
 import type { LoadPorts, LoadRequest } from './load-request.ts';
+import type { ValueUse } from './value-use.ts';
 
-type Ports = LoadPorts & Reporter & { readonly files: CommitFiles };
+type Ports = LoadPorts & Reporter & Pick<ValueUse, 'onPacked'> & { readonly files: CommitFiles };
 
 export async function planCommit(
-  { spec, planning }: LoadRequest,
+  { spec, planning, values = NO_VALUES }: LoadRequest,
   { plan: written, input }: Selection,
   ports: Ports,
 ): Promise<ProjectOutcome & { readonly plan: StackPlan }> {
@@ -56,7 +57,7 @@ export async function planCommit(
       },
       has: async (image) => (await ports.request({ kind: 'registry', image })) === true,
     },
-    build: async (plan) => (images = await build(plan, ports)),
+    build: async (plan) => (images = await build(plan, values, ports)),
   };
   const { plan, whole, backup } = await prepareProject(planner, written, {
     dryRun,
@@ -122,30 +123,17 @@ function basesOf({ builds }: StackPlan, files: CommitFiles): string[] {
   });
 }
 
-/** Contexts have only the commit's files, so that `COPY . .` puts no password into an image. */
-async function build(plan: StackPlan, { objects, files, directory, request }: Ports): Promise<NamedImage[]> {
+async function build(plan: StackPlan, values: SourceValues, ports: Ports): Promise<NamedImage[]> {
   const { packBuilds } = await import('../../builds/pack.ts');
-  // The files of secrets, which may be values, get paths that are in no context.
-  const secrets = new Map<string, string>();
-  const moved = (secret: BuildSecret): BuildSecret => {
-    if (!('file' in secret) || statTarget(files, secret.file)?.type !== 'file') return secret;
-    const file = `/secret-${secrets.size}`;
-    secrets.set(file, realPath(files, secret.file));
-    return { ...secret, file };
-  };
-  const wanted = plan.builds.map(({ recipe, ...one }) => ({
-    ...one,
-    recipe: 'error' in recipe ? recipe : { ...recipe, secrets: recipe.secrets.map(moved) },
-  }));
-  const committed = new CommitFiles(objects);
-  const sources: ProjectFiles = {
-    stat: (path) => (secrets.has(path) ? files : committed).stat(secrets.get(path) ?? path),
-    read: (path) => (secrets.has(path) ? files : committed).read(secrets.get(path) ?? path),
-    list: (path) => committed.list(path),
-    readlink: (path) => committed.readlink(path),
-  };
-  const builds = await packBuilds(wanted, sources, directory, plan.services);
-  return (await request({ kind: 'build', builds })) as NamedImage[];
+  const { builds: wanted, sources, given } = buildFilesOf(plan, ports.objects, ports.files, values.files);
+  const builds = await packBuilds(wanted, sources, ports.directory, plan.services);
+  ports.onPacked(given);
+  if (given.size > 0)
+    ports.report(
+      'note',
+      `the build gets your ${[...given].join(', ')}; to keep a file out of the image, list it in .dockerignore`,
+    );
+  return (await ports.request({ kind: 'build', builds })) as NamedImage[];
 }
 
 /** Without binds and builds it is the digest that 0.2 and 0.3 stored, so an upgrade deploys nothing. */

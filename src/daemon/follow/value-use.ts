@@ -2,6 +2,7 @@
 import { join, relative, resolve } from 'node:path/posix';
 import { shellWord } from '../../base/shell-word.ts';
 import { type SourceValues, valueNames } from '../../model/follow/values.ts';
+import { contextsOf } from '../../model/images/builds.ts';
 import { pathInside } from '../../model/volumes/directories.ts';
 import type { Project } from '../../projects/find.ts';
 import { parseEnvFile } from '../../stacks/compose/env-file.ts';
@@ -18,12 +19,15 @@ export interface ValueUse {
   readonly watchedVariables: (env: Variables) => Variables;
   /** The same project, which records each file that it reads. */
   readonly watchedProject: (project: Project) => Project;
+  /** Records the kept files that the builds got. Without it, every file in a context counts as used. */
+  readonly onPacked: (paths: ReadonlySet<string>) => void;
   /** @param plan absent for Kubernetes manifests, which use no values. */
   readonly warnings: (stack: string, project: Project, plan?: StackPlan) => string[];
 }
 
 export function watchValues(values: SourceValues, files: CommitFiles): ValueUse {
   const [lookedUp, read] = [new Set<unknown>(), new Set<string>()];
+  let packed: ReadonlySet<string> | undefined;
   const real = (path: string): string => {
     const found = files.realPath(resolve(ROOT, path));
     return found.ok ? found.value : path;
@@ -43,6 +47,7 @@ export function watchValues(values: SourceValues, files: CommitFiles): ValueUse 
       };
       return { ...project, input: { ...project.input, readFile } };
     },
+    onPacked: (paths) => void (packed = paths),
     warnings(stack, { input, files: { composeFile, envFile = [] } }, plan) {
       if (Object.values(valueNames(values)).flat().length === 0) return [];
       const dotEnv = join(input.directory, '.env');
@@ -50,9 +55,12 @@ export function watchValues(values: SourceValues, files: CommitFiles): ValueUse 
       const isUsed = (name: string): boolean => lookedUp.has(name) || read.has(dotEnv);
       const opened = new Set([...composeFile, ...envFile, ...read].map(real));
       const sources = [...opened, ...(plan ? deliveredPaths(plan).map(real) : [])];
-      const unused = valueNames(values).files.filter((path) =>
-        sources.every((source) => pathInside(source, join(ROOT, path)) === null),
-      );
+      const contexts = plan ? contextPaths(plan).map(real) : [];
+      const isOutside = (places: readonly string[], path: string): boolean =>
+        places.every((place) => pathInside(place, join(ROOT, path)) === null);
+      const unread = valueNames(values).files.filter((path) => isOutside(sources, path));
+      const unused = unread.filter((path) => isOutside(contexts, path));
+      const unpacked = unread.filter((path) => !unused.includes(path) && packed?.has(path) === false);
       const losers = new Set([dotEnv, ...envFile].map(real));
       const definers = [...opened].map((path) => ({
         path: relative(ROOT, path),
@@ -64,6 +72,11 @@ export function watchValues(values: SourceValues, files: CommitFiles): ValueUse 
         ...listed(
           unused,
           (names) => `nothing uses the file ${names}; its path must start at the repository's root`,
+        ),
+        ...listed(
+          unpacked,
+          (names) =>
+            `nothing uses the file ${names}; a build gets it if you send it with --secret-file, and .dockerignore does not list it`,
         ),
       ];
     },
@@ -116,21 +129,25 @@ function variableWarnings(
   ];
 }
 
-/** The files and directories that reach a service or a build without being read here. */
+/** The files and directories that reach a service or a build without being read here, apart from contexts. */
 function deliveredPaths({ binds, builds }: StackPlan): string[] {
-  const ofBuilds = builds.flatMap(({ recipe }) =>
-    'error' in recipe
-      ? []
-      : [
-          recipe.context,
-          resolve('/', recipe.context, recipe.dockerfile),
-          ...Object.values(recipe.additionalContexts),
-          ...recipe.secrets.flatMap((secret) => ('file' in secret ? secret.file : [])),
-        ],
-  );
-  return [...binds.map(({ source }) => source), ...ofBuilds].filter(
-    (path) => pathInside(ROOT, path) !== null,
-  );
+  const secrets = builds.flatMap(({ recipe }) => ('error' in recipe ? [] : recipe.secrets));
+  return [
+    ...binds.map(({ source }) => source),
+    ...secrets.flatMap((secret) => ('file' in secret ? secret.file : [])),
+  ].filter(isInRepository);
+}
+
+function contextPaths({ builds }: StackPlan): string[] {
+  return builds
+    .flatMap(({ recipe }) =>
+      'error' in recipe ? [] : [...contextsOf(recipe), resolve('/', recipe.context, recipe.dockerfile)],
+    )
+    .filter(isInRepository);
+}
+
+function isInRepository(path: string): boolean {
+  return pathInside(ROOT, path) !== null;
 }
 
 function listed(names: readonly string[], text: (shown: string) => string): string[] {

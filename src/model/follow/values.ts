@@ -10,6 +10,8 @@ export interface ValueFile {
   /** The owner that a bound copy gets. */
   readonly uid?: number;
   readonly gid?: number;
+  /** The user has named it, so builds get it too (ADR 179). A new content keeps this. Since feature level 10. */
+  readonly isNamed?: boolean;
 }
 
 export interface SourceValues {

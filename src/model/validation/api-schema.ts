@@ -7,6 +7,7 @@
 import * as z from 'zod';
 import { isObject } from '../../base/is-object.ts';
 import type { ApiMethod, ApiParams } from '../api.ts';
+import { buildShapes } from './methods/builds.ts';
 import { eventShapes } from './methods/events.ts';
 import { pushedBuild } from './images.ts';
 import { joinTokenShapes } from './join-token.ts';
@@ -102,7 +103,7 @@ const acmeSecrets = anyObject
 
 const sourceValues = anyObject.meta({
   description:
-    "Changes a project's `variables` and `files`; null removes one. `previous: true` first brings back the values that were replaced last.",
+    "Changes a project's `variables` and `files`; null removes one. Builds get the files with `isNamed: true`. `previous: true` first brings back the values that were replaced last.",
   type: 'object',
 });
 const stackName = string('The name of the stack.');
@@ -506,6 +507,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       build: pushedBuild.describe("Makes it a stack's latest build of another name instead.").optional(),
     },
   },
+  ...buildShapes,
   'image.share': {
     summary: "Makes an image of any node's engine available to all nodes, by its exact reference only.",
     parameters: { image: string('Its name on the engine.'), node: string('Host name or id of the node.') },

@@ -6,7 +6,13 @@ import { type ValueFile, type ValuesChange, valueNames, VARIABLE_NAME } from '..
 import { integer, list, object, parse, type Parsed, record, resultOf, text } from './schema.ts';
 
 const ownerId = integer(0, 2 ** 32 - 1).optional();
-const file = object<ValueFile>({ data: z.base64(), mode: integer(0, 0o777), uid: ownerId, gid: ownerId });
+const file = object<ValueFile>({
+  data: z.base64(),
+  mode: integer(0, 0o777),
+  uid: ownerId,
+  gid: ownerId,
+  isNamed: z.boolean().optional(),
+});
 
 const valuesChangeSchema = object<ValuesChange>({
   variables: record(text.nullable()).optional(),

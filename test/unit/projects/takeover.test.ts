@@ -57,15 +57,16 @@ test("a file that a node's directory has gained since up is not dropped unasked"
 });
 
 test('an ignored .env causes a warning only if the build copies it', async () => {
-  const warningsOf = async (files: Files): Promise<string> => {
+  const warningsOf = async (files: Files, isUnnamed = true): Promise<string> => {
     using scratch = mkdtempDisposableSync(join(tmpdir(), 'swarmd-context-'));
     writeFiles(scratch.path, { '.env': 'A=1', ...files });
     const checkout = { root: scratch.path, pathOf: basename, list: (_selection, paths) => paths };
     const recipe = { context: scratch.path, dockerfile: 'Dockerfile' };
-    return (await contextWarnings(checkout, [{ key: 'web', recipe }])).join();
+    return (await contextWarnings(checkout, [{ key: 'web', recipe }], () => isUnnamed)).join();
   };
   for (const Dockerfile of ['COPY . .', 'copy --chown=1 ./ /app\r\n', 'ADD [".env", "/"]'])
     assert.match(await warningsOf({ Dockerfile }), /^web is built without \.env,/);
+  assert.equal(await warningsOf({ Dockerfile: 'COPY . .' }, false), '');
   assert.equal(await warningsOf({ Dockerfile: 'COPY src .\nCOPY --from=a . .' }), '');
   assert.equal(await warningsOf({ Dockerfile: 'COPY . .', '.dockerignore': '.env*' }), '');
 });

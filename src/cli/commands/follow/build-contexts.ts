@@ -1,7 +1,8 @@
 /** Finds the ignored `.env` files that `up` gives to a build, and a commit does not. Vite and Next.js read them. */
 import { readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { systemErrorCode } from '../../../base/errors.ts';
+import { hasCode, systemErrorCode } from '../../../base/errors.ts';
+import { shellWord } from '../../../base/shell-word.ts';
 import { contextPaths, type Listing, readIgnored } from '../../../builds/context.ts';
 import { readDockerfile } from '../../../builds/dockerfile.ts';
 import type { BuildRecipe } from '../../../model/images/recipe.ts';
@@ -12,17 +13,24 @@ import type { Checkout } from './checkout.ts';
 const COPIES_DOT_ENV =
   /^[ \t]*(?:COPY|ADD)\b(?!.*--from=).*[ \t"](?:\.\/?|(?:\.\/)?(?:\*|\.env[^\s"]*))(?:",|[ \t]+\S)/im;
 
-export async function contextWarnings(checkout: Checkout, builds: StackPlan['builds']): Promise<string[]> {
+/** @param isUnnamed whether the command lacks `--secret-file` for a path. */
+export async function contextWarnings(
+  checkout: Checkout,
+  builds: StackPlan['builds'],
+  isUnnamed: (path: string) => boolean = () => true,
+): Promise<string[]> {
   const warnings: string[] = [];
   for (const { key, recipe } of builds) {
     const copied = 'error' in recipe ? [] : await copiedEnvFiles(recipe);
-    const ignored = checkout.list(
-      'ignored',
-      copied.map((file) => checkout.pathOf(file)),
-    );
+    const ignored = checkout
+      .list(
+        'ignored',
+        copied.map((file) => checkout.pathOf(file)),
+      )
+      .filter(isUnnamed);
     if (ignored.length > 0)
       warnings.push(
-        `${key} is built without ${ignored.join(', ')}, which git ignores; if it needs those variables, pass them with build.args or env_file`,
+        `${key} is built without ${ignored.join(', ')}, which git ignores; if the build needs it, add ${ignored.map((path) => `--secret-file ${shellWord(path)}`).join(' ')}`,
       );
   }
   return warnings;
@@ -42,8 +50,8 @@ async function copiedEnvFiles(recipe: BuildRecipe): Promise<string[]> {
       join(context, name),
     );
   } catch (error) {
-    // The commit may have a context that this checkout lacks.
-    if (systemErrorCode(error) === 'ENOENT') return [];
+    // The commit may have a context that this checkout lacks, or other patterns.
+    if (systemErrorCode(error) === 'ENOENT' || hasCode(error, 'COMPOSE')) return [];
     throw error;
   }
 }

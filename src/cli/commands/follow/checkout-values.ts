@@ -52,7 +52,7 @@ export async function withCheckoutValues(
       .filter(isOpen)
       .map((path) => `your edits of ${path} are not deployed until you commit and push them`),
   );
-  printWarnings(cli, await contextWarnings(checkout, plan?.builds ?? []));
+  printWarnings(cli, await contextWarnings(checkout, plan?.builds ?? [], isOpen));
   const bound = new Set(deployed.flatMap(({ spec }) => allMounts(spec.task)).map(({ source }) => source));
   // Such a directory stays on its node, where a program such as certbot may renew its files.
   const staysOnNode = (source: string): boolean =>

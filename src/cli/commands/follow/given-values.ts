@@ -2,6 +2,7 @@
 import { statSync } from 'node:fs';
 import { normalize, relative, resolve } from 'node:path';
 import { invalidArgument } from '../../../base/errors.ts';
+import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { isRepositoryPath } from '../../../model/follow/git-names.ts';
 import {
   type SourceValues,
@@ -10,8 +11,9 @@ import {
   VALUES_BYTES_MAX,
   VARIABLE_NAME,
 } from '../../../model/follow/values.ts';
+import { clusterLevel } from '../../../projects/level.ts';
 import { parseEnvFile } from '../../../stacks/compose/env-file.ts';
-import type { CliEnv } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printWarnings } from '../../output/format.ts';
 import { readGivenBytes } from '../stack/compose-files.ts';
 import type { Checkout } from './checkout.ts';
@@ -32,6 +34,15 @@ export async function givenValues(cli: CliEnv, flags: ValueFlags): Promise<Sourc
     files.set(normalize(path), await readValueFile(cli, file));
   }
   return { variables: await readVariables(cli, flags.envFile, named), files: Object.fromEntries(files) };
+}
+
+/** The files of `--secret-file`, marked so that builds get them. Managers of 0.4.0 do not know the mark. */
+export async function namedFiles(
+  api: ApiConnection,
+  { files }: SourceValues,
+): Promise<SourceValues['files']> {
+  const named = Object.entries(files).map(([path, file]) => [path, { ...file, isNamed: true }] as const);
+  return named.length > 0 && (await clusterLevel(api)) >= LEVEL_0_5 ? Object.fromEntries(named) : files;
 }
 
 /**

@@ -30,7 +30,7 @@ import { LEVEL_0_4, LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { withCheckoutValues } from './checkout-values.ts';
 import { type Checkout, findCheckout } from './checkout.ts';
 import { givenFlags, type ValueFlags } from './flags.ts';
-import { alsoKeptFiles, givenValues } from './given-values.ts';
+import { alsoKeptFiles, givenValues, namedFiles } from './given-values.ts';
 import { guardFollowing } from './guard.ts';
 import { compareValues, keptNames, previousChange, reportReplaced } from './replaced-values.ts';
 
@@ -140,7 +140,7 @@ export async function followProject(
     const valueFiles = read !== given && flags.envFile.length === 0 ? local?.files.envFile : ownEnvFiles;
     const values = {
       variables: { ...read.variables, ...(replacesDotEnv && { [NO_DOT_ENV]: '1' }) },
-      files: { ...also, ...read.files },
+      files: { ...also, ...read.files, ...(await namedFiles(api, given)) },
       ...(await previousChange(api, flags)),
       ...(await namingFiles(cli, api, checkout, valueFiles ?? [])),
     };

@@ -12,7 +12,7 @@ import { requireLevel } from '../../../projects/level.ts';
 import { type ValueFlags, withValueFlags } from './flags.ts';
 import { findStack } from '../stack/guard.ts';
 import { findCheckout } from './checkout.ts';
-import { alsoKeptFiles, givenValues } from './given-values.ts';
+import { alsoKeptFiles, givenValues, namedFiles } from './given-values.ts';
 import { compareValues, previousChange, reportReplaced } from './replaced-values.ts';
 
 export function registerStackValues(parent: SwarmdCommand, run: Run): void {
@@ -48,7 +48,7 @@ export function registerStackValues(parent: SwarmdCommand, run: Run): void {
     const values = {
       ...previous,
       variables: { ...removed.variables, ...given.variables },
-      files: { ...also, ...removed.files, ...given.files },
+      files: { ...also, ...removed.files, ...(await namedFiles(api, given)) },
     };
     const comparison = await compareValues(api, stack, values);
     await api.call('source.setValues', { stack, values, redeploy: flags.redeploy === true });

@@ -158,7 +158,7 @@ export function nextValues(
 
 /** The change, with the values that its `previous` stands for. */
 function changeOf(view: StateView, stack: string, by: Caller | undefined, given: unknown): ValuesChange {
-  const change = required(parseValuesChange(given));
+  const change = keepingNamed(view, storedValues(view, stack, by), required(parseValuesChange(given)));
   if (change.previous !== true) return change;
   requireLevel(view, LEVEL_0_5, 'bringing back replaced values');
   const { previous } = historyOf(view, stack, by);
@@ -169,6 +169,15 @@ function changeOf(view: StateView, stack: string, by: Caller | undefined, given:
     variables: { ...previous.variables, ...change.variables },
     files: { ...previous.files, ...change.files },
   };
+}
+
+/** A build must not lose a file because its next version came with `--env-file`, or from a command of 0.4.0. */
+function keepingNamed(view: StateView, stored: SourceValues, change: ValuesChange): ValuesChange {
+  const files = Object.entries(change.files ?? {}).map(([path, file]) => {
+    if (file?.isNamed !== undefined) requireLevel(view, LEVEL_0_5, 'giving a file to builds');
+    return [path, file && stored.files[path]?.isNamed === true ? { isNamed: true, ...file } : file] as const;
+  });
+  return { ...change, files: Object.fromEntries(files) };
 }
 
 /** If the values are not for a source that `by` sets, each counts as replaced, so that no guess is confirmed. */

@@ -169,6 +169,25 @@ test('a value reaches a build as its secret, and never in its context', async (t
   assert.match(await problem(files, { ...options, by: DEPLOYER }), /^Refused: .*build/s);
 });
 
+test('a context has the files that the user has named, but no secret and nothing ignored', async (t) => {
+  const { problem, built, archive } = aLeader(t);
+  const files = {
+    'compose.yaml':
+      'services: {web: {build: {secrets: [npm]}, secrets: [db]}}\nsecrets: {npm: {file: npm}, db: {file: db}}',
+    Dockerfile: 'FROM scratch',
+    '.dockerignore': '**.pem',
+    '.env': 'A=committed',
+  };
+  const file = (path: string) => ({ data: btoa(`A=kept:${path};`), mode: 0o600, isNamed: path !== 'found' });
+  const paths = ['.env', 'new/app.json', 'new/key.pem', 'npm', 'db', 'found'];
+  const values = { variables: {}, files: Object.fromEntries(paths.map((path) => [path, file(path)])) };
+  assert.match(await problem(files, { values }), /no node can build/);
+  assert.deepEqual(archive(built[0].recipe.context).match(/A=[^;\0]+/g), [
+    'A=kept:.env',
+    'A=kept:new/app.json',
+  ]);
+});
+
 test('binds and build contexts refuse what was not fetched, and what git would not check out', async (t) => {
   const { problem } = aLeader(t);
   for (const use of ['image: web, volumes: [./app:/app:ro]', 'build: app'])
