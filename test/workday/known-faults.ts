@@ -60,16 +60,6 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
     when: ({ act, subject, env }) =>
       act === 'rotate-key' && subject === 'key' && isFollowed(env) && env.head.envFile,
   },
-  'a followed build lacks a named file': {
-    issue: 76,
-    rules: ['wrong files'],
-    when: ({ subject, env }) => subject === 'baked' && isFollowed(env),
-  },
-  'a followed build reads .dockerignore differently': {
-    issue: 76,
-    rules: ['wrong files'],
-    when: ({ subject, env }) => subject === 'leaked' && isFollowed(env) && env.head.ignored === '**.pem',
-  },
   "tracked files in a node's data directory ignore edits from elsewhere": {
     issue: 76,
     rules: ['wrong files'],
