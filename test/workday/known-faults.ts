@@ -34,11 +34,6 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
       env.directory !== 'created' &&
       turn.way !== 'node',
   },
-  'a second branch replaces production': {
-    issue: 76,
-    rules: ['wrong version', 'wrong containers', 'lost rows', 'second writer'],
-    when: ({ act }) => act === 'follow-without-name',
-  },
   'a superseded up reports success': {
     issue: 76,
     rules: ['wrong result'],
@@ -53,12 +48,6 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
     issue: 76,
     rules: ['not serving'],
     when: ({ act }) => act === 'scale-after-failure',
-  },
-  'a stored value never arrives': {
-    issue: 76,
-    rules: ['wrong version'],
-    when: ({ act, subject, env }) =>
-      act === 'rotate-key' && subject === 'key' && isFollowed(env) && env.head.envFile,
   },
   "tracked files in a node's data directory ignore edits from elsewhere": {
     issue: 76,

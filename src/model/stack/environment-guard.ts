@@ -86,8 +86,9 @@ export function verdictOf(
 
 function isOtherRef({ ref: deployed, isFollowed }: Side, { ref: next, ...side }: Side): boolean {
   if (deployed === undefined || next === undefined) return false;
-  // Scripts move a stack from release to release. A tag such as `staging` is an environment.
-  if ([deployed, next].every(({ tag }) => /[\d*]/.test(tag))) return false;
+  // Scripts move a stack from release to release. A tag such as `staging`, or a second pattern, is an environment.
+  const tags = [deployed.tag, next.tag];
+  if (tags.every((tag) => /[\d*]/.test(tag)) && tags.some((tag) => !tag.includes('*'))) return false;
   // A checkout does not say which branch is the default, or which tag it is at.
   if (isFollowed !== side.isFollowed && (deployed.branch === '' || next.branch === '')) return false;
   return !deepEqual(deployed, next);

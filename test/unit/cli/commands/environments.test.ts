@@ -131,12 +131,12 @@ test('another branch with the same values asks on a terminal, and warns in a scr
 test('a script moves a stack to the next tag, with new values, unasked', async (t) => {
   const { clone, run } = await aTeam(t);
   clone('shop');
-  for (const tag of ['v1.9', 'v1.10', '2027-01-rc'])
+  for (const tag of ['v1.9', 'v1.10', '2027-01-rc', 'v*'])
     assert.doesNotMatch(
       await run([...FOLLOW, '--tag', tag, ...PRODUCTION, '-e', `VERSION=${tag}`], 0, 'n'),
       /warning: stack/,
     );
-  await run([...FOLLOW, '--tag', 'staging', '-e', 'PASSWORD=other'], 1);
+  for (const tag of ['staging', 'v*-rc*']) await run([...FOLLOW, '--tag', tag, '-e', 'PASSWORD=other'], 1);
 });
 
 test("by hand, a followed stack takes a developer's values only with its name", async (t) => {
