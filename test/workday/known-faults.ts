@@ -2,7 +2,7 @@
  * The faults that swarmd is known to have, each with the issue that will remove it. Delete an entry with its fix.
  * An entry excuses only the rules that it names, in circumstances that it computes from the model.
  */
-import { type Environment, isFollowed, type TroubleKind } from './model.ts';
+import { type Environment, type TroubleKind } from './model.ts';
 import type { Rule } from './promises.ts';
 import type { Turn } from './turn.ts';
 

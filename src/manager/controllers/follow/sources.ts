@@ -115,7 +115,8 @@ export async function followSource(
     const refusals = await takeoverWarnings(view, target, loaded, (query) =>
       stackInventory(context, query, signal),
     );
-    const planned = result({ ...plan, warnings: [...plan.warnings, ...refusals] });
+    const { valueWarnings = [] } = loaded;
+    const planned = result({ ...plan, warnings: [...plan.warnings, ...refusals, ...valueWarnings] });
     const specs = [...written, ...Array.from(view.all('service'), (one) => one.spec)];
     return specs.some(hasPriority)
       ? { ...planned, forecast: await forecastStack(context, request) }
