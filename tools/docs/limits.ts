@@ -866,6 +866,7 @@ const blocks: readonly string[] = [
       `${size(builds.cacheBytes)}, and a fifth of the engine's disk`,
       'the least used entries are deleted',
     ],
+    ['contexts that a builder keeps', size(builds.keptContextBytes), 'the least used are deleted'],
     ['unnamed images of the classic builder', count(builds.cachedStages), 'the oldest are deleted'],
   ]),
 
