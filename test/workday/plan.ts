@@ -5,6 +5,7 @@ import { besideActs } from './acts/beside.ts';
 import { checkoutActs } from './acts/checkout.ts';
 import { deployActs } from './acts/deploy.ts';
 import { editActs } from './acts/edit.ts';
+import { gitActs } from './acts/git.ts';
 import { operateActs } from './acts/operate.ts';
 import { serverActs } from './acts/servers.ts';
 import { swarmActs } from './acts/swarm.ts';
@@ -17,6 +18,7 @@ import type { Act, Acts } from './turn.ts';
 export const ACTS: Acts = {
   ...editActs,
   ...deployActs,
+  ...gitActs,
   ...swarmActs,
   ...operateActs,
   ...backupActs,
