@@ -501,7 +501,7 @@ export class Operator {
         'source.follow',
         {
           stack,
-          spec: { ...SOURCE, project, atomicTimeoutMs: 15_000 },
+          spec: { ...SOURCE, ...this.repository.settings, project, atomicTimeoutMs: 15_000 },
           dryRun: false,
         },
         this.#anyCaller() && { ...DEPLOYER, identityId: FOLLOWER.id },

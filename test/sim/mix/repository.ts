@@ -37,6 +37,9 @@ export const FOLLOWER: Identity = {
 
 const EMPTY: SourceProblem = { reason: 'FetchFailed', message: 'no commit yet', commit: '' };
 
+/** Every fifth push is forced. */
+const FORCED_EVERY = 5;
+
 export interface Build {
   readonly durationMs: number;
   readonly isBroken: boolean;
@@ -58,16 +61,29 @@ export class Repository {
     });
   }
 
+  /** A project's settings take turns with the number of its commits. */
+  get settings(): Partial<SourceSpec> {
+    return [{}, { allowForcePush: true }, { tag: 'v*' }][this.commits.length % 3] ?? {};
+  }
+
+  /** Whether a forced push has come after this commit. */
+  #isRewritten(id: string): boolean {
+    const number = this.commits.length - this.commits.findIndex(({ commit }) => commit.id === id);
+    return Math.floor(number / FORCED_EVERY) < Math.floor(this.commits.length / FORCED_EVERY);
+  }
+
   /** @param clock that of a manager's process, so that a build ends with it. */
   serve(clock: Clock): Repositories {
     return {
       head: async () => (this.commits[0] === undefined ? refuse(EMPTY) : ok(this.commits[0].commit.id)),
-      load: async ({ spec: { project } }, stack, _ancestor, signal, planning) => {
+      load: async ({ spec: { project } }, stack, ancestor, signal, planning) => {
         const [latest] = this.commits;
         if (latest === undefined) return refuse(EMPTY);
         const [{ build }, commit] = [latest, { ...latest.commit, subject: 'Build' }];
         if (project === undefined || build === undefined) return ok(latest);
         await planning?.onCommit?.(commit);
+        if (ancestor !== null && this.#isRewritten(ancestor))
+          return refuse({ reason: 'HistoryRewritten', message: 'a forced push', commit: commit.id });
         // The leader checks the grant, although there is no image to build.
         await planning?.serve({ kind: 'build', builds: [] }, () => Readable.from([]), signal);
         planning?.onLog?.('building\n');

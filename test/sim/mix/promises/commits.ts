@@ -22,6 +22,9 @@ export function commits(ledger: Ledger, repository: Repository): PromiseCheck {
           violation(`attempt ${id} is deployed again`);
         if (before.problem?.reason === 'BuildFailed' && isOpen(after))
           violation(`attempt ${id} builds a broken commit again`);
+        const acceptsAny = source.spec.allowForcePush === true || source.spec.tag !== '';
+        if (acceptsAny && isOpen(before) && after.problem?.reason === 'HistoryRewritten')
+          violation(`attempt ${id} refuses a forced push, although its source accepts any history`);
         if (before.revision !== undefined || after.revision === undefined) continue;
         if (!isOpen(before) || repository.commits[ageOf(after.commit.id)]?.build?.isBroken)
           violation(`attempt ${id} is deployed although it has ended, or cannot be built`);
