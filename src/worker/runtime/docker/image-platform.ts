@@ -24,7 +24,9 @@ export async function checkPlatform(task: Task, facts: PlatformFacts): Promise<s
   const [own] = executable;
   if (own === undefined || executable.some((one) => platformMatches(platform, one))) return null;
   const problem = `image ${image} is for ${nameOf(platform)}, but this node is ${nameOf(own)}`;
-  if (task.update === undefined) return problem;
+  // The task that follows a rejected one has no mark of the update, but may replace the working task too.
+  const isRetry = task.origin?.kind === 'ended' && task.origin.state === 'rejected';
+  if (task.update === undefined && !isRetry) return problem;
   for (const earlier of new Set(await facts.earlierImages()))
     if (nameOf(await facts.ofImage(earlier)) === nameOf(platform)) return problem;
   throw failedPrecondition(`${problem}; build it for that platform, or choose other nodes with a constraint`);
