@@ -15,7 +15,7 @@ const SUBJECTS: Subjects = {
   'Jobs, autoscaling and frameworks': [18, 20, 69, 85, 86, 87],
   'Pods and tasks on a node': [22, 40, 48, 75, 119, 121],
   Volumes: [33, 76, 101, 144, 146, 147, 148, 149],
-  Images: [51, 129, 156, 159, 176, 179],
+  Images: [51, 129, 156, 159, 175, 176, 179],
   'Nodes and their failures': [14, 16, 27, 34, 35, 103, 105, 106, 107, 108, 136],
   'Large clusters': [25, 81, 82, 83, 95, 126, 128, 132, 165],
   'Networks and DNS': [5, 8, 11, 12, 31, 36, 37, 38, 42, 71, 72, 104, 111, 154],
