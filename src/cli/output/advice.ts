@@ -24,8 +24,8 @@ const OF_CLUSTER = 'stack service task volume image secret config network route 
 /** The other verbs read the files only to find the project's name. */
 const READS_FILES = /^(?:up|down|compose (?:up|down|create|run|scale|build|pull|config))\b/;
 
-/** A command in double quotes, or after a colon or "see", up to its end. Then, whether it is for another machine. */
-const ADVICE = /(?<="|: |see |^ +)swarmd (\w+)(?=([^"\n;,]*)(" (?:there|on )\b)?)/gm;
+/** A command in double quotes, or after a colon, "see" or "&&", up to its end. Then, whether it is for another machine. */
+const ADVICE = /(?<="|: |see |&& |^ +)swarmd (\w+)(?=([^"\n;,]*)(" (?:there|on )\b)?)/gm;
 
 export function withAdviceFlags(text: string, flags: AdviceFlags | undefined): string {
   if (flags === undefined) return text;

@@ -56,5 +56,5 @@ test('a diff shows a label of swarmd only if the file sets it', async () => {
 test('without a wait, up says how to check that edits reached a written directory', async () => {
   await using site = await startSite();
   for (const text of ['a', 'b']) await site.deploy('laptop', { ...shop('a'), 'static/index.html': text });
-  assert.match(site.outputs[1].stderr, /^note: your edits .* swarmd stack ps --no-trunc shop$/m);
+  assert.match(site.outputs[1].stderr, /^note: your edits .* swarmd -H \S+ stack ps --no-trunc shop$/m);
 });

@@ -177,7 +177,7 @@ test('up repeats a conflict, also without waiting, or says that it cannot know y
   assert.match(again, /warning: no file was updated/i);
   assert.doesNotMatch(again, /To check/);
   write({ 'app/main': 'two' });
-  assert.match(await up(), /To check: swarmd stack ps/);
+  assert.match(await up(), /To check: swarmd -H ssh:\/\/server stack ps/);
 });
 
 for (const command of ['stack rollback --detach shop', 'service rollback --detach shop_app'])
