@@ -889,6 +889,11 @@ const blocks: readonly string[] = [
       `${count(VALUES_MAX)}, of ${VALUES_BYTES_MAX / 1024} KiB in all`,
       'rejected',
     ],
+    [
+      'previous values, together with the present ones',
+      'about 350 KiB',
+      'the command warns, and they are not kept',
+    ],
     ['time of one fetch', time(git.fetchMs), '`FetchFailed`'],
     ['size of one fetch', size(git.fetchBytes), '`TooLarge`'],
     [
