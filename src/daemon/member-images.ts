@@ -16,6 +16,7 @@ import type { RpcConnection, RpcHandlers, ServerCredentials } from '../rpc/types
 import { imageEngine } from '../worker/images/engine.ts';
 import { NodeImages } from '../worker/images/node-images.ts';
 import { ImageStore } from '../worker/images/store.ts';
+import { askHelper } from './credential-helpers.ts';
 import { callManagers, NO_HANDLERS } from './manager-client.ts';
 import type { NodeOptions } from './types.ts';
 
@@ -66,10 +67,12 @@ export function buildStreams(
     const loaded = await import('../builds/node/builder.ts');
     return engineHost === null
       ? null
-      : await loaded.NodeBuilder.open({ engineHost, images, directory, clock, log });
+      : await loaded.NodeBuilder.open({ engineHost, images, askHelper, directory, clock, log });
   };
   let opened =
-    existsSync(directory) && readdirSync(directory).some((name) => name.startsWith('job-')) ? open() : null;
+    existsSync(directory) && readdirSync(directory).some((name) => /^(?:job|kept)-/.test(name))
+      ? open()
+      : null;
   return {
     async [BUILD_METHOD](params, stream, { signal }) {
       const builder = await (opened ??= open());

@@ -11,7 +11,7 @@ import { isOfProject } from '../model/stack/project.ts';
 import { traitsOf } from '../model/workload/traits.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
 import type { ServiceBuild } from '../stacks/compose/service/build.ts';
-import { mayCall } from './permitted.ts';
+import { hasBuildGrant, mayCall } from './permitted.ts';
 import type { ApiCaller, Cluster, Planner } from './ports.ts';
 import { listPushed } from './pushed.ts';
 
@@ -122,7 +122,7 @@ export async function missingBuilds(api: ApiCaller, plan: StackPlan): Promise<St
   if (builds.length === 0) return [];
   const images = builds.map(({ image }) => image);
   const pushed = (await buildsOf(api, plan.name, images)).flatMap(({ names }) => names);
-  const mayBuild = await mayCall(api, 'image.push');
+  const mayBuild = (await mayCall(api, 'image.push')) || (await hasBuildGrant(api, plan.name));
   return builds.filter(
     ({ image, hasImage }) => (mayBuild || !hasImage) && !pushed.includes(imageName(image)),
   );

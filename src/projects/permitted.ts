@@ -1,7 +1,9 @@
 /** Tells what the daemon lets this client do, so that a command makes no optional call that would be denied and recorded. */
-import { type Caller, LOCAL_ADMIN } from '../model/access/caller.ts';
+import { LEVEL_0_5 } from '../base/feature-level.ts';
+import { type Caller, LOCAL_ADMIN, matchesPattern } from '../model/access/caller.ts';
 import { isPermitted, type Operation } from '../model/access/permissions.ts';
 import { unsupportedPart } from '../model/unsupported.ts';
+import { clusterLevel } from './level.ts';
 import type { ApiCaller } from './ports.ts';
 
 const callers = new WeakMap<ApiCaller, Promise<Caller>>();
@@ -14,4 +16,12 @@ export async function mayCall(api: ApiCaller, operation: Operation): Promise<boo
       throw error;
     });
   return isPermitted(await callers.getOrInsertComputed(api, ask), operation);
+}
+
+/** Whether the managers build the stack's images for this client, although it is no admin. */
+export async function hasBuildGrant(api: ApiCaller, stack: string): Promise<boolean> {
+  if (!(await mayCall(api, 'image.build')) || (await clusterLevel(api)) < LEVEL_0_5) return false;
+  return (await api.call('grant.list', {})).some(
+    (one) => matchesPattern(one.id, stack) && one.allows.includes('build'),
+  );
 }

@@ -68,8 +68,7 @@ export class LookupCache {
   ): Promise<Lookup> {
     const key = canonicalReference(image);
     const known = this.#results.get(key);
-    const current =
-      known && (await this.#askRegistry(image, registryAuth, signal, (client) => client.digestOf(image)));
+    const current = known && (await this.digestOf(image, registryAuth, signal));
     const platformOf = (digest: string): Promise<Platform | null> =>
       this.#askRegistry(image, registryAuth, signal, (client) => client.platformOf(digest));
     const isCurrent = known !== undefined && current === digestIn(known);
@@ -79,6 +78,11 @@ export class LookupCache {
     this.#results.set(key, result);
     if (this.#results.size > IMAGES_MAX) this.#results.delete(this.#results.keys().next().value as string);
     return result;
+  }
+
+  /** The image's digest, at no cost of a pull. Only for a registry that has just answered the engine. */
+  digestOf(image: string, registryAuth: string | null, signal: AbortSignal): Promise<string | null> {
+    return this.#askRegistry(image, registryAuth, signal, (client) => client.digestOf(image));
   }
 
   /** Null if the registry cannot be asked directly. */

@@ -2,7 +2,6 @@
 import { writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
-import { askEngine } from '../../http/client.ts';
 import {
   buildLimits,
   type BuildMessage,
@@ -11,23 +10,27 @@ import {
   isArchiveId,
 } from '../../model/images/builds.ts';
 import type { BuildRecipe } from '../../model/images/recipe.ts';
-import { clusterReference, isDigest } from '../../model/images/reference.ts';
+import { clusterReference } from '../../model/images/reference.ts';
 import { imageEngine, requestText } from '../../worker/images/engine.ts';
 import type { NodeImages } from '../../worker/images/node-images.ts';
 import { withBuiltBases } from '../base-images.ts';
-import { type BuildUser, chooseBuilder } from '../builders.ts';
-import { confineBuild, explainDenial } from '../confine.ts';
-import { faultOf } from './faults.ts';
+import { chooseBuilder } from '../builders.ts';
+import { type BuildRequest, confineBuild, explainDenial } from '../confine.ts';
+import { usedImages } from '../dockerfile.ts';
+import { privateTag } from '../engine-tags.ts';
+import { helperLogins, registryDigest, type RegistrySite } from './base-registries.ts';
+import { type Fault, faultOf, isRefusedPull } from './faults.ts';
+import type { ContextLease } from './kept-contexts.ts';
 import { cleanUser, receiveSources } from './workspace.ts';
 
 const TAIL_CHARACTERS = 4_096;
+const DENIED_IMAGE = /"docker-image:[^"]*" denied by policy/;
+const MISSING_IMAGE = /resolve source metadata|manifest unknown/;
 
-export interface BuildSite {
-  readonly engineHost: string;
+export interface BuildSite extends RegistrySite {
   readonly images: Pick<NodeImages, 'ensure' | 'offer'>;
   readonly directory: string;
-  /** From the leader. */
-  readonly messages: AsyncIterator<unknown>;
+  readonly contexts: ContextLease;
   readonly onOutput: (text: string) => void;
 }
 
@@ -39,18 +42,57 @@ export async function runBuild(
 ): Promise<BuildMessage> {
   const { engineHost, directory } = site;
   requireNoHostFiles(order.recipe);
-  const user = await cleanUser(order, directory, signal);
   const { Arch } = JSON.parse(await requestText(engineHost, 'GET', '/version', signal)) as { Arch: string };
   const platform = `linux/${Arch}`;
-  const outages: string[] = [];
   const exact = withBuiltBases(order.recipe, order.bases, platform);
+  const dockerfile = exact.dockerfileInline ?? '';
+  const recipe = await receiveSources({ ...order, recipe: exact }, directory, site.contexts);
+  const tryWith = (logins: readonly string[]): Promise<Failure | null> => {
+    const registryAuths = [...order.registryAuths, ...logins];
+    return tryBuild({ ...order, recipe, registryAuths }, { dockerfile, platform }, site, signal);
+  };
+  let failure = await tryWith([]);
+  if (failure !== null && mayNeedLogin(failure)) {
+    const report = (error: unknown): void => site.onOutput(`${errorMessage(error)}\n`);
+    const logins = await helperLogins(site, usedImages(exact, dockerfile), report, signal);
+    if (logins.length > 0) {
+      site.onOutput("Trying again with the node's credential helper\n");
+      failure = await tryWith(logins);
+    }
+  }
+  if (failure !== null) return messageOf(order, failure);
+  const image = temporaryName(directory);
+  const { imageBytes } = buildLimits;
+  if (((await imageEngine(engineHost).inspect(image, signal))?.sizeBytes ?? 0) > imageBytes)
+    throw new SwarmdError(
+      'COMPOSE',
+      `the image is larger than ${imageBytes / 2 ** 30} GiB; make it smaller, or use a registry`,
+    );
+  return { built: await site.images.offer(image, signal, order.image) };
+}
+
+interface Failure {
+  readonly reason: string;
+  readonly fault: Fault;
+}
+
+/** @param order its recipe has paths of this node. */
+async function tryBuild(
+  order: BuildOrder,
+  { dockerfile, platform }: Pick<BuildRequest, 'dockerfile' | 'platform'>,
+  site: BuildSite,
+  signal: AbortSignal,
+): Promise<Failure | null> {
+  const { engineHost, directory } = site;
+  const user = await cleanUser(order, directory, signal);
+  const outages: string[] = [];
   const { recipe, policy } = await confineBuild({
     ...order,
-    recipe: await receiveSources({ ...order, recipe: exact }, directory, site.messages),
-    dockerfile: exact.dockerfileInline ?? '',
+    dockerfile,
     platform,
     siblings: order.bases,
-    registryDigest: (base) => registryDigest(engineHost, user, base, outages),
+    registryDigest: (base) =>
+      registryDigest(site, { registryAuth: user.registryAuth(base) ?? null, signal }, base, outages),
   });
   const policyFile = policy === null ? undefined : join(directory, 'policy.json');
   if (policyFile !== undefined) await writeFile(policyFile, policy ?? '');
@@ -72,28 +114,36 @@ export async function runBuild(
       policyFile,
       onOutput,
     });
+    return null;
   } catch (error) {
     signal.throwIfAborted();
-    // The policy lacks an image whose registry was down.
-    const reason =
-      (/"docker-image:[^"]*" denied by policy/.test(errorMessage(error)) ? outages[0] : undefined) ??
-      errorMessage(error);
-    const fault = faultOf(reason, tail);
     if (error instanceof SwarmdError) throw error;
+    // The policy lacks an image whose registry was down.
+    const reason = (DENIED_IMAGE.test(errorMessage(error)) ? outages[0] : undefined) ?? errorMessage(error);
+    const fault = faultOf(reason, tail);
     if (fault === 'node') throw new SwarmdError('UNAVAILABLE', reason);
-    return {
-      fault: explainDenial(order.rights, reason),
-      isTransient: fault === 'network',
-      filledDisk: fault === 'disk',
-    };
+    return { reason, fault };
   }
-  const { imageBytes } = buildLimits;
-  if (((await imageEngine(engineHost).inspect(image, signal))?.sizeBytes ?? 0) > imageBytes)
-    throw new SwarmdError(
-      'COMPOSE',
-      `the image is larger than ${imageBytes / 2 ** 30} GiB; make it smaller, or use a registry`,
-    );
-  return { built: await site.images.offer(image, signal, order.image) };
+}
+
+/** As for a task's image: the registry refuses, hides the image or limits pulls. */
+function mayNeedLogin({ reason, fault }: Failure): boolean {
+  return (
+    fault === 'registry' || isRefusedPull(reason) || DENIED_IMAGE.test(reason) || MISSING_IMAGE.test(reason)
+  );
+}
+
+function messageOf({ rights }: BuildOrder, { reason, fault }: Failure): BuildMessage {
+  const explained = explainDenial(rights, reason);
+  // The advice comes first, because a long reason is cut.
+  const advice = 'if the base image is private, log in to its registry and use --with-registry-auth';
+  return {
+    fault:
+      explained === reason && isRefusedPull(reason) ? `access was denied (${advice}): ${reason}` : explained,
+    isTransient: fault === 'network' || fault === 'registry',
+    filledDisk: fault === 'disk',
+    ...(fault === 'registry' && { isRegistryBusy: true }),
+  };
 }
 
 function requireNoHostFiles(recipe: BuildRecipe): void {
@@ -113,22 +163,6 @@ function requireNoHostFiles(recipe: BuildRecipe): void {
     throw refusal('the Dockerfile must be inside the context if the context is a URL');
 }
 
-/** Adds the reason to `outages` if the registry does not answer. */
-async function registryDigest(
-  host: string,
-  user: BuildUser,
-  image: string,
-  outages: string[],
-): Promise<string | null> {
-  const auth = user.registryAuth(image);
-  const headers = auth === undefined ? {} : { 'X-Registry-Auth': auth };
-  const { status, body } = await askEngine(host, `/distribution/${image}/json`, headers, user.signal);
-  const { message = '', Descriptor } = (body ?? {}) as { message?: string; Descriptor?: { digest?: string } };
-  if (status !== 200 && faultOf(message) !== 'commit') outages.push(`${image}: ${message}`);
-  return status === 200 && isDigest(Descriptor?.digest) ? Descriptor.digest : null;
-}
-
-/** The name of a build's result. The name in the compose file could replace an image that the engine already has. */
 export function temporaryName(directory: string): string {
-  return `swarmd-build:${basename(directory)}`;
+  return privateTag(basename(directory));
 }

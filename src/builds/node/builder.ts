@@ -1,6 +1,7 @@
 /**
  * Serves the leader's builds on a node, within the limits of time, disk and concurrency.
  * Invariant: a build's files and its name on the engine are removed when it ends, or else at the daemon's next start.
+ * Only its contexts are kept for the next build, until that start.
  */
 import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,18 +10,22 @@ import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { Semaphore } from '../../base/semaphore.ts';
+import { askEngine } from '../../http/client.ts';
 import { buildLimits, type BuildMessage, type BuildOrder } from '../../model/images/builds.ts';
+import { LookupCache } from '../../registry/lookup-cache.ts';
 import type { RpcStream } from '../../rpc/types.ts';
 import { imageEngine } from '../../worker/images/engine.ts';
 import { type BuildSite, runBuild, temporaryName } from './build.ts';
 import { stepImages, trimBuildKit, trimStages } from './cache.ts';
 import { buildPaths, measureDisks } from './disks.ts';
+import { KEPT_PREFIX, KeptContexts } from './kept-contexts.ts';
 import { BuildOutput } from './output.ts';
 
 const DISK_CHECK_MS = 1_000;
 const CLEANUP_TIMEOUT_MS = 60_000;
 
-export interface NodeBuilderOptions extends Pick<BuildSite, 'engineHost' | 'images' | 'directory'> {
+export interface NodeBuilderOptions
+  extends Pick<BuildSite, 'engineHost' | 'images' | 'directory' | 'askHelper'> {
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -35,11 +40,17 @@ async function requireFreeSpace(paths: readonly string[]): Promise<void> {
 export class NodeBuilder {
   readonly #options: NodeBuilderOptions;
   readonly #running = new Semaphore(buildLimits.runningPerNode);
+  readonly #contexts: KeptContexts;
+  readonly #lookups: LookupCache;
   #admitted = 0;
   #trimming: Promise<void> = Promise.resolve();
 
   private constructor(options: NodeBuilderOptions) {
     this.#options = options;
+    this.#lookups = new LookupCache(
+      async (signal) => (await askEngine(options.engineHost, '/info', {}, signal)).body,
+    );
+    this.#contexts = new KeptContexts(options.directory);
   }
 
   /** Removes what a killed daemon left behind. Never rejects. */
@@ -47,6 +58,8 @@ export class NodeBuilder {
     const builder = new NodeBuilder(options);
     for (const name of await readdir(options.directory).catch(() => []))
       if (name.startsWith('job-')) await builder.#remove(join(options.directory, name));
+      else if (name.startsWith(KEPT_PREFIX))
+        await builder.#cleanUp(() => rm(join(options.directory, name), { recursive: true, force: true }));
     return builder;
   }
 
@@ -93,13 +106,17 @@ export class NodeBuilder {
       steps = [...stepImages(text), ...steps].slice(0, 1_000);
       output.write(text);
     };
+    const contexts = this.#contexts.lease(order, {
+      messages: stream[Symbol.asyncIterator](),
+      ask: (wanted) => stream.write({ wanted }),
+    });
     try {
       const paths = await buildPaths(this.#options.engineHost, this.#options.directory, signal);
-      await requireFreeSpace(paths);
+      await this.#requireRoom(paths);
       this.#watchDisks(paths, signal).catch((error: unknown) => ended.abort(error));
       return await runBuild(
         order,
-        { ...this.#options, directory, messages: stream[Symbol.asyncIterator](), onOutput },
+        { ...this.#options, lookups: this.#lookups, directory, contexts, onOutput },
         signal,
       );
     } catch (error) {
@@ -108,7 +125,9 @@ export class NodeBuilder {
         return { fault: errorMessage(ended.signal.reason), isTransient: false, filledDisk: true };
       throw error;
     } finally {
+      const filledDisk = ended.signal.aborted;
       ended.abort();
+      await this.#cleanUp(() => contexts.release(filledDisk ? 0 : buildLimits.keptContextBytes));
       await this.#remove(directory);
       this.#trimming = this.#trimming.then(() => this.#trim(steps));
     }
@@ -117,8 +136,15 @@ export class NodeBuilder {
   async #watchDisks(paths: readonly string[], signal: AbortSignal): Promise<never> {
     for (;;) {
       await sleep(this.#options.clock, DISK_CHECK_MS, signal);
-      await requireFreeSpace(paths);
+      await this.#requireRoom(paths);
     }
+  }
+
+  async #requireRoom(paths: readonly string[]): Promise<void> {
+    await requireFreeSpace(paths).catch(async () => {
+      await this.#contexts.trim(0);
+      await requireFreeSpace(paths);
+    });
   }
 
   #remove(directory: string): Promise<void> {

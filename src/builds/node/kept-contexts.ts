@@ -11,6 +11,7 @@ import { dirname, join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import type { ArchiveIndex, BuildOrder } from '../../model/images/builds.ts';
 import { pathDigest } from '../archive-index.ts';
+import { checkedArchive } from './checked-archives.ts';
 import { unpackContext } from './unpack.ts';
 
 export const KEPT_PREFIX = 'kept-';
@@ -47,14 +48,16 @@ export class KeptContexts {
     this.#directory = directory;
   }
 
-  lease({ rights, image, sendsChanges }: BuildOrder, leader: Leader): ContextLease {
+  lease({ rights, image, sendsChanges, isUploaded = false }: BuildOrder, leader: Leader): ContextLease {
     const used = new Map<string, Context>();
     return {
       receive: async () => {
         const key = hash('sha256', JSON.stringify([rights.stack, image, used.size])).slice(0, 32);
         const former = await this.#take(key);
         try {
-          const context = await (sendsChanges === true ? update : replace)(former, leader);
+          const context = await (sendsChanges === true
+            ? update(former, leader)
+            : replace(former, leader, isUploaded));
           used.set(key, context);
           return context.root;
         } catch (error) {
@@ -101,10 +104,11 @@ function remove({ root }: Context): Promise<void> {
   return rm(dirname(root), { recursive: true, force: true, maxRetries: 3 });
 }
 
-/** A leader of 0.4.0 sends a whole archive without an index. */
-async function replace({ root }: Context, { messages }: Leader): Promise<Context> {
+/** A leader of 0.4.0 sends a whole archive without an index. So does a client. */
+async function replace({ root }: Context, { messages }: Leader, isUploaded: boolean): Promise<Context> {
   await rm(root, { recursive: true, force: true });
-  await unpackContext(untilNull(messages), root);
+  const archive = untilNull(messages);
+  await unpackContext(isUploaded ? checkedArchive(archive) : archive, root);
   return { root, entries: new Map(), bytes: 0 };
 }
 

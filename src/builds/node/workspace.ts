@@ -1,4 +1,4 @@
-/** Fills the directory of one build: its contexts, its Dockerfile, its secrets and a Docker configuration. */
+/** Fills the directory of one build: its Dockerfile, its secrets and a Docker configuration. */
 import { isUtf8 } from 'node:buffer';
 import { hash } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -9,7 +9,7 @@ import { archivesOf, type BuildOrder, isArchiveId } from '../../model/images/bui
 import type { BuildRecipe, BuildSecret } from '../../model/images/recipe.ts';
 import { encodeLogin, registryKey, storedLogin } from '../../registry/docker-config.ts';
 import type { BuildUser } from '../builders.ts';
-import { unpackContext } from './unpack.ts';
+import type { ContextLease } from './kept-contexts.ts';
 
 /** Half of what Linux allows in one variable. */
 const VARIABLE_BYTES_MAX = 2 ** 16;
@@ -58,16 +58,15 @@ export async function cleanUser(
   };
 }
 
-/** Returns the order's recipe with paths in `directory`. */
+/** Returns the order's recipe with paths of this node. */
 export async function receiveSources(
   { recipe, secrets }: BuildOrder,
   directory: string,
-  messages: AsyncIterator<unknown>,
+  contexts: Pick<ContextLease, 'receive'>,
 ): Promise<BuildRecipe> {
-  const archives = archivesOf(recipe);
-  const located = (place: string): string =>
-    isArchiveId(place) ? join(directory, `context-${archives.indexOf(place)}`) : place;
-  for (const id of archives) await unpackContext(nextArchive(messages), located(id));
+  const roots = new Map<string, string>();
+  for (const id of archivesOf(recipe)) roots.set(id, await contexts.receive());
+  const located = (place: string): string => roots.get(place) ?? place;
   const others = Object.entries(recipe.additionalContexts).map(
     ([name, place]) => [name, located(place)] as const,
   );
@@ -89,13 +88,6 @@ export async function receiveSources(
   // This keeps the builders from reading the context's own file, which may be a link.
   await writeFile(`${dockerfile}.dockerignore`, '# The patterns have been applied.\n');
   return { ...rest, dockerfile };
-}
-
-async function* nextArchive(messages: AsyncIterator<unknown>): AsyncGenerator<Uint8Array> {
-  for (let next = await messages.next(); next.value !== null; next = await messages.next()) {
-    if (!(next.value instanceof Uint8Array)) throw new Error('the context is incomplete');
-    yield next.value;
-  }
 }
 
 /** A secret reaches the disk only if no variable can carry it. */

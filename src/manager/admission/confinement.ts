@@ -100,6 +100,8 @@ function findingsOf(judge: Judge, change: Change): Finding[] {
     const service = state.get('service', change.id)?.spec ?? { name: change.id, labels: {} };
     return outOfScope(caller, `service ${service.name}`, stackOf(service));
   }
+  // The result of a build. Only an admin decides what a name means for other stacks.
+  if (change.table === 'image' && deepEqual(change.after?.names, change.before?.names ?? [])) return [];
   if (change.table === 'framework') return frameworkFindings(judge, change);
   if (change.table === 'volume' && change.after?.leftBy) {
     const { leftBy, meta } = change.after;

@@ -1,9 +1,11 @@
 /** The API methods of cluster images. */
 import { shownImage, shownImages } from '../access/shown.ts';
+import { inScope } from '../access/visibility.ts';
 import { lookUpForCaller } from '../controllers/follow/stack-images.ts';
 import { inspectImage, listImages } from '../controllers/images/records.ts';
 import { shareImage } from '../controllers/images/share.ts';
 import { untagImage } from '../controllers/images/untag.ts';
+import { buildUploaded, feedUpload } from '../controllers/images/uploads.ts';
 import type { Handlers } from './handler.ts';
 
 export const imageHandlers = {
@@ -23,5 +25,7 @@ export const imageHandlers = {
   },
   'image.lookup': { run: lookUpForCaller, visibility: 'public' },
   'image.share': { run: shareImage, visibility: 'closed' },
+  'image.build': { run: buildUploaded, visibility: { params: inScope } },
+  'image.feed': { run: feedUpload, visibility: { params: inScope } },
   'image.untag': { run: untagImage, visibility: 'closed' },
 } satisfies Handlers;

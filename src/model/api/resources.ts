@@ -1,8 +1,10 @@
 /** The methods of what services use: networks, secrets, configs and images. */
-import { LEVEL_0_3 } from '../../base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_5 } from '../../base/feature-level.ts';
 import type { Keyed } from './views.ts';
 import type { AtTime } from '../history/at-time.ts';
 import type { PushedBuild } from '../images/messages.ts';
+import type { NamedImage } from '../images/resolve.ts';
+import type { ArchivePiece, BuildProgress, BuildSession, UploadedBuilds } from '../images/uploads.ts';
 import type { ImageView } from '../images/objects.ts';
 import type { Network, Secret, Config } from '../objects.ts';
 import type { ReferenceKind, References } from '../resource-api.ts';
@@ -107,6 +109,16 @@ export const resourceContracts = {
       locks: 'none',
       audit: 'before',
       level: [LEVEL_0_3, "sharing a node's image"],
+    }),
+    /** Needs the grant `build`. The images get their names only within the stack. */
+    'image.build': onLeader<UploadedBuilds, readonly NamedImage[]>('deployer', 'change', {
+      locks: 'none',
+      audit: 'before',
+      isLarge: true,
+      level: [LEVEL_0_5, 'building without the role admin'],
+    }),
+    'image.feed': onLeader<BuildSession & { piece?: ArchivePiece }, BuildProgress>('deployer', 'read', {
+      isLarge: true,
     }),
     /** A deployer also gets those that `include` names, since it may run them. */
     'image.list': onManager<{ include?: readonly string[] }, ImageView[]>('viewer', 'read'),

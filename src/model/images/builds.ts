@@ -60,6 +60,8 @@ export interface BuildOrder extends Pick<PackedBuild, 'image' | 'recipe' | 'secr
    * answers with `wanted`, and gets only those entries of the archive.
    */
   readonly sendsChanges?: boolean;
+  /** For a node of feature level 10. A client has packed the archives, which may have anything in them. */
+  readonly isUploaded?: boolean;
 }
 
 /** For each entry of an archive, in order: the digests of its path and of its content, and its bytes in the archive. */
@@ -74,7 +76,13 @@ export function indexFileOf(id: string): string {
 export type BuildMessage =
   | { readonly output: string }
   | { readonly built: ImageRegistration }
-  | { readonly fault: string; readonly isTransient: boolean; readonly filledDisk: boolean };
+  | {
+      readonly fault: string;
+      readonly isTransient: boolean;
+      readonly filledDisk: boolean;
+      /** The registry has answered, so its name is right, and waiting helps. */
+      readonly isRegistryBusy?: true;
+    };
 
 /** Positions in an {@link ArchiveIndex}. */
 export interface WantedEntries {

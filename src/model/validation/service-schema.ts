@@ -87,24 +87,28 @@ export const logDriver = object<NonNullable<TaskSpec['logDriver']>>({
 /** The schema of a placement strategy. */
 export const placementStrategy: z.ZodType<PlacementStrategy> = valueSchema(placementSettings.strategy.value);
 
-const placement = settingsSchema<Placement, typeof placementSettings>(placementSettings, defaultPlacement, {
-  preferences: list(object<Placement['preferences'][number]>({ spread: nonEmptyText })).default(
-    defaultPlacement.preferences,
-  ),
-  platforms: list(
-    object<Placement['platforms'][number]>({
-      os: text.default(''),
-      architecture: text.default(''),
-    }),
-  ).default(defaultPlacement.platforms),
-  affinities: list(affinity).optional(),
-  anyOf: list(texts).optional(),
-  tolerations: list(workload.tolerationSchema).optional(),
-  spreadLimits: list(workload.spreadLimitSchema).optional(),
-  replicaLimits: list(workload.replicaLimitSchema).optional(),
-  directories: list(directorySchema).optional(),
-  copies: list(copySchema).optional(),
-});
+export const placement: z.ZodType<Placement> = settingsSchema<Placement, typeof placementSettings>(
+  placementSettings,
+  defaultPlacement,
+  {
+    preferences: list(object<Placement['preferences'][number]>({ spread: nonEmptyText })).default(
+      defaultPlacement.preferences,
+    ),
+    platforms: list(
+      object<Placement['platforms'][number]>({
+        os: text.default(''),
+        architecture: text.default(''),
+      }),
+    ).default(defaultPlacement.platforms),
+    affinities: list(affinity).optional(),
+    anyOf: list(texts).optional(),
+    tolerations: list(workload.tolerationSchema).optional(),
+    spreadLimits: list(workload.spreadLimitSchema).optional(),
+    replicaLimits: list(workload.replicaLimitSchema).optional(),
+    directories: list(directorySchema).optional(),
+    copies: list(copySchema).optional(),
+  },
+);
 
 const attachment = object<NetworkAttachmentConfig>({
   target: nonEmptyText as z.ZodType<string> as z.ZodType<NetworkId>,

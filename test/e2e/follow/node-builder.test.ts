@@ -3,7 +3,7 @@
  * @needs images buildx
  */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { busyboxEntries, importImage, rootEntries } from '../../../examples/voting/lib/node-image.ts';
@@ -12,10 +12,11 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { NodeBuilder } from '../../../src/builds/node/builder.ts';
 import { trimStages } from '../../../src/builds/node/cache.ts';
 import { buildPaths } from '../../../src/builds/node/disks.ts';
-import { archivesOf, buildLimits } from '../../../src/model/images/builds.ts';
+import { buildLimits } from '../../../src/model/images/builds.ts';
+import { encodeLogin } from '../../../src/registry/docker-config.ts';
 import { readOrEmpty } from '../../../src/system/read-or-empty.ts';
 import { imageEngine, requestText } from '../../../src/worker/images/engine.ts';
-import { ADMIN_RIGHTS, filesOf, packProject } from '../../support/fixtures/builds.ts';
+import { ADMIN_RIGHTS, filesOf, packProject, sendingLeader } from '../../support/fixtures/builds.ts';
 import { waitFor } from '../../support/wait.ts';
 import { Engine } from '../lib/engine.ts';
 import { makeTestBed } from '../lib/hosts.ts';
@@ -33,7 +34,10 @@ const engineHost = `unix://${engine.socketPath}`;
 const directory = join(host.directory, 'builds');
 const never = new AbortController().signal;
 const images = { ensure: async () => {}, offer: (image) => imageEngine(engineHost).inspect(image, never) };
+/** What the node's credential helper has. */
+const helper = { login: async () => null };
 const builder = await NodeBuilder.open({
+  askHelper: () => helper.login(),
   engineHost,
   directory,
   images,
@@ -43,20 +47,21 @@ const builder = await NodeBuilder.open({
 
 async function build(
   Dockerfile: string,
-  { settings = '', signal = never, order = {}, onPacked = () => {} } = {},
+  { settings = '', signal = never, order = {}, onPacked = () => {}, more = {} } = {},
 ) {
   const compose = `services: {web: {build: {network: none, ${settings}}}}\nsecrets: {key: {file: key}}`;
-  const files = filesOf({ Dockerfile, app: 'hello', key: 'hunter2', '.dockerignore': 'key' });
+  const files = filesOf({ Dockerfile, app: 'hello', key: 'hunter2', '.dockerignore': 'key', ...more });
   const packs = mkdtempSync(join(host.directory, 'pack-'));
   const [packed] = await packProject(packs, files, compose);
   onPacked();
-  const messages = archivesOf(packed.recipe).flatMap((id) => [readFileSync(join(packs, id)), null]);
+  const whole = { ...packed, rights: ADMIN_RIGHTS, registryAuths: [], sendsChanges: true, ...order };
+  const leader = sendingLeader(whole, packs);
   const received = [];
   const stream = {
-    [Symbol.asyncIterator]: () => messages.values(),
-    write: async (one) => received.push(one),
+    [Symbol.asyncIterator]: () => leader.messages,
+    write: async (one) => ('wanted' in one ? leader.ask(one.wanted) : received.push(one)),
   };
-  await builder.serve({ ...packed, rights: ADMIN_RIGHTS, registryAuths: [], ...order }, stream, signal);
+  await builder.serve(whole, stream, signal);
   return { ...received.at(-1), log: received.map(({ output }) => output).join('') };
 }
 
@@ -85,6 +90,16 @@ for (const hasBuildx of [true, false]) {
       );
       assert.match(log, /hello Dockerfile app\n/);
       assert.ok(built.id);
+    });
+
+    it('sees a change that keeps the size, and a removal, also from a leader of 0.4.0', async () => {
+      const Dockerfile = 'FROM base\nCOPY . /src\nRUN echo got $(cat /src/app /src/new*)';
+      for (const [more, sendsChanges, expected] of [
+        [{ app: 'a', new1: '1' }, true, /got a1\n/],
+        [{ app: 'b', new2: '2' }, true, /got b2\n/],
+        [{ app: 'c', new3: '3' }, undefined, /got c3\n/],
+      ])
+        assert.match((await build(Dockerfile, { more, order: { sendsChanges } })).log, expected);
     });
 
     it('passes a secret, or leaves the build to another node', async () => {
@@ -150,6 +165,7 @@ describe('a confined build', () => {
       const { Registry } = await import('${import.meta.resolve('../../support/docker/registry.ts')}');
       const registry = await Registry.start();
       await registry.add('public', '1');
+      await registry.add('private', '1', 'user:secret');
       console.log(registry.address);`;
     const server = host.spawn([process.execPath, '--input-type=module', '-e', script], 'registry');
     address = await waitFor('the registry', () => /127\S+/.exec(server.output())?.[0]);
@@ -164,6 +180,15 @@ describe('a confined build', () => {
       order: { rights: CONFINED },
     });
     assert.match(log, /got public:1 public:1/);
+  });
+
+  it("asks the node's credential helper for a private base image, or else names the flag", async (t) => {
+    const attempt = (rights) => build(`FROM ${address}/private:1`, { order: { rights } });
+    for (const rights of [ADMIN_RIGHTS, CONFINED])
+      assert.match((await attempt(rights)).fault, /--with-registry-auth/);
+    const registryAuth = encodeLogin({ username: 'user', password: 'secret' }, address);
+    t.mock.method(helper, 'login', async () => ({ helper: 'test', registryAuth }));
+    for (const rights of [ADMIN_RIGHTS, CONFINED]) assert.ok((await attempt(rights)).built);
   });
 
   it("adds a URL only with the grant of the node's network", async () => {

@@ -228,6 +228,8 @@ function methodParams({
     'image.lookup': { image: 'nginx:1.27' },
     'image.push': { image: '' },
     'image.share': { image: 'app', node: ref },
+    'image.build': { stack, id: 'a'.repeat(16), builds: [], registryAuths: [] },
+    'image.feed': { stack, id: 'a'.repeat(16) },
     'image.untag': { ref },
   };
 }

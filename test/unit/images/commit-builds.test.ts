@@ -172,6 +172,12 @@ describe("a commit's image", () => {
     assert.deepEqual([builders, log.at(-1)], [['m1', 'm1'], 'the token is ***\n']);
     await assert.rejects(build({}, ONE_BUILD, { isLastTry: true }), { code: 'COMPOSE' });
   });
+
+  it('waits for a registry that limits pulls, however long that takes', async () => {
+    const { build, failures } = cluster(node('m1'));
+    failures.set('m1', { fault: 'toomanyrequests', isTransient: true, isRegistryBusy: true });
+    await assert.rejects(build({}, ONE_BUILD, { isLastTry: true }), { code: 'UNAVAILABLE' });
+  });
 });
 
 describe('a packed context', () => {
@@ -250,8 +256,9 @@ it('a failed build is blamed on the commit, the network or the node', () => {
     ['commit', command],
     ['commit', 'docker.io/library/node:503: not found'],
     ['network', command, 'npm error code EAI_AGAIN'],
-    ['network', 'toomanyrequests: You have reached your pull rate limit'],
-    ['network', 'unexpected status from HEAD request: 503 Service Unavailable'],
+    ['registry', 'toomanyrequests: You have reached your pull rate limit'],
+    ['network', 'dial tcp: lookup registry.example: no such host'],
+    ['registry', 'unexpected status from HEAD request: 503 Service Unavailable'],
     ['disk', command, 'write error: No space left on device'],
     ['node', 'rpc error: code = Unavailable desc = error reading from server: EOF'],
   ])

@@ -9,7 +9,7 @@ import { clusterReference, engineImage, imageName } from '../../../model/images/
 import { imageNamed, type NamedImage } from '../../../model/images/resolve.ts';
 import { builtNames } from '../../../model/images/stack-names.ts';
 import { clusterLevel } from '../../../projects/level.ts';
-import { mayCall } from '../../../projects/permitted.ts';
+import { hasBuildGrant, mayCall } from '../../../projects/permitted.ts';
 import { listPushed } from '../../../projects/pushed.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { SwarmdCommand } from '../../command.ts';
@@ -35,13 +35,7 @@ export interface BuildCommand {
 /** Each image has the name that its build gives it. */
 export async function buildPlan(context: BuildCommand, plan: StackPlan): Promise<readonly NamedImage[]> {
   const { cli, command, api } = context;
-  if (!(await mayCall(api, 'image.push'))) {
-    const advice = 'push the image to a registry, and name it with "image" alone';
-    throw new SwarmdError(
-      'PERMISSION_DENIED',
-      `building ${plan.builds[0]?.image} needs the role admin, because it runs on the node's engine; ${advice}`,
-    );
-  }
+  if (!(await mayCall(api, 'image.push'))) return await buildAsDeployer(context, plan);
   const platform = await enginePlatform(cli, command);
   return await withEngineSocket(cli, command, (socketPath) => {
     const engineHost = `unix://${socketPath}`;
@@ -55,22 +49,42 @@ export async function buildPlan(context: BuildCommand, plan: StackPlan): Promise
         registryAuth: (image) => registryAuthFor(cli, image).registryAuth,
       },
       earlierBuilds: (images) => earlierBuilds(context, plan.name, images),
-      showing: (image, run) => showing(context, image, run),
+      showing: (image, run) => {
+        if (!context.quiet) printError(cli, `Building ${image}`);
+        return showing(context, run);
+      },
       store: (result) => store(context, plan.name, engineHost, result),
     };
     return buildOnEngine(site, plan.builds);
   });
 }
 
-async function showing(
+async function buildAsDeployer(context: BuildCommand, plan: StackPlan): Promise<readonly NamedImage[]> {
+  const { cli, command, api } = context;
+  const mayBuild = (await mayCall(api, 'image.build')) && (await clusterLevel(api)) >= LEVEL_0_5;
+  if (!mayBuild || !(await hasBuildGrant(api, plan.name))) {
+    const grant = mayBuild
+      ? `or else a grant: swarmd grant add ${plan.name} build`
+      : "because it runs on the node's engine";
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `building ${plan.builds[0]?.image} needs the role admin, ${grant}; you can also push the image to a registry, and name it with "image" alone`,
+    );
+  }
+  const { withRegistryAuth = false } = command.opts<{ withRegistryAuth?: boolean }>();
+  const { buildThroughLeader } = await import('./node-builds.ts');
+  return await showing(context, (onOutput) =>
+    buildThroughLeader(cli, api, plan, { withRegistryAuth, onOutput }),
+  );
+}
+
+async function showing<T>(
   { cli, quiet }: BuildCommand,
-  image: string,
-  run: (onOutput: (text: string) => void) => Promise<void>,
-): Promise<void> {
+  run: (onOutput: (text: string) => void) => Promise<T>,
+): Promise<T> {
   let held = '';
-  if (!quiet) printError(cli, `Building ${image}`);
   try {
-    await run((colored) => {
+    return await run((colored) => {
       const text = stripVTControlCharacters(colored).replace(/\r\n?/g, '\n');
       if (quiet) held = (held + text).slice(-OUTPUT_CHARACTERS_MAX);
       else cli.terminal.stderr.write(text);

@@ -5,15 +5,16 @@
  * - Whatever a node sends is masked before anybody sees it.
  */
 import { errorMessage, SwarmdError, toSwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_5, reportedLevel } from '../../../base/feature-level.ts';
 import type { BuildRights } from '../../../model/access/build-rights.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import {
-  archivesOf,
   buildLimits,
   type BuildMessage,
   type BuildOrder,
   type BuiltBase,
   type PackedBuild,
+  type WantedEntries,
 } from '../../../model/images/builds.ts';
 import { BUILD_METHOD, type ImageRegistration, SYNC_METHOD } from '../../../model/images/messages.ts';
 import type { ClusterImage } from '../../../model/images/objects.ts';
@@ -27,6 +28,7 @@ import { masking } from './build-mask.ts';
 import { buildNodes, inputsOf, isAlwaysBuilt, reusableImage, stamping } from './build-plan.ts';
 import { copyCandidates, copyTargets, nodesAmong } from './plan.ts';
 import { registration } from './records.ts';
+import { sendContexts } from './send-contexts.ts';
 
 /** The nodes that are tried for one build, or for the copies of one image. */
 const NODES_TRIED_MAX = 5;
@@ -49,6 +51,8 @@ export interface CommitBuilds {
   readonly isForced: boolean;
   /** A step that fails on the network counts as a fault of the commit. */
   readonly isLastTry?: boolean;
+  /** @see BuildOrder.isUploaded */
+  readonly isUploaded?: boolean;
   readonly onOutput: (text: string) => void;
 }
 
@@ -139,16 +143,19 @@ async function buildOnBestNode(
   bases: readonly BuiltBase[],
   signal: AbortSignal,
 ): Promise<{ readonly nodeId: NodeId; readonly built: ImageRegistration }> {
-  const { rights, registryAuths, onOutput } = request;
+  const { rights, registryAuths, onOutput, isUploaded = false } = request;
   const { image, recipe, secrets } = build;
   const order = { image, recipe, secrets, bases, rights, registryAuths };
   const failures: string[] = [];
   const filled: string[] = [];
-  for (const { id, description } of buildNodes(context.view, rights.stack, build)) {
+  for (const node of buildNodes(context.view, rights.stack, build)) {
+    const { id, description } = node;
     const connection = context.connectionOf(id);
-    if (connection === null || failures.length >= NODES_TRIED_MAX) continue;
+    const isRecent = reportedLevel(node) >= LEVEL_0_5;
+    if (connection === null || failures.length >= NODES_TRIED_MAX || (isUploaded && !isRecent)) continue;
     onOutput(`Building ${image} on ${description.hostname}\n`);
-    const result = await callBuild(connection, order, request, signal).catch((error: unknown) => {
+    const own = { ...order, isUploaded, sendsChanges: isRecent && !isUploaded };
+    const result = await callBuild(connection, own, request, signal).catch((error: unknown) => {
       signal.throwIfAborted();
       if (['COMPOSE', 'PERMISSION_DENIED'].includes(toSwarmdError(error).code)) throw error;
       failures.push(`node ${description.hostname} cannot build: ${errorMessage(error)}`);
@@ -159,7 +166,9 @@ async function buildOnBestNode(
     if ('built' in result) return { nodeId: id, built: parseRegistration(result.built) };
     if (!result.filledDisk)
       throw new SwarmdError(
-        result.isTransient && !request.isLastTry ? 'UNAVAILABLE' : 'COMPOSE',
+        result.isRegistryBusy === true || (result.isTransient && !request.isLastTry)
+          ? 'UNAVAILABLE'
+          : 'COMPOSE',
         `the build failed: ${result.fault}`,
       );
     onOutput(`${result.fault}\n`);
@@ -185,15 +194,19 @@ async function callBuild(
   // The node limits the build. This also ends a wait in its queue, or for a node that hangs.
   const signal = AbortSignal.any([parent, AbortSignal.timeout(2 * buildLimits.timeMs)]);
   const stream = connection.openStream(BUILD_METHOD, order, { signal });
-  const send = async (): Promise<void> => {
-    for (const id of archivesOf(order.recipe)) {
-      for await (const chunk of readContext(id)) await stream.write(chunk);
-      await stream.write(null);
-    }
-  };
-  send().catch((error: unknown) => stream.destroy(toSwarmdError(error, 'UNAVAILABLE')));
+  let onWanted = (_wanted: readonly number[]): void => {};
+  sendContexts(order, {
+    readContext,
+    onOutput,
+    write: (message) => stream.write(message),
+    nextWanted: () => new Promise((resolve) => (onWanted = resolve)),
+  }).catch((error: unknown) => stream.destroy(toSwarmdError(error, 'UNAVAILABLE')));
   let characters = 0;
-  for await (const message of stream as AsyncIterable<BuildMessage>) {
+  for await (const message of stream as AsyncIterable<BuildMessage | WantedEntries>) {
+    if ('wanted' in message) {
+      onWanted(message.wanted);
+      continue;
+    }
     if (!('output' in message)) return message;
     characters += message.output.length;
     if (characters > 2 * buildLimits.logCharacters) break;
