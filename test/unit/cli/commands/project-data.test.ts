@@ -703,11 +703,13 @@ test("down -v keeps the volume of another machine's Compose project of the same 
 
 test('with older managers, up keeps services together and says what it cannot check', async (t) => {
   const { cli, write, up, run, homes } = await site(t);
-  const age = () => cli.interceptors.set('cluster.inspect', async () => ({ featureLevel: LEVEL_0_3 - 1 }));
-  age();
+  const older = async (): Promise<object> => {
+    cli.interceptors.set('cluster.inspect', older);
+    return { featureLevel: LEVEL_0_3 - 1 };
+  };
+  cli.interceptors.set('cluster.inspect', older);
   write({ a: DATA, b: DATA }, { data: { external: true } });
   assert.match(await up(), /cannot check that the external volume data exists/);
-  age();
   assert.match(await run(1, 'down', '-v'), /upgrade the managers first; nothing was removed/);
   assert.deepEqual(homes(), { a: 'vm', b: 'vm' });
 });
