@@ -512,13 +512,11 @@ export class Operator {
         allows: ['build', 'base-image=*', 'follow=*', 'label=swarmd.*'],
       });
     else if (dice.chance(50)) await this.#call('source.remove', { stack });
-    else if (dice.chance(150))
-      await this.#call('source.setValues', {
-        stack,
-        values: { variables: { TOKEN: dice.oneOf('a', 'b', null) } },
-        redeploy: dice.chance(500),
-      });
-    else if (dice.chance(600))
+    else if (dice.chance(150)) {
+      const [TOKEN, redeploy] = [dice.oneOf('a', 'b', null), dice.chance(500)];
+      const values = TOKEN === null && redeploy ? { previous: true } : { variables: { TOKEN } };
+      await this.#call('source.setValues', { stack, values, redeploy });
+    } else if (dice.chance(600))
       await this.#call('source.sync', { stack, force: dice.chance(100), detach: true }, this.#anyCaller());
   }
 
