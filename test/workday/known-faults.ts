@@ -68,6 +68,11 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
     rules: ['no alarm', 'no alert'],
     when: ({ trouble }) => trouble === 'paused',
   },
+  'deleted data raises no alert': {
+    issue: 77,
+    rules: ['no alert'],
+    when: ({ trouble }) => trouble === 'deleted-data',
+  },
   'an unhealthy database raises no alert': {
     issue: 77,
     rules: ['no alert'],

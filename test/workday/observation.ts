@@ -71,7 +71,9 @@ const LOOKS = /^swarmd (\S+ )?(ps|ls|logs|inspect|explain|doctor|status|commits|
 
 /** The first command in a message that would change something. It is in quotes, or ends a line after a colon. */
 export function firstRemedy(message: string): string | undefined {
+  // Every failed commit ends with this reminder, whatever the cause.
   return message
+    .replace(/still follows its repository\. To stop that:.*/, '')
     .matchAll(
       /["`]((?:swarmd|docker) [^"`\n]+)["`]|: +((?:swarmd|docker) (?:up|compose|stack|service|volume|node|unpause)\b.*)$/gm,
     )
