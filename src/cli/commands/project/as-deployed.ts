@@ -13,7 +13,7 @@ import { withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { requireUnpaused } from '../stack/paused.ts';
-import { authorityOf, type Deployed } from './authority.ts';
+import { asksForFiles, authorityOf, type Deployed } from './authority.ts';
 import { changeService, startService } from './change.ts';
 import { type DeployedProject, isStartable, keyOf, narrowed, readDeployed } from './deployed.ts';
 import { awaitServices, inStartOrder } from './lifecycle.ts';
@@ -87,19 +87,22 @@ export function prerequisiteNames(project: DeployedProject): string[] {
   return inStartOrder(project).flatMap((one) => (project.services.includes(one) ? [] : one.spec.name));
 }
 
-/** `scale` and `create`. Resolves to null, and does nothing, if the files decide. */
+/** `scale` and `create`. Resolves to null if the files decide; other files than the checkout's then only add services. */
 export async function changeAsDeployed(
   cli: CliEnv,
   command: SwarmdCommand,
   keys: readonly string[],
 ): Promise<number | null> {
-  const flags = command.opts<{ scale: string[] }>();
+  const flags = command.opts<{ scale: string[]; forceRecreate?: boolean }>();
   const counts = new Map(flags.scale.map((text) => parseScale(command, text)));
   return await withApi(command, cli, async (api) => {
-    const authority = await authorityOf(cli, api, command, keys);
+    const scales = command.name() === 'scale';
+    const authority = await authorityOf(cli, api, command, keys, !scales && asksForFiles(command));
+    if (authority.kind === 'other-files' && flags.forceRecreate !== true)
+      command.setOptionValue('recreate', false);
     if (authority.kind !== 'deployed') return null;
     const project = await selectDeployed(api, command, authority, keys);
-    if (command.name() === 'scale') return await scale(cli, api, command, project, counts);
+    if (scales) return await scale(cli, api, command, project, counts);
     if (counts.size > 0)
       throw new UsageError(`--scale needs the stack's files; use "swarmd compose scale"`, fullName(command));
     printError(

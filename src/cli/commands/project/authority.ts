@@ -1,8 +1,9 @@
 /** Decides whether a command works from the files on this machine, or from what the cluster has deployed (ADR 173). */
 import { compareSides, type Comparison, programOf } from '../../../model/stack/environment-guard.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
-import type { Project, ProjectFlags } from '../../../projects/find.ts';
+import type { ProjectFlags } from '../../../projects/find.ts';
 import { storesStacks } from '../../../projects/level.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { deployedFromOf } from '../stack/deployed-from.ts';
@@ -22,18 +23,30 @@ export interface Deployed {
   readonly stack: string;
   /** Why the files do not count. It continues "stack NAME". */
   readonly why: string;
+  /** Set if a flag could make the command use the files that are here. */
+  readonly hasOtherFiles?: true;
+}
+
+/** Whether a flag of the command asks for this machine's files. */
+export function asksForFiles(command: SwarmdCommand): boolean {
+  const { file, envFile, build } = command.opts<ProjectFlags & { readonly build?: boolean }>();
+  return (
+    file.length > 0 ||
+    envFile.length > 0 ||
+    (build === true && command.getOptionValueSource('build') === 'cli')
+  );
 }
 
 /**
  * @param keys the services that the command names.
- * @param builds whether a flag asks for a build, and so for the files.
+ * @param wantsFiles whether it prefers other files to the deployed services.
  */
 export async function authorityOf(
   cli: CliEnv,
   api: ApiConnection,
   command: SwarmdCommand,
   keys: readonly string[] = [],
-  builds = false,
+  wantsFiles = asksForFiles(command),
 ): Promise<Authority> {
   const stack = await projectName(cli, command);
   const view = (await storesStacks(api)) ? await findStack(api, stack) : undefined;
@@ -43,26 +56,26 @@ export async function authorityOf(
   const project = await projectIfAny(cli, command);
   if (project === null) return deployed('has no compose file here');
   if (view.deployedFrom === undefined) return { kind: 'checkout' };
-  const { kind, differences } = await compare(cli, api, project, stack, view.deployedFrom);
-  if (differences.length === 0) return { kind: 'checkout' };
-  const { file, envFile } = command.opts<ProjectFlags>();
-  const needsFiles = builds || keys.some((key) => !view.objects.services.includes(`${stack}_${key}`));
-  return file.length > 0 || envFile.length > 0 || (needsFiles && kind === 'same-application')
-    ? { kind: 'other-files' }
-    : deployed(`was deployed from elsewhere (${differences.map((one) => one.deployed).join(', ')})`);
+  const here = deployedFromOf(cli, project.input.directory, project.files);
+  // A colleague's clone has the same files, but its own variables.
+  const isElsewhere = here.directory !== view.deployedFrom.directory;
+  const plan = isElsewhere ? await planIfLoadable(project) : null;
+  const { kind, differences } = await compare(api, stack, view.deployedFrom, here, plan);
+  if (!isElsewhere && differences.length === 0) return { kind: 'checkout' };
+  const isDeployed = keys.every((key) => view.objects.services.includes(`${stack}_${key}`));
+  if (wantsFiles || (!isDeployed && kind === 'same-application')) return { kind: 'other-files' };
+  const origin = isElsewhere ? 'another directory' : differences.map((one) => one.deployed).join(', ');
+  return { ...deployed(`was deployed from ${origin}`), hasOtherFiles: true };
 }
 
 /** By the rule with which `up` guards one environment against another. */
 async function compare(
-  cli: CliEnv,
   api: ApiConnection,
-  project: Project,
   stack: string,
   deployedFrom: DeployedFrom,
+  here: DeployedFrom,
+  plan: StackPlan | null,
 ): Promise<Comparison> {
-  const here = deployedFromOf(cli, project.input.directory, project.files);
-  // Only another directory can have another application.
-  const plan = here.directory === deployedFrom.directory ? null : await planIfLoadable(project);
   const built = new Set(plan?.builds.map(({ service }) => service));
   const existing = await api.call('service.list', { stack });
   return compareSides(

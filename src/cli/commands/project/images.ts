@@ -98,7 +98,8 @@ async function pullable(
   command: SwarmdCommand,
   keys: readonly string[],
 ): Promise<{ plan: Pick<StackPlan, 'name' | 'services' | 'builds'>; names: readonly string[] }> {
-  const authority = await authorityOf(cli, api, command, keys);
+  // Scripts pull what their files name, and then deploy them.
+  const authority = await authorityOf(cli, api, command, keys, true);
   if (authority.kind !== 'deployed') return await loadSelection(cli, command, keys, { startsNothing: true });
   const { stack, all, services } = await selectDeployed(api, command, authority, keys);
   return {

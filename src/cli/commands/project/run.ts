@@ -103,7 +103,7 @@ async function fromDeployed(
   authority: Deployed,
   key: string,
 ): Promise<Origin> {
-  const { stack, why } = authority;
+  const { stack, why, hasOtherFiles } = authority;
   const flags = command.opts<RunFlags>();
   const project = await selectDeployed(api, command, authority, [key]);
   const spec = releasedSpec(assertDefined(project.services[0], 'a named service is selected'));
@@ -116,7 +116,8 @@ async function fromDeployed(
       ? await projectVariables(workspaceOf(cli), command.opts<ProjectFlags>())
       : () => undefined,
     async prepare() {
-      printError(cli, `note: using the deployed image and settings, because stack ${stack} ${why}`);
+      const instead = hasOtherFiles ? '; to use your files, name them with -f' : '';
+      printError(cli, `note: using the deployed image and settings, because stack ${stack} ${why}${instead}`);
       if (flags.deps) await startPrerequisites(cli, api, stack, prerequisiteNames(project));
       return spec;
     },
@@ -131,7 +132,7 @@ async function runOnce(
   words: readonly string[],
 ): Promise<number> {
   const flags = command.opts<RunFlags>();
-  const authority = await authorityOf(cli, api, command, [key], flags.build === true);
+  const authority = await authorityOf(cli, api, command, [key]);
   const origin = await (authority.kind === 'deployed'
     ? fromDeployed(cli, api, command, authority, key)
     : fromFiles(cli, api, command, key, authority.kind === 'other-files'));

@@ -80,12 +80,16 @@ async function shop(t: TestContext, text = FILE) {
 const settings = ({ task: { container } }: ServiceSpec): string =>
   [container.image, ...container.env].join(' ');
 
-for (const place of ['followed', 'without its flags', 'no files', 'another application'] as const)
+for (const place of ['followed', 'without its flags', 'no files', 'a clone', 'another application'] as const)
   test(`${place}: the verbs use what is deployed, and replace nothing`, async (t) => {
     const { cli, enter, swarmd, service, job } = await shop(t);
     cli.isFollowed = place === 'followed';
     cli.env['TAG'] = '2';
     if (place === 'no files') enter('empty');
+    if (place === 'a clone') {
+      await swarmd('up --no-wait -p shop --yes');
+      enter('clone/shop', { 'compose.yaml': FILE, '.env': 'PASSWORD=colleague' });
+    }
     if (place === 'another application')
       enter('blog', {
         'compose.yaml': 'services: {db: {image: mysql}, web: {image: ghost, depends_on: [db]}}',
@@ -94,7 +98,7 @@ for (const place of ['followed', 'without its flags', 'no files', 'another appli
     const [db, web] = [service('shop_db'), service('shop_web')];
     assert.equal(settings(await job(`${compose} run --rm -e A=1 web`)), `${settings(web.spec)} A=1`);
     assert.match(await swarmd(`${compose} create`), /nothing to create/);
-    for (const verb of ['run wbe', 'scale wbe=2', 'create wbe', 'pull wbe'])
+    for (const verb of ['run wbe', 'scale wbe=2', 'create wbe'])
       assert.match(await swarmd(`${compose} ${verb}`, 1), /no such service: wbe/);
     for (const flag of ['run --remove-orphans web', 'create --force-recreate'])
       assert.match(await swarmd(`${compose} ${flag}`, 1), /uses what is deployed; leave out --/);
@@ -112,7 +116,8 @@ test('a followed stack knows no service that only the files have, and builds not
   const { cli, swarmd } = await shop(t);
   cli.isFollowed = true;
   assert.match(await swarmd('compose run tool', 1), /no such service: tool[^]*follows a repository/);
-  assert.match(await swarmd('compose stop tool', 1), /no such service: tool/);
+  for (const verb of ['stop', 'pull'])
+    assert.match(await swarmd(`compose ${verb} tool`, 1), /no such service: tool/);
   assert.match(await swarmd('compose run --build web', 1), /leave out --build/);
 });
 
