@@ -6,6 +6,7 @@
 import { normalize } from 'node:path/posix';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { defaultProjectName } from '../stack/compose-names.ts';
+import { WILDCARDS_MAX } from './releases.ts';
 
 export interface GitUrl {
   readonly protocol: 'https' | 'http' | 'ssh' | 'git' | 'file';
@@ -39,6 +40,11 @@ export function parseGitUrl(url: string): Result<GitUrl> {
 export function isRefName(name: string): boolean {
   const forbidden = /[\p{Cc} ~^:?*[\\]|\.\.|@\{|\/\/|^[-/]|[/.]$|(?:^|\/)\.|\.lock(?:\/|$)/u;
   return name !== '' && name.length <= 255 && !forbidden.test(name);
+}
+
+/** Whether `tag` is the name of a tag, or a valid pattern. */
+export function isTagOrPattern(tag: string): boolean {
+  return tag.split('*').length <= WILDCARDS_MAX + 1 && isRefName(tag.replaceAll('*', '0'));
 }
 
 /** Whether `path` names a file below the repository's root. */

@@ -4,19 +4,13 @@
  * A `*` stands only for a version number. So `v*` passes over `v2.0.0-rc.1` and `vendor-import` without a list of
  * the words that mark a pre-release, and `v*-rc*` asks for release candidates.
  */
-import { isRefName } from './git-names.ts';
 
 /** These two bound the backtracking of a match. */
-const WILDCARDS_MAX = 4;
+export const WILDCARDS_MAX = 4;
 const NUMBERS_MAX = 6;
 
 export function isTagPattern(tag: string): boolean {
   return tag.includes('*');
-}
-
-/** Whether `tag` is the name of a tag, or a valid pattern. */
-export function isTagOrPattern(tag: string): boolean {
-  return tag.split('*').length <= WILDCARDS_MAX + 1 && isRefName(tag.replaceAll('*', '0'));
 }
 
 /** Undefined if no tag matches. */

@@ -1,8 +1,7 @@
 /** Parses and validates the source that a stack follows. */
 import * as z from 'zod';
 import { POLL_INTERVAL_MS_MAX, POLL_INTERVAL_MS_MIN } from '../follow/auto-update.ts';
-import { isRefName, isRepositoryPath, parseGitUrl } from '../follow/git-names.ts';
-import { isTagOrPattern } from '../follow/releases.ts';
+import { isRefName, isRepositoryPath, isTagOrPattern, parseGitUrl } from '../follow/git-names.ts';
 import { SOURCE_INTERVAL_MS, type ProjectSettings, type SourceSpec } from '../follow/source.ts';
 import { resolveModes } from '../image-origin.ts';
 import { list, number, object, parse, type Parsed, type Problems, resultOf, text } from './schema.ts';

@@ -1,7 +1,8 @@
 /** Which tag a pattern follows. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isTagOrPattern, newestRelease } from '../../../src/model/follow/releases.ts';
+import { isTagOrPattern } from '../../../src/model/follow/git-names.ts';
+import { newestRelease } from '../../../src/model/follow/releases.ts';
 
 const cases: readonly (readonly [pattern: string, tags: string, newest: string | undefined])[] = [
   ['v*', 'v1.9.0 v1.10.0 v1.2.30', 'v1.10.0'],
