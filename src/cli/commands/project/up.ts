@@ -29,7 +29,6 @@ import { awaitScaleDown } from './replicas.ts';
 import { parseScale, withReplicas } from './scaling.ts';
 import { orphanPolicy, prepareProject, warnOfOrphans } from '../../../projects/prepare.ts';
 import { plannerOf } from '../../planner.ts';
-import { guardByHand } from '../stack/guard-by-hand.ts';
 import { projectIntent } from '../stack/guard.ts';
 
 interface UpFlags extends ProjectFlags {
@@ -173,6 +172,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
     const prepare = async (one: Planner): Promise<StackPlan> =>
       (await prepareProject(one, loaded, { ...choice, dryRun: true })).plan;
     const byHand = { ...projectIntent(cli, command), plan: loaded, project: selection, planner, prepare };
+    const { guardByHand } = await import('../stack/guard-by-hand.ts');
     const remembered = await guardByHand(cli, api, byHand, options);
     const prepared = await prepareProject(planner, loaded, {
       ...choice,
