@@ -1,8 +1,10 @@
 /** How the loader of a commit uses the values that its stack keeps, and names those that are missing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { CommitFiles, ROOT } from '../../../src/daemon/follow/commit-files.ts';
+import { watchValues } from '../../../src/daemon/follow/value-use.ts';
 import { parseSourceSpec } from '../../../src/model/validation/source.ts';
-import { type CommitTree, loadTree } from '../../support/fixtures/commit.ts';
+import { type CommitTree, loadTree, objectsOf } from '../../support/fixtures/commit.ts';
 
 /** The variables of the service, or the error. */
 async function load(service: string, variables = {}, files: CommitTree = {}) {
@@ -120,4 +122,18 @@ test('a value that reaches nothing is named, with the file that has its place', 
     await unused('env_file: .env', key, { '.env': 'KEY=PLANTED2' }),
     /^the kept variable KEY wins over the value in .env; .* --env-file .env$/,
   );
+});
+
+test('a kept file in a build context counts as used only if a build got it', () => {
+  const kept = { data: btoa('A=1'), mode: 0o600, isNamed: true };
+  const values = { variables: {}, files: { given: kept, ignored: kept } };
+  const use = watchValues(values, new CommitFiles(objectsOf({}), values.files));
+  const plan = {
+    binds: [],
+    builds: [{ recipe: { context: ROOT, dockerfile: 'D', secrets: [], additionalContexts: {} } }],
+  };
+  const project = { input: { directory: ROOT }, files: { composeFile: [] } };
+  assert.deepEqual(use.warnings('shop', project, plan), []);
+  use.onPacked(new Set(['given']));
+  assert.match(use.warnings('shop', project, plan).join(), /^nothing uses the file ignored; a build gets it/);
 });
