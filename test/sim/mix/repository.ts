@@ -3,6 +3,7 @@ import { Readable } from 'node:stream';
 // The leader imports this at its first build, which must take no real time.
 import '../../../src/manager/controllers/images/builds.ts';
 import { type Clock, sleep } from '../../../src/base/clock.ts';
+import { LEVEL_0_5 } from '../../../src/base/feature-level.ts';
 import { ok, refuse } from '../../../src/base/result.ts';
 import type { LoadedCommit, Repositories } from '../../../src/manager/calls/repositories.ts';
 import type { Identity } from '../../../src/model/access/identity.ts';
@@ -43,7 +44,7 @@ const FORCED_EVERY = 5;
 export interface Build {
   readonly durationMs: number;
   readonly isBroken: boolean;
-  /** How many more tries lose their builder. */
+  /** How many more tries lose their builder, or find an image missing. */
   losses: number;
 }
 
@@ -76,7 +77,7 @@ export class Repository {
   serve(clock: Clock): Repositories {
     return {
       head: async () => (this.commits[0] === undefined ? refuse(EMPTY) : ok(this.commits[0].commit.id)),
-      load: async ({ spec: { project } }, stack, ancestor, signal, planning) => {
+      load: async ({ spec: { project }, level = 0 }, stack, ancestor, signal, planning) => {
         const [latest] = this.commits;
         if (latest === undefined) return refuse(EMPTY);
         const [{ build }, commit] = [latest, { ...latest.commit, subject: 'Build' }];
@@ -88,7 +89,9 @@ export class Repository {
         await planning?.serve({ kind: 'build', builds: [] }, () => Readable.from([]), signal);
         planning?.onLog?.('building\n');
         await sleep(clock, build.durationMs, signal);
-        const reason = build.losses-- > 0 ? 'BuildInterrupted' : build.isBroken ? 'BuildFailed' : null;
+        const isImageLate = level >= LEVEL_0_5 && this.commits.length % 2 === 0;
+        const loss = isImageLate ? 'ImageUnavailable' : 'BuildInterrupted';
+        const reason = build.losses-- > 0 ? loss : build.isBroken ? 'BuildFailed' : null;
         if (reason !== null) return refuse({ reason, message: 'the build has ended', commit: commit.id });
         return ok({ ...latest, commit, ...(project.backup && { backup: { stack } }) });
       },

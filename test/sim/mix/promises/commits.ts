@@ -57,7 +57,12 @@ export function commits(ledger: Ledger, repository: Repository): PromiseCheck {
 export function unfinishedCommits(store: Store, { commits: [head] }: Repository): string[] {
   if (store.get('source', STACK)?.spec.project === undefined) return [];
   const attempts = store.all('attempt').toSorted((a, b) => b.number - a.number);
-  if (attempts[0]?.commit.id !== head?.commit.id || attempts[0]?.problem?.reason === 'BuildInterrupted')
+  const reason = attempts[0]?.problem?.reason;
+  if (
+    attempts[0]?.commit.id !== head?.commit.id ||
+    reason === 'BuildInterrupted' ||
+    reason === 'ImageUnavailable'
+  )
     return ['commits: the last push is not deployed'];
   return attempts.filter(isOpen).map(({ id, state }) => `commits: attempt ${id} is still ${state}`);
 }
