@@ -24,6 +24,11 @@ export function toYaml(document: unknown): string {
   return yaml.dump(document, { lineWidth: -1 });
 }
 
+/** A file that swarmd has exported, as plain data. */
+export function exportedDocument(name: string, text: string): Record<string, unknown> {
+  return { name, ...(yaml.load(text) as object) };
+}
+
 function treeOf(input: LoadStackInput, warnings: Warnings = []): StackTree {
   return readCollectingErrors((errors) => readTree(input, warnings, errors));
 }

@@ -99,6 +99,7 @@ async function ofDeployed(
 ): Promise<Configuration> {
   const { fetchRunningStack, requireValues } = await import('../stack/export.ts');
   const { exportStack } = await import('../../../stacks/compose/export/export-stack.ts');
+  const { exportedDocument } = await import('../../../stacks/compose/render.ts');
   const running = await withApi(command, cli, async (api) => {
     await requireValues(api, stack);
     return await fetchRunningStack(api, stack);
@@ -114,7 +115,7 @@ async function ofDeployed(
   return {
     stack,
     services,
-    document: { name: stack, ...((await import('js-yaml')).load(text) as object) },
+    document: exportedDocument(stack, text),
     hasDefaultNetwork: running.networks.some(({ name }) => name === `${stack}_default`),
     profiles: () => [],
   };
