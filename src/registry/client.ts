@@ -62,7 +62,8 @@ export class RepositoryClient {
       response = await send(place, { signal: this.#signal });
     }
     const body = await readBounded(response as AsyncIterable<Buffer>, DOCUMENT_BYTES_MAX);
-    const value = body !== null && `sha256:${hash('sha256', body)}` === digest && tryParseJson(`${body}`);
+    const value =
+      body !== null && `sha256:${hash('sha256', body)}` === digest && tryParseJson(body.toString());
     return isObject(value) ? value : {};
   }
 
