@@ -110,11 +110,11 @@ function variableWarnings(
     const differing = names.filter(
       (name) => own.has(name) && own.get(name) !== variables[name] && (isKept || !(loses || isUsed(name))),
     );
-    const command = `swarmd stack values ${stack} ${loses ? '--env-file' : '--secret-file'} ${shellWord(path)}`;
+    const command = `swarmd stack values ${stack} ${isKept ? '--env-file' : '--secret-file'} ${shellWord(path)}`;
     return listed(differing, (shown) =>
       loses
         ? `the kept variable ${shown} wins over the value in ${path}; to change both: ${command}`
-        : `services get ${shown} from ${path}, which has another value than the kept variable; to change the file: ${command}`,
+        : `services get ${shown} from ${path}, which has another value than the kept variable; to send your file: ${command}`,
     );
   });
   const isDefined = (name: string): boolean =>

@@ -113,10 +113,10 @@ test('a value that reaches nothing is named, with the file that has its place', 
     /^nothing uses the variable KEY;/,
   );
   assert.match(await unused('command: x', {}, { '.env.prod': 'A=1' }), /^nothing uses the file .env.prod;/);
-  const shadowed = /^services get KEY from .env.prod, .* shop --secret-file .env.prod$/;
+  const shadowed = /^services get KEY from .env.prod, .* shop --env-file .env.prod$/;
   const old = { '.env.prod': 'KEY=PLANTED2' };
   assert.match(await unused('env_file: .env.prod', key, old), shadowed);
-  assert.match(await unused('env_file: .env.prod', key, {}, old), shadowed);
+  assert.match(await unused('env_file: .env.prod', key, {}, old), /KEY from .* --secret-file .env.prod$/);
   assert.match(await unused('env_file: .env.prod, command: "${KEY}"', key, old), shadowed);
   assert.match(
     await unused('env_file: .env', key, { '.env': 'KEY=PLANTED2' }),
