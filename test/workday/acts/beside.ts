@@ -2,7 +2,7 @@
 import { edit, open } from '../checkouts.ts';
 import { compose, deployWith, nameFlag, usualCommand, volumeOf } from '../deployments.ts';
 import { isCurrent, isFollowed, isProject } from '../model.ts';
-import { rolesOf } from '../project.ts';
+import { isBuilt, rolesOf } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
 import { OUTSIDE_PORTS } from '../world/world.ts';
 import { backUp } from './backups.ts';
@@ -98,6 +98,16 @@ export const besideActs: Acts = {
     async play(turn) {
       const at = await open(turn);
       await whileAway(turn, 'registry', () => deployWith(turn, at, ...usualCommand(turn, at), true));
+    },
+  },
+  'registry-away-at-push': {
+    when: (env) => isFollowed(env) && !isBuilt(env.head),
+    async play(turn) {
+      const at = await open(turn);
+      await edit(turn, at, { code: turn.fresh() });
+      const [command, way] = usualCommand(turn, at);
+      await whileAway(turn, 'registry', () => at.try(command));
+      await deployWith(turn, at, command, way);
     },
   },
   'git-away': {
