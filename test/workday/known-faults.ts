@@ -25,30 +25,6 @@ interface KnownFault {
 }
 
 export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
-  'a new absolute bind is created only by up on the node': {
-    issue: 76,
-    rules: ['refused'],
-    when: ({ env, turn }) =>
-      env.head.storage === 'absolute' &&
-      env.state === 'new' &&
-      env.directory !== 'created' &&
-      turn.way !== 'node',
-  },
-  'a superseded up reports success': {
-    issue: 76,
-    rules: ['wrong result'],
-    when: ({ act }) => act === 'two-at-once',
-  },
-  'a superseded stop never ends': {
-    issue: 76,
-    rules: ['hung'],
-    when: ({ act }) => act === 'stop-against-up',
-  },
-  'scaling rolls a failed release out': {
-    issue: 76,
-    rules: ['not serving'],
-    when: ({ act }) => act === 'scale-after-failure',
-  },
   "tracked files in a node's data directory ignore edits from elsewhere": {
     issue: 76,
     rules: ['wrong files'],
