@@ -1,4 +1,5 @@
 /** Decides whether a command works from the files on this machine, or from what the cluster has deployed (ADR 173). */
+import type { ServiceSpec } from '../../../model/spec.ts';
 import { compareSides, type Comparison, programOf } from '../../../model/stack/environment-guard.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
 import type { ProjectFlags } from '../../../projects/find.ts';
@@ -25,6 +26,8 @@ export interface Deployed {
   readonly why: string;
   /** Set if a flag could make the command use the files that are here. */
   readonly hasOtherFiles?: true;
+  /** Set for a clone with the stack's branch, files and values, as a CI job has that releases it. */
+  readonly isAlike?: true;
 }
 
 /** Whether a flag of the command asks for this machine's files. */
@@ -60,26 +63,34 @@ export async function authorityOf(
   // A colleague's clone has the same files, but its own variables.
   const isElsewhere = here.directory !== view.deployedFrom.directory;
   const plan = isElsewhere ? await planIfLoadable(project) : null;
-  const { kind, differences } = await compare(api, stack, view.deployedFrom, here, plan);
+  const existing = (await api.call('service.list', { stack })).map(({ spec }) => spec);
+  const { kind, differences } = compare(view.deployedFrom, existing, here, plan);
   if (!isElsewhere && differences.length === 0) return { kind: 'checkout' };
   const isDeployed = keys.every((key) => view.objects.services.includes(`${stack}_${key}`));
   if (wantsFiles || (!isDeployed && kind === 'same-application')) return { kind: 'other-files' };
   const origin = isElsewhere ? 'another directory' : differences.map((one) => one.deployed).join(', ');
-  return { ...deployed(`was deployed from ${origin}`), hasOtherFiles: true };
+  const isAlike = differences.length === 0 && plan !== null && hasSameValues(existing, plan);
+  return { ...deployed(`was deployed from ${origin}`), hasOtherFiles: true, ...(isAlike && { isAlike }) };
+}
+
+/** A release may add or remove a variable. */
+function hasSameValues(existing: readonly ServiceSpec[], plan: StackPlan): boolean {
+  const valuesOf = ({ name, task }: ServiceSpec): [string, string][] =>
+    task.container.env.map((entry) => [`${name} ${entry.split('=', 1)[0]}`, entry]);
+  const deployed = new Map(existing.flatMap(valuesOf));
+  return plan.services.flatMap(valuesOf).every(([key, entry]) => (deployed.get(key) ?? entry) === entry);
 }
 
 /** By the rule with which `up` guards one environment against another. */
-async function compare(
-  api: ApiConnection,
-  stack: string,
+function compare(
   deployedFrom: DeployedFrom,
+  existing: readonly ServiceSpec[],
   here: DeployedFrom,
   plan: StackPlan | null,
-): Promise<Comparison> {
+): Comparison {
   const built = new Set(plan?.builds.map(({ service }) => service));
-  const existing = await api.call('service.list', { stack });
   return compareSides(
-    { ...deployedFrom, isFollowed: false, services: existing.map(({ spec }) => programOf(spec)) },
+    { ...deployedFrom, isFollowed: false, services: existing.map((spec) => programOf(spec)) },
     {
       ...here,
       isFollowed: false,

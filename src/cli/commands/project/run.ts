@@ -133,9 +133,9 @@ async function runOnce(
 ): Promise<number> {
   const flags = command.opts<RunFlags>();
   const authority = await authorityOf(cli, api, command, [key]);
-  const origin = await (authority.kind === 'deployed'
+  const origin = await (authority.kind === 'deployed' && !authority.isAlike
     ? fromDeployed(cli, api, command, authority, key)
-    : fromFiles(cli, api, command, key, authority.kind === 'other-files'));
+    : fromFiles(cli, api, command, key, authority.kind !== 'checkout'));
   const { stack } = origin;
   requireRunnable(origin.spec);
   if (flags.name !== undefined && origin.names.includes(`${stack}_${flags.name}`))

@@ -121,6 +121,19 @@ test('a followed stack knows no service that only the files have, and builds not
   assert.match(await swarmd('compose run --build web', 1), /leave out --build/);
 });
 
+test('a CI job in a fresh clone migrates with its new image, and replaces nothing', async (t) => {
+  const { cli, enter, swarmd, service, job } = await shop(t);
+  await swarmd('up --no-wait -p shop --yes');
+  const { specVersion } = service('shop_db');
+  cli.env['TAG'] = '2';
+  enter('job/shop', {
+    'compose.yaml': FILE.replace('postgres', 'postgres:17'),
+    '.env': 'PASSWORD=development',
+  });
+  assert.match(settings(await job('compose run web')), /^web:2/);
+  assert.equal(service('shop_db').specVersion, specVersion);
+});
+
 test('run starts a stopped dependency as it was deployed', async (t) => {
   const { cli, swarmd, service, job } = await shop(t);
   const { spec } = service('shop_db');
