@@ -121,6 +121,13 @@ test('--env-file turns a committed .env off, also when the command is repeated w
   assert.deepEqual(await variables(), ['DEBUG=0']);
 });
 
+test('a value that nothing uses is named, also with --quiet', async () => {
+  assert.match(
+    await run(['stack', 'values', 'shop', '-q', '-e', 'DEBGU=PLANTED']),
+    /^warning: nothing uses the variable .*DEBGU/m,
+  );
+});
+
 test('a compose file that has moved starts no second stack unasked', async () => {
   other.git('rm', 'compose.yaml');
   other.commit('Move', { 'deploy/compose.yaml': 'services: {}' });
