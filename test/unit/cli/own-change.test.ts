@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { SUPPORTED_FEATURE_LEVEL } from '../../../src/base/feature-level.ts';
 import { errorMessage } from '../../../src/base/errors.ts';
-import { stopInOrder } from '../../../src/cli/commands/project/lifecycle.ts';
+import { awaitServices, stopInOrder } from '../../../src/cli/commands/project/lifecycle.ts';
 import { applyTarget } from '../../../src/cli/commands/stack/deployment.ts';
 import { waitUntilStopped } from '../../../src/cli/commands/stack/remove.ts';
 import { waitForStack } from '../../../src/cli/commands/stack/wait.ts';
@@ -108,6 +108,13 @@ const UNHARMED: Record<string, readonly [Command, Act?]> = {
   'the same deployment': [deploy(files('b')), (cluster) => cluster.apply(files('b'))],
   'scaling during a deployment': [deploy(files('b')), change(scaled(3))],
   'scaling before its first read': [deploy(files('b'), false, change(scaled(3)))],
+  "the command's own scaling to 0": [
+    async (cli, api, cluster) => {
+      const before = await api.call('service.list', { stack: 'shop' });
+      await cluster.update('shop_w', scaled(0));
+      return await awaitServices(cli, api, 'shop', before);
+    },
+  ],
   'a label during an update': [update(withImage('b')), change(labelled)],
   'a restart during an update': [
     update(withImage('b')),

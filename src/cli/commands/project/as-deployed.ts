@@ -2,6 +2,7 @@
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import { stableService } from '../../../model/canary/status.ts';
+import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { isStoppedService, startsNoTask, withoutStop } from '../../../model/stack/stopped.ts';
@@ -132,11 +133,16 @@ async function scale(
     ...(!hasDeps && (await skippingOthers(api, specs))),
     ...(await sparingOthers(api, stack, specs)),
   };
+  const written: Service[] = [];
   for (const service of services) {
-    await (isStartable(service, tasks) ? startService : changeService)(cli, api, service.id, scaled, options);
+    const change = isStartable(service, tasks) ? startService : changeService;
+    written.push(await change(cli, api, service.id, scaled, options));
     printLine(cli, `${service.spec.name} scaled to ${counts.get(keyOf(stack, service.spec.name))}`);
   }
-  const exitCode = await awaitServices(cli, api, stack, [...started, ...services], { earlierTasks: tasks });
+  const exitCode = await awaitServices(cli, api, stack, [...started, ...services], {
+    written,
+    earlierTasks: tasks,
+  });
   if (exitCode === 0) await awaitScaleDown(cli, api, stack);
   return exitCode;
 }

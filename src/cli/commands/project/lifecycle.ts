@@ -280,7 +280,7 @@ export async function awaitServices(
     restartsAll: true,
     changed: new Set(namesOf(changed)),
     before: byName(services),
-    written: byName([...services, ...written]),
+    written: byName(written),
     earlierTasks,
     revision: null,
   };
