@@ -159,16 +159,20 @@ it("refuses the node's keys and files", async () => {
 });
 
 describe('a confined build', () => {
-  let address = '';
+  let [address, locked] = ['', ''];
   before(async () => {
     const script = `
       const { Registry } = await import('${import.meta.resolve('../../support/docker/registry.ts')}');
       const registry = await Registry.start();
       await registry.add('public', '1');
-      await registry.add('private', '1', 'user:secret');
-      console.log(registry.address);`;
+      const locked = await Registry.start();
+      await locked.add('private', '1', 'user:secret');
+      console.log(registry.address, locked.address);`;
     const server = host.spawn([process.execPath, '--input-type=module', '-e', script], 'registry');
-    address = await waitFor('the registry', () => /127\S+/.exec(server.output())?.[0]);
+    [, address, locked] = await waitFor(
+      'the registries',
+      () => /(127\S+) (127\S+)\n/.exec(server.output()) ?? undefined,
+    );
   });
 
   it("gets the registry's image, although the engine has another image of that name", async (t) => {
@@ -183,10 +187,10 @@ describe('a confined build', () => {
   });
 
   it("asks the node's credential helper for a private base image, or else names the flag", async (t) => {
-    const attempt = (rights) => build(`FROM ${address}/private:1`, { order: { rights } });
+    const attempt = (rights) => build(`FROM ${locked}/private:1`, { order: { rights } });
     for (const rights of [ADMIN_RIGHTS, CONFINED])
       assert.match((await attempt(rights)).fault, /--with-registry-auth/);
-    const registryAuth = encodeLogin({ username: 'user', password: 'secret' }, address);
+    const registryAuth = encodeLogin({ username: 'user', password: 'secret' }, locked);
     t.mock.method(helper, 'login', async () => ({ helper: 'test', registryAuth }));
     for (const rights of [ADMIN_RIGHTS, CONFINED]) assert.ok((await attempt(rights)).built);
   });
