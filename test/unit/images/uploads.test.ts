@@ -112,3 +112,18 @@ test('a node passes on only files, directories and links, each once and in a dir
   ])
     await assert.rejects(check(...plain, bad), /invalid entry/);
 });
+
+test("a deployer's build does not become the image of a service that only an admin may change", async () => {
+  await using site = await aSite();
+  await site.grant();
+  const asAdmin = async (): Promise<string> => {
+    writeFiles(site.cli.cwd, { 'admin.yaml': 'services: {agent: {image: app, privileged: true}}' });
+    const { exitCode, stderr } = await site.cli.run('up', '--no-wait', '-f', 'admin.yaml');
+    assert.equal(exitCode, 0, stderr);
+    return site.store.byName('service', 'shop_agent').spec.task.container.image;
+  };
+  const before = await asAdmin();
+  const { exitCode, stderr } = await site.cli.runAs(DEPLOYER, 'compose', 'build');
+  assert.equal(exitCode, 0, stderr);
+  assert.equal(await asAdmin(), before);
+});

@@ -38,8 +38,7 @@ function builtImages(view: StateView, { id, applied, failure }: FollowedSource):
 /** Gives a commit's images their names in the stack, and an admin's in the cluster. Call it once the services are up. */
 export function nameBuiltImages(view: StateView, source: FollowedSource): Action[] {
   const images = new Map(builtImages(view, source).map(({ name, image }) => [name, image.id]));
-  const takes = source.by === undefined || source.by.role === 'admin' ? 'unused' : 'never';
-  return naming(view, { stack: source.id, images, takes }, source.applied.at);
+  return naming(view, { stack: source.id, images, takes: 'unused', by: source.by }, source.applied.at);
 }
 
 /** Whether a user has deployed, rolled back or restored since the commit, perhaps to undo a bad migration. */

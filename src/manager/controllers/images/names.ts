@@ -1,15 +1,19 @@
 /**
  * Decides which names the result of a build takes (ADR 175).
- * Invariant: a deployment never changes what a name means for another stack that uses it.
+ * Invariants:
+ * - A deployment never changes what a name means for another stack that uses it.
+ * - A non-admin's build takes no name in the cluster, and none that a service beyond its rights uses.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
+import type { Caller } from '../../../model/access/caller.ts';
 import { withoutDigest } from '../../../model/image-reference.ts';
 import type { ClusterImage, StackBuild } from '../../../model/images/objects.ts';
 import { clusterReference, imageName } from '../../../model/images/reference.ts';
-import { imagesOfServices } from '../../../model/images/resolve.ts';
+import { imagesOfServices, mountedImages } from '../../../model/images/resolve.ts';
 import { builtNames } from '../../../model/images/stack-names.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
+import { mayChange } from '../../admission/confinement.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
@@ -21,18 +25,32 @@ export interface BuiltNames {
   readonly stack: string;
   /** The digest of each image, by its name. */
   readonly images: ReadonlyMap<string, string>;
-  /** When they also take their names in the cluster. `unused`: unless another stack relies on the name. */
+  /** When an admin's images also take their names in the cluster. `unused`: unless another stack relies on the name. */
   readonly takes: 'always' | 'unused' | 'never';
+  /** Who has built them. By default an admin. */
+  readonly by?: Caller | undefined;
+}
+
+function isAmong(images: readonly string[], name: string): boolean {
+  const spellings = [name, imageName(withoutDigest(clusterReference(name, '')))];
+  return images.some((image) => image !== '' && spellings.includes(imageName(image)));
+}
+
+/** The images of the stack's services that the caller may not change. An admin's next deployment resolves their names. */
+function lockedImages(view: StateView, stack: string, by: Caller): string[] {
+  const isOpen = mayChange(view, by);
+  return [...view.all('service')]
+    .filter((service) => service.spec.labels[STACK_LABEL] === stack && !isOpen(service))
+    .flatMap(({ spec }) => [...imagesOfServices([spec]), ...mountedImages(spec.task)]);
 }
 
 /** Whether another stack runs an image of this name, and has no build of its own that would come first. */
 function isReliedOn(view: StateView, name: string, stack: string): boolean {
-  const spellings = [name, imageName(withoutDigest(clusterReference(name, '')))];
   return [...view.all('service')].some(({ spec }) => {
     const other = spec.labels[STACK_LABEL] ?? stack;
     return (
       other !== stack &&
-      imagesOfServices([spec]).some((image) => image !== '' && spellings.includes(imageName(image))) &&
+      isAmong(imagesOfServices([spec]), name) &&
       ![...view.all('image')].some((image) => builtNames(image, other).includes(name))
     );
   });
@@ -55,10 +73,16 @@ export function updating(view: StateView, change: (image: ClusterImage) => Clust
 }
 
 /** Makes registered images the stack's latest builds. */
-export function naming(view: StateView, { stack, images, takes }: BuiltNames, nowMs: number): Action[] {
+export function naming(view: StateView, built: BuiltNames, nowMs: number): Action[] {
+  const { stack, takes, by } = built;
+  const isAdmin = by === undefined || by.role === 'admin';
+  const locked = isAdmin ? [] : lockedImages(view, stack, by);
+  const images = new Map([...built.images].filter(([name]) => !isAmong(locked, name)));
   const recordsStacks = clusterLevel(view) >= LEVEL_0_5;
   const taken = [...images.keys()].filter(
-    (name) => takes === 'always' || (takes === 'unused' && !(recordsStacks && isReliedOn(view, name, stack))),
+    (name) =>
+      isAdmin &&
+      (takes === 'always' || (takes === 'unused' && !(recordsStacks && isReliedOn(view, name, stack)))),
   );
   const isOver = (one: StackBuild): boolean => one.stack === stack && images.has(one.name);
   return updating(view, (image) => {

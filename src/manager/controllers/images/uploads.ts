@@ -151,7 +151,7 @@ export async function buildUploaded(
     const images = new Map(built.flatMap(({ id, names }) => names.map((name) => [name, id] as const)));
     await commitLatest(
       context,
-      () => naming(context.view, { stack, images, takes: 'never' }, context.nowMs()),
+      () => naming(context.view, { stack, images, takes: 'never', by: context.caller }, context.nowMs()),
       signal,
     );
     return built;
