@@ -37,10 +37,13 @@ export function loginsOf(view: StateView, holders: readonly { readonly id: Servi
   return new Map(holders.flatMap(({ id }) => Object.entries(view.get('credential', id)?.auths ?? {})));
 }
 
-/** Those of `logins` that are for the registries of the service's images. */
-function usedBy({ task }: ServiceSpec, logins: Logins): Record<string, string> {
+/**
+ * Those of `logins` that are for the registries of the service's images.
+ * @param held its other logins, which would otherwise grow stale and later pass for the stack's newest.
+ */
+function usedBy({ task }: ServiceSpec, logins: Logins, held: object = {}): Record<string, string> {
   const images = containersOf(task).flatMap(({ image }) => image || []);
-  const registries = new Set(images.map(registryOf));
+  const registries = new Set([...images.map(registryOf), ...Object.keys(held)]);
   return Object.fromEntries([...logins].filter(([registry]) => registries.has(registry)));
 }
 
@@ -88,8 +91,8 @@ export function deploymentLogins(
     holders,
     actionsFor: (service, former) =>
       credentialActions(view, service, auths.get(service.spec.name) ?? null, {
-        defaults: { ...former, ...usedBy(service.spec, kept) },
-        renewed: usedBy(service.spec, given),
+        defaults: { ...former, ...usedBy(service.spec, kept, former) },
+        renewed: usedBy(service.spec, given, former ?? view.get('credential', service.id)?.auths),
       }),
   };
 }

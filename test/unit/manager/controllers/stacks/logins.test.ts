@@ -80,3 +80,13 @@ test('a deployer gets the login only from a service that it may change', async (
   const locked = await aStack('web: {image: r.test/web, volumes: ["/etc:/host"]}');
   assert.equal(await locked.run('shop_run-1', {}, deployer), undefined);
 });
+
+test('a service that has left the registry does not bring back its old login', async () => {
+  const { apply, authsOf } = await aStack();
+  await apply(BOTH);
+  const moved = `${WEB}, worker: {image: other.test/worker}`;
+  await apply(moved, { registryAuth: { shop_web: login('second') } });
+  await apply(moved, { registryAuth: { shop_worker: login('other') } });
+  await apply(`${moved}, cron: {image: r.test/cron}`);
+  assert.deepEqual(authsOf('shop_cron'), { 'r.test': login('second') });
+});
