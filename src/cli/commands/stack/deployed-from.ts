@@ -23,7 +23,12 @@ export function lastingNames({ cwd }: CliEnv, root: string, files: readonly stri
   const paths = files.map((file) => resolve(cwd, file));
   const isPassing = (path: string): boolean => dirname(path) === tmpdir() || /^\/(?:dev|proc)\//.test(path);
   if (files.includes('-') || files.length > NAMES_MAX || paths.some(isPassing)) return undefined;
-  return paths.map((path) => (isRepositoryPath(relative(root, path)) ? relative(root, path) : path));
+  return paths.map((path) => {
+    if (isRepositoryPath(relative(root, path))) return relative(root, path);
+    // `mktemp -d` chooses another name each time.
+    const temporary = relative(tmpdir(), path);
+    return isRepositoryPath(temporary) ? join(tmpdir(), temporary.replace(/^[^/]*/, '*')) : path;
+  });
 }
 
 /** @param directory the project's. */

@@ -3,7 +3,7 @@
  * @needs git
  */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempDisposableSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -221,4 +221,18 @@ test('--env-file also replaces the kept file that a service reads', async (t) =>
   assert.equal(kept(), 'KEY=fresh');
   await run(['stack', 'values', 'shop', '-d', '--previous-values']);
   assert.equal(kept(), 'KEY=leaked');
+});
+
+test('a script may write its new values to another temporary directory each time', async (t) => {
+  const { clone, run, running } = await aTeam(t);
+  clone('shop');
+  const deploy = async (name: string, password: string, exitCode = 0): Promise<void> => {
+    using directory = mkdtempDisposableSync(join(tmpdir(), 'swarmd-job-'));
+    writeFileSync(join(directory.path, name), `PASSWORD=${password}`);
+    await run([...UP, '--env-file', join(directory.path, name)], exitCode);
+  };
+  await deploy('production.env', 'one');
+  await deploy('production.env', 'two');
+  await deploy('staging.env', 'three', 1);
+  assert.equal(running(), 'PASSWORD=two');
 });
