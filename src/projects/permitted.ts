@@ -1,6 +1,6 @@
 /** Tells what the daemon lets this client do, so that a command makes no optional call that would be denied and recorded. */
 import { LEVEL_0_5 } from '../base/feature-level.ts';
-import { type Caller, LOCAL_ADMIN, matchesPattern } from '../model/access/caller.ts';
+import { type Caller, isInScope, LOCAL_ADMIN, matchesPattern } from '../model/access/caller.ts';
 import { isPermitted, type Operation } from '../model/access/permissions.ts';
 import { unsupportedPart } from '../model/unsupported.ts';
 import { clusterLevel } from './level.ts';
@@ -8,14 +8,22 @@ import type { ApiCaller } from './ports.ts';
 
 const callers = new WeakMap<ApiCaller, Promise<Caller>>();
 
-export async function mayCall(api: ApiCaller, operation: Operation): Promise<boolean> {
+function callerOf(api: ApiCaller): Promise<Caller> {
   const ask = (): Promise<Caller> =>
     api.call('whoami', {}).catch((error: unknown) => {
       // A daemon without roles has only admins.
       if (unsupportedPart(error) === 'method') return LOCAL_ADMIN;
       throw error;
     });
-  return isPermitted(await callers.getOrInsertComputed(api, ask), operation);
+  return callers.getOrInsertComputed(api, ask);
+}
+
+export async function mayCall(api: ApiCaller, operation: Operation): Promise<boolean> {
+  return isPermitted(await callerOf(api), operation);
+}
+
+export async function mayReach(api: ApiCaller, stack: string): Promise<boolean> {
+  return isInScope(await callerOf(api), stack);
 }
 
 /** Whether the managers build the stack's images for this client, although it is no admin. */

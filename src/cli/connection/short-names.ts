@@ -7,13 +7,13 @@ import type { ApiConnection, CliEnv } from '../context.ts';
  * A service whose full name is `web` comes first. The prefix of an id comes last, because `db` can be one.
  */
 export async function fullRef(cli: CliEnv, api: ApiConnection, ref: string): Promise<string> {
-  const stack = await nearestStack(cli, api);
+  const stack = await reachableStack(cli, api);
   return stack === null ? ref : await refIn(api, stack, ref);
 }
 
 /** Like {@link fullRef}, for a command that would wait. In a project, throws unless a service or task has the name. */
 export async function knownRef(cli: CliEnv, api: ApiConnection, typed: string): Promise<string> {
-  const stack = await nearestStack(cli, api);
+  const stack = await reachableStack(cli, api);
   if (stack === null) return typed;
   const ref = await refIn(api, stack, typed);
   await api.call('service.inspect', { ref }).catch(async (error: unknown) => {
@@ -26,6 +26,14 @@ async function refIn(api: ApiConnection, stack: string, ref: string): Promise<st
   const names = new Set((await api.call('service.list', { stack })).map(({ spec }) => spec.name));
   const key = [ref, ref.replace(/\.\d+$/, '')].find((one) => names.has(`${stack}_${one}`));
   return key === undefined || (await isFullName(api, key)) ? ref : `${stack}_${ref}`;
+}
+
+/** A token for other stacks works in any directory. */
+async function reachableStack(cli: CliEnv, api: ApiConnection): Promise<string | null> {
+  const stack = await nearestStack(cli, api);
+  if (stack === null) return null;
+  const { mayReach } = await import('../../projects/permitted.ts');
+  return (await mayReach(api, stack)) ? stack : null;
 }
 
 /** Null outside a project. A mistake in its files must not stop a command that does not need them. */

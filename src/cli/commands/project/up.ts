@@ -173,7 +173,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       (await prepareProject(one, loaded, { ...choice, dryRun: true })).plan;
     const byHand = { ...projectIntent(cli, command), plan: loaded, project: selection, planner, prepare };
     const { guardByHand } = await import('../stack/guard-by-hand.ts');
-    const remembered = await guardByHand(cli, api, byHand, options);
+    const remembered = await guardByHand(cli, api, { ...byHand, onlyAdds: !flags.recreate }, options);
     const prepared = await prepareProject(planner, loaded, {
       ...choice,
       dryRun: options.dryRun,

@@ -25,6 +25,8 @@ interface ByHand extends Intent {
   readonly plan: StackPlan;
   /** Absent for `stack deploy`, which is guarded only if the stack follows a repository. */
   readonly project?: Project;
+  /** It replaces no deployed service, so those still come from where they did. */
+  readonly onlyAdds?: boolean;
   readonly planner: Planner;
   /** The plan as a dry run prepares it. */
   readonly prepare: (planner: Planner) => Promise<StackPlan>;
@@ -71,7 +73,7 @@ export async function guardByHand(
     },
     options,
   );
-  return remembered;
+  return byHand.onlyAdds === true ? {} : remembered;
 }
 
 function sideOf(cli: CliEnv, { plan, project }: ByHand, from: DeployedFrom = {}, followed?: string): Side {

@@ -213,3 +213,19 @@ test('ps shows the image of the container, not that of an update which has not r
   cli.interceptors.set('task.list', () => Promise.resolve(tasks));
   assert.equal(await swarmd('ps --format {{.Image}}'), 'web:1\n');
 });
+
+test("a project outside a token's scope does not keep it from its own services", async (t) => {
+  const { cli, enter, swarmd } = await shop(t);
+  enter('blog', { 'compose.yaml': FILE });
+  cli.node.caller = { ...cli.node.caller, role: 'deployer', stacks: ['shop'] };
+  assert.equal(await swarmd('service inspect -f {{.Spec.Name}} shop_db'), 'shop_db\n');
+});
+
+test("a clone that replaces no service does not become the stack's checkout", async (t) => {
+  const { enter, swarmd, service, job } = await shop(t);
+  const { specVersion } = service('shop_db');
+  enter('clone/shop', { 'compose.yaml': FILE, '.env': 'PASSWORD=colleague' });
+  await swarmd('up --no-wait --no-recreate -p shop');
+  assert.match(settings(await job('compose run web')), /PASSWORD=production/);
+  assert.equal(service('shop_db').specVersion, specVersion);
+});
