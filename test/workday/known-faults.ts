@@ -49,6 +49,12 @@ export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
     rules: ['no alert'],
     when: ({ trouble }) => trouble === 'deleted-data',
   },
+  'a database that exits over its deleted directory counts as completed': {
+    issue: 77,
+    rules: ['no alarm'],
+    when: ({ trouble, env }) =>
+      trouble === 'deleted-data' && env.release.database === 'postgres' && !env.release.restart,
+  },
   'an unhealthy database raises no alert': {
     issue: 77,
     rules: ['no alert'],
