@@ -4,6 +4,7 @@ import type { FollowedSource } from '../../../model/follow/source.ts';
 import type { ClusterImage } from '../../../model/images/objects.ts';
 import { clusterDigest, clusterReference, shownName } from '../../../model/images/reference.ts';
 import { imagesOfServices } from '../../../model/images/resolve.ts';
+import { mayChange } from '../../admission/confinement.ts';
 import { newAttempt, putAttempt } from '../../records/stacks/attempts.ts';
 import { revisionOf, revisionsOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
@@ -38,7 +39,9 @@ function builtImages(view: StateView, { id, applied, failure }: FollowedSource):
 /** Gives a commit's images their names in the stack, and an admin's in the cluster. Call it once the services are up. */
 export function nameBuiltImages(view: StateView, source: FollowedSource): Action[] {
   const images = new Map(builtImages(view, source).map(({ name, image }) => [name, image.id]));
-  return naming(view, { stack: source.id, images, takes: 'unused', by: source.by }, source.applied.at);
+  const takes = source.by === undefined || source.by.role === 'admin' ? 'unused' : 'never';
+  const isOpen = source.by && mayChange(view, source.by);
+  return naming(view, { stack: source.id, images, takes, isOpen }, source.applied.at);
 }
 
 /** Whether a user has deployed, rolled back or restored since the commit, perhaps to undo a bad migration. */

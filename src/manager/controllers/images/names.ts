@@ -2,18 +2,16 @@
  * Decides which names the result of a build takes (ADR 175).
  * Invariants:
  * - A deployment never changes what a name means for another stack that uses it.
- * - A non-admin's build takes no name in the cluster, and none that a service beyond its rights uses.
+ * - A non-admin's build takes no name that a service beyond its rights uses.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
-import type { Caller } from '../../../model/access/caller.ts';
 import { withoutDigest } from '../../../model/image-reference.ts';
 import type { ClusterImage, StackBuild } from '../../../model/images/objects.ts';
 import { clusterReference, imageName } from '../../../model/images/reference.ts';
 import { imagesOfServices, mountedImages } from '../../../model/images/resolve.ts';
 import { builtNames } from '../../../model/images/stack-names.ts';
-import { STACK_LABEL } from '../../../model/objects.ts';
-import { mayChange } from '../../admission/confinement.ts';
+import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
@@ -25,10 +23,10 @@ export interface BuiltNames {
   readonly stack: string;
   /** The digest of each image, by its name. */
   readonly images: ReadonlyMap<string, string>;
-  /** When an admin's images also take their names in the cluster. `unused`: unless another stack relies on the name. */
+  /** When they also take their names in the cluster. `unused`: unless another stack relies on the name. */
   readonly takes: 'always' | 'unused' | 'never';
-  /** Who has built them. By default an admin. */
-  readonly by?: Caller | undefined;
+  /** Whether their builder may change a service. Absent for an admin. */
+  readonly isOpen?: ((service: Service) => boolean) | undefined;
 }
 
 function isAmong(images: readonly string[], name: string): boolean {
@@ -36,9 +34,8 @@ function isAmong(images: readonly string[], name: string): boolean {
   return images.some((image) => image !== '' && spellings.includes(imageName(image)));
 }
 
-/** The images of the stack's services that the caller may not change. An admin's next deployment resolves their names. */
-function lockedImages(view: StateView, stack: string, by: Caller): string[] {
-  const isOpen = mayChange(view, by);
+/** The images of the stack's services that the builder may not change. An admin's next deployment resolves their names. */
+function lockedImages(view: StateView, { stack, isOpen = () => true }: BuiltNames): string[] {
   return [...view.all('service')]
     .filter((service) => service.spec.labels[STACK_LABEL] === stack && !isOpen(service))
     .flatMap(({ spec }) => [...imagesOfServices([spec]), ...mountedImages(spec.task)]);
@@ -74,15 +71,12 @@ export function updating(view: StateView, change: (image: ClusterImage) => Clust
 
 /** Makes registered images the stack's latest builds. */
 export function naming(view: StateView, built: BuiltNames, nowMs: number): Action[] {
-  const { stack, takes, by } = built;
-  const isAdmin = by === undefined || by.role === 'admin';
-  const locked = isAdmin ? [] : lockedImages(view, stack, by);
+  const { stack, takes } = built;
+  const locked = lockedImages(view, built);
   const images = new Map([...built.images].filter(([name]) => !isAmong(locked, name)));
   const recordsStacks = clusterLevel(view) >= LEVEL_0_5;
   const taken = [...images.keys()].filter(
-    (name) =>
-      isAdmin &&
-      (takes === 'always' || (takes === 'unused' && !(recordsStacks && isReliedOn(view, name, stack)))),
+    (name) => takes === 'always' || (takes === 'unused' && !(recordsStacks && isReliedOn(view, name, stack))),
   );
   const isOver = (one: StackBuild): boolean => one.stack === stack && images.has(one.name);
   return updating(view, (image) => {

@@ -23,6 +23,7 @@ import type {
   BuildSession,
 } from '../../../model/images/uploads.ts';
 import { admitBuild } from '../../admission/builds.ts';
+import { mayChange } from '../../admission/confinement.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { naming } from './names.ts';
@@ -149,9 +150,10 @@ export async function buildUploaded(
       throw hasCode(error, 'UNAVAILABLE') ? failedPrecondition(errorMessage(error)) : error;
     });
     const images = new Map(built.flatMap(({ id, names }) => names.map((name) => [name, id] as const)));
+    const isOpen = mayChange(context.view, context.caller);
     await commitLatest(
       context,
-      () => naming(context.view, { stack, images, takes: 'never', by: context.caller }, context.nowMs()),
+      () => naming(context.view, { stack, images, takes: 'never', isOpen }, context.nowMs()),
       signal,
     );
     return built;
