@@ -19,10 +19,16 @@ export function checkoutMarks(directory: string, file: string): string[] {
   }
 }
 
+/** The root of the checkout that has the directory; null if there is none. */
+export function checkoutRoot(directory: string): string | null {
+  if (existsSync(join(directory, '.git'))) return directory;
+  return directory === dirname(directory) ? null : checkoutRoot(dirname(directory));
+}
+
 /** A second environment is a clone with another name, so the name is a part of the mark. */
 function inRepository(directory: string): string[][] {
-  let root = directory;
-  while (!existsSync(join(root, '.git')) && root !== dirname(root)) root = dirname(root);
+  const root = checkoutRoot(directory);
+  if (root === null) return [];
   const config = join(root, '.git', 'config');
   const [, url] =
     (existsSync(config) && /^\[remote "origin"\][^[]*?\burl = (.+)$/m.exec(readFileSync(config, 'utf8'))) ||

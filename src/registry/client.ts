@@ -5,6 +5,7 @@ import { isObject } from '../base/is-object.ts';
 import { tryParseJson } from '../base/json.ts';
 import { readBounded } from '../base/read-bounded.ts';
 import { canonicalReference, registryOf, repositoryOf } from '../model/image-reference.ts';
+import { isDigest } from '../model/images/reference.ts';
 import type { Platform } from '../model/objects.ts';
 import { send } from '../outgoing/request.ts';
 
@@ -53,7 +54,7 @@ export class RepositoryClient {
 
   /** The JSON object with this digest; empty if the registry does not deliver exactly that. */
   async #read(kind: 'manifests' | 'blobs', digest: unknown): Promise<Readonly<Record<string, unknown>>> {
-    if (typeof digest !== 'string' || !/^sha256:[0-9a-f]{64}$/.test(digest)) return {};
+    if (!isDigest(digest)) return {};
     let response = await this.#request('GET', `${kind}/${digest}`);
     // Registries keep their blobs on other servers, which must not get the login.
     const place = URL.parse(response.headers.location ?? '', this.#origin);

@@ -2,10 +2,10 @@
 import type { SwarmdCommand } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import type { AdviceFlags } from '../output/advice.ts';
-import { inheritedFlags } from './inherited.ts';
+import { chosenName, inheritedFlags } from './inherited.ts';
 
 /** Undefined for a command that is not a project's. */
-export function adviceFlagsOf(command: SwarmdCommand, { env }: CliEnv): AdviceFlags | undefined {
+export function adviceFlagsOf(command: SwarmdCommand, cli: CliEnv): AdviceFlags | undefined {
   const chain = [command.parent ?? command, command];
   if (!chain.some(({ options }) => options.some(({ long }) => long === '--project-name'))) return undefined;
   const given = inheritedFlags(command);
@@ -19,9 +19,9 @@ export function adviceFlagsOf(command: SwarmdCommand, { env }: CliEnv): AdviceFl
   return {
     cluster: [...each('--context', [given['context']]), ...each('-H', [given['host']])],
     // The variable may be set for this command alone.
-    name: each('-p', [given['projectName'] ?? env['COMPOSE_PROJECT_NAME']]),
+    name: each('-p', [chosenName(cli, command)]),
     files: [...list('-f', 'file'), ...list('--env-file', 'envFile')],
-    group: [...each('--project-directory', [given['projectDirectory']])],
+    group: each('--project-directory', [given['projectDirectory']]),
     profiles: list('--profile', 'profile'),
   };
 }

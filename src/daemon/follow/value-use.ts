@@ -1,5 +1,6 @@
 /** Watches a commit being loaded, to name the kept values that reach nothing (ADR 174). No warning quotes a value. */
 import { join, relative, resolve } from 'node:path/posix';
+import { firstNames } from '../../base/counted.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { type SourceValues, valueNames } from '../../model/follow/values.ts';
 import { contextsOf } from '../../model/images/builds.ts';
@@ -9,8 +10,6 @@ import { parseEnvFile } from '../../stacks/compose/env-file.ts';
 import type { ReadFile } from '../../stacks/compose/load-context.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { type CommitFiles, ROOT } from './commit-files.ts';
-
-const SHOWN_MAX = 10;
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -151,6 +150,5 @@ function isInRepository(path: string): boolean {
 }
 
 function listed(names: readonly string[], text: (shown: string) => string): string[] {
-  const more = names.length > SHOWN_MAX ? ` and ${names.length - SHOWN_MAX} more` : '';
-  return names.length === 0 ? [] : [text(`${names.slice(0, SHOWN_MAX).join(', ')}${more}`)];
+  return names.length === 0 ? [] : [text(firstNames(names))];
 }

@@ -1,4 +1,5 @@
 /** Finds out which of a followed stack's values a command replaces, and says how to bring them back. */
+import { firstNames } from '../../../base/counted.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { hasCode } from '../../../base/errors.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
@@ -11,7 +12,6 @@ import {
 import { clusterLevel, requireLevel } from '../../../projects/level.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine, printWarnings } from '../../output/format.ts';
-import { namesText } from '../stack/guard.ts';
 import type { ValueFlags } from './flags.ts';
 
 const NO_NAMES: ValueNames = { variables: [], files: [] };
@@ -58,7 +58,7 @@ export async function reportReplaced(
   undo: string,
 ): Promise<void> {
   if (replaced.length === 0 || (await clusterLevel(api)) < LEVEL_0_5) return;
-  const names = namesText(replaced);
+  const names = firstNames(replaced);
   if (isRestorable)
     printLine(cli, escapeValue(`To bring back the previous ${names}: ${undo} --previous-values`));
   else printWarnings(cli, [`the stack cannot keep the previous values of ${names}`]);

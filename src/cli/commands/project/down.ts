@@ -4,6 +4,7 @@ import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { chosenName } from '../../flags/inherited.ts';
 import { printError } from '../../output/format.ts';
 import { loadSources } from '../../../projects/sources.ts';
 import { declaredNames, planIfLoadable } from './declared.ts';
@@ -77,7 +78,7 @@ async function projectOf(
   deletesVolumes: boolean,
 ): Promise<Project | null> {
   const flags = command.opts<ProjectFlags>();
-  const isNamed = Boolean(flags.projectName ?? cli.env['COMPOSE_PROJECT_NAME']);
+  const isNamed = Boolean(chosenName(cli, command));
   if (isNamed && !deletesVolumes && flags.file.includes('-')) return null;
   return await findProject(cli, command).catch((error: unknown) => {
     if (isNamed && (!deletesVolumes || (flags.file.length === 0 && hasCode(error, 'COMPOSE')))) return null;

@@ -1,22 +1,16 @@
 /** Finds out where the files of a deployment by hand come from (ADR 174). */
 import { spawnSync } from 'node:child_process';
 import { hash } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { compact } from '../../../base/compact.ts';
 import { isRepositoryPath } from '../../../model/follow/git-names.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
 import type { StackFiles } from '../../../projects/sources.ts';
+import { checkoutRoot } from '../../checkout-marks.ts';
 import type { CliEnv } from '../../context.ts';
 
 const NAMES_MAX = 20;
-
-/** The root of the checkout that has the directory; null if there is none. */
-export function checkoutRoot(directory: string): string | null {
-  if (existsSync(join(directory, '.git'))) return directory;
-  return directory === dirname(directory) ? null : checkoutRoot(dirname(directory));
-}
 
 /** The names by which a later command knows these files again; undefined if one has a temporary name, or none. */
 export function lastingNames({ cwd }: CliEnv, root: string, files: readonly string[]): string[] | undefined {

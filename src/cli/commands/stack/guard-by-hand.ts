@@ -13,12 +13,13 @@ import { clusterLevel } from '../../../projects/level.ts';
 import type { Planner } from '../../../projects/ports.ts';
 import { targetOf } from '../../../projects/target.ts';
 import type { LoadStackInput, StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { checkoutRoot } from '../../checkout-marks.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { findCheckout } from '../follow/checkout.ts';
 import { readValueFile } from '../follow/given-values.ts';
 import { compareValues, keptNames } from '../follow/replaced-values.ts';
 import type { DeployOptions } from './deploy-options.ts';
-import { checkoutRoot, deployedFromOf } from './deployed-from.ts';
+import { deployedFromOf } from './deployed-from.ts';
 import { findStack, guardDeployment, type Intent } from './guard.ts';
 
 interface ByHand extends Intent {

@@ -1,4 +1,5 @@
 /** Shows what a deployment from elsewhere would change, and refuses it or asks, as environment-guard.ts decides. */
+import { firstNames } from '../../../base/counted.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { StackChanges, StackView } from '../../../model/stack/api.ts';
@@ -10,7 +11,6 @@ import { printDiff } from '../../output/diff.ts';
 import { printError, printWarnings } from '../../output/format.ts';
 import type { DeployOptions } from './deploy-options.ts';
 
-const SHOWN_MAX = 10;
 const TITLES: Readonly<Record<Comparison['kind'], string>> = {
   'same-application': 'was deployed in another way, and may be another environment',
   'other-application': 'runs another application',
@@ -52,11 +52,6 @@ export async function findStack(api: ApiConnection, stack: string): Promise<Stac
     if (hasCode(error, 'NOT_FOUND', 'PERMISSION_DENIED')) return undefined;
     throw error;
   }
-}
-
-export function namesText(names: readonly string[]): string {
-  const more = names.length > SHOWN_MAX ? ` and ${names.length - SHOWN_MAX} more` : '';
-  return `${names.slice(0, SHOWN_MAX).join(', ')}${more}`;
 }
 
 /** Throws FAILED_PRECONDITION if the deployment needs the stack's name, or if the user declines it. */
@@ -102,7 +97,7 @@ function summaryLines({ stack, comparison }: Guarded, replaced: readonly string[
   return [
     `stack ${stack} ${TITLES[comparison.kind]}`,
     ...comparison.differences.map(({ deployed, next }) => `  before: ${deployed}; now: ${next}`),
-    ...(replaced.length === 0 ? [] : [`  values that change: ${namesText(replaced)}`]),
+    ...(replaced.length === 0 ? [] : [`  values that change: ${firstNames(replaced)}`]),
   ].map(escapeValue);
 }
 

@@ -1,4 +1,5 @@
 /** The API's view of volume location records. */
+import { firstNames } from '../../../base/counted.ts';
 import type { RemovedNode } from '../../../model/api.ts';
 import {
   isRequiredData,
@@ -94,8 +95,7 @@ export function unusedDataWarnings(view: StateView, node: ClusterNode, left: Rem
     .filter((name) => !used.has(name) && currentHolder(view, node, name) === node)
     .toSorted();
   if (names.length === 0) return [];
-  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
   return [
-    `${hostname} still has old copies or unused volumes: ${names.slice(0, NAMES_MAX).join(', ')}${more}. Copy what you need before you erase that machine`,
+    `${hostname} still has old copies or unused volumes: ${firstNames(names, NAMES_MAX)}. Copy what you need before you erase that machine`,
   ];
 }

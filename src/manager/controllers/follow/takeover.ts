@@ -3,6 +3,7 @@
  * or variables that the repository lacks, and `${PASSWORD:-secret}` would then fall back without any error.
  */
 import { resolve } from 'node:path/posix';
+import { firstNames } from '../../../base/counted.ts';
 import { compact } from '../../../base/compact.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
@@ -110,9 +111,7 @@ async function changedValues(
           hasTree,
         ),
       );
-    const more = changed.length > SHOWN_MAX ? ` and ${changed.length - SHOWN_MAX} more` : '';
-    if (changed.length > 0)
-      lines.push(escapeValue(`${spec.name}: ${changed.slice(0, SHOWN_MAX).join(', ')}${more}`));
+    if (changed.length > 0) lines.push(escapeValue(`${spec.name}: ${firstNames(changed, SHOWN_MAX)}`));
   }
   return lines.slice(0, SHOWN_MAX);
 }

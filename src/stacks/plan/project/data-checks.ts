@@ -1,4 +1,5 @@
 /** Checks a project against what the nodes hold: missing volumes, other writers, and what cannot be known or kept. */
+import { firstNames } from '../../../base/counted.ts';
 import { asksForNodes } from '../../../model/placement/spreading.ts';
 import { containersOf, isPod } from '../../../model/pod.ts';
 import { volumeProviders } from '../../../model/placement/sharing.ts';
@@ -43,7 +44,7 @@ export function staleRecords({ nodes, records, searched }: StackInventory): Stac
 
 export function hostsOf({ nodes }: Pick<ProjectFacts, 'nodes'>, ids: readonly string[]): string {
   const names = ids.map((id) => nodes.find((node) => node.id === id)?.description.hostname ?? id).toSorted();
-  return names.slice(0, 5).join(', ') + (names.length > 5 ? ` and ${names.length - 5} more` : '');
+  return firstNames(names, 5);
 }
 
 export function composeRunsText(stack: string, place: string): string {

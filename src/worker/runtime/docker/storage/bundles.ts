@@ -11,6 +11,7 @@ import { join } from 'node:path/posix';
 import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
+import { firstNames } from '../../../../base/counted.ts';
 import { errorMessage, failedPrecondition, invalidArgument } from '../../../../base/errors.ts';
 import { tryParseJson } from '../../../../base/json.ts';
 import {
@@ -77,8 +78,7 @@ function archiveEntry({ name, data, isSeed: _isSeed, ...rest }: BundleEntry): En
 }
 
 function listed(names: readonly string[]): string {
-  const more = names.length > 3 ? ` and ${names.length - 3} more` : '';
-  return (names.slice(0, 3).join(', ') || 'the file') + more;
+  return firstNames(names, 3) || 'the file';
 }
 
 function conflictText(names: readonly string[]): string {
