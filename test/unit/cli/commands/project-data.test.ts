@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_5 } from '../../../../src/base/feature-level.ts';
 import { planImages, UNUSED_NAMED_MS } from '../../../../src/manager/controllers/images/plan.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
 import { newVolume } from '../../../../src/manager/controllers/volumes/core/adoption.ts';
@@ -22,6 +22,7 @@ import { mayOverlap } from '../../../../src/manager/planning/replacement/replace
 import { OFFER_METHOD, SYNC_METHOD } from '../../../../src/model/images/messages.ts';
 import { STACK_LABEL } from '../../../../src/model/objects.ts';
 import {
+  CREATE_DIRECTORY_METHOD,
   INVENTORY_METHOD,
   isOfProject,
   pinsOf,
@@ -60,8 +61,8 @@ function anEngine() {
   };
   const run = (name: string, volume: string, Labels = {}) =>
     containers.push({ Names: [`/${name}`], Labels, Mounts: [{ Name: volume, RW: true }] });
-  /** The node's answers to the leader's calls about images. */
-  const answers = new Map<string, object | null>([[SYNC_METHOD, null]]);
+  /** The node's answers to the leader's calls about images and directories. */
+  const answers = new Map<string, object | boolean | null>([[SYNC_METHOD, null]]);
   const build = (name: string, digit: string, atMs: number): void => {
     const digest = `sha256:${digit.repeat(64)}`;
     images.set(name, { RootFS: { Layers: [digest] }, Created: new Date(atMs).toISOString() });
@@ -75,7 +76,7 @@ function anEngine() {
   return { volumes, containers, images, answers, build, request, run };
 }
 
-async function site(t: TestContext) {
+async function site(t: TestContext, featureLevel = LEVEL_0_3) {
   const cli = await ManagedCli.start(t);
   cli.cwd = mkdtempSync(join(tmpdir(), 'swarmd-project-'));
   t.after(() => rmSync(cli.cwd, { recursive: true }));
@@ -84,7 +85,7 @@ async function site(t: TestContext) {
   log.apply([{ kind: 'create', table: 'node', object: aNode('far') }]);
   const [vm, far] = [anEngine(), anEngine()];
   for (const node of Array.from(store.all('node'))) {
-    const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_3 } };
+    const object = { ...node, description: { ...node.description, featureLevel } };
     log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
     const { request, answers } = node.id === nodeId ? vm : far;
     const call = async (method: string, params: unknown) => {
@@ -165,7 +166,8 @@ const OWN = { [STACK_LABEL]: 'shop' };
 const on = (host: string) => ({ deploy: { placement: { constraints: [`node.hostname==${host}`] } } });
 
 test('whatever ties a service to a machine keeps it there, with all that shares it', async (t) => {
-  const { cli, write, up, homes } = await site(t);
+  const { cli, far, write, up, homes } = await site(t, LEVEL_0_5);
+  far.answers.set(CREATE_DIRECTORY_METHOD, true);
   write({
     socket: { volumes: ['/var/run/docker.sock:/s'] },
     device: { devices: ['/dev/null:/dev/x'] },
@@ -177,7 +179,9 @@ test('whatever ties a service to a machine keeps it there, with all that shares 
     upload: { volumes: [`${cli.cwd}/dumps/daily:/in:ro`] },
     vpn: { network_mode: 'service:upload' },
   });
-  assert.doesNotMatch(await up(), /warning/);
+  const output = await up();
+  assert.doesNotMatch(output, /warning/);
+  assert.match(output, /Created directory .*\/dumps\n/);
   assert.deepEqual(homes(), {
     socket: 'vm',
     device: 'vm',
