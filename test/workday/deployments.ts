@@ -74,6 +74,12 @@ async function tryWithAdvice(turn: Turn, at: Terminal, command: string): Promise
   // Advice on a trouble is an act of its own.
   if (ok || remedy === undefined || turn.model.trouble !== null) return ok;
   turn.remedy = remedy;
+  if (output.includes(`"${remedy}" there`)) {
+    // The advice is to deploy from the node's checkout, as before.
+    const node = await open(turn, turn.model.servers[0]);
+    await deployWith(turn, node, remedy, 'node');
+    return false;
+  }
   await at.must(remedy);
   await at.must(command);
   return true;
