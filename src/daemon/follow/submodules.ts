@@ -7,7 +7,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
-import { submoduleUrls } from '../../model/follow/submodule-urls.ts';
+import { type ParentRepository, submoduleUrls } from '../../model/follow/submodule-urls.ts';
 import type { SubmoduleRequest } from './bridge.ts';
 import { Git, type GitLimits, type GitRemote, LEADER_ADVICE } from './git.ts';
 
@@ -17,10 +17,9 @@ export interface SubmoduleLimits extends GitLimits {
   readonly submoduleDepth: number;
 }
 
-interface Repository {
+interface Repository extends ParentRepository {
   /** Its path from the root, with a slash at the end; empty for the followed repository. */
   readonly prefix: string;
-  readonly url: string;
   readonly commit: string;
   readonly depth: number;
 }
@@ -43,7 +42,9 @@ export class Submodules {
 
   constructor(options: Options) {
     this.#options = options;
-    this.#fetched = [{ prefix: '', url: options.remote.spec.url, commit: options.commit, depth: 0 }];
+    this.#fetched = [
+      { prefix: '', url: options.remote.spec.url, isOwn: true, commit: options.commit, depth: 0 },
+    ];
   }
 
   /** Why a submodule is missing. The loader may have taken that for a missing file. */
@@ -80,13 +81,14 @@ export class Submodules {
         'COMPOSE',
         `${parent.prefix}.gitmodules has no URL for it; add it with "git submodule add", or commit its files`,
       );
-    const urls = submoduleUrls(written, parent.url, remote.spec.url);
+    const urls = submoduleUrls(written, parent, remote.spec.url);
     if (!urls.ok) throw new SwarmdError('COMPOSE', `its URL ${urls.reason}`);
+    const isOwn = urls.value.some(({ hasCredentials }) => hasCredentials);
     const reasons: string[] = [];
     for (const { url, hasCredentials } of urls.value)
       try {
         const tree = await this.#download(url, hasCredentials, commit, signal);
-        this.#fetched.push({ prefix: `${path}/`, url, commit, depth: parent.depth + 1 });
+        this.#fetched.push({ prefix: `${path}/`, url, isOwn, commit, depth: parent.depth + 1 });
         return tree;
       } catch (error) {
         if (!(error instanceof SwarmdError) || error.code !== 'UNAVAILABLE') throw error;
@@ -111,7 +113,8 @@ export class Submodules {
       ? LEADER_ADVICE
       : {
           ...LEADER_ADVICE,
-          noCredentials: "the stack's credentials go only to the server of its own repository",
+          noCredentials:
+            "the stack's credentials go only to the server of its own repository, and never through a submodule of another server",
         };
     try {
       const submodule = new Git(source, own, limits, signal, advice);

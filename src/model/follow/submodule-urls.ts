@@ -1,7 +1,7 @@
 /**
  * Decides where a submodule is fetched from, and whether the stack's credentials go with the request (ADR 178).
- * Invariants: credentials go only to the protocol, host and port of the stack's URL, no result is a path of the
- * managers, and no refusal quotes a URL, which may hold a password.
+ * Invariants: credentials go only to the protocol, host and port of the stack's URL, and never below a
+ * repository of another server. No result is a path of the managers. No refusal quotes a URL, which may hold a password.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { type GitUrl, parseGitUrl } from './git-names.ts';
@@ -9,6 +9,12 @@ import { type GitUrl, parseGitUrl } from './git-names.ts';
 export interface SubmoduleUrl {
   readonly url: string;
   readonly hasCredentials: boolean;
+}
+
+export interface ParentRepository {
+  readonly url: string;
+  /** Whether it and every repository above it are on the stack's server. */
+  readonly isOwn: boolean;
 }
 
 interface Place {
@@ -27,17 +33,17 @@ const LOCAL = 'is a path on the managers; give it the URL of a git server';
 /**
  * The URLs to try, in this order. A refusal continues the words "its URL".
  * @param written the URL in `.gitmodules`.
- * @param parent the URL of the repository that has this `.gitmodules`.
+ * @param parent the repository that has this `.gitmodules`.
  * @param followed the stack's URL.
  */
 export function submoduleUrls(
   written: string,
-  parent: string,
+  parent: ParentRepository,
   followed: string,
 ): Result<readonly SubmoduleUrl[]> {
   // Bitbucket puts the name of whoever copied the URL into it.
   const absolute = /^\.\.?(?:\/|$)/.test(written)
-    ? resolved(written, placeOf(parent))
+    ? resolved(written, placeOf(parent.url))
     : ok(written.replace(/^(https?:\/\/)[^/:@]*@/, '$1'));
   if (!absolute.ok) return absolute;
   const url = absolute.value;
@@ -47,7 +53,8 @@ export function submoduleUrls(
       url.includes(':') ? 'must be an https, http, ssh or git URL, without a password or a query' : LOCAL,
     );
   if (place.protocol === 'file') return refuse(LOCAL);
-  const isOwnHost = place.hostname === own.hostname;
+  // Otherwise a third party could name a private repository, and have the stack's token fetch it.
+  const isOwnHost = parent.isOwn && place.hostname === own.hostname;
   if (isOwnHost && place.protocol === own.protocol && place.port === own.port)
     return ok([{ url, hasCredentials: true }]);
   // A team often writes ssh URLs for itself, and gives the cluster a token, or the other way round.

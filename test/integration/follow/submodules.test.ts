@@ -94,6 +94,20 @@ test('another server gets no credentials, even if it asks for them', async (t) =
   assert.deepEqual([...open.logins, ...closed.logins], []);
 });
 
+test("no submodule below another server's gets the credentials, at any depth", async (t) => {
+  const { create, serve, shop, server, read } = await aServer(t);
+  const [lib, own] = [create('lib'), create('own')];
+  const id = own.commit('First', { a: 'private' });
+  const url = new URL('own.git', server.url).href;
+  link(lib, 'own', url, id);
+  link(lib, 'again', './', lib.commit('First'));
+  link(shop, 'lib', (await serve(lib, null)).url, lib.commit('Nest'));
+  link(shop, 'own', url, id);
+  assert.equal(await read(['own/a']), 'private');
+  for (const path of ['lib/own/a', 'lib/again/own/a'])
+    assert.match(await read([path]), /^FetchFailed: submodule lib.* go only to the server of its own/);
+});
+
 test('an old commit is found on a server that sends only what references name; an unpushed one is awaited', async (t) => {
   const { create, shop, server, read } = await aServer(t);
   const lib = create('lib');

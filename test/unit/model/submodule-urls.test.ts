@@ -6,8 +6,8 @@ import { submoduleUrls } from '../../../src/model/follow/submodule-urls.ts';
 const [HTTPS, SCP] = ['https://git.example/team/shop.git', 'git@git.example:team/shop.git'];
 
 /** A `+` marks credentials. */
-function tried(written: string, followed: string, parent = followed): string {
-  const urls = submoduleUrls(written, parent, followed);
+function tried(written: string, followed: string, parent = followed, isOwn = true): string {
+  const urls = submoduleUrls(written, { url: parent, isOwn }, followed);
   return urls.ok
     ? urls.value.map((one) => `${one.hasCredentials ? '+' : ''}${one.url}`).join(' ')
     : urls.reason;
@@ -40,6 +40,12 @@ test("credentials go only to the stack's protocol, host and port", () => {
   ])
     assert.equal(tried(url, HTTPS), url);
   assert.equal(tried('https://git.example@other.example/lib', HTTPS), 'https://other.example/lib');
+});
+
+test("below another server's repository, no form of URL gets credentials", () => {
+  for (const followed of [HTTPS, SCP])
+    for (const written of ['https://git.example/team/lib', 'git@git.example:team/lib', '../lib'])
+      assert.equal(tried(written, followed, HTTPS, false), 'https://git.example/team/lib');
 });
 
 test('a URL for which the stack has no key or token is read in a way that can work', () => {
