@@ -109,10 +109,11 @@ function historyOf(view: StateView, stack: string, by: Caller | undefined): Hist
   });
 }
 
-/** The repository that the values belong to. Undefined if there are none. */
+/** The repository that the values belong to. Undefined if there are none, not even previous values. */
 function repositoryOfValues(view: StateView, stack: string): string | undefined {
-  const kept = contentOf(view, stack)['url'];
-  return typeof kept === 'string' && !deepEqual(keptValues(view, stack), NO_VALUES) ? kept : undefined;
+  const { url, previous } = contentOf(view, stack);
+  if (typeof url !== 'string') return undefined;
+  return previous === undefined && deepEqual(keptValues(view, stack), NO_VALUES) ? undefined : url;
 }
 
 /** After `down`, an unrelated project may get the same name, as all those in `deploy/compose.yaml` do. */

@@ -66,6 +66,27 @@ test('another repository gets the values of a removed stack only if that is acce
   assert.deepEqual(kept(), FIRST);
 });
 
+test('another repository does not get the previous values either', async () => {
+  const { cluster, follow, set, kept } = await aProject(LEVEL_0_5);
+  await set({ variables: { TOKEN: null }, files: { 'a/key': null } });
+  await cluster.call('stack.remove', { stack });
+  const other = { stack, spec: { ...spec, url: 'https://example.com/blog.git' }, dryRun: false };
+  for (const values of [{}, { previous: true }] as const)
+    await assert.rejects(cluster.call('source.follow', { ...other, values }), /values of another repository/);
+  await follow({ previous: true });
+  assert.deepEqual(kept(), FIRST);
+});
+
+test('a removed value leaves the secret at the next removal', async () => {
+  const { cluster, set } = await aProject(LEVEL_0_5);
+  const stored = (): string => atob(cluster.store.byName('secret', ref)?.spec.data ?? assert.fail());
+  await set({ variables: { TOKEN: null } });
+  await set({ variables: { UNUSED: '1' } });
+  assert.match(stored(), /PLANTED/);
+  await set({ variables: { UNUSED: null } });
+  assert.doesNotMatch(stored(), /PLANTED/);
+});
+
 test('a change touches only the values that it names, and an invalid one none', async () => {
   const { set, kept } = await aProject();
   for (const path of ['../x', '/x', 'a//b', 'b/', ''])
