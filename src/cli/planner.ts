@@ -18,7 +18,7 @@ export function plannerOf(cli: CliEnv, command: SwarmdCommand, api: ApiConnectio
   return {
     ...clusterOf(cli, api),
     files: diskFiles,
-    checkoutMarks,
+    checkoutMarks: (directory, file) => checkoutMarks(cli, directory, file),
     ...(!isRemote(endpoint) && {
       onNode: { createDirectory },
     }),

@@ -1,5 +1,4 @@
 /** Finds out where the files of a deployment by hand come from (ADR 174). */
-import { spawnSync } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { hostname, tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -7,7 +6,7 @@ import { compact } from '../../../base/compact.ts';
 import { isRepositoryPath } from '../../../model/follow/git-names.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
 import type { StackFiles } from '../../../projects/sources.ts';
-import { checkoutRoot } from '../../checkout-marks.ts';
+import { askGit, checkoutRoot, originUrl } from '../../checkout-marks.ts';
 import type { CliEnv } from '../../context.ts';
 
 const NAMES_MAX = 20;
@@ -28,18 +27,12 @@ export function lastingNames({ cwd }: CliEnv, root: string, files: readonly stri
 /** @param directory the project's. */
 export function deployedFromOf(cli: CliEnv, directory: string, files: StackFiles): DeployedFrom {
   const root = checkoutRoot(directory);
-  const git = (...args: string[]): string | undefined => {
-    if (root === null) return undefined;
-    const { status, stdout } = spawnSync('git', args, { cwd: root, env: cli.env, encoding: 'utf8' });
-    return status === 0 ? stdout.trim() : undefined;
-  };
-  const branch = git('symbolic-ref', '--quiet', '--short', 'HEAD');
+  const branch = askGit(cli, root, 'symbolic-ref', '--quiet', '--short', 'HEAD');
   const defaults = [directory, cli.cwd].map((one) => join(one, '.env'));
   const { composeFile, envFile = [] } = files;
   const isDefault = envFile.every((file) => defaults.includes(resolve(cli.cwd, file)));
   return compact({
-    // The URL of a CI job has its token.
-    repository: git('config', '--get', 'remote.origin.url')?.replace(/(?<=^\w+:\/\/)[^/]*@|[?#].*/g, ''),
+    repository: originUrl(cli, root),
     ref: branch === undefined ? undefined : { branch, tag: '' },
     composeFiles: lastingNames(cli, root ?? directory, composeFile),
     envFiles: lastingNames(cli, root ?? directory, isDefault ? [] : envFile),
