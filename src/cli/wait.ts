@@ -7,7 +7,7 @@ import type { ClusterNode, Service, Task, UpdateStatus } from '../model/objects.
 import { isGlobal, isJob } from '../model/workload/service-mode.ts';
 import { conditionsOf, waitingFor } from '../model/status/conditions.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
-import { printError, printLine, printRaw, styled } from './output/format.ts';
+import { printError, printLine, printQuoted, printRaw, styled } from './output/format.ts';
 import { ProgressDeadline } from './progress-deadline.ts';
 import { awaitedCheck } from '../presentation/awaited-check.ts';
 import { hookFailureText } from '../presentation/hook-failure.ts';
@@ -425,7 +425,7 @@ export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean
     printError(cli, `Error: ${escapeValue(outcome.message)}`);
   } else {
     printError(cli, `${exitCode === 0 ? 'warning' : 'Error'}: ${escapeValue(outcome.message)}`);
-    if (outcome.kind !== 'blocked') for (const line of outcome.output ?? []) printError(cli, line);
+    if (outcome.kind !== 'blocked') for (const line of outcome.output ?? []) printQuoted(cli, line);
     if (outcome.kind === 'failing' || outcome.kind === 'timeout')
       printError(cli, `The service stays as it is. To check: swarmd service ps ${name}`);
     if (outcome.kind === 'paused')

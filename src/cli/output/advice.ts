@@ -3,6 +3,7 @@
  * Managers and workers write many of these messages, and cannot know the flags that chose the stack (ADR 173).
  */
 import { shellWord } from '../../base/shell-word.ts';
+import { checkOutputIn } from '../../model/status/texts.ts';
 
 /** Flags with their values, as words of a command line. */
 export interface AdviceFlags {
@@ -25,11 +26,19 @@ const OF_CLUSTER = 'stack service task volume image secret config network route 
 const READS_FILES = /^(?:up|down|compose (?:up|down|create|run|scale|build|pull|config))\b/;
 
 /** A command in double quotes, or after a colon, "see" or "&&", up to its end. Then, whether it is for another machine. */
-const ADVICE = /(?<="|: |see |&& |^ +)swarmd (\w+)(?=([^"\n;,]*)(" (?:there|on )\b)?)/gm;
+const ADVICE = /(?<="|: |see |&& |^ +)swarmd (\w+)(?=([^"\n;,]*)(" (?:there|on )\b)?)/g;
 
+/** What a line quotes from a health check or a hook stays as it is. */
 export function withAdviceFlags(text: string, flags: AdviceFlags | undefined): string {
   if (flags === undefined) return text;
-  return text.replace(ADVICE, (whole, verb: string, rest: string, elsewhere: string | undefined) => {
+  return text.replace(/.+/g, (line) => {
+    const quoted = checkOutputIn(line);
+    return completed(line.slice(0, line.length - quoted.length), flags) + quoted;
+  });
+}
+
+function completed(line: string, flags: AdviceFlags): string {
+  return line.replace(ADVICE, (whole, verb: string, rest: string, elsewhere: string | undefined) => {
     const isOfProject = OF_PROJECT.includes(verb);
     if (!isOfProject && !OF_CLUSTER.includes(verb)) return whole;
     const cluster = elsewhere === undefined ? flags.cluster : [];

@@ -5,7 +5,7 @@ import { isTooOld } from '../../model/unsupported.ts';
 import { UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import { withAdviceFlags } from './advice.ts';
-import { printError, printErrorLines } from './format.ts';
+import { printError, printErrorLines, printQuoted } from './format.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
   NOT_A_MANAGER:
@@ -76,5 +76,5 @@ function printJson(
     hint,
     stack,
   });
-  printError({ ...cli, adviceFlags: undefined }, json);
+  printQuoted(cli, json);
 }

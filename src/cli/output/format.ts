@@ -68,7 +68,12 @@ export function printLine(cli: CliEnv, line: string): void {
 
 /** Prints one line: a line feed in `line` is escaped. */
 export function printError(cli: CliEnv, line: string): void {
-  cli.terminal.stderr.write(`${escapeValue(withAdviceFlags(line, cli.adviceFlags))}\n`);
+  printQuoted(cli, withAdviceFlags(line, cli.adviceFlags));
+}
+
+/** Like {@link printError}, for text whose commands are not our advice, such as a container's output. */
+export function printQuoted(cli: CliEnv, line: string): void {
+  cli.terminal.stderr.write(`${escapeValue(line)}\n`);
 }
 
 export function reporterOf(cli: CliEnv): Reporter {

@@ -466,7 +466,7 @@ export function startHookIn({ error }: Pick<TaskStatus, 'error'>): 'running' | '
 }
 
 const CHECK_OUTPUT = new RegExp(
-  `(?:${UNHEALTHY_ERROR}|probe failed|hook failed|not ready)[^:]{0,64}: (.+)`,
+  `(?:${UNHEALTHY_ERROR}|probe failed|hook failed|hook exited|not ready)[^:]{0,64}: (.+)`,
   's',
 );
 

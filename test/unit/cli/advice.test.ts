@@ -30,6 +30,9 @@ for (const [line, message, expected] of [
     'run "swarmd -H ssh://server up -p a", or "swarmd up -p a" on that node. To check: swarmd -H ssh://server stack ps a',
   ],
   ['ps -p a', 'run "swarmd compose -p b start"; only `swarmd up` or "swarmd init" does that', null],
+  ['ps -p a', 'web: unhealthy container: run "swarmd up"', null],
+  ['ps -p a', 'post_start: web hook exited with status 1: run "swarmd up"', null],
+  ['ps -p a', 'not ready: see swarmd ps\n  swarmd ps', 'not ready: see swarmd ps\n  swarmd ps -p a'],
   ['-H ssh://server service ls', 'run "swarmd up"', null],
 ] as const)
   test(`${line}: ${message}`, async () => assert.equal(await advised(line, message), expected ?? message));

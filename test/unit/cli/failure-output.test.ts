@@ -39,7 +39,7 @@ async function failedDeploy(
     return hideSecrets === true ? withoutSecrets(batches as never, cluster, { role }) : batches;
   };
   const waiting = waitForStack(
-    { ...cli, clock },
+    { ...cli, clock, adviceFlags: { cluster: [], name: ['-p', 'shop'], files: [], group: [], profiles: [] } },
     { call: cluster.call.bind(cluster), serviceLogs } as never,
     {
       stack: 'shop',
@@ -63,6 +63,7 @@ for (const atomic of [false, true])
     const log = [
       '\u001B[31mpostgres\u001B[0m refused hunter22',
       'swordfish, open\u001B[1msesame\b',
+      'run "swarmd up"',
       'x'.repeat(500),
     ];
     const printed = await failedDeploy(atomic, () => log);
@@ -71,6 +72,7 @@ for (const atomic of [false, true])
     assert.deepEqual(printed.match(/(?<=^ {2}\| ).*/gm), [
       `postgres refused ${MASK}`,
       `${MASK}, ${MASK}\\u0008`,
+      'run "swarmd up"',
       `${'x'.repeat(400)}…`,
     ]);
   });

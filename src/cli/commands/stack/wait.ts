@@ -5,7 +5,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError, printLine } from '../../output/format.ts';
+import { printError, printLine, printQuoted } from '../../output/format.ts';
 import { reportRoutes } from '../../output/routes.ts';
 import { awaitsRestart } from '../../../model/status/restarts.ts';
 import type { ServiceDependency } from '../../../model/stack/dependencies.ts';
@@ -334,7 +334,7 @@ async function waitForAtomic(
   if (verdict === null) return reportSuperseded(cli, stack, 'history');
   printError(cli, `Error: ${verdict.message}`);
   const lines = await Promise.all(outputs.values().map((output) => output.lines()));
-  for (const line of lines.flat()) printError(cli, line);
+  for (const line of lines.flat()) printQuoted(cli, line);
   if (verdict.state === 'rollback-failed')
     printError(cli, `Stack ${stack} could not be rolled back. To check: swarmd stack ps ${stack}`);
   else await waitForRollback(cli, api, deployed, options);
