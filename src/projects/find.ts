@@ -11,7 +11,7 @@ import type { ProjectFiles, Workspace } from './ports.ts';
 import { readSources, type StackFiles, type TraefikFlag } from './sources.ts';
 
 /** In the order in which Compose prefers them. */
-const OVERRIDE_FILES = [
+export const OVERRIDE_FILES = [
   'compose.override.yml',
   'compose.override.yaml',
   'docker-compose.override.yml',

@@ -17,6 +17,7 @@ import { requireUnpaused } from '../stack/paused.ts';
 import { asksForFiles, authorityOf, type Deployed } from './authority.ts';
 import { changeService, startService } from './change.ts';
 import { type DeployedProject, isStartable, keyOf, narrowed, readDeployed } from './deployed.ts';
+import { guardFiles } from './files-guard.ts';
 import { awaitServices, inStartOrder } from './lifecycle.ts';
 import { awaitScaleDown } from './replicas.ts';
 import { parseScale, withReplicas } from './scaling.ts';
@@ -102,6 +103,7 @@ export async function changeAsDeployed(
     if (authority.kind === 'other-files' && flags.forceRecreate !== true)
       command.setOptionValue('recreate', false);
     if (authority.kind !== 'deployed') return null;
+    await guardFiles(cli, api, command);
     const project = await selectDeployed(api, command, authority, keys);
     if (scales) return await scale(cli, api, command, project, counts);
     if (counts.size > 0)

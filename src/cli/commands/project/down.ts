@@ -8,6 +8,7 @@ import { chosenName } from '../../flags/inherited.ts';
 import { printError } from '../../output/format.ts';
 import { loadSources } from '../../../projects/sources.ts';
 import { declaredNames, planIfLoadable } from './declared.ts';
+import { guardFiles } from './files-guard.ts';
 import { removeServices, passStopHooks } from './remove.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { nameOf, type Project, type ProjectFlags } from '../../../projects/find.ts';
@@ -48,10 +49,10 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
     project && flags.volumes === true
       ? await loadSources(workspaceOf(cli), { ...project.input, startsNothing: true }, project.files)
       : await planIfLoadable(project);
-  if (keys.length > 0)
-    return await withApi(command, cli, (api) => downServices(cli, api, { stack: name, plan, keys }, flags));
   const disabled = plan?.disabledServices ?? [];
   return await withApi(command, cli, async (api) => {
+    await guardFiles(cli, api, command);
+    if (keys.length > 0) return await downServices(cli, api, { stack: name, plan, keys }, flags);
     const volumes = flags.volumes === true ? await announceVolumes(cli, api, name, plan) : [];
     const deployed =
       disabled.length === 0 && flags.volumes !== true ? [] : await api.call('service.list', { stack: name });

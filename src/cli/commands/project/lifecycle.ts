@@ -16,6 +16,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { noteSharers, warnOfNewContainers, keepsNoContainer } from './lifecycle-notes.ts';
 import { findDeclared } from './declared.ts';
+import { guardFiles } from './files-guard.ts';
 import { reportStopHooks } from './stop-hooks.ts';
 import { clusterLevel } from '../../../projects/level.ts';
 import { stopped } from '../../../model/stack/stopped.ts';
@@ -67,6 +68,7 @@ export function registerVerb(
       .flag('--force', 'go on even if anonymous volumes may be lost')
       .value('-t, --timeout <seconds>', STOP_TIMEOUT);
   runWithApi(command, run, async (api, cli, keys) => {
+    await guardFiles(cli, api, command);
     const project = await findDeclared(cli, api, command, keys);
     const oneOff = keys.length > 0 && project.services.find(({ spec }) => isOneOff(spec));
     if (oneOff && name !== 'stop')

@@ -7,6 +7,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { findDeclared } from './declared.ts';
+import { guardFiles } from './files-guard.ts';
 import { hasStopHooks, reportStopHooks } from './stop-hooks.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { waitUntilStopped } from '../stack/remove.ts';
@@ -29,6 +30,7 @@ export function registerProjectRemove(compose: SwarmdCommand, run: Run): void {
     .flag('-v, --volumes', 'also delete their anonymous volumes');
   runWithApi(command, run, async (api, cli, keys) => {
     const flags = command.opts<RemoveFlags>();
+    await guardFiles(cli, api, command);
     const project = await findDeclared(cli, api, command, keys);
     const services = removable(cli, project, flags.stop === true);
     if (services.length === 0) {

@@ -11,6 +11,7 @@ import { printError, printLine } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
 import { containerName, forContainers, pollTasks, runningContainers, warnOfCopies } from './replicas.ts';
 import { type DeployedProject, findDeployed, narrowed, SERVICES_ARGUMENT } from './deployed.ts';
+import { guardFiles } from './files-guard.ts';
 import { canStop, stop as stopServices } from './lifecycle.ts';
 import { findDeclared } from './declared.ts';
 
@@ -31,6 +32,7 @@ export function registerSignals(compose: SwarmdCommand, run: Run): void {
       force = false,
       removeOrphans,
     } = kill.opts<{ signal: string; force?: boolean; removeOrphans?: boolean }>();
+    await guardFiles(cli, api, kill);
     const project = await (removeOrphans && keys.length === 0 ? findDeployed : findDeclared)(
       cli,
       api,
@@ -48,6 +50,7 @@ export function registerSignals(compose: SwarmdCommand, run: Run): void {
   ] as const) {
     const command = compose.sub(kind, description).argument(...SERVICES_ARGUMENT);
     runWithApi(command, run, async (api, cli, keys) => {
+      await guardFiles(cli, api, command);
       const found = await findDeclared(cli, api, command, keys);
       return await setPaused(
         cli,

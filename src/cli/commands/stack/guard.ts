@@ -4,6 +4,7 @@ import { escapeValue } from '../../../base/control-characters.ts';
 import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { StackChanges, StackView } from '../../../model/stack/api.ts';
 import { type Comparison, verdictOf } from '../../../model/stack/environment-guard.ts';
+import { hasChanges } from '../../../presentation/stack-changes.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { chosenName } from '../../flags/inherited.ts';
@@ -27,9 +28,12 @@ export interface Intent {
   readonly isConfirmed: boolean;
 }
 
-interface Guarded extends Intent {
+interface Compared {
   readonly stack: string;
   readonly comparison: Comparison;
+}
+
+interface Guarded extends Intent, Compared {
   /** Plans the deployment, and changes nothing. */
   readonly preview: () => Promise<StackChanges>;
   /** The values that it would replace. */
@@ -66,20 +70,43 @@ export async function guardDeployment(
   const preview = (): Promise<StackChanges | null> => (planned ??= previewOrNull(cli, guarded));
   const replaced = await guarded.replaced(preview);
   const isRefused = verdictOf(comparison, replaced, isNamed) === 'needs-name';
-  const asks = cli.terminal.isTty && cli.terminal.isInputTty === true && !isConfirmed;
+  const asks = canAsk(cli) && !isConfirmed;
   const summary = summaryLines(guarded, replaced);
   const refusal = [...summary, ...adviceLines(guarded)].join('\n');
   if (!dryRun && (asks || (!quiet && (isRefused || !guarded.showsDiff)))) {
     const plan = await preview();
-    if (plan !== null) printDiff(cli, plan);
+    // The preview builds nothing, so without changes the stack may still not be up to date.
+    if (plan !== null && hasChanges(plan)) printDiff(cli, plan);
   }
   if (isRefused && !dryRun) throw failedPrecondition(refusal);
   const text = isRefused ? `the deployment would be refused: ${refusal}` : summary.join('\n');
   for (const line of `warning: ${text}`.split('\n')) printError(cli, line);
   if (dryRun || !asks) return;
-  cli.terminal.stderr.write(`Deploy it to stack ${stack}? [y/N] `);
-  if (!/^y(es)?$/i.test((await cli.readLine()).trim()))
-    throw failedPrecondition(`nothing was deployed to stack ${stack}`);
+  await confirm(cli, `Deploy it to stack ${stack}?`, `nothing was deployed to stack ${stack}`);
+}
+
+/** The same for a command that deploys nothing, and does not name the stack. */
+export async function guardChange(
+  cli: CliEnv,
+  compared: Compared,
+  details: readonly string[],
+  isRefused: boolean,
+): Promise<void> {
+  const { stack } = compared;
+  const summary = [...summaryLines(compared, []), ...details.map(escapeValue)].join('\n');
+  const advice = `If you mean stack ${stack}, add -p ${stack}; otherwise name your stack with -p`;
+  if (isRefused) throw failedPrecondition(`${summary}\n${advice}`);
+  for (const line of `warning: ${summary}`.split('\n')) printError(cli, line);
+  if (canAsk(cli)) await confirm(cli, `Go on with stack ${stack}?`, `stack ${stack} was not changed`);
+}
+
+function canAsk({ terminal }: CliEnv): boolean {
+  return terminal.isTty && terminal.isInputTty === true;
+}
+
+async function confirm(cli: CliEnv, question: string, declined: string): Promise<void> {
+  cli.terminal.stderr.write(`${question} [y/N] `);
+  if (!/^y(es)?$/i.test((await cli.readLine()).trim())) throw failedPrecondition(declined);
 }
 
 /** The deployment reports its own errors, and a followed stack takes even a commit that lacks its values. */
@@ -93,7 +120,7 @@ async function previewOrNull(cli: CliEnv, { preview }: Guarded): Promise<StackCh
   }
 }
 
-function summaryLines({ stack, comparison }: Guarded, replaced: readonly string[]): string[] {
+function summaryLines({ stack, comparison }: Compared, replaced: readonly string[]): string[] {
   return [
     `stack ${stack} ${TITLES[comparison.kind]}`,
     ...comparison.differences.map(({ deployed, next }) => `  before: ${deployed}; now: ${next}`),

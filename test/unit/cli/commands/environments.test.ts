@@ -236,3 +236,32 @@ test('a script may write its new values to another temporary directory each time
   await deploy('staging.env', 'three', 1);
   assert.equal(running(), 'PASSWORD=two');
 });
+
+for (const deploy of [UP, FOLLOW])
+  test(`no verb changes a ${deploy === UP ? 'deployed' : 'followed'} stack with another environment's flags, unless it is named`, async (t) => {
+    const { clone, enter, run, running } = await aTeam(t);
+    clone('shop');
+    enter('shop', { 'other.yaml': 'services: {web: {image: web}}' });
+    await run([...deploy, ...PRODUCTION]);
+    if (deploy === FOLLOW) await run([...UP, '-p', 'shop', ...PRODUCTION]);
+    for (const verb of ['down -v', 'down web', 'rm -sf', 'stop', 'restart', 'kill', 'pause', 'scale web=0'])
+      assert.match(
+        await run(['compose', ...STAGING, ...verb.split(' ')], 1),
+        /before: .env.production; now: .env.staging\n.*PASSWORD\n.*add -p shop;/,
+      );
+    await run(['down', '-v', '-f', 'other.yaml'], 1);
+    assert.match(await run(['down', '-f', 'other.yaml'], 1, 'n'), /y\/N/);
+    assert.equal(running(), 'PASSWORD=PLANTED1');
+    assert.match(await run(['compose', '-f', 'other.yaml', 'rm']), /warning: stack shop/);
+    for (const flags of [[], PRODUCTION, ['-f', './compose.yaml'], [...STAGING, '-p', 'shop']])
+      assert.doesNotMatch(await run(['compose', ...flags, 'rm'], 0, 'n'), /another/);
+  });
+
+test("the values that down leaves are not deleted with another environment's flags", async (t) => {
+  const { clone, run, followed } = await aTeam(t);
+  clone('shop');
+  await run([...FOLLOW, ...PRODUCTION]);
+  await run(['down', ...PRODUCTION]);
+  assert.match(await run(['down', '-v', ...STAGING], 1), /add -p shop;/);
+  assert.equal(followed()[1], 'PLANTED1');
+});

@@ -1,0 +1,80 @@
+/** The guard of the verbs that change a deployed project, against the flags of another environment (ADR 174). */
+import { firstNames } from '../../../base/counted.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { type Difference, verdictOf } from '../../../model/stack/environment-guard.ts';
+import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
+import type { DeployedFrom } from '../../../model/stack/objects.ts';
+import { OVERRIDE_FILES, type ProjectFlags } from '../../../projects/find.ts';
+import { storesStacks } from '../../../projects/level.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { checkoutRoot } from '../../checkout-marks.ts';
+import type { SwarmdCommand } from '../../command.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { chosenName } from '../../flags/inherited.ts';
+import { compareValues } from '../follow/replaced-values.ts';
+import { deployedFromOf, lastingNames } from '../stack/deployed-from.ts';
+import { findStack, guardChange } from '../stack/guard.ts';
+import { planIfLoadable } from './declared.ts';
+import { findProject, projectName } from './find-project.ts';
+
+interface Origin extends Pick<DeployedFrom, 'composeFiles' | 'envFiles'> {
+  /** The stack may have variables from files whose names it does not know. */
+  readonly isPartial?: boolean;
+}
+
+/** Throws FAILED_PRECONDITION if `-f` or `--env-file` may mean another stack than the one with the derived name. */
+export async function guardFiles(cli: CliEnv, api: ApiConnection, command: SwarmdCommand): Promise<void> {
+  const { file, envFile, volumes } = command.opts<ProjectFlags & { readonly volumes?: boolean }>();
+  if (file.length + envFile.length === 0 || chosenName(cli, command) !== undefined) return;
+  const stack = await projectName(cli, command);
+  const origin = (await storesStacks(api)) ? await originOf(api, stack) : undefined;
+  if (origin === undefined) return;
+  const project = await findProject(cli, command);
+  const { directory } = project.input;
+  const other = (given: readonly string[], known?: readonly string[], defaults = known): Difference[] => {
+    const names = lastingNames(cli, checkoutRoot(directory) ?? directory, given) ?? [];
+    return known === undefined || names.every((name) => (known.length > 0 ? known : defaults)?.includes(name))
+      ? []
+      : [{ deployed: known.join(' + ') || 'the default files', next: names.join(' + ') }];
+  };
+  const isDotEnv =
+    origin.envFiles?.length === 0 && deployedFromOf(cli, directory, project.files).envFiles?.length === 0;
+  const ofFiles = other(file, origin.composeFiles, [...DEFAULT_FILES, ...OVERRIDE_FILES]);
+  const ofVariables = isDotEnv ? [] : other(envFile, origin.envFiles);
+  if (ofFiles.length + ofVariables.length === 0) return;
+  const existing = (await api.call('service.list', { stack })).map(({ spec }) => spec);
+  const changed = changedVariables(existing, await planIfLoadable(project));
+  const differences = [...ofFiles, ...(origin.isPartial === true && changed.length === 0 ? [] : ofVariables)];
+  const comparison = { differences, kind: 'same-application' } as const;
+  const verdict = verdictOf(comparison, changed, false);
+  if (verdict === 'deploy') return;
+  const details = changed.length === 0 ? [] : [`  values that differ: ${firstNames(changed)}`];
+  await guardChange(cli, { stack, comparison }, details, verdict === 'needs-name' || volumes === true);
+}
+
+async function originOf(api: ApiConnection, stack: string): Promise<Origin | undefined> {
+  const { source, deployedFrom } = (await findStack(api, stack)) ?? {};
+  if (source === undefined && deployedFrom !== undefined) return deployedFrom;
+  // After `down`, the values still belong to the data.
+  const { followed, valueFiles } = await compareValues(api, stack, {});
+  const files = source?.spec ?? followed;
+  if (files === undefined) return undefined;
+  const { composeFiles = [], envFiles = [] } = files;
+  return {
+    composeFiles,
+    envFiles: [...envFiles, ...(valueFiles ?? [])],
+    isPartial: valueFiles === undefined,
+  };
+}
+
+/** The variables that have another value in the plan. A release may add or remove one. */
+export function changedVariables(existing: readonly ServiceSpec[], plan: StackPlan | null): string[] {
+  const changed = (plan?.services ?? []).flatMap(({ name, task }) => {
+    const deployed = existing.find((one) => one.name === name)?.task.container.env ?? [];
+    return task.container.env.flatMap((entry) => {
+      const [variable = ''] = entry.split('=', 1);
+      return (deployed.find((one) => one.startsWith(`${variable}=`)) ?? entry) === entry ? [] : variable;
+    });
+  });
+  return [...new Set(changed)];
+}
