@@ -28,6 +28,7 @@ import { attaches, attachmentOf, withAttachFlags, withSingleRun } from './attach
 import { awaitScaleDown } from './replicas.ts';
 import { parseScale, withReplicas } from './scaling.ts';
 import { orphanPolicy, prepareProject, warnOfOrphans } from '../../../projects/prepare.ts';
+import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { plannerOf } from '../../planner.ts';
 import { projectIntent } from '../stack/guard.ts';
 
@@ -173,7 +174,10 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       (await prepareProject(one, loaded, { ...choice, dryRun: true })).plan;
     const byHand = { ...projectIntent(cli, command), plan: loaded, project: selection, planner, prepare };
     const { guardByHand } = await import('../stack/guard-by-hand.ts');
-    const remembered = await guardByHand(cli, api, { ...byHand, onlyAdds: !flags.recreate }, options);
+    const chosen = flags.deps ? withPrerequisites(loaded.services, names) : names;
+    const spares = (service: string): boolean =>
+      !flags.recreate || (!chosen.includes(service) && loaded.services.some(({ name }) => name === service));
+    const remembered = await guardByHand(cli, api, { ...byHand, spares }, options);
     const prepared = await prepareProject(planner, loaded, {
       ...choice,
       dryRun: options.dryRun,

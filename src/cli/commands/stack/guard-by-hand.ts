@@ -26,8 +26,8 @@ interface ByHand extends Intent {
   readonly plan: StackPlan;
   /** Absent for `stack deploy`, which is guarded only if the stack follows a repository. */
   readonly project?: Project;
-  /** It replaces no deployed service, so those still come from where they did. */
-  readonly onlyAdds?: boolean;
+  /** Whether it leaves this deployed service as it is. The stack then still comes from where it did. */
+  readonly spares?: (service: string) => boolean;
   readonly planner: Planner;
   /** The plan as a dry run prepares it. */
   readonly prepare: (planner: Planner) => Promise<StackPlan>;
@@ -74,7 +74,7 @@ export async function guardByHand(
     },
     options,
   );
-  return byHand.onlyAdds === true ? {} : remembered;
+  return existing.some(({ spec }) => byHand.spares?.(spec.name) === true) ? {} : remembered;
 }
 
 function sideOf(cli: CliEnv, { plan, project }: ByHand, from: DeployedFrom = {}, followed?: string): Side {
