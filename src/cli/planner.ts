@@ -11,8 +11,13 @@ import type { ApiConnection, CliEnv } from './context.ts';
 import { registriesOf } from './image-digest.ts';
 import { clusterOf } from './output/format.ts';
 
-/** @param deploys false for a command that only builds. */
-export function plannerOf(cli: CliEnv, command: SwarmdCommand, api: ApiConnection, deploys = true): Planner {
+/** @param use what the command's builds are for. The images of a `one-off` do not become the stack's. */
+export function plannerOf(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  api: ApiConnection,
+  use: 'deployment' | 'later' | 'one-off' = 'deployment',
+): Planner {
   const endpoint = endpointOf(command, cli);
   const { quiet = false, quietBuild = false } = command.opts<{ quiet?: boolean; quietBuild?: boolean }>();
   return {
@@ -25,7 +30,14 @@ export function plannerOf(cli: CliEnv, command: SwarmdCommand, api: ApiConnectio
     registries: registriesOf(cli, command, api),
     build: async (plan) =>
       (await import('./commands/image/build.ts')).buildPlan(
-        { cli, command, api, quiet: quiet || quietBuild, deploys },
+        {
+          cli,
+          command,
+          api,
+          quiet: quiet || quietBuild,
+          deploys: use !== 'later',
+          isOneOff: use === 'one-off',
+        },
         plan,
       ),
     isRunByCompose: async (name) => {

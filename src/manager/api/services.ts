@@ -60,7 +60,7 @@ export async function createService(
   signal: AbortSignal,
 ): Promise<ServiceView & Warned> {
   const { view } = context;
-  const service = newService(context, withPushedImages(view, requestedSpec(params.spec)));
+  const service = newService(context, withPushedImages(view, requestedSpec(params.spec), context.caller));
   requireNoCycle(view, [service.spec]);
   const credentials = serviceLoginActions(view, context.caller, service, params.registryAuth ?? null);
   return await commitService(
@@ -90,7 +90,11 @@ export async function updateService(
 ): Promise<ServiceView & Warned> {
   const current = findService(context.view, params.ref);
   const spec = requestedSpec(params.spec, current.spec);
-  const asked = updatedService(context, current, withPushedImages(context.view, spec, current.spec));
+  const asked = updatedService(
+    context,
+    current,
+    withPushedImages(context.view, spec, context.caller, current.spec),
+  );
   const undone = stoppedAtGoodVersion(context.view, current, asked.spec, context.nowMs());
   const next = undone ?? asked;
   requireVersion(current, params.version);

@@ -1,11 +1,13 @@
 /** From a requested spec to a stored service: what the methods of services, stacks and frameworks share. */
 import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { isObject } from '../../base/is-object.ts';
+import type { Caller } from '../../model/access/caller.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { type Service, STACK_LABEL, type Tables } from '../../model/objects.ts';
+import type { ClusterImage } from '../../model/images/objects.ts';
 import { withExactImages } from '../../model/images/resolve.ts';
-import { seenByStack } from '../../model/images/stack-names.ts';
+import { seenByDeployer, seenByStack } from '../../model/images/stack-names.ts';
 import { namesOnlyProblem } from '../../model/network/names-only.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
@@ -42,11 +44,26 @@ function withoutUnmountedPolicies(spec: ServiceSpec, current: ServiceSpec): Serv
   return volumePolicies === undefined ? spec : { ...spec, volumePolicies };
 }
 
+/** The cluster's images, with the names that mean them in the stack. `by` is undefined for an admin. */
+export function pushedImages(
+  view: StateView,
+  stack: string | undefined,
+  by: Caller | undefined,
+): readonly ClusterImage[] {
+  const images = [...view.all('image')];
+  return seenByStack(by === undefined || by.role === 'admin' ? images : seenByDeployer(images), stack);
+}
+
 /** Resolves the names of pushed images in a parsed spec, for clients that do not know them, such as Docker's. */
-export function withPushedImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
+export function withPushedImages(
+  view: StateView,
+  spec: ServiceSpec,
+  by?: Caller,
+  current?: ServiceSpec,
+): ServiceSpec {
   if (view.count('image') === 0) return spec;
   const running = current && { spec: current, keepsBuilds: false };
-  const images = seenByStack([...view.all('image')], spec.labels[STACK_LABEL]);
+  const images = pushedImages(view, spec.labels[STACK_LABEL], by);
   // Some rules across fields concern the image and the platforms.
   return required(validateServiceSpec(withExactImages(spec, images, running)));
 }

@@ -253,6 +253,14 @@ export const features: readonly Feature[] = [
       'object' in action && action.table === 'cluster' && action.object.spec.router?.dashboard !== undefined,
   },
   {
+    name: "the mark of a deployer's build",
+    level: LEVEL_0_5,
+    isUsedBy: (action) =>
+      'object' in action &&
+      action.table === 'image' &&
+      action.object.builds?.some((one) => 'isConfined' in one) === true,
+  },
+  {
     name: "a stack's own name for an image",
     level: LEVEL_0_5,
     isUsedBy: (action) => 'object' in action && action.table === 'image' && 'builtFor' in action.object,

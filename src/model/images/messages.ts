@@ -28,6 +28,8 @@ export interface PushedBuild {
   readonly name: string;
   /** False for `compose build`, whose images may be meant for a stack of another name. */
   readonly deploys: boolean;
+  /** The image is for one job, and takes no name. */
+  readonly isOneOff?: boolean | undefined;
 }
 
 /** The digests in a node's store. */

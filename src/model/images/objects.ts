@@ -33,6 +33,8 @@ export interface StackBuild {
   readonly builtAt: number;
   /** The stack has built the name again, or someone has pushed it. */
   readonly isReplaced?: true;
+  /** A non-admin has built it, so it does not count for an admin. */
+  readonly isConfined?: true;
 }
 
 export interface BuildStamp {
@@ -44,6 +46,8 @@ export interface BuildStamp {
   readonly nodeId: NodeId;
   /** Orders the builds of one stack. */
   readonly number: number;
+  /** A non-admin has built it, so no admin's build reuses it. Since feature level 10. */
+  readonly isConfined?: true;
 }
 
 export interface ImageView extends Omit<ClusterImage, 'builds'> {

@@ -15,6 +15,8 @@ export interface UploadedBuilds extends BuildSession {
   readonly builds: readonly PackedBuild[];
   /** `X-Registry-Auth` values for the base images. */
   readonly registryAuths: readonly string[];
+  /** @see PushedBuild.isOneOff */
+  readonly isOneOff?: boolean | undefined;
 }
 
 export interface ArchivePlace {

@@ -1,7 +1,7 @@
 /** What the cluster knows of the files that a remote `up` has sent (ADR 100). */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { type Secret, type Service, STACK_LABEL, type Task } from '../objects.ts';
-import { containersOf } from '../pod.ts';
+import { allMounts, containersOf, mapContainers } from '../pod.ts';
 import type { ServiceSpec, TaskSpec } from '../spec.ts';
 import { isTaskVolume } from '../volumes/mounts.ts';
 import { bundleOf, SENT_PACKED_BYTES_MAX } from './bundle.ts';
@@ -56,6 +56,20 @@ export function withVolumes(spec: ServiceSpec, label: string, volumes: readonly 
   if (volumes.length === 0) return spec;
   const all = new Set([...(spec.labels[label]?.split(',') ?? []), ...volumes]);
   return { ...spec, labels: { ...spec.labels, [label]: [...all].sort().join() } };
+}
+
+/** The service without the files that it would put into a volume of `others`, or remove from it. */
+export function withoutSharedFiles(spec: ServiceSpec, others: readonly ServiceSpec[]): ServiceSpec {
+  const mounts = others.flatMap(({ task }) => allMounts(task));
+  const isShared = (volume: string | null): boolean =>
+    mounts.some((one) => one.source === volume && !isTaskVolume(one));
+  const task = mapContainers(spec.task, (container) => ({
+    ...container,
+    secrets: container.secrets.filter((one) => !isShared(bundleOf(one))),
+  }));
+  const { [BLANK_LABEL]: _blank, ...labels } = spec.labels;
+  const blank = blankVolumes(spec).filter((volume) => !isShared(volume));
+  return withVolumes({ ...spec, labels, task }, BLANK_LABEL, blank);
 }
 
 /** A deployment that keeps a service's containers adds no blank volume, whose files some later task would delete. */

@@ -9,7 +9,12 @@ const digest = z.string().refine(isDigest);
 const word = z.string().max(64);
 const name = z.string().refine((text) => imageReferenceProblem(text) === null);
 
-export const pushedBuild = z.object({ stack: z.string().min(1).max(255), name, deploys: z.boolean() });
+export const pushedBuild = z.object({
+  stack: z.string().min(1).max(255),
+  name,
+  deploys: z.boolean(),
+  isOneOff: z.boolean().optional(),
+});
 
 function parser<T>(what: string, schema: z.ZodType): (value: unknown) => T {
   return (value) => {

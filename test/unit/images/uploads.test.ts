@@ -5,9 +5,12 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { failedPrecondition } from '../../../src/base/errors.ts';
 import { checkedArchive } from '../../../src/builds/node/checked-archives.ts';
 import { connectApi } from '../../../src/http/client.ts';
+import { reusableImage } from '../../../src/manager/controllers/images/build-plan.ts';
 import { clusterDigest } from '../../../src/model/images/reference.ts';
+import { STACK_LABEL } from '../../../src/model/objects.ts';
 import { type Entry, tarOf } from '../../../src/worker/runtime/artifacts/entries.ts';
 import { aCaller } from '../../support/access/scene.ts';
 import { filesOf, packProject } from '../../support/fixtures/builds.ts';
@@ -126,4 +129,60 @@ test("a deployer's build does not become the image of a service that only an adm
   const { exitCode, stderr } = await site.cli.runAs(DEPLOYER, 'compose', 'build');
   assert.equal(exitCode, 0, stderr);
   assert.equal(await asAdmin(), before);
+});
+
+test("a deployer's earlier build means nothing to an admin, and does not displace the admin's", async () => {
+  await using site = await aSite();
+  await site.grant();
+  const digestOf = (name: string) =>
+    clusterDigest(site.store.byName('service', name).spec.task.container.image);
+  const addAgent = async (key: string) => {
+    writeFiles(site.root, { 'admin.yaml': `services: {${key}: {image: app, privileged: true}}` });
+    const { exitCode, stderr } = await site.cli.run('up', '--no-wait', '-p', 'shop', '-f', '../admin.yaml');
+    assert.equal(exitCode, 0, stderr);
+    return digestOf(`shop_${key}`);
+  };
+  await site.up();
+  assert.equal(await addAgent('first'), null);
+  const create = ['service', 'create', '-d', '--name', 'shop_own', '-l', `${STACK_LABEL}=shop`, 'app'];
+  assert.equal((await site.cli.run(...create)).exitCode, 0);
+  assert.equal(digestOf('shop_own'), null);
+  writeFiles(site.cli.cwd, { app: 'source:admin ' });
+  await site.cli.run('compose', 'build', '-H', `unix://${site.cli.node.socketPath}`);
+  await site.cli.runAs(DEPLOYER, 'compose', 'build');
+  assert.equal(await addAgent('second'), site.tags.get('app:latest'));
+  const { exitCode, stderr } = await site.up('--no-build', '-p', 'shop');
+  assert.equal(exitCode, 0, stderr);
+  assert.equal(digestOf('shop_web'), `sha256:${site.orders[1].recipe.context}`);
+});
+
+test("an admin's build does not reuse a deployer's", async () => {
+  await using site = await aSite();
+  await site.grant();
+  await site.up();
+  const [{ id, builds }] = site.store.all('image');
+  const reused = (isConfined: boolean) =>
+    reusableImage(site.store, { stack: 'shop', isConfined }, site.orders[0], builds[0].inputs)?.id;
+  assert.deepEqual([reused(true), reused(false)], [id, undefined]);
+});
+
+test('what "run --build" builds from other files is only for its job', async () => {
+  await using site = await aSite();
+  await site.grant();
+  await site.up();
+  const names = () => [...site.store.all('image')].flatMap((one) => [...one.names, ...(one.builtFor ?? [])]);
+  const before = names();
+  site.cli.cwd = join(site.root, 'clone/shop');
+  const compose = 'services: {web: {build: ., image: app}}';
+  writeFiles(site.cli.cwd, { 'compose.yaml': compose, Dockerfile: 'FROM scratch', app: 'source:clone ' });
+  for (const node of site.store.all('node')) {
+    const object = { ...node, description: { ...node.description, featureLevel: 10 } };
+    site.cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  }
+  const run = ['compose', 'run', '--build', '-H', `unix://${site.cli.node.socketPath}`, 'web'];
+  for (const start of [() => site.cli.run(...run), () => site.cli.runAs(DEPLOYER, ...run)]) {
+    site.cli.interceptors.set('service.create', () => Promise.reject(failedPrecondition('enough')));
+    assert.match((await start()).stderr, /enough/);
+  }
+  assert.deepEqual([site.store.count('image'), names(), site.tags.size], [3, before, 0]);
 });

@@ -30,6 +30,8 @@ export interface BuildCommand {
   readonly quiet: boolean;
   /** @see PushedBuild.deploys */
   readonly deploys: boolean;
+  /** @see PushedBuild.isOneOff */
+  readonly isOneOff: boolean;
 }
 
 /** Each image has the name that its build gives it. */
@@ -74,7 +76,7 @@ async function buildAsDeployer(context: BuildCommand, plan: StackPlan): Promise<
   const { withRegistryAuth = false } = command.opts<{ withRegistryAuth?: boolean }>();
   const { buildThroughLeader } = await import('./node-builds.ts');
   return await showing(context, (onOutput) =>
-    buildThroughLeader(cli, api, plan, { withRegistryAuth, onOutput }),
+    buildThroughLeader(cli, api, plan, { withRegistryAuth, isOneOff: context.isOneOff, onOutput }),
   );
 }
 
@@ -96,7 +98,7 @@ async function showing<T>(
 }
 
 async function store(
-  { cli, api, quiet, deploys }: BuildCommand,
+  { cli, api, quiet, deploys, isOneOff }: BuildCommand,
   stack: string,
   engineHost: string,
   { tag, image, tags }: BuildResult,
@@ -109,7 +111,11 @@ async function store(
     await giveNames([image, ...tags]);
     return await api.call('image.push', { image });
   }
-  const pushed = await api.call('image.push', { image: tag, build: { stack, name: image, deploys } });
+  const pushed = await api.call('image.push', {
+    image: tag,
+    build: { stack, name: image, deploys, isOneOff },
+  });
+  if (isOneOff) return { ...pushed, names: [imageName(image)] };
   const hasName = pushed.names.includes(imageName(image));
   // `docker push` may follow `compose build`.
   await giveNames(hasName || !deploys ? [image, ...tags] : tags);

@@ -20,6 +20,7 @@ const IDLE_MS = 50;
 
 interface NodeBuildOptions {
   readonly withRegistryAuth: boolean;
+  readonly isOneOff: boolean;
   readonly onOutput: (text: string) => void;
 }
 
@@ -27,7 +28,7 @@ export async function buildThroughLeader(
   cli: CliEnv,
   api: ApiConnection,
   { name: stack, builds: wanted, services }: StackPlan,
-  { withRegistryAuth, onOutput }: NodeBuildOptions,
+  { withRegistryAuth, isOneOff, onOutput }: NodeBuildOptions,
 ): Promise<readonly NamedImage[]> {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'swarmd-'));
   const builds = await packBuilds(wanted, diskFiles, directory.path, services);
@@ -48,7 +49,7 @@ export async function buildThroughLeader(
       if (piece === undefined && output === '') await sleep(cli.clock, IDLE_MS, signal);
     }
   };
-  const built = api.call('image.build', { ...session, builds, registryAuths }, { signal });
+  const built = api.call('image.build', { ...session, builds, registryAuths, isOneOff }, { signal });
   const fed = feed().catch((error: unknown) => broken.abort(error));
   try {
     return await built;

@@ -66,7 +66,7 @@ export function registerProjectBuild(compose: SwarmdCommand, run: Run): void {
             },
     }));
     if (builds.length === 0) printError(cli, 'warning: no service to build');
-    await buildImages(plannerOf(cli, command, api, false), { ...part, builds });
+    await buildImages(plannerOf(cli, command, api, 'later'), { ...part, builds });
   });
 }
 

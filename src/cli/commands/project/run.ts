@@ -3,6 +3,7 @@ import { assertDefined } from '../../../base/assert.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ObjectChange } from '../../../model/stack/api.ts';
+import { withoutSharedFiles } from '../../../model/stack/sent-files.ts';
 import { warningsOf } from '../../../model/status/texts.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
@@ -19,7 +20,7 @@ import { keepBuiltImages } from '../../../projects/builds.ts';
 import { projectOptionsOf } from './options.ts';
 import { applyStack } from '../stack/deployment.ts';
 import { reportWarnings } from '../../../projects/warnings.ts';
-import { warnOfOtherFiles } from '../stack/other-files.ts';
+import { warnOfOtherFiles, withOtherFiles } from '../stack/other-files.ts';
 import { TRAEFIK_FLAG, workspaceOf } from '../stack/compose-files.ts';
 import { requireUnpaused } from '../stack/paused.ts';
 import { replacedBy } from './recreate.ts';
@@ -205,16 +206,21 @@ async function prepare(
   const flags = command.opts<RunFlags>();
   const options = projectOptionsOf(cli, command);
   const needed = flags.deps ? withPrerequisites(whole.services, [name]) : [name];
-  const { plan } = await prepareProject(plannerOf(cli, command, api), whole, {
+  const planner = plannerOf(cli, command, api, sparesDeployed ? 'one-off' : 'deployment');
+  const { plan } = await prepareProject(planner, whole, {
     names: [name],
     deps: flags.deps,
     builds: flags.build === true ? 'all' : 'missing',
   });
   const present = sparesDeployed ? await api.call('service.list', { stack: plan.name }) : [];
+  const untouched = present.flatMap(({ spec }) => (isOneOff(spec) ? [] : spec));
   const { spared = [], deploys = [] } = Object.groupBy(needed.slice(0, -1), (one) =>
     present.some(({ spec }) => spec.name === one) ? 'spared' : 'deploys',
   );
-  const others = partOf(plan, deploys);
+  const part = partOf(plan, deploys);
+  const others = sparesDeployed
+    ? { ...part, services: part.services.map((spec) => withoutSharedFiles(spec, untouched)) }
+    : part;
   let changes: readonly ObjectChange[] = [];
   await applyStack(cli, api, await keepBuiltImages(api, others), {
     ...options,
@@ -252,6 +258,14 @@ async function prepare(
       return version === undefined || names.includes(reference.name) ? reference : { id: '', name: version };
     },
   );
+  if (sparesDeployed) {
+    const users = withOtherFiles([prepared], untouched).join(', ');
+    if (users !== '')
+      printWarnings(cli, [
+        `the command shares a directory with ${users}, so it sees the deployed files there, and not yours. To send yours, run "swarmd up" first`,
+      ]);
+    return withoutSharedFiles(prepared, untouched);
+  }
   const deployed = existing.map(({ spec }) => spec);
   warnOfOtherFiles(cli, [prepared], deployed);
   return prepared;

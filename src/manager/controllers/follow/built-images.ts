@@ -4,7 +4,6 @@ import type { FollowedSource } from '../../../model/follow/source.ts';
 import type { ClusterImage } from '../../../model/images/objects.ts';
 import { clusterDigest, clusterReference, shownName } from '../../../model/images/reference.ts';
 import { imagesOfServices } from '../../../model/images/resolve.ts';
-import { mayChange } from '../../admission/confinement.ts';
 import { newAttempt, putAttempt } from '../../records/stacks/attempts.ts';
 import { revisionOf, revisionsOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
@@ -38,10 +37,15 @@ function builtImages(view: StateView, { id, applied, failure }: FollowedSource):
 
 /** Gives a commit's images their names in the stack, and an admin's in the cluster. Call it once the services are up. */
 export function nameBuiltImages(view: StateView, source: FollowedSource): Action[] {
-  const images = new Map(builtImages(view, source).map(({ name, image }) => [name, image.id]));
-  const takes = source.by === undefined || source.by.role === 'admin' ? 'unused' : 'never';
-  const isOpen = source.by && mayChange(view, source.by);
-  return naming(view, { stack: source.id, images, takes, isOpen }, source.applied.at);
+  const { id: stack, by, applied } = source;
+  const isConfined = by !== undefined && by.role !== 'admin';
+  // An admin's commit may have left a service on a deployer's build.
+  const own = builtImages(view, source).filter(
+    ({ image }) =>
+      isConfined || image.builds?.some((one) => one.stack === stack && one.isConfined !== true) === true,
+  );
+  const images = new Map(own.map(({ name, image }) => [name, image.id]));
+  return naming(view, { stack, images, takes: isConfined ? 'never' : 'unused', isConfined }, applied.at);
 }
 
 /** Whether a user has deployed, rolled back or restored since the commit, perhaps to undo a bad migration. */

@@ -12,7 +12,6 @@ import {
   type SourceSpec,
 } from '../../../model/follow/source.ts';
 import { registryOf } from '../../../model/image-reference.ts';
-import { seenByStack } from '../../../model/images/stack-names.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import type { Service } from '../../../model/objects.ts';
 import { containersOf } from '../../../model/pod.ts';
@@ -24,6 +23,7 @@ import type { ResolvedImage } from '../../../registry/resolve-image.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import type { LoadedCommit, Remote, Repositories } from '../../calls/repositories.ts';
 import { required } from '../../calls/required.ts';
+import { pushedImages } from '../../calls/service-specs.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { StateView } from '../../state/view.ts';
 import type { DeploymentRequest } from '../stacks/deployment.ts';
@@ -90,7 +90,7 @@ export async function prepareCommit(
       ? await pinServices(
           spec.resolveImage,
           files.services,
-          { existing, pushed: seenByStack([...view.all('image')], stack) },
+          { existing, pushed: pushedImages(view, stack, by) },
           resolve,
         )
       : files.services;

@@ -1,6 +1,7 @@
 /** Decides whether an image of a commit is built, and on which node (ADR 159). */
 import { hash } from 'node:crypto';
 import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
+import type { BuildRights } from '../../../model/access/build-rights.ts';
 import { type BuiltBase, contextsOf, isArchiveId, type PackedBuild } from '../../../model/images/builds.ts';
 import type { BuildStamp, ClusterImage } from '../../../model/images/objects.ts';
 import { imageName } from '../../../model/images/reference.ts';
@@ -99,7 +100,7 @@ function runsOn(platform: Platform, hosts: readonly ClusterNode[]): boolean {
 /** The image that the stack last built from these inputs, if the service can still get it and run it. */
 export function reusableImage(
   view: StateView,
-  stack: string,
+  { stack, isConfined }: BuildRights,
   build: PackedBuild,
   inputs: string,
 ): ClusterImage | undefined {
@@ -107,6 +108,8 @@ export function reusableImage(
   return history(view, stack).find(
     (one) =>
       one.inputs === inputs &&
+      // Its builder chose the values of the secrets.
+      (isConfined || one.isConfined !== true) &&
       runsOn(one.image.platform, hosts) &&
       nodesAmong(view, one.image.holders).some(isNodeUp),
   )?.image;

@@ -24,6 +24,7 @@ import { parseRegistration } from '../../../model/validation/images.ts';
 import type { RpcConnection } from '../../../rpc/types.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext, FollowContext } from '../../calls/context.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import { masking } from './build-mask.ts';
 import { buildNodes, inputsOf, isAlwaysBuilt, reusableImage, stamping } from './build-plan.ts';
 import { copyCandidates, copyTargets, nodesAmong } from './plan.ts';
@@ -120,7 +121,7 @@ async function obtain(
   const { stack } = request.rights;
   const inputs = inputsOf(build, bases);
   const known =
-    request.isForced || isAlwaysBuilt(build) ? undefined : reusableImage(view, stack, build, inputs);
+    request.isForced || isAlwaysBuilt(build) ? undefined : reusableImage(view, request.rights, build, inputs);
   if (known !== undefined) {
     request.onOutput(`Reusing ${build.image}: it was built from the same files and settings\n`);
     return known.id;
@@ -128,11 +129,9 @@ async function obtain(
   const { nodeId, built } = await buildOnBestNode(context, request, build, bases, signal);
   const pushed = { ...built, name: imageName(build.image) };
   await commitLatest(context, () => registration(view, nodeId, pushed, context.nowMs(), false), signal);
-  await commitLatest(
-    context,
-    () => [stamping(view, recordOf(context, built.digest), { stack, inputs, from: build.from, nodeId })],
-    signal,
-  );
+  const isConfined = request.rights.isConfined && clusterLevel(view) >= LEVEL_0_5;
+  const stamp = { stack, inputs, from: build.from, nodeId, ...(isConfined && { isConfined }) };
+  await commitLatest(context, () => [stamping(view, recordOf(context, built.digest), stamp)], signal);
   return built.digest;
 }
 

@@ -41,7 +41,7 @@ export const nodeCalls: Readonly<Record<string, NodeCall>> = {
       // A push is meant for all stacks, also for those that have built the name.
       const replace = (image: ClusterImage): ClusterImage => withReplaced(image, (one) => one.name === name);
       await commitLatest(context, () => updating(view, replace), signal);
-    } else {
+    } else if (build.isOneOff !== true) {
       const { stack, deploys } = build;
       const takes = deploys || objectsOf(view, stack).services.length > 0 ? 'unused' : 'always';
       const images = new Map([[name, digest]]);

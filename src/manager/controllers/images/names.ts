@@ -2,16 +2,16 @@
  * Decides which names the result of a build takes (ADR 175).
  * Invariants:
  * - A deployment never changes what a name means for another stack that uses it.
- * - A non-admin's build takes no name that a service beyond its rights uses.
+ * - A non-admin's build never changes what a name means for an admin.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { withoutDigest } from '../../../model/image-reference.ts';
 import type { ClusterImage, StackBuild } from '../../../model/images/objects.ts';
 import { clusterReference, imageName } from '../../../model/images/reference.ts';
-import { imagesOfServices, mountedImages } from '../../../model/images/resolve.ts';
+import { imagesOfServices } from '../../../model/images/resolve.ts';
 import { builtNames } from '../../../model/images/stack-names.ts';
-import { type Service, STACK_LABEL } from '../../../model/objects.ts';
+import { STACK_LABEL } from '../../../model/objects.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
@@ -25,29 +25,18 @@ export interface BuiltNames {
   readonly images: ReadonlyMap<string, string>;
   /** When they also take their names in the cluster. `unused`: unless another stack relies on the name. */
   readonly takes: 'always' | 'unused' | 'never';
-  /** Whether their builder may change a service. Absent for an admin. */
-  readonly isOpen?: ((service: Service) => boolean) | undefined;
-}
-
-function isAmong(images: readonly string[], name: string): boolean {
-  const spellings = [name, imageName(withoutDigest(clusterReference(name, '')))];
-  return images.some((image) => image !== '' && spellings.includes(imageName(image)));
-}
-
-/** The images of the stack's services that the builder may not change. An admin's next deployment resolves their names. */
-function lockedImages(view: StateView, { stack, isOpen = () => true }: BuiltNames): string[] {
-  return [...view.all('service')]
-    .filter((service) => service.spec.labels[STACK_LABEL] === stack && !isOpen(service))
-    .flatMap(({ spec }) => [...imagesOfServices([spec]), ...mountedImages(spec.task)]);
+  /** A non-admin has built them. */
+  readonly isConfined?: boolean;
 }
 
 /** Whether another stack runs an image of this name, and has no build of its own that would come first. */
 function isReliedOn(view: StateView, name: string, stack: string): boolean {
+  const spellings = [name, imageName(withoutDigest(clusterReference(name, '')))];
   return [...view.all('service')].some(({ spec }) => {
     const other = spec.labels[STACK_LABEL] ?? stack;
     return (
       other !== stack &&
-      isAmong(imagesOfServices([spec]), name) &&
+      imagesOfServices([spec]).some((image) => image !== '' && spellings.includes(imageName(image))) &&
       ![...view.all('image')].some((image) => builtNames(image, other).includes(name))
     );
   });
@@ -71,14 +60,13 @@ export function updating(view: StateView, change: (image: ClusterImage) => Clust
 
 /** Makes registered images the stack's latest builds. */
 export function naming(view: StateView, built: BuiltNames, nowMs: number): Action[] {
-  const { stack, takes } = built;
-  const locked = lockedImages(view, built);
-  const images = new Map([...built.images].filter(([name]) => !isAmong(locked, name)));
+  const { stack, images, takes, isConfined = false } = built;
   const recordsStacks = clusterLevel(view) >= LEVEL_0_5;
   const taken = [...images.keys()].filter(
     (name) => takes === 'always' || (takes === 'unused' && !(recordsStacks && isReliedOn(view, name, stack))),
   );
-  const isOver = (one: StackBuild): boolean => one.stack === stack && images.has(one.name);
+  const isOver = (one: StackBuild): boolean =>
+    one.stack === stack && images.has(one.name) && (!isConfined || one.isConfined === true);
   return updating(view, (image) => {
     const own = [...images.keys()].filter((name) => images.get(name) === image.id);
     const names = [...new Set([...image.names, ...taken])].filter(
@@ -87,8 +75,8 @@ export function naming(view: StateView, built: BuiltNames, nowMs: number): Actio
     const named = { ...withReplaced(image, isOver), names };
     if (!recordsStacks || own.length === 0) return named;
     const builtFor = [
-      ...own.map((name) => ({ stack, name, builtAt: nowMs })),
-      ...(named.builtFor ?? []).filter((one) => one.stack !== stack || !own.includes(one.name)),
+      ...own.map((name) => ({ stack, name, builtAt: nowMs, ...(isConfined && { isConfined }) })),
+      ...(named.builtFor ?? []).filter((one) => !isOver(one) || !own.includes(one.name)),
     ];
     return { ...named, builtFor: builtFor.slice(0, STACK_BUILDS_MAX) };
   });

@@ -23,7 +23,6 @@ import type {
   BuildSession,
 } from '../../../model/images/uploads.ts';
 import { admitBuild } from '../../admission/builds.ts';
-import { mayChange } from '../../admission/confinement.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { naming } from './names.ts';
@@ -149,11 +148,12 @@ export async function buildUploaded(
       // To a client, UNAVAILABLE means that the leader was lost.
       throw hasCode(error, 'UNAVAILABLE') ? failedPrecondition(errorMessage(error)) : error;
     });
+    if (params.isOneOff === true) return built;
     const images = new Map(built.flatMap(({ id, names }) => names.map((name) => [name, id] as const)));
-    const isOpen = mayChange(context.view, context.caller);
+    const { isConfined } = rights;
     await commitLatest(
       context,
-      () => naming(context.view, { stack, images, takes: 'never', isOpen }, context.nowMs()),
+      () => naming(context.view, { stack, images, takes: 'never', isConfined }, context.nowMs()),
       signal,
     );
     return built;

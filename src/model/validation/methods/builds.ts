@@ -58,6 +58,7 @@ export const buildShapes = {
         .max(buildLimits.imagesPerCommit)
         .describe('Each context is the SHA-256 of a tar archive.'),
       registryAuths: texts.max(100).describe('`X-Registry-Auth` values for the base images.'),
+      isOneOff: z.boolean().optional().describe('The images take no names in the stack.'),
     },
   },
   'image.feed': {

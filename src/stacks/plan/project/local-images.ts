@@ -6,7 +6,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ImageView } from '../../../model/images/objects.ts';
 import { clusterReference, engineImage, imageName } from '../../../model/images/reference.ts';
 import { imageNamed, imagesOfServices, mountedImages } from '../../../model/images/resolve.ts';
-import { isBuildOfOthers } from '../../../model/images/stack-names.ts';
+import { isBuildOfOthers, isDeployersBuild, latestBuilds } from '../../../model/images/stack-names.ts';
 import { byCreation, replicaKey } from '../../../model/slots/slot.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { type HeldImage, predatesProjects, type StackInventory } from '../../../model/stack/project.ts';
@@ -55,13 +55,7 @@ export function withoutBuilds(
     return pushed.some((image) =>
       isCopyOf(image, copy)
         ? isBuildOfOthers(image, name, stack)
-        : image.builtFor?.some(
-            (one) =>
-              one.stack === stack &&
-              one.name === name &&
-              one.isReplaced !== true &&
-              one.builtAt > copy.changedAt,
-          ),
+        : latestBuilds(image, stack).some((one) => one.name === name && one.builtAt > copy.changedAt),
     );
   };
   const nodes = inventory.nodes.map((node) => ({
@@ -90,6 +84,7 @@ export function shareableNames(inventory: StackInventory, services: readonly Ser
 export function knownImage({ pushed, deployed }: ImageFacts, name: string): ImageView | undefined {
   const running = new Set(deployed.flatMap(({ spec }) => imagesUsedBy(spec)));
   return pushed
+    .filter((image) => !isDeployersBuild(image) || image.names.length > 0)
     .filter(({ id, names }) => names.includes(imageName(name)) || running.has(clusterReference(name, id)))
     .toSorted((a, b) => b.meta.createdAt - a.meta.createdAt)[0];
 }

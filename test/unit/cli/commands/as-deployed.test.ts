@@ -9,6 +9,7 @@ import type { CliEnv } from '../../../../src/cli/context.ts';
 import type { Caller } from '../../../../src/model/access/caller.ts';
 import type { ServiceView } from '../../../../src/model/api.ts';
 import { isOneOff } from '../../../../src/model/stack/one-off.ts';
+import { sharedBundles } from '../../../../src/model/stack/sent-files.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
@@ -228,4 +229,47 @@ test("a clone that replaces no service does not become the stack's checkout", as
   await swarmd('up --no-wait --no-recreate -p shop');
   assert.match(settings(await job('compose run web')), /PASSWORD=production/);
   assert.equal(service('shop_db').specVersion, specVersion);
+});
+
+test("a clone becomes the stack's checkout only once it deploys all services", async (t) => {
+  const { cli, enter, swarmd, service, job } = await shop(t);
+  const { specVersion } = service('shop_db');
+  enter('clone/shop', { 'compose.yaml': FILE, '.env': 'PASSWORD=colleague' });
+  await swarmd('up --no-wait --no-deps -p shop web');
+  await job('compose run web');
+  assert.equal(service('shop_db').specVersion, specVersion);
+  await swarmd('up --no-wait -p shop web');
+  cli.env['PASSWORD'] = 'new';
+  assert.match(settings(await job('compose run web')), /PASSWORD=new/);
+});
+
+test('a job from other files unpacks nothing into the volume of a deployed service', async (t) => {
+  const { cli, enter, swarmd, service, job } = await shop(t, 'services: {web: {image: a}}');
+  const text = `services:
+    web: {image: a, volumes: ["./site:/site"]}
+    cache: {image: a, profiles: [tools], volumes: ["./site:/site"]}
+    tool: {image: a, profiles: [tools], depends_on: [cache], volumes: ["./site:/site"]}`;
+  const checkOut = (name: string, page: string): void => {
+    enter(`${name}/site`, { page });
+    enter(name, { 'compose.yaml': text });
+  };
+  const bundles = ({ task }: ServiceSpec): number => sharedBundles(task).size;
+  cli.env['SWARMD_HOST'] = 'ssh://node';
+  checkOut('shop', 'released');
+  await swarmd('up --no-wait -p shop');
+  assert.equal(bundles(service('shop_web').spec), 1);
+  const warns = async (): Promise<boolean> => {
+    cli.interceptors.set('service.create', () =>
+      Promise.reject(new SwarmdError('FAILED_PRECONDITION', 'enough')),
+    );
+    return (await swarmd('compose run web', 1)).includes('sees the deployed files');
+  };
+  checkOut('clone/shop', 'released');
+  assert.equal(await warns(), false);
+  checkOut('clone/shop', 'draft');
+  assert.deepEqual([await warns(), await warns()], [true, true]);
+  assert.equal(bundles(await job('compose run web')), 0);
+  assert.deepEqual([bundles(await job('compose run tool')), bundles(service('shop_cache').spec)], [0, 0]);
+  checkOut('shop', 'draft');
+  assert.equal(bundles(await job('compose run web')), 1);
 });
