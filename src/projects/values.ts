@@ -129,7 +129,7 @@ function requireValues(input: LoadStackInput, place: CommitPlace, plan: StackPla
 
 /** The command comes first, because long lists of errors are cut. */
 function missingError(
-  { stack, directory }: LoadStackInput,
+  { stack, directory, environment }: LoadStackInput,
   { root }: CommitPlace,
   { names, paths }: { readonly names: readonly string[]; readonly paths: readonly string[] },
   message: string,
@@ -138,8 +138,13 @@ function missingError(
   const files = paths
     .flatMap((path) => (path === dotEnv ? [] : relative(root, path)))
     .filter(isRepositoryPath);
+  // If the stack has turned `.env` off, the reader's `.env` is probably another environment's.
+  const dotEnvFlag =
+    environment(NO_DOT_ENV) === undefined
+      ? '--env-file .env'
+      : `--secret-file ${shellWord(relative(root, dotEnv))}=FILE`;
   const flags = new Set([
-    ...(paths.includes(dotEnv) ? ['--env-file .env'] : names.map((name) => `-e ${shellWord(name)}=VALUE`)),
+    ...(paths.includes(dotEnv) ? [dotEnvFlag] : names.map((name) => `-e ${shellWord(name)}=VALUE`)),
     ...files.map((path) => `--secret-file ${shellWord(path)}`),
   ]);
   const advice = `values are missing; to set them: swarmd stack values ${stack} ${[...flags].join(' ')}\n`;

@@ -109,11 +109,12 @@ function variableWarnings(
     const differing = names.filter(
       (name) => own.has(name) && own.get(name) !== variables[name] && (isKept || !(loses || isUsed(name))),
     );
-    const command = `swarmd stack values ${stack} ${isKept ? '--env-file' : '--secret-file'} ${shellWord(path)}`;
+    // The reader's file at that path may be another environment's.
+    const advice = `to replace that file, for builds too: swarmd stack values ${stack} --secret-file ${shellWord(path)}=FILE`;
     return listed(differing, (shown) =>
       loses
-        ? `the kept variable ${shown} wins over the value in ${path}; to change both: ${command}`
-        : `services get ${shown} from ${path}, which has another value than the kept variable; to send your file: ${command}`,
+        ? `the kept variable ${shown} wins over the value in ${path}; ${advice}`
+        : `services get ${shown} from ${path}, which has another value than the kept variable; ${advice}`,
     );
   });
   const isDefined = (name: string): boolean =>

@@ -66,6 +66,11 @@ test('a missing value is an error with the command that sets it', async () => {
     );
 });
 
+test('a stack that has turned .env off is not told to send it', async () => {
+  const { text } = await load('volumes: ["./.env:/.env"]', { COMPOSE_DISABLE_ENV_FILE: '1' });
+  assert.match(text, /shop --secret-file .env=FILE\n/);
+});
+
 test('an optional variable, and a password with a default, cause warnings', async () => {
   const { env, text } = await load('environment: {A: "${COLOR}", B: "${TOKEN:-x}"}');
   assert.deepEqual(env, ['A=', 'B=x']);
@@ -113,14 +118,14 @@ test('a value that reaches nothing is named, with the file that has its place', 
     /^nothing uses the variable KEY;/,
   );
   assert.match(await unused('command: x', {}, { '.env.prod': 'A=1' }), /^nothing uses the file .env.prod;/);
-  const shadowed = /^services get KEY from .env.prod, .* shop --env-file .env.prod$/;
+  const shadowed = /^services get KEY from .env.prod, .* shop --secret-file .env.prod=FILE$/;
   const old = { '.env.prod': 'KEY=PLANTED2' };
   assert.match(await unused('env_file: .env.prod', key, old), shadowed);
-  assert.match(await unused('env_file: .env.prod', key, {}, old), /KEY from .* --secret-file .env.prod$/);
+  assert.match(await unused('env_file: .env.prod', key, {}, old), shadowed);
   assert.match(await unused('env_file: .env.prod, command: "${KEY}"', key, old), shadowed);
   assert.match(
     await unused('env_file: .env', key, { '.env': 'KEY=PLANTED2' }),
-    /^the kept variable KEY wins over the value in .env; .* --env-file .env$/,
+    /^the kept variable KEY wins over the value in .env; .* --secret-file .env=FILE$/,
   );
 });
 

@@ -1,9 +1,14 @@
-/** Finds out which of a followed stack's values a command replaces, and says how to bring them back. */
+/** Finds out which of a followed stack's values a command replaces or leaves, and says how to bring them back. */
 import { firstNames } from '../../../base/counted.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { hasCode } from '../../../base/errors.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
+import { shellWord } from '../../../base/shell-word.ts';
 import {
+  changeValues,
+  NO_DOT_ENV,
+  NO_VALUES,
+  type SourceValues,
   type ValueNames,
   valueNames,
   type ValuesChange,
@@ -11,7 +16,7 @@ import {
 } from '../../../model/follow/values.ts';
 import { clusterLevel, requireLevel } from '../../../projects/level.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printLine, printWarnings } from '../../output/format.ts';
+import { printError, printLine, printWarnings } from '../../output/format.ts';
 import type { ValueFlags } from './flags.ts';
 
 const NO_NAMES: ValueNames = { variables: [], files: [] };
@@ -48,6 +53,40 @@ export async function compareValues(
     named[kind].filter((name) => kept[kind].includes(name)),
   );
   return comparison ?? { replaced, isRestorable: false };
+}
+
+/** Whether a value that `change` has set or removed is different now (ADR 177). Managers of 0.4.0 cannot tell. */
+export async function isChangedAgain(
+  api: ApiConnection,
+  stack: string,
+  change: ValuesChange,
+): Promise<boolean> {
+  if ((await clusterLevel(api)) < LEVEL_0_5) return false;
+  const { comparison, ...kept } = await api.call('source.values', { stack, values: change });
+  const set = valueNames(changeValues(NO_VALUES, change));
+  const isRemoved = (['variables', 'files'] as const).some((kind) =>
+    set[kind].some((name) => !kept[kind].includes(name)),
+  );
+  return isRemoved || (comparison?.replaced.length ?? 0) > 0;
+}
+
+/** `--env-file` removes no variable, because the stack does not know which file or flag gave it. */
+export function noteLeftOver(
+  cli: CliEnv,
+  stack: string,
+  kept: ValueNames,
+  envFiles: readonly string[],
+  { variables }: SourceValues,
+): void {
+  const left = kept.variables.filter((name) => name !== NO_DOT_ENV && !Object.hasOwn(variables, name));
+  if (envFiles.length === 0 || left.length === 0) return;
+  const files = envFiles.map((file) => (file === '-' ? 'standard input' : file)).join(' or ');
+  const flags = left.map((name) => `--rm ${shellWord(name)}`).join(' ');
+  printError(
+    cli,
+    escapeValue(`note: stack ${stack} still keeps variables that are not in ${files}: ${firstNames(left)}`),
+  );
+  printError(cli, `  if you meant to delete them: swarmd stack values ${stack} ${flags}`);
 }
 
 /** @param undo the command that brings the values back, without its flag for that. */

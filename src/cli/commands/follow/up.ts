@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
+import { shellWord } from '../../../base/shell-word.ts';
 import { isRepositoryPath, isSameRepository, repositoryName } from '../../../model/follow/git-names.ts';
 import { refollowCommand, type SourceSpec } from '../../../model/follow/source.ts';
 import {
@@ -19,7 +20,7 @@ import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { chosenName } from '../../flags/inherited.ts';
-import { printError, printLine } from '../../output/format.ts';
+import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { workspaceOf } from '../stack/compose-files.ts';
 import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { specOf, startFollowing } from '../stack/follow.ts';
@@ -32,7 +33,7 @@ import { type Checkout, findCheckout } from './checkout.ts';
 import { givenFlags, type ValueFlags } from './flags.ts';
 import { alsoKeptFiles, givenValues, namedFiles } from './given-values.ts';
 import { guardFollowing } from './guard.ts';
-import { compareValues, keptNames, previousChange, reportReplaced } from './replaced-values.ts';
+import { compareValues, keptNames, noteLeftOver, previousChange, reportReplaced } from './replaced-values.ts';
 
 interface UpFollowFlags extends ProjectFlags, ValueFlags {
   readonly follow: string;
@@ -133,7 +134,9 @@ export async function followProject(
       checkout && local && isFirst
         ? await withCheckoutValues(cli, checkout, local, given, await api.call('service.list', { stack }))
         : given;
-    if (read === given && flags.envFile.length === 0) noteUnsent(cli, stack, checkout, isFirst);
+    // A stack that has turned .env off is probably another environment than that file's.
+    if (read === given && flags.envFile.length === 0 && !kept.variables.includes(NO_DOT_ENV))
+      noteUnsent(cli, stack, checkout, isFirst);
     // It is a value, so that it lasts when the command is repeated without the file.
     const replacesDotEnv = ownEnvFiles.length > 0 && flags.envFile.every((file) => basename(file) !== '.env');
     const also = await alsoKeptFiles(cli, checkout, ownEnvFiles, kept);
@@ -144,12 +147,14 @@ export async function followProject(
       ...(await previousChange(api, flags)),
       ...(await namingFiles(cli, api, checkout, valueFiles ?? [])),
     };
+    if (checkout && local) warnOfSentDotEnv(cli, checkout, local, read, given, flags.envFile);
     const [following, comparison] = [{ stack, spec, values }, await compareValues(api, stack, values)];
     const intent = projectIntent(cli, command);
     await guardFollowing(cli, api, { ...intent, following, deployed, values: comparison }, options);
     const names = Object.values(valueNames(read)).flat();
     if (names.length > 0 && !options.quiet)
       printLine(cli, escapeValue(`Sending values that are not in git: ${names.join(', ')}`));
+    if (!options.quiet) noteLeftOver(cli, stack, kept, ownEnvFiles, given);
     const undo = source?.spec.project ? refollowCommand(stack, source.spec) : `swarmd stack values ${stack}`;
     if (!options.quiet && !options.dryRun) await reportReplaced(cli, api, comparison, undo);
     const started = startFollowing(cli, api, following, options);
@@ -245,6 +250,24 @@ async function namingFiles(
 ): Promise<ValuesChange> {
   const valueFiles = lastingNames(cli, checkout?.root ?? cli.cwd, files) ?? [];
   return valueFiles.length > 0 && (await clusterLevel(api)) >= LEVEL_0_5 ? { valueFiles } : {};
+}
+
+/** As under Compose, `--env-file` does not replace the file that `env_file: .env` names. */
+function warnOfSentDotEnv(
+  cli: CliEnv,
+  checkout: Checkout,
+  { input }: Project,
+  read: SourceValues,
+  given: SourceValues,
+  envFiles: readonly string[],
+): void {
+  const [path, file] = [checkout.pathOf(join(input.directory, '.env')), envFiles.at(-1)];
+  const isUnasked = Object.hasOwn(read.files, path) && !Object.hasOwn(given.files, path);
+  if (!isUnasked || file === undefined || envFiles.some((one) => checkout.pathOf(one) === path)) return;
+  const flag = `--secret-file ${shellWord(`${path}=${file}`)}`;
+  printWarnings(cli, [
+    `your ${path} is sent too, with all its values, because the compose file names it; to send ${file} in its place, to builds too, add ${flag}`,
+  ]);
 }
 
 function noteUnsent(cli: CliEnv, stack: string, checkout: Checkout | null, isFirst: boolean): void {

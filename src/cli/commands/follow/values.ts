@@ -13,7 +13,13 @@ import { type ValueFlags, withValueFlags } from './flags.ts';
 import { findStack } from '../stack/guard.ts';
 import { findCheckout } from './checkout.ts';
 import { alsoKeptFiles, givenValues, namedFiles } from './given-values.ts';
-import { compareValues, previousChange, reportReplaced } from './replaced-values.ts';
+import {
+  compareValues,
+  isChangedAgain,
+  noteLeftOver,
+  previousChange,
+  reportReplaced,
+} from './replaced-values.ts';
 
 export function registerStackValues(parent: SwarmdCommand, run: Run): void {
   const command = parent
@@ -45,16 +51,17 @@ export function registerStackValues(parent: SwarmdCommand, run: Run): void {
     const { source } = (await findStack(api, stack)) ?? {};
     const checkout = source && flags.envFile.length > 0 ? findCheckout(cli, source.spec.url) : null;
     const also = await alsoKeptFiles(cli, checkout, flags.envFile, names);
-    const values = {
-      ...previous,
+    const named = {
       variables: { ...removed.variables, ...given.variables },
       files: { ...also, ...removed.files, ...(await namedFiles(api, given)) },
     };
+    const values = { ...previous, ...named };
     const comparison = await compareValues(api, stack, values);
-    await api.call('source.setValues', { stack, values, redeploy: flags.redeploy === true });
+    const kept = await api.call('source.setValues', { stack, values, redeploy: flags.redeploy === true });
     if (!quiet) printLine(cli, `Stored the values of stack ${stack}`);
     if (!quiet) await reportReplaced(cli, api, comparison, `swarmd stack values ${stack}`);
-    return await syncNow(cli, command, api, stack);
+    if (!quiet) noteLeftOver(cli, stack, kept, flags.envFile, given);
+    return await syncNow(cli, command, api, stack, () => isChangedAgain(api, stack, named));
   });
 }
 

@@ -18,7 +18,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { unwrap } from '../../flags/values.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { sourceNotes } from '../../../presentation/source.ts';
-import { appliedLines, dryRunLines, victimLines } from '../../../presentation/stack-changes.ts';
+import { appliedLines, dryRunLines, hasChanges, victimLines } from '../../../presentation/stack-changes.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { printDiff } from '../../output/diff.ts';
 import { watchAttempt, type WatchOptions } from '../follow/attempt.ts';
@@ -29,7 +29,7 @@ import type { StackFiles } from '../../../projects/sources.ts';
 import { type DeployOptions, deployOptionsOf } from './deploy-options.ts';
 import { requireLevel, requireStacks } from '../../../projects/level.ts';
 import { byName, writesOf } from './own-deployment.ts';
-import { waitForStack } from './wait.ts';
+import { reportSuperseded, waitForStack } from './wait.ts';
 import { runWithApi } from '../../connection/run.ts';
 
 type SourceFlags = FollowFlags & StackFiles & { readonly resolveImage?: ResolveMode };
@@ -129,7 +129,8 @@ function report(
   print([`Commit ${shortCommit(commit.id)}: ${commit.subject}`, ...(forecast ? victimLines(forecast) : [])]);
   if (changes === null) print([`Nothing new to deploy to stack ${stack}`]);
   else if (dryRun && showDiff === true) {
-    printDiff(cli, changes);
+    if (hasChanges(changes)) printDiff(cli, changes);
+    else print([`No setting of stack ${stack} changes`]);
     print(['nothing was changed or built; a service with a build is shown with its last image']);
   } else print((dryRun ? dryRunLines : appliedLines)(changes.changes));
 }
@@ -179,12 +180,16 @@ export function registerStackFollow(parent: SwarmdCommand, run: Run): void {
   });
 }
 
-/** Deploys the latest commit. For a project it shows the build, and by default waits as `up` does. */
+/**
+ * Deploys the latest commit. For a project it shows the build, and by default waits as `up` does.
+ * @param isSuperseded whether another command has replaced what this one stored. Both may join the same attempt.
+ */
 export async function syncNow(
   cli: CliEnv,
   command: SwarmdCommand,
   api: ApiConnection,
   stack: string,
+  isSuperseded?: () => Promise<boolean>,
 ): Promise<number> {
   const options = deployOptionsOf(cli, command);
   const force = command.opts<{ force?: boolean }>().force === true;
@@ -193,12 +198,16 @@ export async function syncNow(
   const spec = (await api.call('stack.list', {})).find(({ id }) => id === stack)?.source?.spec;
   const isProject = spec?.project !== undefined;
   const result = await api.call('source.sync', { stack, force, ...(isProject && { detach: true }) });
+  if (await isSuperseded?.()) return reportSuperseded(cli, stack, 'commits');
   report(cli, stack, result, options);
   if (result.attempt === undefined)
     for (const note of sourceNotes(await api.call('stack.inspect', { stack }))) printError(cli, note);
-  return await wait(cli, api, stack, result, existing, {
+  const exitCode = await wait(cli, api, stack, result, existing, {
     ...options,
     detach: options.detach && (!isProject || command.getOptionValueSource('detach') !== 'default'),
     atomic: spec?.atomicTimeoutMs !== undefined,
   });
+  // The attempt reads the values only when it loads the commit.
+  const isLost = exitCode === 0 && !cli.interrupt.aborted && (await isSuperseded?.());
+  return isLost ? reportSuperseded(cli, stack, 'commits') : exitCode;
 }

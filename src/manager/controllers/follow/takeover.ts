@@ -52,7 +52,7 @@ export async function requireSameValues(
     [
       'it would change settings that may have come from outside git:',
       ...lines,
-      `to keep them, send your values: swarmd stack values ${source.id} --env-file .env --secret-file PATH`,
+      `to keep them, send your values: swarmd stack values ${source.id} --env-file FILE --secret-file PATH`,
       'to change them, repeat "swarmd up --follow" with --accept-changes',
     ].join('\n'),
     { details: { sourceProblem: 'NeedsApproval' } },

@@ -75,7 +75,7 @@ async function aTeam(t: TestContext) {
     return output;
   };
   return {
-    ...{ store, enter, clone, run },
+    ...{ cli, store, enter, clone, run },
     followed: () => [
       store.get('source', 'shop')?.spec.branch,
       keptValues(store, 'shop').variables['PASSWORD'],
@@ -264,4 +264,74 @@ test("the values that down leaves are not deleted with another environment's fla
   await run(['down', ...PRODUCTION]);
   assert.match(await run(['down', '-v', ...STAGING], 1), /add -p shop;/);
   assert.equal(followed()[1], 'PLANTED1');
+});
+
+test("a .env that is sent beside another environment's file is named, with the flag that replaces it", async (t) => {
+  const { clone, enter, run, store } = await aTeam(t);
+  const repository = clone('shop');
+  repository.commit('Read .env', { 'compose.yaml': 'services: {web: {image: web, env_file: .env}}' });
+  enter('shop', { '.env': 'PASSWORD=PLANTED1\nLIVE=PLANTED3' });
+  const [, flag = ''] = /your .env is sent too.* add (.*)/.exec(await run([...FOLLOW, ...STAGING])) ?? [];
+  assert.doesNotMatch(await run([...FOLLOW, ...STAGING, ...flag.split(' ')]), /is sent too/);
+  assert.equal(atob(keptValues(store, 'shop').files['.env']?.data ?? ''), FILES['.env.staging']);
+  assert.doesNotMatch(await run(FOLLOW), /--env-file/);
+  assert.doesNotMatch(await run([...FOLLOW, '-p', 'production']), /is sent too/);
+});
+
+test('a variable that its file has lost is named, with the command that removes it', async (t) => {
+  const { clone, enter, run, store } = await aTeam(t);
+  clone('shop');
+  enter('shop', { '.env.staging': 'PASSWORD=PLANTED2\nTOKEN=PLANTED3' });
+  await run([...FOLLOW, ...STAGING]);
+  enter('shop', FILES);
+  const values = ['stack', 'values', 'shop', '-d'];
+  for (const command of [FOLLOW, values])
+    assert.match(
+      await run([...command, ...STAGING]),
+      /not in .env.staging: TOKEN\n.*: swarmd stack values shop --rm TOKEN\n/,
+    );
+  assert.ok('TOKEN' in keptValues(store, 'shop').variables);
+  assert.doesNotMatch(await run([...values, ...STAGING, '--rm', 'TOKEN']), /still keeps/);
+});
+
+test('stack values fails if another command has changed one of its values again', async (t) => {
+  const { cli, clone, run } = await aTeam(t);
+  clone('shop');
+  await run([...FOLLOW, ...PRODUCTION]);
+  const values = ['stack', 'values', 'shop', '-d'];
+  for (const [other, exitCode] of [
+    [['-e', 'PASSWORD=alice'], 1],
+    [['--rm', 'PASSWORD'], 1],
+    [['-e', 'PASSWORD=bob', '-e', 'COLOR=red'], 0],
+  ] as const) {
+    cli.interceptors.set('source.sync', async (call) => {
+      const colleague = new ManagedCli(cli.node);
+      colleague.interceptors.set('source.attempt', async () => ({
+        attempt: { state: 'unchanged' },
+        log: '',
+      }));
+      assert.equal((await colleague.run(...values, ...other)).exitCode, 0);
+      return await call();
+    });
+    assert.equal(
+      (await run([...values, '-e', 'PASSWORD=bob'], exitCode)).includes('superseded'),
+      exitCode === 1,
+    );
+  }
+});
+
+test('a preview, which builds nothing, does not call the stack up to date', async (t) => {
+  const { cli, clone, run } = await aTeam(t);
+  clone('shop');
+  await run([...FOLLOW, '--tag', 'v1']);
+  const withoutChanges = async (call: () => Promise<unknown>): Promise<unknown> => {
+    const result = (await call()) as { changes: object };
+    return { ...result, changes: { ...result.changes, changes: [] } };
+  };
+  for (const flags of [['--dry-run'], []]) {
+    cli.interceptors.set('source.follow', withoutChanges);
+    const output = await run([...FOLLOW, '--branch', 'main', ...flags]);
+    assert.match(output, /deployed in another way/);
+    assert.doesNotMatch(output, /up to date/);
+  }
 });
