@@ -78,6 +78,8 @@ export const gitActs: Acts = {
         `web has "${seen}", not its submodule and commit`,
       );
       await at.sh(`git rm -q ${note} compose.override.yaml; git commit -qm Undo; git push -q`);
+      // The files are as before, but the other checkouts lack two commits.
+      env.head = { ...env.head };
       await deployWith(turn, at, ...usualCommand(turn, at));
       turn.touch(['web']);
     },

@@ -61,7 +61,8 @@ export const operateActs: Acts = {
   restart: {
     async play(turn, env) {
       const role = turn.dice.pick(rolesOf(env.release));
-      await type(turn, `restart ${serviceOf(env.release, role)}`);
+      // A service from `stack deploy` gets new containers, which `restart` does only when forced.
+      await type(turn, `restart ${isProject(env) ? '' : '--force '}${serviceOf(env.release, role)}`);
       turn.expectRestart(role);
       env.previous = null;
     },
