@@ -117,13 +117,17 @@ export async function keepBuiltImages(api: ApiCaller, plan: StackPlan): Promise<
   throw new SwarmdError('COMPOSE', message, { details: { unbuilt: unbuilt.map(({ service }) => service) } });
 }
 
+export async function mayBuild(api: ApiCaller, stack: string): Promise<boolean> {
+  return (await mayCall(api, 'image.push')) || (await hasBuildGrant(api, stack));
+}
+
 export async function missingBuilds(api: ApiCaller, plan: StackPlan): Promise<StackPlan['builds']> {
   const builds = unresolvedBuilds(plan);
   if (builds.length === 0) return [];
   const images = builds.map(({ image }) => image);
   const pushed = (await buildsOf(api, plan.name, images)).flatMap(({ names }) => names);
-  const mayBuild = (await mayCall(api, 'image.push')) || (await hasBuildGrant(api, plan.name));
+  const isAllowed = await mayBuild(api, plan.name);
   return builds.filter(
-    ({ image, hasImage }) => (mayBuild || !hasImage) && !pushed.includes(imageName(image)),
+    ({ image, hasImage }) => (isAllowed || !hasImage) && !pushed.includes(imageName(image)),
   );
 }

@@ -1,4 +1,5 @@
 /** What `run`, `scale` and `create` do from the deployed services, without files. None replaces a running task (ADR 173). */
+import { firstNames } from '../../../base/counted.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import { stableService } from '../../../model/canary/status.ts';
@@ -29,7 +30,7 @@ const FILE_FLAGS = ['build', 'force-recreate', 'remove-orphans'];
 export async function selectDeployed(
   api: ApiConnection,
   command: SwarmdCommand,
-  { stack, why }: Deployed,
+  { stack, why, fileFlags }: Deployed,
   keys: readonly string[],
 ): Promise<DeployedProject> {
   for (const option of command.options.filter((one) => FILE_FLAGS.includes(one.name()))) {
@@ -46,10 +47,14 @@ export async function selectDeployed(
     return narrowed(project, ({ spec }) => wanted.includes(spec.name));
   } catch (error) {
     if (!(error instanceof SwarmdError)) throw error;
-    throw new SwarmdError(
-      error.code,
-      `${error.message}\nOnly deployed services count, because the stack ${why}`,
-    );
+    const lines = [error.message, `Only deployed services count, because the stack ${why}`];
+    if (fileFlags !== undefined)
+      lines.push(`To use your files, put these flags before the verb: ${fileFlags}`);
+    else if (command.name() === 'run')
+      lines.push(
+        `Run the command in one of them (${firstNames(names.map((name) => keyOf(stack, name)))}): swarmd compose -p ${stack} run --rm SERVICE COMMAND`,
+      );
+    throw new SwarmdError(error.code, lines.join('\n'));
   }
 }
 

@@ -1,22 +1,27 @@
 /** Decides whether a command works from the files on this machine, or from what the cluster has deployed (ADR 173). */
+import { relative, resolve } from 'node:path';
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { shellWord } from '../../../base/shell-word.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { compareSides, type Comparison, programOf } from '../../../model/stack/environment-guard.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
 import type { ProjectFlags } from '../../../projects/find.ts';
 import { storesStacks } from '../../../projects/level.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { checkoutRoot } from '../../checkout-marks.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { deployedFromOf } from '../stack/deployed-from.ts';
 import { findStack } from '../stack/guard.ts';
 import { planIfLoadable } from './declared.ts';
+import { changedVariables } from './files-guard.ts';
 import { projectIfAny, projectName } from './find-project.ts';
 
 export type Authority =
   /** The stack is new, or these are the files that deployed it. */
   | { readonly kind: 'checkout' }
   /** The command asks for these files, but others deployed the stack. They must not change what runs. */
-  | { readonly kind: 'other-files' }
+  | { readonly kind: 'other-files'; readonly omittedEnvFiles: readonly string[] }
   | Deployed;
 
 export interface Deployed {
@@ -24,8 +29,8 @@ export interface Deployed {
   readonly stack: string;
   /** Why the files do not count. It continues "stack NAME". */
   readonly why: string;
-  /** Set if a flag could make the command use the files that are here. */
-  readonly hasOtherFiles?: true;
+  /** Set if flags could make the command use the files that are here: those that deployed the stack, or else `-f`. */
+  readonly fileFlags?: string;
   /** Set for a clone with the stack's branch, files and values, as a CI job has that releases it. */
   readonly isAlike?: true;
 }
@@ -64,21 +69,25 @@ export async function authorityOf(
   const isElsewhere = here.directory !== view.deployedFrom.directory;
   const plan = isElsewhere ? await planIfLoadable(project) : null;
   const existing = (await api.call('service.list', { stack })).map(({ spec }) => spec);
-  const { kind, differences } = compare(view.deployedFrom, existing, here, plan);
+  const { differences } = compare(view.deployedFrom, existing, here, plan);
   if (!isElsewhere && differences.length === 0) return { kind: 'checkout' };
   const isDeployed = keys.every((key) => view.objects.services.includes(`${stack}_${key}`));
-  if (wantsFiles || (!isDeployed && kind === 'same-application')) return { kind: 'other-files' };
+  const isAlike = differences.length === 0 && plan !== null && changedVariables(existing, plan).length === 0;
+  const omittedEnvFiles = here.envFiles?.length === 0 ? (view.deployedFrom.envFiles ?? []) : [];
+  if (wantsFiles || (!isDeployed && isAlike)) return { kind: 'other-files', omittedEnvFiles };
   const origin = isElsewhere ? 'another directory' : differences.map((one) => one.deployed).join(', ');
-  const isAlike = differences.length === 0 && plan !== null && hasSameValues(existing, plan);
-  return { ...deployed(`was deployed from ${origin}`), hasOtherFiles: true, ...(isAlike && { isAlike }) };
+  const fileFlags = flagsOf(cli, project.input.directory, view.deployedFrom, here) || '-f FILE';
+  return { ...deployed(`was deployed from ${origin}`), fileFlags, ...(isAlike && { isAlike }) };
 }
 
-/** A release may add or remove a variable. */
-function hasSameValues(existing: readonly ServiceSpec[], plan: StackPlan): boolean {
-  const valuesOf = ({ name, task }: ServiceSpec): [string, string][] =>
-    task.container.env.map((entry) => [`${name} ${entry.split('=', 1)[0]}`, entry]);
-  const deployed = new Map(existing.flatMap(valuesOf));
-  return plan.services.flatMap(valuesOf).every(([key, entry]) => (deployed.get(key) ?? entry) === entry);
+/** The flags that choose the files of the stack's last `up`, from the working directory. */
+function flagsOf(cli: CliEnv, directory: string, deployed: DeployedFrom, here: DeployedFrom): string {
+  const root = checkoutRoot(directory) ?? directory;
+  const words = (flag: string, paths: readonly string[] = []): string[] =>
+    paths.flatMap((path) => [flag, relative(cli.cwd, resolve(root, path))]);
+  const variables = words('--env-file', deployed.envFiles);
+  const isDefault = variables.length > 0 && deepEqual(deployed.composeFiles, here.composeFiles);
+  return [...(isDefault ? [] : words('-f', deployed.composeFiles)), ...variables].map(shellWord).join(' ');
 }
 
 /** By the rule with which `up` guards one environment against another. */

@@ -9,6 +9,7 @@ import { type ProjectFlags, projectVariables } from '../../../projects/find.ts';
 import { copyIn, copyOut, parseCopyEnd } from '../copy.ts';
 import { DETACH_KEYS, exec } from '../exec.ts';
 import { hasStarted, INDEX_FLAG, runningTasks } from './deployed.ts';
+import { guardFiles } from './files-guard.ts';
 import { taskToEnter } from './containers.ts';
 import { workspaceOf } from '../stack/compose-files.ts';
 
@@ -56,6 +57,7 @@ export function registerProjectExec(compose: SwarmdCommand, run: Run): void {
     .flag('-d, --detach', 'start the command in the background')
     .value(...INDEX_FLAG);
   runWithApi(withSessionFlags(command), run, async (api, cli, [key = '', ...words]) => {
+    await guardFiles(cli, api, command);
     const task = await taskToEnter(cli, api, command, key);
     const flags = sessionFlagsOf(cli, command);
     const env = flags.env.every((entry) => entry.includes('='))
@@ -80,6 +82,7 @@ export function registerProjectCopy(compose: SwarmdCommand, run: Run): void {
     const usage = (message: string): Error => new UsageError(message, fullName(command), 1);
     if ((from.ref === null) === (to.ref === null))
       throw usage('one path must be in a service (SERVICE:PATH) and the other on this machine');
+    if (to.ref !== null) await guardFiles(cli, api, command);
     const tasks = await runningTasks(
       cli,
       api,

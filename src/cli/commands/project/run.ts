@@ -33,6 +33,8 @@ import { prerequisiteNames, releasedSpec, selectDeployed, startPrerequisites } f
 import { authorityOf, type Deployed } from './authority.ts';
 import { declaredNames } from './declared.ts';
 import { hasStarted } from './deployed.ts';
+import { guardFiles } from './files-guard.ts';
+import { withJobImage } from './job-image.ts';
 import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
 import { overridesOf, type RunFlags, variablesOf, withRunFlags } from './run-flags.ts';
 import { loadSelection } from './selection.ts';
@@ -84,7 +86,8 @@ async function fromFiles(
   key: string,
   sparesDeployed: boolean,
 ): Promise<Origin> {
-  const { plan, names, input } = await loadSelection(cli, command, [key]);
+  const selection = await loadSelection(cli, command, [key]);
+  const { plan, names, input } = selection;
   const [name = ''] = names;
   reportWarnings(reporterOf(cli), plan, false);
   return {
@@ -92,7 +95,12 @@ async function fromFiles(
     spec: specOf(plan, name),
     names: declaredNames(plan),
     variables: input.environment,
-    prepare: (aside) => prepare(aside, api, command, plan, { name, sparesDeployed }),
+    async prepare(aside) {
+      const built = command.opts<RunFlags>().build
+        ? plan
+        : await withJobImage(plannerOf(aside, command, api, 'one-off'), selection, !sparesDeployed);
+      return await prepare(aside, api, command, built, { name, sparesDeployed });
+    },
   };
 }
 
@@ -104,8 +112,8 @@ async function fromDeployed(
   authority: Deployed,
   key: string,
 ): Promise<Origin> {
-  const { stack, why, hasOtherFiles } = authority;
-  const flags = command.opts<RunFlags>();
+  const { stack, why, fileFlags } = authority;
+  const flags = command.opts<RunFlags & ProjectFlags>();
   const project = await selectDeployed(api, command, authority, [key]);
   const spec = releasedSpec(assertDefined(project.services[0], 'a named service is selected'));
   const needsVariables = flags.envFromFile.length > 0 || flags.env.some((entry) => !entry.includes('='));
@@ -113,11 +121,12 @@ async function fromDeployed(
     stack,
     spec,
     names: project.all.flatMap((one) => (isOneOff(one.spec) ? [] : one.spec.name)),
-    variables: needsVariables
-      ? await projectVariables(workspaceOf(cli), command.opts<ProjectFlags>())
-      : () => undefined,
+    variables: needsVariables ? await projectVariables(workspaceOf(cli), flags) : () => undefined,
     async prepare() {
-      const instead = hasOtherFiles ? '; to use your files, name them with -f' : '';
+      const ignored =
+        flags.file.length + flags.envFile.length > 0 ? '; -f and --env-file do not change them' : '';
+      const instead =
+        fileFlags === undefined ? ignored : `; to use your files, put ${fileFlags} before "run"`;
       printError(cli, `note: using the deployed image and settings, because stack ${stack} ${why}${instead}`);
       if (flags.deps) await startPrerequisites(cli, api, stack, prerequisiteNames(project));
       return spec;
@@ -133,7 +142,12 @@ async function runOnce(
   words: readonly string[],
 ): Promise<number> {
   const flags = command.opts<RunFlags>();
+  await guardFiles(cli, api, command);
   const authority = await authorityOf(cli, api, command, [key]);
+  if (authority.kind === 'other-files' && authority.omittedEnvFiles.length > 0)
+    printWarnings(cli, [
+      `the command does not get the stack's variables from ${authority.omittedEnvFiles.join(' + ')}; add --env-file`,
+    ]);
   const origin = await (authority.kind === 'deployed' && !authority.isAlike
     ? fromDeployed(cli, api, command, authority, key)
     : fromFiles(cli, api, command, key, authority.kind !== 'checkout'));

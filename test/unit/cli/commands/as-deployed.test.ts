@@ -116,7 +116,10 @@ for (const place of ['followed', 'without its flags', 'no files', 'a clone', 'an
 test('a followed stack knows no service that only the files have, and builds nothing', async (t) => {
   const { cli, swarmd } = await shop(t);
   cli.isFollowed = true;
-  assert.match(await swarmd('compose run tool', 1), /no such service: tool[^]*follows a repository/);
+  assert.match(
+    await swarmd('compose run tool', 1),
+    /no such service: tool[^]*follows a repository\n.*\(db, web\): swarmd compose -p shop run --rm SERVICE COMMAND/,
+  );
   for (const verb of ['stop', 'pull'])
     assert.match(await swarmd(`compose ${verb} tool`, 1), /no such service: tool/);
   assert.match(await swarmd('compose run --build web', 1), /leave out --build/);
@@ -153,7 +156,7 @@ test('other files give the job its settings, and only the checkout updates a dep
   const { cli, service, job } = await shop(t);
   const { specVersion } = service('shop_db');
   assert.match(settings(await job('compose -f compose.yaml run web')), /PASSWORD=development/);
-  assert.match(settings(await job('compose run tool')), /busybox/);
+  assert.match(settings(await job('compose -f compose.yaml run tool')), /busybox/);
   assert.equal(service('shop_db').specVersion, specVersion);
   cli.env['PASSWORD'] = 'new';
   await job('compose --env-file prod.env run web');
@@ -272,4 +275,19 @@ test('a job from other files unpacks nothing into the volume of a deployed servi
   assert.deepEqual([bundles(await job('compose run tool')), bundles(service('shop_cache').spec)], [0, 0]);
   checkOut('shop', 'draft');
   assert.equal(bundles(await job('compose run web')), 1);
+});
+
+test("a profile's service gets no other variables than the stack's unasked", async (t) => {
+  const { enter, swarmd, job } = await shop(
+    t,
+    FILE.replace('profiles:', 'environment: [PASSWORD], profiles:'),
+  );
+  const [, flags] = /before the verb: (.*)/.exec(await swarmd('compose run tool', 1)) ?? [];
+  assert.equal(flags, '--env-file prod.env');
+  assert.match(await swarmd('compose --env-file .env run tool', 1), /PASSWORD\n.*add -p shop;/);
+  assert.match(await swarmd('compose -f compose.yaml run wbe', 1), /variables from prod.env; add --env-file/);
+  assert.match(settings(await job(`compose ${flags} run tool`)), /PASSWORD=production/);
+  await swarmd('up --no-wait -p shop');
+  enter('clone/shop', { 'compose.yaml': FILE, '.env': 'PASSWORD=colleague' });
+  assert.match(await swarmd('compose run tool', 1), /another directory\n.*-f compose.yaml/);
 });
