@@ -68,7 +68,10 @@ function startsEmpty(facts: RiskFacts, data: string): boolean {
   return path === undefined ? !isHeld(facts, data) : facts.isVacant(path) === true;
 }
 
-function isDatabase({ inventory, deployed }: RiskFacts, data: string): boolean {
+function isDatabase(
+  { inventory, deployed }: Pick<RiskFacts, 'deployed' | 'inventory'>,
+  data: string,
+): boolean {
   const place = pathOf(data, deployed) ?? data;
   return inventory.nodes.some(({ databases = [], misplaced = [] }) => {
     const moved = misplaced.find(({ name }) => name === data);
@@ -138,7 +141,7 @@ function replacedVolumes(facts: RiskFacts): Findings {
   return found;
 }
 
-function secondServers(facts: RiskFacts): string[] {
+export function secondServers(facts: Pick<RiskFacts, 'services' | 'deployed' | 'inventory'>): string[] {
   return facts.services.flatMap((spec) => {
     const before = facts.deployed.find(({ name }) => name === spec.name);
     const data = dataOf([spec]).find((one) => isDatabase(facts, one));

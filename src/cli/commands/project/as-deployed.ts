@@ -8,8 +8,12 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { isStoppedService, startsNoTask, withoutStop } from '../../../model/stack/stopped.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
+import { secondServers } from '../../../projects/data-risks.ts';
 import { nameOf } from '../../../projects/find.ts';
+import { takeInventory } from '../../../projects/inventory.ts';
+import { clusterLevel } from '../../../projects/level.ts';
 import { skippingOthers, sparingOthers } from '../../../projects/no-deps.ts';
+import { inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -121,6 +125,17 @@ export async function changeAsDeployed(
   });
 }
 
+async function requireOneServer(
+  api: ApiConnection,
+  stack: string,
+  deployed: readonly ServiceSpec[],
+  services: readonly ServiceSpec[],
+): Promise<void> {
+  const inventory = await takeInventory(api, inventoryQuery(stack, services), await clusterLevel(api));
+  const [risk] = secondServers({ services, deployed, inventory });
+  if (risk !== undefined) throw failedPrecondition(risk);
+}
+
 async function scale(
   cli: CliEnv,
   api: ApiConnection,
@@ -131,11 +146,10 @@ async function scale(
   const { stack, services, tasks } = project;
   const scaled = (spec: ServiceSpec): ServiceSpec =>
     withReplicas(command, stack, spec, counts.get(keyOf(stack, spec.name)) ?? 0);
-  // Refuses before the first change.
-  for (const { spec } of services) scaled(spec);
+  const specs = services.map(({ spec }) => spec);
+  await requireOneServer(api, stack, specs, specs.map(scaled));
   const hasDeps = command.opts<{ deps: boolean }>().deps;
   const started = hasDeps ? await startPrerequisites(cli, api, stack, prerequisiteNames(project)) : [];
-  const specs = services.map(({ spec }) => spec);
   const options = {
     ...(!hasDeps && (await skippingOthers(api, specs))),
     ...(await sparingOthers(api, stack, specs)),

@@ -138,6 +138,20 @@ test('a CI job in a fresh clone migrates with its new image, and replaces nothin
   assert.equal(service('shop_db').specVersion, specVersion);
 });
 
+test('scale gives a deployed database no second server', async (t) => {
+  const { cli, swarmd, service } = await shop(
+    t,
+    'services: {db: {image: postgres, volumes: ["rows:/data"]}}\nvolumes: {rows: {}}',
+  );
+  cli.isFollowed = true;
+  cli.interceptors.set('volume.inventory', async (call) => ({
+    ...((await call()) as object),
+    nodes: [{ databases: ['shop_rows'] }],
+  }));
+  assert.match(await swarmd('compose scale db=2', 1), /shop_db cannot have 2 replicas/);
+  assert.deepEqual(service('shop_db').spec.mode, { kind: 'replicated', replicas: 1 });
+});
+
 test('run starts a stopped dependency as it was deployed', async (t) => {
   const { cli, swarmd, service, job } = await shop(t);
   const { spec } = service('shop_db');
