@@ -112,7 +112,7 @@ test("after stack deploy --follow, a developer's .env is not sent, and the setti
   await run(['stack', 'values', 'shop', '--rm', 'PASSWORD']);
   assert.match(await run(FOLLOW), /.env is not sent/);
   assert.deepEqual(await variables(), ['PASSWORD=default']);
-  await run(['down']);
+  await run(['down', '-v']);
 });
 
 test('--env-file turns a committed .env off, also when the command is repeated without it', async () => {
