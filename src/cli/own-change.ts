@@ -7,6 +7,7 @@
 import { deepEqual } from '../base/deep-equal.ts';
 import { failedPrecondition } from '../base/errors.ts';
 import { isObject } from '../base/is-object.ts';
+import { withoutAutoUpdates } from '../model/follow/auto-update.ts';
 import { isRollback, type Service } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { isStoppedService, startsNoTask, withoutStop } from '../model/stack/stopped.ts';
@@ -80,9 +81,9 @@ function isIdle(spec: ServiceSpec): boolean {
   return hasNoReplica || isStoppedService(spec) || startsNoTask(spec);
 }
 
-/** The spec without what a stop, a restart or the autoscaler changes. */
+/** The spec without what a stop, a restart, an automatic update or the autoscaler changes. */
 function settingsOf(stored: ServiceSpec): ServiceSpec {
-  const spec = withoutStop(stored);
+  const spec = withoutAutoUpdates(withoutStop(stored));
   const { mode, autoscale, task } = spec;
   return {
     ...spec,

@@ -9,11 +9,13 @@ import { applyTarget } from '../../../src/cli/commands/stack/deployment.ts';
 import { waitUntilStopped } from '../../../src/cli/commands/stack/remove.ts';
 import { waitForStack } from '../../../src/cli/commands/stack/wait.ts';
 import type { ApiConnection, CliEnv } from '../../../src/cli/context.ts';
+import { OwnChange } from '../../../src/cli/own-change.ts';
 import { afterChange, reportOutcome, waitForService } from '../../../src/cli/wait.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { started, stopped } from '../../../src/model/stack/stopped.ts';
 import { TestCli } from '../../support/cli.ts';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
+import { aService } from '../../support/fixtures/builders.ts';
 import { StackCluster, target } from '../../support/fixtures/stack-cluster.ts';
 
 type Command = (cli: CliEnv, api: ApiConnection, cluster: StackCluster) => Promise<number>;
@@ -159,4 +161,13 @@ test('the wait of a removal ends when the stack is deployed again', async () => 
   });
   assert.match(printed, /^superseded/);
   assert.equal(exitCode, 1);
+});
+
+test('an automatic update of the same tag supersedes nothing', () => {
+  for (const autoUpdate of [undefined, { intervalMs: 1_000 }]) {
+    const own = aService('web');
+    const spec = { ...own.spec, ...(autoUpdate && { autoUpdate }) };
+    const pinned = { ...own, spec: withImage(`web:1@sha256:${'a'.repeat(64)}`)(spec), specVersion: 2 };
+    assert.equal(new OwnChange(undefined, { ...own, spec }).isSuperseded(pinned), autoUpdate === undefined);
+  }
 });
