@@ -103,9 +103,9 @@ for (const [index, store] of ['classic', 'containerd'].entries()) {
         path: `/distribution/${IMAGE}/json`,
       });
       assert.equal(task.spec.container.image, `${IMAGE}@${listed.Descriptor?.digest}`);
-      // The engine reports no platform for the single OCI manifest that the containerd store pushes.
-      assert.deepEqual(task.spec.placement.platforms, listed.Platforms ?? []);
-      assert.ok(usesContainerd || task.spec.placement.platforms.length === 1);
+      // Also for the single OCI manifest that the containerd store pushes, of which the engine reports no platform.
+      const architecture = process.arch === 'x64' ? 'amd64' : process.arch;
+      assert.deepEqual(task.spec.placement.platforms, [{ os: 'linux', architecture }]);
     });
 
     await t.test('so does an unpinned one', async () => {
