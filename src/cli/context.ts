@@ -5,7 +5,6 @@ import type { ApiClient, ApiMethod, ApiParams, ApiResult } from '../model/api.ts
 import type { TerminalSize } from '../model/task-io.ts';
 import type { NodeOptions, RunningNode, StartMode } from '../daemon/types.ts';
 import type { SshSettings } from '../host/remote/ssh.ts';
-import type { AdviceFlags } from './output/advice.ts';
 
 /** Where a command prints. Control characters in text are escaped (`withEscapedOutput`); bytes pass unchanged. */
 export interface Terminal {
@@ -78,8 +77,8 @@ export interface CliEnv {
   readonly isRoot: boolean;
   /** Set by `--format json`: errors are printed as JSON. */
   readonly jsonErrors?: boolean;
-  /** Set for a project's command: what the commands that its messages advise need to reach the same stack. */
-  readonly adviceFlags?: AdviceFlags | undefined;
+  /** Set for a project's command: makes the commands that a message advises reach the same stack. */
+  readonly completeAdvice?: (text: string) => string;
   readonly clock: Clock;
   readonly version: string;
   /** Absolute path of the single executable; null in a checkout and in the npm package. */

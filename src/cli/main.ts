@@ -2,7 +2,6 @@
 import { type Command, CommanderError } from 'commander';
 import type { Run, SwarmdCommand } from './command.ts';
 import type { CliEnv } from './context.ts';
-import { adviceFlagsOf } from './flags/advice.ts';
 import { reportFailure } from './output/errors.ts';
 import { withEscapedOutput } from './output/format.ts';
 import { systemEnv } from './system-env.ts';
@@ -43,8 +42,11 @@ export async function main(argv: readonly string[], cli?: CliEnv): Promise<numbe
     const words = withWholeHelp(argv);
     const program = (await loadProgram(words.slice(2)))(run);
     env.jsonErrors = requestsJson(program, argv.slice(2));
-    program.hook('preAction', (_program, command) => {
-      Object.assign(env, { adviceFlags: adviceFlagsOf(command as SwarmdCommand, env) });
+    program.hook('preAction', async (_program, command) => {
+      const options = [...(command.parent?.options ?? []), ...command.options];
+      if (!options.some(({ long }) => long === '--project-name')) return;
+      const { adviceCompleter } = await import('./flags/advice.ts');
+      Object.assign(env, { completeAdvice: adviceCompleter(command as SwarmdCommand, env) });
     });
     await program.parseAsync(words);
     return run.exitCode;

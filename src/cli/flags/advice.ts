@@ -1,13 +1,16 @@
 /** The flags with which a project's command has chosen its stack. */
 import type { SwarmdCommand } from '../command.ts';
 import type { CliEnv } from '../context.ts';
-import type { AdviceFlags } from '../output/advice.ts';
+import { type AdviceFlags, withAdviceFlags } from '../output/advice.ts';
 import { chosenName, inheritedFlags } from './inherited.ts';
 
-/** Undefined for a command that is not a project's. */
-export function adviceFlagsOf(command: SwarmdCommand, cli: CliEnv): AdviceFlags | undefined {
+export function adviceCompleter(command: SwarmdCommand, cli: CliEnv): (text: string) => string {
+  const flags = adviceFlagsOf(command, cli);
+  return (text) => withAdviceFlags(text, flags);
+}
+
+function adviceFlagsOf(command: SwarmdCommand, cli: CliEnv): AdviceFlags {
   const chain = [command.parent ?? command, command];
-  if (!chain.some(({ options }) => options.some(({ long }) => long === '--project-name'))) return undefined;
   const given = inheritedFlags(command);
   const each = (flag: string, values: readonly (string | undefined)[]): string[] =>
     values.flatMap((value) => (value ? [flag, value] : []));

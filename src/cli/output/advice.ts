@@ -29,8 +29,7 @@ const READS_FILES = /^(?:up|down|compose (?:up|down|create|run|scale|build|pull|
 const ADVICE = /(?<="|: |see |&& |^ +)swarmd (\w+)(?=([^"\n;,]*)(" (?:there|on )\b)?)/g;
 
 /** What a line quotes from a health check or a hook stays as it is. */
-export function withAdviceFlags(text: string, flags: AdviceFlags | undefined): string {
-  if (flags === undefined) return text;
+export function withAdviceFlags(text: string, flags: AdviceFlags): string {
   return text.replace(/.+/g, (line) => {
     const quoted = checkOutputIn(line);
     return completed(line.slice(0, line.length - quoted.length), flags) + quoted;

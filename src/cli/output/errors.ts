@@ -4,8 +4,7 @@ import { isAuthenticationError } from '../../model/access/token.ts';
 import { isTooOld } from '../../model/unsupported.ts';
 import { UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
-import { withAdviceFlags } from './advice.ts';
-import { printError, printErrorLines, printQuoted } from './format.ts';
+import { printError, printErrorLines, printQuoted, withAdvice } from './format.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
   NOT_A_MANAGER:
@@ -71,7 +70,7 @@ function printJson(
   // The flags may need quotes, so they are added before the text becomes JSON.
   const json = JSON.stringify({
     code,
-    message: withAdviceFlags(message, cli.adviceFlags),
+    message: withAdvice(cli, message),
     details,
     hint,
     stack,

@@ -2,7 +2,6 @@
 import { styleText } from 'node:util';
 import { escapeText, escapeValue } from '../../base/control-characters.ts';
 import type { CliEnv, Terminal } from '../context.ts';
-import { withAdviceFlags } from './advice.ts';
 import { fitTable } from './table.ts';
 import { renderTemplate, templateFields } from './template.ts';
 import type { ApiCaller, Cluster, Reporter } from '../../projects/ports.ts';
@@ -66,9 +65,14 @@ export function printLine(cli: CliEnv, line: string): void {
   cli.terminal.stdout.write(`${line}\n`);
 }
 
+/** The text with the flags that the commands in it need. */
+export function withAdvice(cli: CliEnv, text: string): string {
+  return cli.completeAdvice?.(text) ?? text;
+}
+
 /** Prints one line: a line feed in `line` is escaped. */
 export function printError(cli: CliEnv, line: string): void {
-  printQuoted(cli, withAdviceFlags(line, cli.adviceFlags));
+  printQuoted(cli, withAdvice(cli, line));
 }
 
 /** Like {@link printError}, for text whose commands are not our advice, such as a container's output. */
@@ -90,7 +94,7 @@ export function printWarnings(cli: CliEnv, warnings: Iterable<string> = []): voi
 
 /** Prints multi-line text. The caller must escape the values within each line. */
 export function printErrorLines(cli: CliEnv, text: string): void {
-  cli.terminal.stderr.write(`${withAdviceFlags(text, cli.adviceFlags)}\n`);
+  cli.terminal.stderr.write(`${withAdvice(cli, text)}\n`);
 }
 
 type Style = 'bold' | 'green' | 'red' | 'yellow';

@@ -1,6 +1,7 @@
 /** What a deployment prints about its files, and about a task that failed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { withAdviceFlags } from '../../../src/cli/output/advice.ts';
 import { waitForStack } from '../../../src/cli/commands/stack/wait.ts';
 import { warningLines } from '../../../src/projects/warnings.ts';
 import { withoutSecrets } from '../../../src/manager/api/streams/log-secrets.ts';
@@ -39,7 +40,12 @@ async function failedDeploy(
     return hideSecrets === true ? withoutSecrets(batches as never, cluster, { role }) : batches;
   };
   const waiting = waitForStack(
-    { ...cli, clock, adviceFlags: { cluster: [], name: ['-p', 'shop'], files: [], group: [], profiles: [] } },
+    {
+      ...cli,
+      clock,
+      completeAdvice: (text) =>
+        withAdviceFlags(text, { cluster: [], name: ['-p', 'shop'], files: [], group: [], profiles: [] }),
+    },
     { call: cluster.call.bind(cluster), serviceLogs } as never,
     {
       stack: 'shop',

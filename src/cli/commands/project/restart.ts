@@ -15,8 +15,7 @@ import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { skippingOthers, sparingOthers } from '../../../projects/no-deps.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { withAdviceFlags } from '../../output/advice.ts';
-import { printLine } from '../../output/format.ts';
+import { printLine, withAdvice } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
 import { clusterLevel } from '../../../projects/level.ts';
 import { changeService, restarted, startService } from './change.ts';
@@ -178,10 +177,7 @@ async function restartReplicas(
   if (isUpdating(updateStatus))
     printLine(
       cli,
-      withAdviceFlags(
-        `${spec.name} is still being updated. To follow it: swarmd service ps ${spec.name}`,
-        cli.adviceFlags,
-      ),
+      withAdvice(cli, `${spec.name} is still being updated. To follow it: swarmd service ps ${spec.name}`),
     );
 }
 

@@ -11,8 +11,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { runForEach } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { withAdviceFlags } from '../../output/advice.ts';
-import { columnsOf, printError, printLine, printList, clusterOf } from '../../output/format.ts';
+import { columnsOf, printError, printLine, printList, clusterOf, withAdvice } from '../../output/format.ts';
 import { backupChoice } from '../volume/backup-choice.ts';
 import { followOperation } from '../volume/operations.ts';
 import { deployOptionsOf, TIMEOUT } from './deploy-options.ts';
@@ -86,7 +85,7 @@ export async function backUpFirst(
   return id === null || dryRun
     ? null
     : {
-        [Symbol.dispose]: () => printLine(cli, withAdviceFlags(undoText(backup.stack, id), cli.adviceFlags)),
+        [Symbol.dispose]: () => printLine(cli, withAdvice(cli, undoText(backup.stack, id))),
       };
 }
 
