@@ -134,9 +134,9 @@ for (const name of callerNames) {
       const seen = `${titleOf(sample)}: ${status} ${text.slice(0, 300)}`;
       // Like exec, these also need the grants for all that the task has.
       const lacksGrants = name !== 'admin' && ['task.control', 'task.processes'].includes(sample.operation);
-      const lacksBind = name !== 'admin' && sample.path.endsWith('/volume.create-directory');
-      assert.equal(status !== 403 && status !== 401, isAllowed && !lacksGrants && !lacksBind, seen);
-      if (isAllowed && lacksBind) assert.match(text, /needs bind=\/srv\/missing\/data/, seen);
+      const lacksGrant = name !== 'admin' && /\/(volume\.create-directory|image\.build)$/.test(sample.path);
+      assert.equal(status !== 403 && status !== 401, isAllowed && !lacksGrants && !lacksGrant, seen);
+      if (isAllowed && lacksGrant) assert.match(text, /swarmd grant add shop (bind=|build)/, seen);
       if (isAllowed && lacksGrants) assert.match(text, /has access that is not granted/, seen);
       if (!isAllowed) assert.match(text, /may not .*: it needs /, seen);
       if (!isAllowed || !sample.operation.startsWith('engine.')) {
