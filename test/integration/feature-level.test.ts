@@ -54,6 +54,17 @@ async function restart(daemon: Daemon, command: readonly string[]): Promise<void
   await waitUntilReady(daemon, daemon);
 }
 
+async function isLeader(manager: Daemon): Promise<boolean> {
+  return (await manager.call('info', {})).raft?.role === 'leader';
+}
+
+async function restartAsFollower(command: readonly string[]): Promise<void> {
+  await m1.stop();
+  await waitFor('another leader', async () => (await isLeader(m2)) || (await isLeader(m3)));
+  await running(m1, command).start('daemon');
+  await waitUntilReady(m1, m1);
+}
+
 async function levelAt(manager: Daemon): Promise<number | undefined> {
   await manager.call('node.list', {});
   return (await manager.call('info', {})).featureLevel?.cluster;
@@ -92,14 +103,7 @@ test("the level stays at the oldest manager's, what needs the next one is refuse
     [1, released],
     [CURRENT, current],
   ] as const) {
-    // Only a leader of the next version compares often. If m1 were back before the election, it could win that.
-    await m1.stop();
-    await waitFor('another leader', async () => {
-      const infos = await Promise.all([m2, m3].map((one) => one.call('info', {})));
-      return infos.some(({ raft }) => raft?.role === 'leader');
-    });
-    await running(m1, command).start('daemon');
-    await waitUntilReady(m1, m1);
+    await restartAsFollower(command);
     await waitFor(`level ${level}`, async () => (await levelAt(m2)) === level);
     await assert.rejects(useNewFeature(m1, 'early'), {
       code: 'FAILED_PRECONDITION',
@@ -108,9 +112,19 @@ test("the level stays at the oldest manager's, what needs the next one is refuse
       ),
     });
     const applied = async (): Promise<number> => (await m1.call('info', {})).raft?.appliedIndex ?? 0;
-    const start = await applied();
+    let start = await applied();
     await m1.call('cluster.tokens', { rotate: 'worker' });
-    await waitFor('comparisons of the replicas', async () => (await applied()) > start + 10);
+    await waitFor('comparisons of the replicas', async () => {
+      // Only a leader of the next version compares often, and a busy machine can cause an election at any time.
+      if (await isLeader(m1)) {
+        await restartAsFollower(command);
+        start = await applied();
+        await m1.call('cluster.tokens', { rotate: 'worker' });
+      }
+      const count = (await applied()) - start;
+      assert.ok(count > 10, `m1 has applied ${count} entries`);
+      return true;
+    });
     assert.equal(await levelAt(m2), level);
   }
 });
