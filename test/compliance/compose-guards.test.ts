@@ -58,8 +58,10 @@ function project(name, keys) {
 test('a guarded network stops up and run, also after compose stop, until the guard goes', async () => {
   const runsAfter = project('shop', {});
   assert.equal(await runsAfter('up', '-d'), true);
+  const networks = new Map([['shop_default', 'shop']]);
+  assert.deepEqual(await guard({ networks }), { areLasting: false }, "Compose's network is in use");
   await runsAfter('stop');
-  await guard({ networks: new Map([['shop_default', 'shop']]) });
+  assert.deepEqual(await guard({ networks }), { areLasting: true });
   for (const words of ['start', 'up -d', 'run -d db', 'down', 'up -d'])
     assert.equal(await runsAfter(...words.split(' ')), false, words);
   await guard({});
@@ -72,7 +74,7 @@ test('a guarded name stops a service with network_mode, also after compose stop,
   assert.equal(await runsAfter('up', '-d'), true);
   await runsAfter('stop');
   const task = await engine.runContainer({ Image: BUSYBOX_IMAGE, Cmd: ['true'] });
-  await guard({ containers: new Map([['bank-db-1', task]]) });
+  assert.deepEqual(await guard({ containers: new Map([['bank-db-1', task]]) }), { areLasting: false });
   for (const words of ['start', 'up -d', 'down', 'up -d'])
     assert.equal(await runsAfter(...words.split(' ')), false, words);
   await guard({});

@@ -45,13 +45,16 @@ export function guardsFor(tasks: readonly Task[], networkName: (id: string) => s
   return { networks, containers };
 }
 
-/** Makes the engine have exactly these guards of `owner`. One that cannot be created does not hold up the others. */
+/**
+ * Makes the engine have exactly these guards of `owner`. One that cannot be created does not hold up the others.
+ * They are not lasting if a prune could remove one, or if another network has the name of one.
+ */
 export async function applyGuards(
   engine: DockerEngine,
   owner: string,
   wanted: Guards,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<{ readonly areLasting: boolean }> {
   const failures: unknown[] = [];
   const call = <T>(what: string, work: (docker: Dockerode) => Promise<T>): Promise<T> =>
     engine.call(`${what} against Compose`, signal, () => work(engine.changes));
@@ -100,6 +103,9 @@ export async function applyGuards(
       });
     });
   if (failures.length > 0) throw failures[0];
+  const isBorrowed = ({ Name, Labels: labels }: Dockerode.NetworkInspectInfo): boolean =>
+    wanted.networks.has(Name) && taken.has(Name) && labels?.[GUARD_LABEL] !== owner;
+  return { areLasting: wanted.containers.size === 0 && !networks.some(isBorrowed) };
 }
 
 /**

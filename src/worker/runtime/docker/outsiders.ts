@@ -12,6 +12,8 @@ import { DockerEngine } from './engine.ts';
 
 /** A container counts once two checks in a row have seen it, so a quick `docker run` for a dump does not. */
 const CHECK_MS = 30_000;
+/** Guards that only a deliberate command removes are checked less often, because it costs an idle engine time. */
+const CHECKS_PER_LASTING_CHECK = 10;
 /** Tasks change in bursts, and each refresh reads all of them. */
 const REFRESH_PAUSE_MS = 50;
 const RELEASE_MS = 10_000;
@@ -54,6 +56,7 @@ export class Outsiders {
   readonly #abort = new AbortController();
   /** The guards that the engine has, as text; null if that is unknown. */
   #applied: string | null = null;
+  #areLasting = false;
   #isDue = false;
   #refreshing: Promise<void> | null = null;
   #checking: Promise<void> | null = null;
@@ -121,9 +124,11 @@ export class Outsiders {
       );
       if (text !== this.#applied) {
         this.#applied = text;
-        await applyGuards(this.#engine, this.#owner, wanted, signal).catch((error: unknown) =>
-          this.#failed(error),
-        );
+        try {
+          ({ areLasting: this.#areLasting } = await applyGuards(this.#engine, this.#owner, wanted, signal));
+        } catch (error) {
+          this.#failed(error);
+        }
       }
       await sleep(this.#dependencies.clock, REFRESH_PAUSE_MS, signal);
     }
@@ -136,11 +141,12 @@ export class Outsiders {
 
   async #keepChecking(): Promise<void> {
     const { signal } = this.#abort;
-    for (let seen = new Map<string, string>(); ; ) {
+    for (let seen = new Map<string, string>(), checks = 1; ; checks++) {
       await sleep(this.#dependencies.clock, CHECK_MS, signal);
       const running = this.#tasks().filter(({ status }) => status.state === 'running');
       // A person may have removed a guard.
-      if (running.length > 0) this.#applied = null;
+      if (running.length > 0 && (!this.#areLasting || checks % CHECKS_PER_LASTING_CHECK === 0))
+        this.#applied = null;
       this.refresh();
       const containers =
         running.length === 0
