@@ -6,7 +6,9 @@
 import type { ResolveMode } from '../model/image-origin.ts';
 import { registryFailure } from '../model/images/registry-failure.ts';
 import { exactImage } from '../model/images/resolve.ts';
+import { foreignPlatforms } from '../model/placement/platform.ts';
 import {
+  type Platforms,
   type QueryEngine,
   RESOLVE_TIMEOUT_MS,
   type ResolvedImage,
@@ -69,9 +71,11 @@ async function queryRegistry(
     isRefused = !isLocal && ['denied', 'missing'].includes(registryFailure(image, message));
     return response;
   };
+  const foreign = async (): Promise<Platforms> =>
+    foreignPlatforms((await api.call('node.list', {})).map(({ description }) => description));
   let found: ResolvedImage | null = null;
   try {
-    found = await resolveWith(query, image, (text) => printError(cli, `warning: ${text}`));
+    found = await resolveWith(query, image, (text) => printError(cli, `warning: ${text}`), foreign);
   } catch {
     cli.interrupt.throwIfAborted();
   } finally {

@@ -13,6 +13,8 @@ export interface ImageInfo {
 export interface DistributionInfo {
   readonly Descriptor?: { readonly digest?: string; readonly mediaType?: string };
   readonly Platforms?: readonly { readonly os?: string; readonly architecture?: string }[] | null;
+  /** Added by swarmd's daemon where the engine lists no platform: what the image's configuration names. */
+  readonly ConfigPlatform?: { readonly os: string; readonly architecture: string };
 }
 
 /**

@@ -115,5 +115,5 @@ async function withPlatform(
   const { digest, mediaType } = info.Descriptor ?? {};
   if (digest === undefined || mediaType !== OCI_MANIFEST || info.Platforms?.length) return result;
   const platform = await read(digest);
-  return platform === null ? result : { ...result, body: { ...info, Platforms: [platform] } };
+  return platform === null ? result : { ...result, body: { ...info, ConfigPlatform: platform } };
 }

@@ -80,8 +80,19 @@ async function pinService(
     image: images.get(name)?.image ?? one.image,
   }));
   if (task.placement.platforms.length > 0) return { ...spec, labels, task };
-  const platforms = commonPlatforms([...images.values()].map((one) => one.platforms ?? []));
+  const common = commonPlatforms([...images.values()].map((one) => one.platforms ?? []));
+  // The service may run through an emulator that no node can see. Only its node can tell, and checks each new image.
+  const mayBeEmulated = common.length === 1 && before !== undefined && isPinnedForAnyPlatform(before);
+  const platforms = mayBeEmulated ? [] : common;
   return { ...spec, labels, task: { ...task, placement: { ...task.placement, platforms } } };
+}
+
+function isPinnedForAnyPlatform({ task: { container, placement } }: ServiceSpec): boolean {
+  return (
+    container.image.includes('@') &&
+    clusterDigest(container.image) === null &&
+    placement.platforms.length === 0
+  );
 }
 
 /** The platforms that all images of a pod run on; an empty list allows any. Without a common one, the first image decides. */

@@ -2,6 +2,7 @@
 import { type DistributionInfo, type ImageInfo, imageOrigin } from '../model/image-origin.ts';
 import { repositoryOf } from '../model/image-reference.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../model/images/reference.ts';
+import { platformMatches } from '../model/placement/platform.ts';
 import type { Placement } from '../model/spec.ts';
 
 /** Timeout for resolving one image. */
@@ -24,6 +25,7 @@ export async function resolveWith(
   query: QueryEngine,
   image: string,
   warn: (text: string) => void,
+  foreign: () => Promise<Platforms>,
 ): Promise<ResolvedImage | null> {
   if (image.startsWith(CLUSTER_IMAGE_PREFIX)) return { image };
   const isPinned = image.includes('@');
@@ -50,12 +52,20 @@ export async function resolveWith(
       return own;
     }
   }
-  return { image: isPinned ? image : `${image}@${digest}`, platforms: platformsOf(found) };
+  return { image: isPinned ? image : `${image}@${digest}`, platforms: await platformsOf(found, foreign) };
 }
 
-/** Without variants, which nodes do not report, and without attestations, which are listed as `unknown/unknown`. */
-export function platformsOf({ Platforms: listed }: DistributionInfo): Platforms {
-  const platforms = (listed ?? [])
+/**
+ * Without variants, which nodes do not report, and without attestations, which are listed as `unknown/unknown`.
+ * An engine runs an image that lists no platform under emulation, so a `foreign` platform does not restrict its nodes.
+ * @param foreign resolves to the platforms that the cluster's nodes execute besides their own.
+ */
+export async function platformsOf(
+  { Platforms: listed, ConfigPlatform: own }: DistributionInfo,
+  foreign: () => Promise<Platforms>,
+): Promise<Platforms> {
+  if (own !== undefined && (await foreign()).some((one) => platformMatches(own, one))) return [];
+  const platforms = (own ? [own] : (listed ?? []))
     .map(({ os = '', architecture = '' }) => ({ os, architecture }))
     .filter(({ os, architecture }) => os !== 'unknown' && architecture !== 'unknown');
   return [...new Map(platforms.map((one) => [`${one.os}/${one.architecture}`, one])).values()];

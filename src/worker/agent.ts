@@ -13,6 +13,7 @@ import type { NodeDescription, TaskStatus } from '../model/objects.ts';
 import type { ServiceId, TaskId } from '../model/ids.ts';
 import type { Inventory } from '../model/session/inventory.ts';
 import type { ManagerPeer, SessionMessage } from '../model/session/messages.ts';
+import { PULL_METHOD, type PullRequest } from '../model/images/pull.ts';
 import type { RpcHandlers } from '../rpc/types.ts';
 import type { AgentDependencies, AgentOptions } from './agent-options.ts';
 import {
@@ -127,7 +128,7 @@ export class Agent {
     });
     this.#prepulls = new Prepulls({
       clock: dependencies.clock,
-      pull: (task, signal, onProgress) => this.#operations.pull(task, signal, onProgress),
+      pull: (...args) => this.#operations.pull(...args),
       report: (taskId, status) => this.#report(taskId, status),
     });
     this.#sampler = new NodeSampler({
@@ -174,7 +175,13 @@ export class Agent {
       beforeCopy: (taskId, signal) => this.#operations.beforeCopy(taskId, signal),
       connectBack: (request) => this.#reverseDialer.connectBack(request),
     });
-    return { ...handlers, streams: { ...handlers.streams, ...streams } };
+    const pull: RpcHandlers['calls'][string] = (params, { signal }) =>
+      this.#prepulls.serve(params as PullRequest, signal);
+    return {
+      ...handlers,
+      calls: { ...handlers.calls, [PULL_METHOD]: pull },
+      streams: { ...handlers.streams, ...streams },
+    };
   }
 
   readonly runBackupHooks: BackupHooks = async (id, hook, signal, env) => {

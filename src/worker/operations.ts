@@ -10,6 +10,7 @@ import { hasCode, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { TaskId } from '../model/ids.ts';
 import { registryOf } from '../model/image-reference.ts';
 import type { Platform, Task } from '../model/objects.ts';
+import type { PullRequest } from '../model/images/pull.ts';
 import { allMounts, type MemberStatus, stopTimeMs } from '../model/pod.ts';
 import type { RuntimeKind } from '../model/spec.ts';
 import { AWAITS_SUBNET_ERROR } from '../model/status/texts.ts';
@@ -160,10 +161,15 @@ export class OperationRunner {
   }
 
   /** Fetches the images and artifacts of all the task's containers. */
-  async pull(task: Task, signal: AbortSignal, onProgress: (note: string) => void): Promise<void> {
+  async pull(
+    task: Task,
+    signal: AbortSignal,
+    onProgress: (note: string) => void,
+    auths?: PullRequest['auths'],
+  ): Promise<void> {
     const runtime = this.#runtime(task.spec.runtime);
     for (const { task: one } of splitPod(task))
-      await runtime.prepare(one, signal, this.#registryAuth(one), onProgress);
+      await runtime.prepare(one, signal, this.#registryAuth(one, auths), onProgress);
   }
 
   /**
@@ -442,8 +448,10 @@ export class OperationRunner {
   }
 
   /** The service's stored credentials for the registry of its image. */
-  #registryAuth({ serviceId, spec }: Task): string | undefined {
-    const { auths = {} } = this.#dependencies.assignments().credential.get(serviceId) ?? {};
+  #registryAuth(
+    { serviceId, spec }: Task,
+    auths = this.#dependencies.assignments().credential.get(serviceId)?.auths ?? {},
+  ): string | undefined {
     const registry = registryOf(spec.container.image);
     return Object.hasOwn(auths, registry) ? auths[registry] : undefined;
   }

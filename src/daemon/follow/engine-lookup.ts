@@ -6,6 +6,7 @@ import type { DistributionInfo } from '../../model/image-origin.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
 import { imageOfLookup, LookupCache } from '../../registry/lookup-cache.ts';
 import {
+  type Platforms,
   platformsOf,
   type QueryEngine,
   type ResolvedImage,
@@ -27,7 +28,7 @@ export function withImageLookup(handlers: RpcHandlers, engineHost: string | null
 async function resolve(
   engineHost: string | null,
   cache: LookupCache,
-  { image, registryAuth, keepsLocal }: ImageQuery,
+  { image, registryAuth, keepsLocal, foreign = [] }: ImageQuery,
   signal: AbortSignal,
 ): Promise<ResolvedImage> {
   if (engineHost === null) throw new SwarmdError('UNAVAILABLE', 'the node has no container engine');
@@ -47,16 +48,23 @@ async function resolve(
     failure = (response.body as { readonly message?: string } | null)?.message ?? failure;
     return response;
   };
-  const found = keepsLocal ? await resolveWith(query, image, () => {}) : await inRegistry(query, image);
+  const executed = (): Promise<Platforms> => Promise.resolve(foreign);
+  const found = keepsLocal
+    ? await resolveWith(query, image, () => {}, executed)
+    : await inRegistry(query, image, executed);
   if (found === null) throw new SwarmdError('UNAVAILABLE', failure);
   return found;
 }
 
-async function inRegistry(query: QueryEngine, image: string): Promise<ResolvedImage | null> {
+async function inRegistry(
+  query: QueryEngine,
+  image: string,
+  foreign: () => Promise<Platforms>,
+): Promise<ResolvedImage | null> {
   const { status, body } = await query(`/distribution/${image}/json`);
   const info = (body ?? {}) as DistributionInfo;
   const digest = info.Descriptor?.digest;
   return status !== 200 || digest === undefined
     ? null
-    : { image: `${image}@${digest}`, platforms: platformsOf(info) };
+    : { image: `${image}@${digest}`, platforms: await platformsOf(info, foreign) };
 }

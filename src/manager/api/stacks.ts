@@ -7,7 +7,13 @@ import { shownAttempt, shownChanges, shownForecast, shownSourceText, shownStack 
 import { inScope, listOf, nameOf } from '../access/visibility.ts';
 import { inspectAttempt, listAttempts } from '../controllers/follow/source-view.ts';
 import { followSource, syncSourceNow, unfollowSource } from '../controllers/follow/sources.ts';
-import { applyStack, forecastStack, planStack, removeStack } from '../controllers/stacks/methods.ts';
+import {
+  applyStack,
+  forecastStack,
+  planStack,
+  pullStack,
+  removeStack,
+} from '../controllers/stacks/methods.ts';
 import {
   inspectRevision,
   inspectStack,
@@ -50,6 +56,16 @@ function ownCredentials<T extends { readonly spec: SourceSpec }>(scope: CallerSc
 export const stackHandlers = {
   'stack.plan': { run: planStack, visibility: { params: ownTarget, result: shownChanges } },
   'stack.forecast': { run: forecastStack, visibility: { params: ownTarget, result: shownForecast } },
+  'stack.pull': {
+    async run(context, params, signal) {
+      const failure = await pullStack(context, params, signal);
+      return failure === null ? {} : { problem: failure.message };
+    },
+    visibility: {
+      params: ownTarget,
+      result: (scope, result, { stack }) => scope.messages({ stack }, result),
+    },
+  },
   'stack.apply': {
     run: applyStack,
     visibility: { params: ownTarget, result: shownChanges },

@@ -131,7 +131,7 @@ export const resourceContracts = {
         image: string;
         platforms?: Placement['platforms'];
         problem?: string;
-        /** Only with `stack`: the registry refuses or lacks the image, and neither the stack nor a node has it. */
+        /** Only with `stack`: the registry refuses or lacks the image, and neither the stack nor a node has or reaches it. */
         isLacking?: true;
       }
     >('deployer', 'read'),

@@ -1,5 +1,5 @@
 /** The methods of stacks and their repositories. */
-import { LEVEL_0_4, STACKS_LEVEL } from '../../base/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5, STACKS_LEVEL } from '../../base/feature-level.ts';
 import type { AttemptProgress, SourceResult } from '../follow/api.ts';
 import type { Attempt } from '../follow/attempt.ts';
 import type { SourceSpec } from '../follow/source.ts';
@@ -23,6 +23,15 @@ export const stackContracts = {
     /** Predicts where tasks would run after applying the target. Changes nothing. */
     'stack.forecast': onManager<StackTarget, Forecast>('deployer', 'read', {
       level: REVISIONS,
+      carriesStack: true,
+    }),
+    /** Has the nodes pull the new images that applying the target would need. `problem` is why a node could not. */
+    'stack.pull': onLeader<
+      StackTarget & { registryAuth?: Readonly<Record<string, string>> },
+      { problem?: string }
+    >('deployer', 'read', {
+      level: [LEVEL_0_5, 'pulling the images of a stack'],
+      isLarge: true,
       carriesStack: true,
     }),
     /** Changes all objects or none, and records a revision if anything changed. The result has the new revision. */

@@ -46,6 +46,14 @@ export function executablePlatforms({
     .map((architecture) => ({ os: platform.os, architecture }));
 }
 
+/** The platforms that some node executes besides its own, each once. */
+export function foreignPlatforms(
+  nodes: readonly Pick<NodeDescription, 'platform' | 'emulates'>[],
+): Platform[] {
+  const all = nodes.flatMap((node) => executablePlatforms(node).slice(1));
+  return [...new Map(all.map((one) => [`${one.os}/${one.architecture}`, one])).values()];
+}
+
 /** Why an image of these platforms runs on none of the `nodes`, as a predicate of its name; null if it does. */
 export function platformProblem(
   image: readonly Platform[],

@@ -118,6 +118,10 @@ const skipDependencies = z
   .describe('The services that this change does not wait for. A deployment also needs `retry`.')
   .optional();
 
+const serviceAuths = anyObject
+  .meta({ description: 'X-Registry-Auth values by service name.', type: 'object' })
+  .optional();
+
 const stackTarget = {
   stack: stackName,
   definition: spec('StackDefinition').nullable().default(null),
@@ -323,6 +327,11 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     summary: 'Predicts where tasks would run after applying a stack, without changing anything.',
     parameters: stackTarget,
   },
+  'stack.pull': {
+    summary:
+      'Has the nodes pull the new images that applying a stack would need, and returns why a node could not.',
+    parameters: { ...stackTarget, registryAuth: serviceAuths },
+  },
   'stack.apply': {
     summary: 'Changes all objects of a stack or none, and records a revision.',
     parameters: {
@@ -339,9 +348,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
         .describe('Roll the stack back if a service fails, or is not up after this time.')
         .optional(),
       note: string('One line for the history.').optional(),
-      registryAuth: anyObject
-        .meta({ description: 'X-Registry-Auth values by service name.', type: 'object' })
-        .optional(),
+      registryAuth: serviceAuths,
       once,
     },
   },

@@ -4,14 +4,15 @@
  */
 import { backoffMs } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
-import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import { hasCode, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
+import type { PullFailure, PullRequest } from '../../model/images/pull.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
 import { isRetriable, PREPARE_ATTEMPTS_MAX, RETRY_BASE_MS, RETRY_CAP_MS } from '../core/local-task.ts';
 
 interface PrepullDependencies {
   readonly clock: Clock;
-  pull(task: Task, signal: AbortSignal, onProgress: () => void): Promise<void>;
+  pull(task: Task, signal: AbortSignal, onProgress: () => void, auths?: PullRequest['auths']): Promise<void>;
   report(taskId: TaskId, status: TaskStatus): void;
 }
 
@@ -44,18 +45,53 @@ export class Prepulls {
       const status = { state, at: clock.nowMs(), message: 'preparing', error, isPrepull: true } as const;
       if (!signal.aborted) this.#dependencies.report(task.id, status);
     };
+    const onProgress = (): void => report('preparing');
+    const failure = await this.#retrying(
+      () => this.#dependencies.pull(task, signal, onProgress),
+      signal,
+      true,
+    );
+    report(failure === null ? 'ready' : 'rejected', failure?.message);
+  }
+
+  /** Pulls for a deployment that waits for the answer. Rejects if the engine is away, which says nothing of the image. */
+  async serve({ task, auths }: PullRequest, signal: AbortSignal): Promise<PullFailure | null> {
+    const failure = await this.#retrying(
+      () => this.#dependencies.pull(task, signal, () => {}, auths),
+      signal,
+      false,
+    );
+    if (failure === null) return null;
+    if (signal.aborted || failure.details['waits'] === true) throw failure;
+    return {
+      message: failure.message,
+      isRefusal: hasCode(failure, 'PERMISSION_DENIED', 'FAILED_PRECONDITION'),
+    };
+  }
+
+  /** Tries as often as a task does. Resolves to the last failure, or to null after a success. */
+  async #retrying(
+    pull: () => Promise<void>,
+    signal: AbortSignal,
+    awaitsEngine: boolean,
+  ): Promise<SwarmdError | null> {
     let attempts = 0;
-    for (let failures = 1; !signal.aborted; failures++) {
+    for (let failures = 1; ; failures++) {
       try {
-        await this.#dependencies.pull(task, signal, () => report('preparing'));
-        return report('ready');
+        await pull();
+        return null;
       } catch (error) {
-        const { code, message, details } = toSwarmdError(error, 'RUNTIME');
+        const failure = toSwarmdError(error, 'RUNTIME');
         // An engine that does not respond is not the task's failure.
         const mayRetry =
-          details['waits'] === true || (isRetriable(code) && ++attempts < PREPARE_ATTEMPTS_MAX);
-        if (!mayRetry) return report('rejected', message);
-        await sleep(clock, backoffMs(failures, RETRY_BASE_MS, RETRY_CAP_MS), signal).catch(() => {});
+          failure.details['waits'] === true
+            ? awaitsEngine
+            : isRetriable(failure.code) && ++attempts < PREPARE_ATTEMPTS_MAX;
+        if (!mayRetry) return failure;
+        await sleep(this.#dependencies.clock, backoffMs(failures, RETRY_BASE_MS, RETRY_CAP_MS), signal).catch(
+          () => {},
+        );
+        if (signal.aborted) return failure;
       }
     }
   }

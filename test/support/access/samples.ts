@@ -173,6 +173,7 @@ function methodParams({
     'stack.revision': { stack, revision: 1 },
     'stack.plan': { ...target, definition: markedStack(stack, 2) },
     'stack.forecast': { ...target, definition: markedStack(stack, 2) },
+    'stack.pull': { ...target, definition: markedStack(stack, 2) },
     'stack.apply': { ...target, definition: null, digest: null },
     'stack.remove': { stack: other },
     'source.follow': { stack: other, spec: {}, dryRun: true },

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { NodeView } from '../../../src/model/api/views.ts';
+import { aNode } from '../../support/fixtures/builders.ts';
 import { TestCli } from '../../support/cli.ts';
 
 const DIGEST = `sha256:${'0'.repeat(64)}`;
@@ -159,4 +161,33 @@ test('a service does not change because the platform of its image could be read,
     }
     assert.match(output, /up to date/);
   }
+});
+
+/** A single OCI manifest for arm64, which an engine runs under emulation. */
+const single = (digest: string) => ({
+  status: 200,
+  body: { Descriptor: { digest }, ConfigPlatform: { os: 'linux', architecture: 'arm64' } },
+});
+
+test('an image without an index is not kept from a node that emulates its platform', async () => {
+  for (const emulates of [[], ['aarch64']]) {
+    const cli = cliWith({ '/distribution/app:1/json': single(DIGEST) });
+    const node = aNode('n1');
+    cli.api.nodes = [{ ...node, description: { ...node.description, emulates } } as NodeView];
+    await cli.run('service', 'create', 'app:1');
+    assert.deepEqual(platformsOf(cli), emulates.length > 0 ? [] : [{ os: 'linux', architecture: 'arm64' }]);
+  }
+});
+
+test('a service that runs without a platform may go on using an emulator that no node reports', async () => {
+  const next = `sha256:${'2'.repeat(64)}`;
+  const cli = cliWith({
+    '/distribution/app:1/json': published(DIGEST),
+    '/distribution/app:2/json': single(next),
+  });
+  for (const tag of [1, 2]) {
+    cli.stdin = `services: {a: {image: "app:${tag}"}}`;
+    await cli.run('stack', 'deploy', '-c', '-', 'shop');
+  }
+  assert.deepEqual([imageOf(cli), platformsOf(cli)], [`app:2@${next}`, []]);
 });

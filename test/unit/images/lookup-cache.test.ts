@@ -102,12 +102,12 @@ async function platformsOf(t: TestContext, config: string, served = config) {
   const first = await cache.lookUp(image, ANN, ask, t.signal);
   assert.deepEqual(await cache.lookUp(image, ANN, ask, t.signal), first);
   assert.equal(reads.length, 2, 'the manifest and the configuration, once');
-  return (first.body as DistributionInfo).Platforms;
+  return (first.body as DistributionInfo).ConfigPlatform ?? null;
 }
 
 test('the platform of an OCI manifest without an index is read from its configuration', async (t) => {
   const arm = { os: 'linux', architecture: 'arm64' };
-  assert.deepEqual(await platformsOf(t, JSON.stringify(arm)), [arm]);
+  assert.deepEqual(await platformsOf(t, JSON.stringify(arm)), arm);
   assert.equal(await platformsOf(t, '{}', JSON.stringify(arm)), null, 'content with another digest');
   for (const config of ['null', 'nonsense', '{"os":"linux","architecture":["arm64"]}'])
     assert.equal(await platformsOf(t, config), null);

@@ -143,6 +143,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
     ...projectOptionsOf(cli, command),
     prune: orphans === 'remove',
     detach: !flags.wait || attaches(command),
+    pullsAhead: flags.wait,
     showDiff: true,
     retry: true,
   };

@@ -24,6 +24,8 @@ export interface DeployOptions extends TargetOptions {
   /** Replaces the services' monitor period. */
   readonly monitorMs?: number;
   readonly withRegistryAuth: boolean;
+  /** Applies the plan only once the nodes have its new images. */
+  readonly pullsAhead?: boolean;
   /** The digest of a plan that was shown earlier; any other plan is refused. */
   readonly digest?: string | undefined;
   /** Prints the diff instead of a line per object, and applies only the plan that was printed. */

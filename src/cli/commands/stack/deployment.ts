@@ -26,6 +26,7 @@ import { registryAuthFor } from '../../registry-auth.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import { requireStacks, storesStacks } from '../../../projects/level.ts';
 import { byName, writesOf } from './own-deployment.ts';
+import { pullAhead } from './pull-ahead.ts';
 import { type Deployed, waitForStack } from './wait.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';
 import type { ApiCaller } from '../../../projects/ports.ts';
@@ -169,16 +170,20 @@ async function planAndApply(
   options: DeployOptions,
 ): Promise<StackChanges & { readonly plan: StackChanges }> {
   const showsDiff = options.showDiff === true && !options.quiet;
-  const request = {
+  const withAuths = {
     ...target,
+    ...(options.withRegistryAuth ? { registryAuth: registryAuthOf(cli, services) } : {}),
+  };
+  const request = {
+    ...withAuths,
     ...(options.atomic ? { atomicTimeoutMs: options.timeoutMs } : {}),
     ...(options.note === undefined ? {} : { note: options.note }),
-    ...(options.withRegistryAuth ? { registryAuth: registryAuthOf(cli, services) } : {}),
   };
   for (let retries = 0; ; retries++) {
     const plan = await planTarget(api, target, options);
     if (retries === 0) warnOfPlan(cli, plan);
     if (showsDiff) printDiff(cli, plan);
+    if (options.pullsAhead === true) await pullAhead(cli, api, withAuths, plan, options);
     try {
       const params = { ...request, digest: plan.digest };
       return { ...(await api.call('stack.apply', params)), plan };

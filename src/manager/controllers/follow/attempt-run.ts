@@ -44,6 +44,7 @@ import {
   prepareCommit,
   problemOf,
 } from './commit-request.ts';
+import { pullCommit } from './stack-images.ts';
 import { appended, restarted, tailOf } from './core/attempt-log.ts';
 import { failed, loadOptions } from './core/attempts.ts';
 import { filesDigest } from './core/source.ts';
@@ -136,6 +137,9 @@ export class AttemptRun {
     const asOwner = { ...context, caller: source.by ?? context.caller };
     await requireSameValues(context.view, source, loaded, (query) => stackInventory(asOwner, query, signal));
     const prepared = await prepareCommit(context, source, loaded, signal);
+    await this.#waitForOperations();
+    await pullCommit(context, source, prepared.request, signal);
+    // A backup may have begun during a long pull.
     await this.#waitForOperations();
     const plan = await planStack(asOwner, prepared.request);
     for (const warning of [...prepared.warnings, ...plan.warnings]) this.#printLine(`warning: ${warning}`);

@@ -58,6 +58,7 @@ import {
   settingsOf,
   type Target,
 } from './commit-request.ts';
+import { pullCommit } from './stack-images.ts';
 import { failed, isPreparing, needsAttempt, preparationProblem } from './core/attempts.ts';
 import { counted, filesDigest, nextStep, revisionNote, type SyncMode } from './core/source.ts';
 import { expiryWarnings, recordOwner } from './owner.ts';
@@ -324,6 +325,7 @@ export async function syncSource(
     return await record(passed, ok({ commit: loaded.commit, changes: null }), () => attempt(null));
   try {
     const { request, warnings } = await prepareCommit(context, source, loaded, signal);
+    await pullCommit(context, source, request, signal);
     const apply = async (): Promise<Outcome> => {
       // Its follower may have been revoked during the fetch.
       const admitted = admittedRemote(context, source);

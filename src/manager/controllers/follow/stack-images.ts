@@ -1,6 +1,6 @@
 /**
  * Looks up the images of a stack with its logins, and finds those that no node could get (ADR 176).
- * Invariant: an image that the stack runs, or that a node may have, never holds up a deployment.
+ * Invariant: an image that the stack runs, or that a node may have or reach, never holds up a deployment.
  */
 import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
@@ -9,7 +9,9 @@ import { type Caller, isInScope, LOCAL_ADMIN } from '../../../model/access/calle
 import { isPermitted } from '../../../model/access/permissions.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import type { FollowedSource, SourceProblem } from '../../../model/follow/source.ts';
+import type { NodeId } from '../../../model/ids.ts';
 import { imageReferenceProblem, registryOf, withoutDigest } from '../../../model/image-reference.ts';
+import type { PullFailure } from '../../../model/images/pull.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { isNodeUp, STACK_IMAGE_LABEL } from '../../../model/objects.ts';
 import { containersOf } from '../../../model/pod.ts';
@@ -19,9 +21,11 @@ import { isEmptyAuth } from '../../calls/credentials.ts';
 import { loginHolders, loginsOf } from '../../calls/stack-logins.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
+import type { DeploymentRequest } from '../stacks/deployment.ts';
 import { stackInventory } from '../stacks/inventory.ts';
-import { storedAuth } from './core/auto-update.ts';
-import { askRegistry, type ImageQuery, type LookupFailure, lookUpImage } from './image-lookup.ts';
+import { pullStack } from '../stacks/methods.ts';
+import { lookupNodes, storedAuth } from './core/auto-update.ts';
+import { askNode, askRegistry, type ImageQuery, type LookupFailure, lookUpImage } from './image-lookup.ts';
 
 interface StackQuery extends ImageQuery {
   readonly stack: string;
@@ -29,7 +33,14 @@ interface StackQuery extends ImageQuery {
   readonly by: Caller | undefined;
 }
 
-type StackFailure = LookupFailure & { readonly hadLogin: boolean };
+/** A larger cluster is not asked in full, so one of its nodes may always reach the image. */
+const LOOKUP_NODES_MAX = 32;
+
+interface StackFailure extends LookupFailure {
+  readonly hadLogin: boolean;
+  /** Whether another node may get the image, through its own network, mirror or credential helper. */
+  isInReach(): Promise<boolean>;
+}
 
 async function lookUpForStack(
   context: FollowContext,
@@ -43,14 +54,31 @@ async function lookUpForStack(
   const registryAuth = query.registryAuth ?? loginsOf(view, holders).get(registryOf(query.image)) ?? null;
   const ids = holders.map(({ id }) => id);
   const found = await askRegistry(context, { ...query, registryAuth }, ids, signal);
-  return found.ok ? found : refuse({ ...found.reason, hadLogin: registryAuth !== null });
+  if (found.ok) return found;
+  const isInReach = async (): Promise<boolean> => {
+    const connected = (hasLogin: boolean): NodeId[] =>
+      lookupNodes(view, ids, hasLogin).filter((id) => context.connectionOf(id) !== null);
+    const trusted = connected(registryAuth !== null);
+    const others = connected(false).filter((id) => id !== trusted[0]);
+    if (others.length > LOOKUP_NODES_MAX) return true;
+    const reaches = async (id: NodeId): Promise<boolean> => {
+      const login = trusted.includes(id) ? registryAuth : null;
+      const answer = await askNode(context, id, { ...query, registryAuth: login }, signal);
+      // Only this node has got through to the registry, and it will have the login once it runs the service.
+      const lacksOnlyLogin = login !== registryAuth && found.reason.kind === 'unreachable';
+      return answer.ok || (lacksOnlyLogin && answer.reason.kind === 'denied');
+    };
+    return (await Promise.all(others.map(reaches))).includes(true);
+  };
+  return refuse({ ...found.reason, hadLogin: registryAuth !== null, isInReach });
 }
 
-/** Whether the stack can do without the registry. */
+/** Whether the stack's nodes may have or get the image, although its lookup has failed. */
 async function isAtHand(
   context: FollowContext,
   stack: string,
   image: string,
+  failure: StackFailure,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { view } = context;
@@ -62,11 +90,12 @@ async function isAtHand(
   if (isRun) return true;
   const query = { stack, volumes: [], images: [image] };
   const { nodes } = await stackInventory({ ...context, caller: LOCAL_ADMIN }, query, signal);
-  return nodes.some(({ nodeId, isCurrent, images }) => {
+  const isHeld = nodes.some(({ nodeId, isCurrent, images }) => {
     if (isCurrent) return images.length > 0;
     const node = view.get('node', nodeId);
     return node !== undefined && isNodeUp(node) && node.description.engineVersion !== '';
   });
+  return isHeld || (await failure.isInReach());
 }
 
 function denialText(image: string, { text, hadLogin }: StackFailure): string {
@@ -95,7 +124,10 @@ export async function lookUpForCaller(
   const found = await lookUpForStack(context, { ...query, stack, by: caller }, signal);
   if (found.ok) return found.value;
   const { kind, text } = found.reason;
-  if ((kind !== 'denied' && kind !== 'missing') || (await isAtHand(context, stack, image, signal)))
+  if (
+    (kind !== 'denied' && kind !== 'missing') ||
+    (await isAtHand(context, stack, image, found.reason, signal))
+  )
     return { image, problem: text };
   const missing = `image ${image} is not in its registry: ${text}. Push it, or correct its name`;
   return { image, problem: kind === 'denied' ? denialText(image, found.reason) : missing, isLacking: true };
@@ -120,7 +152,7 @@ export function sourceLookup(
   source: LookupSource,
   hasOwnLogins = false,
 ): SourceLookup {
-  const { id: stack, by, spec } = source;
+  const { id: stack, by } = source;
   const auths = new Map(Object.entries(source.registryAuth));
   const lookUp = (
     image: string,
@@ -140,18 +172,37 @@ export function sourceLookup(
       if (found.ok) return found;
       const { kind, text } = found.reason;
       const isOpen = kind === 'unasked' || (kind === 'denied' && hasOwnLogins);
-      if (isOpen || (await isAtHand(context, stack, image, signal)))
+      if (isOpen || (await isAtHand(context, stack, image, found.reason, signal)))
         return image.includes('@') ? ok({ image }) : refuse(text);
-      // Only a project counts its tries, so only its alert can wait. A refusal is tried again too.
-      const isQuiet =
-        kind !== 'denied' && spec?.project !== undefined && clusterLevel(context.view) >= LEVEL_0_5;
-      const sourceProblem: SourceProblem['reason'] = isQuiet ? 'ImageUnavailable' : 'Refused';
       const awaited =
         kind === 'missing'
           ? `image ${image}, which is not in its registry yet`
           : `the registry of image ${image}`;
       const message = kind === 'denied' ? denialText(image, found.reason) : `waiting for ${awaited}: ${text}`;
-      throw new SwarmdError('FAILED_PRECONDITION', message, { details: { sourceProblem } });
+      throw imageWait(context, source, { message, isRefusal: kind === 'denied' });
     },
   };
+}
+
+/** Has the nodes pull the new images of a commit. Throws a refusal if the commit has to wait. */
+export async function pullCommit(
+  context: FollowContext,
+  source: LookupSource,
+  request: DeploymentRequest,
+  signal: AbortSignal,
+): Promise<void> {
+  if (clusterLevel(context.view) < LEVEL_0_5) return;
+  const failure = await pullStack({ ...context, caller: source.by ?? context.caller }, request, signal);
+  if (failure !== null) throw imageWait(context, source, failure);
+}
+
+function imageWait(
+  { view }: FollowContext,
+  { spec }: LookupSource,
+  { message, isRefusal }: PullFailure,
+): SwarmdError {
+  // Only a project counts its tries, so only its alert can wait. A refusal is tried again too.
+  const isQuiet = !isRefusal && spec?.project !== undefined && clusterLevel(view) >= LEVEL_0_5;
+  const sourceProblem: SourceProblem['reason'] = isQuiet ? 'ImageUnavailable' : 'Refused';
+  return new SwarmdError('FAILED_PRECONDITION', message, { details: { sourceProblem } });
 }

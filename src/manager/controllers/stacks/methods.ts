@@ -3,6 +3,7 @@ import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { Forecast } from '../../../model/forecast.ts';
+import type { PullFailure } from '../../../model/images/pull.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
 import { STACK_NAME, STACK_NAME_RULE } from '../../../model/stack/definition.ts';
 import { parseManifests } from '../../../model/validation/manifests.ts';
@@ -10,7 +11,7 @@ import { parseStackDefinition } from '../../../model/validation/stack.ts';
 import { admit } from '../../admission/admission.ts';
 import { admitDelegated, admitPlanning, delegationOf } from '../../admission/confinement.ts';
 import { rejectionError } from '../../calls/commit.ts';
-import type { StackContext } from '../../calls/context.ts';
+import type { FollowContext, StackContext } from '../../calls/context.ts';
 import { forecastChange } from '../../planning/forecast/forecast.ts';
 import { requireNoRestore } from '../../state/stack-operations.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
@@ -19,6 +20,7 @@ import type { StateView } from '../../state/view.ts';
 import type { Deployment, DeploymentContext, DeploymentRequest } from './deployment.ts';
 import { prepareDefinition } from './displaced-objects.ts';
 import { loadDerivation, loadExports } from '../kubernetes/load.ts';
+import { pullAhead } from './pulls.ts';
 import { planRemoval } from './removal.ts';
 import { commitPrepared, type Prepared } from './staging.ts';
 import { findStack } from './views.ts';
@@ -71,6 +73,23 @@ export async function forecastStack(context: StackContext, target: StackTarget):
   return outcome.forecast;
 }
 
+/** Has the nodes pull the new images of a request, with the logins that its services would get. */
+export async function pullStack(
+  context: FollowContext,
+  target: DeploymentRequest,
+  signal: AbortSignal,
+): Promise<PullFailure | null> {
+  requireAuths(target.registryAuth, 'stack.pull');
+  const request = { ...parseTarget(target), ...delegationOf(context.caller) };
+  const deployment = admitted(context, request, await preparer(context.view, request));
+  return await pullAhead(context, deployment.objectActions(), signal);
+}
+
+function requireAuths(registryAuth: DeploymentRequest['registryAuth'], method: string): void {
+  if (!Object.values(registryAuth ?? {}).every((auth) => typeof auth === 'string'))
+    throw invalidArgument(`parameter registryAuth of ${method} must map service names to strings`);
+}
+
 /** What the objects may use depends on the rights of their writer, so a plan has those too. */
 async function planner(
   { view, caller }: StackContext,
@@ -114,11 +133,10 @@ export async function applyStack(
   params: ApiParams<'stack.apply'>,
   signal: AbortSignal,
 ): Promise<StackChanges> {
-  const { atomicTimeoutMs = 1, registryAuth = {} } = params;
+  const { atomicTimeoutMs = 1 } = params;
   if (!Number.isSafeInteger(atomicTimeoutMs) || atomicTimeoutMs < 1)
     throw invalidArgument('parameter atomicTimeoutMs of stack.apply must be a whole number of 1 or more');
-  if (!Object.values(registryAuth).every((auth) => typeof auth === 'string'))
-    throw invalidArgument('parameter registryAuth of stack.apply must map service names to strings');
+  requireAuths(params.registryAuth, 'stack.apply');
   const request = { ...parseTarget(params), ...delegationOf(context.caller) };
   return await deploy(context, request, params.digest, signal);
 }

@@ -76,6 +76,12 @@ export function possibleNode(
   return among(preferred).find(fits) ?? usage.nodes.find(fits);
 }
 
+/** All nodes that could take a task that has no node yet. */
+export function possibleNodes(view: StateView, time: PlanTime, service: Service, task: Task): NodeInfo[] {
+  const fits = fitCheck(view, service, task, volumeBinding(view, task, time)?.nodes);
+  return view.derived(clusterUsage).nodes.filter(fits);
+}
+
 /** Whether one node could take a group of tasks that share. Those in `replaced` need a successor even on their own node. */
 export function couldPlaceGroup(
   view: StateView,

@@ -13,6 +13,7 @@ import type { ServiceSpec } from '../../../../../src/model/spec.ts';
 import { type InventoryQuery, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import type { ApiCaller } from '../../../../../src/projects/ports.ts';
 import { resolveForStack } from '../../../../../src/projects/stack-lookup.ts';
+import { aNode } from '../../../../support/fixtures/builders.ts';
 import { aProject, stack, web } from '../../../../support/fixtures/followed-project.ts';
 import { target } from '../../../../support/fixtures/stack-cluster.ts';
 
@@ -53,6 +54,24 @@ async function aScene(t: TestContext, level = LEVEL_0_5) {
   return { ...project, outside, context, resolve };
 }
 
+/** Adds a worker that runs nothing, and gets `answer` from every registry. Returns the logins that it was sent. */
+function withWorker(
+  { cluster, context, connection }: Awaited<ReturnType<typeof aScene>>,
+  answer: () => object,
+) {
+  const node = aNode('n2');
+  const description = { ...node.description, engineVersion: '28', featureLevel: LEVEL_0_5 };
+  cluster.log.apply([{ kind: 'create', table: 'node', object: { ...node, description } }]);
+  const logins = new Set<string | null>();
+  const call = async (method: string, params: unknown): Promise<unknown> => {
+    if (method !== RESOLVE_IMAGE_METHOD) return await connection.call(method, params);
+    logins.add((params as ImageQuery).registryAuth);
+    return answer();
+  };
+  Object.assign(context, { connectionOf: (id: string) => (id === 'n2' ? { call } : connection) });
+  return logins;
+}
+
 const waits = (sourceProblem: string, message: RegExp) => ({ details: { sourceProblem }, message });
 
 test('a commit waits for a new image that is late, or whose registry is away', async (t) => {
@@ -76,6 +95,27 @@ test('a missing login refuses a commit, unless its pods have their own', async (
     waits('Refused', /needs a login .* --with-registry-auth/),
   );
   assert.equal((await resolve('r.test/private:1', true)).ok, false);
+});
+
+test('an image that only a worker can reach holds up neither a command nor a commit', async (t) => {
+  const scene = await aScene(t);
+  const { cluster, context, outside, resolve } = scene;
+  const image = 'r.test/web:2';
+  let failure = '';
+  const logins = withWorker(scene, () => (failure === '' ? { image } : assert.fail(failure)));
+  const isLacking = async () => (await lookUpForCaller(context, { image, stack }, t.signal)).isLacking;
+  for (outside.failure of [MISSING, AWAY, 'no basic auth credentials'])
+    assert.deepEqual([await isLacking(), (await resolve(image)).ok], [undefined, false]);
+  failure = outside.failure = MISSING;
+  assert.equal(await isLacking(), true);
+
+  // The worker is not sent the login yet, so the registry refuses it.
+  await cluster.apply(target(web('r.test/web:1')), { registryAuth: { shop_web: LOGIN } });
+  failure = 'no basic auth credentials';
+  await assert.rejects(resolve(image), /^SwarmdError: waiting for image/);
+  outside.failure = AWAY;
+  assert.equal((await resolve(image)).ok, false);
+  assert.deepEqual([...logins], [null]);
 });
 
 test('older managers get a reason that they know', async (t) => {
