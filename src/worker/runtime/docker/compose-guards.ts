@@ -8,7 +8,7 @@ import { BRIDGE_LABEL, composeName, GUARD_LABEL } from '../../../model/stack/com
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { hasEnded } from '../../../model/task-state.ts';
 import { writtenData } from '../../../model/volumes/written-data.ts';
-import { traitsOf } from '../../../model/workload/traits.ts';
+import { isKubernetesPod } from '../../../model/network/reach.ts';
 import type { DockerEngine } from './engine.ts';
 import { ANONYMOUS, COMPOSE_PROJECT } from './volumes.ts';
 
@@ -37,7 +37,7 @@ export function guardsFor(tasks: readonly Task[], networkName: (id: string) => s
     // A network with a name of its own may serve other projects of Compose too.
     const own = names.flatMap((name) => (name?.startsWith(`${project}_`) ? name : []));
     for (const name of [`${project}_default`, ...own]) networks.set(name, project);
-    if (!traitsOf(serviceAnnotations).hasComposeNames) continue;
+    if (isKubernetesPod(spec)) continue;
     const { containerId } = task.status.container ?? {};
     const needsNoNetwork = own.length === 0 || BRIDGE_LABEL in serviceAnnotations.labels;
     if (needsNoNetwork && containerId && !hasEnded(task)) containers.set(composeName(task), containerId);
