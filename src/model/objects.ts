@@ -55,6 +55,7 @@ import type { Election } from './status/slowness.ts';
 import type { Task } from './task.ts';
 import type { Directory } from './volumes/home.ts';
 import type { BackupTarget, ManagedVolume, VolumeBackup, VolumeOperation } from './volumes/objects.ts';
+import type { FormerOrigin } from './stack/objects.ts';
 
 export type * from './status/node-description.ts';
 export type * from './network/attachments.ts';
@@ -162,6 +163,8 @@ export interface Service {
   readonly adoptsKeys?: true;
   /** Set once it has got such keys: its stack's revision then, and its task's digests without and with them. */
   readonly adoption?: { readonly afterRevision: number; readonly digests: readonly [string, string] };
+  /** The services whose data it takes over, and that no deployment has had together with it. Since feature level 10. */
+  readonly takesOverFrom?: readonly ServiceId[];
   readonly previousSpec?: ServiceSpec;
   readonly previousSpecVersion?: number;
   /** The last update that left the spec as it was. Each has a later time, in wall-clock milliseconds. */
@@ -259,8 +262,12 @@ export interface VolumeLocation {
   };
   /** The project's directory that the volume stands for. */
   readonly directory?: Directory;
-  /** The removed stack whose data this is, with its `checkouts`. Since feature level 10. */
-  readonly leftBy?: { readonly stack: string; readonly checkouts: readonly string[] };
+  /** The removed stack whose data this is, with its `checkouts` and its origin. Since feature level 10. */
+  readonly leftBy?: {
+    readonly stack: string;
+    readonly checkouts: readonly string[];
+    readonly origin?: FormerOrigin;
+  };
   /** No task has started on the volume yet, so it has no data. */
   readonly unused?: true;
   /** The last task that was placed away from its data. */

@@ -21,6 +21,8 @@ export interface DockerRequest {
   readonly body: Buffer;
   /** The client's minor API version. */
   readonly version: number;
+  /** The same object for all requests of one connection. */
+  readonly connection: object;
   /** Aborts when the client goes away or the server stops. */
   readonly signal: AbortSignal;
 }

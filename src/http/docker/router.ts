@@ -140,6 +140,7 @@ export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptio
     headers: request.headers,
     body: Buffer.isBuffer(request.body) ? request.body : Buffer.alloc(0),
     version: versionOf(request.originalUrl),
+    connection: request.raw.socket,
     signal: options.signalOf(reply),
   });
   for (const [method, url, handler] of jsonRoutes) {

@@ -52,6 +52,7 @@ import { sameTemplateWarnings } from '../admission/workload-changes.ts';
 import { withCurrentPolicies } from '../planning/update/current-policies.ts';
 import { higherKeepWarnings } from '../planning/update/policy-warnings.ts';
 import { defaultTarget } from '../state/volume-policy.ts';
+import { deployedTogether, withTakeovers } from './takeovers.ts';
 import { isStoppedService } from '../../model/stack/stopped.ts';
 
 export async function createService(
@@ -60,7 +61,8 @@ export async function createService(
   signal: AbortSignal,
 ): Promise<ServiceView & Warned> {
   const { view } = context;
-  const service = newService(context, withPushedImages(view, requestedSpec(params.spec), context.caller));
+  const spec = withPushedImages(view, requestedSpec(params.spec), context.caller);
+  const service = withTakeovers(view, newService(context, spec), params.deployedWith);
   requireNoCycle(view, [service.spec]);
   const credentials = serviceLoginActions(view, context.caller, service, params.registryAuth ?? null);
   return await commitService(
@@ -108,7 +110,12 @@ export async function updateService(
         };
   const held = skipDependencies(context.view, service, params.skipDependencies);
   const sparing = skipDependants(context.view, current, held, params.skipDependants);
-  const result = await replace(context, current, sparing, signal, [...credentials, ...actions]);
+  const together = deployedTogether(context.view, sparing, params.deployedWith);
+  const result = await replace(context, current, together.service, signal, [
+    ...credentials,
+    ...actions,
+    ...together.actions,
+  ]);
   if (undone === null) return result;
   const warning = `the unfinished update of ${spec.name} was rolled back; to try it again, run "swarmd up"`;
   return { ...result, warnings: [...(result.warnings ?? []), warning] };

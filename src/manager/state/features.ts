@@ -266,6 +266,11 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => 'object' in action && action.table === 'image' && 'builtFor' in action.object,
   },
   {
+    name: 'a service that takes over the data of another',
+    level: LEVEL_0_5,
+    isUsedBy: (action) => 'object' in action && 'takesOverFrom' in action.object,
+  },
+  {
     name: "the marks of a stack's checkouts",
     level: LEVEL_0_5,
     isUsedBy: (action) => 'object' in action && ('checkouts' in action.object || 'leftBy' in action.object),

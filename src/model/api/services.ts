@@ -22,13 +22,18 @@ import type { TaskAction, TaskImage, TaskProcesses } from '../task-io.ts';
 /** What names a task, also after its record is gone. */
 export type NamedTask = Pick<Task, 'id' | 'serviceId' | 'serviceAnnotations' | 'slot' | 'nodeId'>;
 
+/** For a client that deploys a stack service by service. Since feature level 10. */
+export interface InDeployment {
+  /** The ids of the services with data that the deployment has created or updated so far. */
+  deployedWith?: readonly string[];
+}
+
 export const serviceContracts = {
   ...about('service', {
-    'service.create': onLeader<{ spec: ServiceSpec } & WithRegistryAuth & Keyed, ServiceView & Warned>(
-      'deployer',
-      'change',
-      { locks: 'ports', retriedBy: 'client' },
-    ),
+    'service.create': onLeader<
+      { spec: ServiceSpec } & InDeployment & WithRegistryAuth & Keyed,
+      ServiceView & Warned
+    >('deployer', 'change', { locks: 'ports', retriedBy: 'client' }),
     'service.list': onManager<{ stack: string | null } & AtTime, ServiceView[]>('viewer', 'read', {
       readsPast: true,
     }),
@@ -44,7 +49,8 @@ export const serviceContracts = {
         recordUnchanged?: boolean;
         skipDependencies?: readonly string[];
         skipDependants?: readonly string[];
-      } & WithRegistryAuth &
+      } & InDeployment &
+        WithRegistryAuth &
         Keyed,
       ServiceView & Warned
     >('deployer', 'change', { locks: 'ports', retriedBy: 'client', inDashboard: true }),

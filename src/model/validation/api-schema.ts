@@ -107,6 +107,12 @@ const sourceValues = anyObject.meta({
   type: 'object',
 });
 const stackName = string('The name of the stack.');
+const deployedWith = z
+  .array(z.string().max(256))
+  .describe(
+    'For a client that deploys a stack service by service: the ids of the services with data so far. A new service waits for any other that runs the same program on its data.',
+  )
+  .optional();
 const skipDependants = z
   .array(z.string().max(256))
   .max(DEPENDENCIES_MAX)
@@ -253,7 +259,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   },
   'service.create': {
     summary: 'Creates a service.',
-    parameters: { spec: spec('ServiceSpec'), registryAuth, once },
+    parameters: { spec: spec('ServiceSpec'), registryAuth, once, deployedWith },
     returns: 'ServiceSpec',
   },
   'service.list': { summary: 'Lists services.', parameters: { stack, at }, returns: ['ServiceSpec'] },
@@ -268,6 +274,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       skipDependencies,
       skipDependants,
       once,
+      deployedWith,
       recordUnchanged: z
         .boolean()
         .describe("If nothing changes, still emit an event and show an update in Docker's API.")

@@ -56,7 +56,8 @@ export class Departures {
         this.#releasedAt.getOrInsert(id, store.index);
       if (table !== 'service') continue;
       if (after === null || after.pendingDelete) this.#leftAt.getOrInsert(id, store.index);
-      else if (before === null) this.#created(store, after.spec, isDeployment);
+      else if (before === null)
+        this.#created(store, after.spec, isDeployment || after.takesOverFrom !== undefined);
     }
   }
 

@@ -36,6 +36,12 @@ export const swarmActs: Acts = {
     when: ({ head, release }) => suitsSwarm(head) && release.way === 'stack',
     async play(turn, env) {
       const at = await open(turn, turn.model.servers[0]);
+      if (env.release.database === 'witness' && turn.dice.oneIn(2)) {
+        const { server, id } = turn.container('db');
+        await turn
+          .on(server)
+          .sh(`docker exec ${id} rm -f /data/PG_VERSION   # a kind of database that no node knows`);
+      }
       await edit(turn, at, { db: `database${turn.fresh()}` });
       await at.must(`${stackDeploy(env)}; sleep 5`);
       await deployWith(turn, at, stackDeploy(env, ' --prune'), 'stack');

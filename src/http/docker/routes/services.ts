@@ -1,6 +1,9 @@
 /** The `/services` routes. */
 import type { ServiceView } from '../../../model/api.ts';
+import type { InDeployment } from '../../../model/api/services.ts';
 import type { NetworkId } from '../../../model/ids.ts';
+import { STACK_LABEL } from '../../../model/objects.ts';
+import { writtenData } from '../../../model/volumes/written-data.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { specWarnings } from '../../../model/workload/warnings.ts';
 import { withEcho } from '../convert/echo.ts';
@@ -28,18 +31,39 @@ import { serviceRules } from '../convert/substitute-rules.ts';
 import { substituted } from '../convert/substitutes.ts';
 import { omitEmptyObject } from '../convert/values.ts';
 import { forVersion, keptForVersion } from '../versions.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../../../base/feature-level.ts';
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime'] as const;
 
 /** The first API version whose service list can include task counts. */
 const STATUS_VERSION = 41;
 
+/**
+ * `docker stack deploy` lists the stack's services, and then creates or updates each service of its file. These
+ * are the ids of those with data, by connection.
+ */
+const deployments = new WeakMap<object, readonly string[]>();
+
+async function inDeployment(
+  swarm: SwarmCalls,
+  request: DockerRequest,
+  spec: ServiceSpec,
+): Promise<InDeployment> {
+  const ids = writtenData(spec.task).size > 0 ? deployments.get(request.connection) : undefined;
+  return ids && (await hasLevel(swarm, LEVEL_0_5, request.signal)) ? { deployedWith: ids } : {};
+}
+
+function noteDeployed({ connection }: DockerRequest, { deployedWith }: InDeployment, id: string): void {
+  if (deployedWith) deployments.set(connection, [...new Set([...deployedWith, id])]);
+}
+
 /** Yields the services of a list one by one. */
 export async function listServices(swarm: SwarmCalls, request: DockerRequest): Promise<Iterable<string>> {
   const filters = parseFilters(param(request.query, 'filters'), filterKeys);
   const services = await swarm.call('service.list', { stack: null }, request.signal);
   const status = flag(request.query, 'status') && request.version >= STATUS_VERSION;
+  if (filters.get('label')?.some((one) => one.startsWith(`${STACK_LABEL}=`)))
+    deployments.set(request.connection, []);
   return services
     .filter((service) => matchesFilters(service, filters))
     .values()
@@ -88,11 +112,13 @@ export async function createService(
   checkVariableTemplates(read);
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, { ...serviceEcho(body, read), ...echo }, swarm, request.signal);
+  const deployment = await inDeployment(swarm, request, spec);
   const { id, warnings = [] } = await swarm.call(
     'service.create',
-    { spec, ...credentialsOf(request) },
+    { spec, ...deployment, ...credentialsOf(request) },
     request.signal,
   );
+  noteDeployed(request, deployment, id);
   return { status: 201, body: { ID: id, Warnings: warningsFor(spec, [], [...unused, ...warnings]) } };
 }
 
@@ -195,11 +221,13 @@ export async function updateService(
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, { ...serviceEcho(body, read), ...echo }, swarm, request.signal);
   const recorded = (await hasLevel(swarm, LEVEL_0_4, signal)) && { recordUnchanged: true };
+  const deployment = await inDeployment(swarm, request, spec);
   const { warnings = [] } = await swarm.call(
     'service.update',
-    { ref, version, spec, ...recorded, ...credentialsOf(request) },
+    { ref, version, spec, ...recorded, ...deployment, ...credentialsOf(request) },
     signal,
   );
+  noteDeployed(request, deployment, ref);
   return { status: 200, body: { Warnings: warningsFor(spec, [current.spec], [...unused, ...warnings]) } };
 }
 

@@ -184,10 +184,15 @@ function formerWriterGate(context: GateContext): Gate {
     const writers = bySpec.getOrInsertComputed(task.spec, (spec) =>
       formerWriters(view, service.spec.name, spec),
     );
-    return waitForAny(context, task, writersBeside(writers, task), (_service, _task, blocker) => ({
-      reason: 'old-task',
-      blocker,
-    }));
+    return waitForAny(context, task, writersBeside(writers, task), (_service, _task, blocker) =>
+      isDesired(blocker) && view.get('service', blocker.serviceId)?.pendingDelete === false
+        ? {
+            reason: 'left-out',
+            blocker,
+            remedy: { kind: 'remove-service', service: blocker.serviceAnnotations.name },
+          }
+        : { reason: 'old-task', blocker },
+    );
   };
 }
 

@@ -69,6 +69,11 @@ const WAITS: { readonly [Reason in WaitReason]: Entry<Reason> } = {
     code: CLAIMED,
     text: (holder) => `${nameOf(holder)} of another service writes its volume`,
   },
+  'left-out': {
+    code: CLAIMED,
+    text: ({ serviceAnnotations }) =>
+      `${serviceAnnotations.name}, which the deployment left out, runs the same program on its data`,
+  },
   'exclusive-original': {
     code: CLAIMED,
     text: (holder) => `no canary can run beside exclusive ${nameOf(holder)}`,
@@ -150,6 +155,8 @@ function remedyText(remedy: Remedy): string {
       return `bring that node back if you can; ${turnOffAdvice(`node rm ${remedy.node}`)}`;
     case 'abandon-volume':
       return `bring that node back if you can; ${turnOffAdvice(`volume abandon ${remedy.volume}`)}`;
+    case 'remove-service':
+      return `if you renamed it, run "swarmd service rm ${remedy.service}"`;
     case 'restart-engine':
       return 'restart that engine';
     case 'separate-volumes':

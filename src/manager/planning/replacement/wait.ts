@@ -37,6 +37,8 @@ export interface Blockers {
   readonly 'hung-engine': Task;
   /** The holder belongs to another service, and is meant to keep running. */
   readonly 'other-writer': Task;
+  /** The task's service takes over the data of this task's service, which its deployment left running. */
+  readonly 'left-out': Task;
   /** The task is a canary, and the holder is the task that it should run beside. */
   readonly 'exclusive-original': Task;
 
@@ -72,6 +74,7 @@ export type WaitReason = keyof Blockers;
 /** What a person can do to end a wait. */
 export type Remedy =
   | { readonly kind: 'remove-node'; readonly node: string }
+  | { readonly kind: 'remove-service'; readonly service: string }
   | { readonly kind: 'abandon-volume'; readonly volume: string }
   | { readonly kind: 'restart-engine' | 'separate-volumes' | 'drop-canaries' | 'satisfy-budget' };
 

@@ -1,0 +1,46 @@
+/**
+ * Notices a renamed service under `docker stack deploy`, which sends no file but creates or updates each service
+ * of it. A new service waits for one that has its data and its program, until a deployment has both (ADR 169).
+ */
+import { LEVEL_0_5 } from '../../base/feature-level.ts';
+import type { Service } from '../../model/objects.ts';
+import { writtenData } from '../../model/volumes/written-data.ts';
+import { heirOf } from '../../stacks/plan/renames.ts';
+import { stackOf } from '../admission/patterns.ts';
+import { put } from '../controllers/volumes/core/records.ts';
+import type { Action } from '../state/actions.ts';
+import { clusterLevel } from '../state/feature-levels.ts';
+import type { StateView } from '../state/view.ts';
+import { writerIndex } from '../state/writer-index.ts';
+
+export function withTakeovers(view: StateView, created: Service, deployedWith?: readonly string[]): Service {
+  if (deployedWith === undefined || clusterLevel(view) < LEVEL_0_5) return created;
+  const writers = writtenData(created.spec.task)
+    .keys()
+    .flatMap((data) => view.derived(writerIndex).writersOf(data));
+  const takesOverFrom = [...new Set(writers)].filter((id) => {
+    const old = view.get('service', id)?.spec;
+    if (old === undefined || deployedWith.includes(id) || stackOf(old) !== stackOf(created.spec))
+      return false;
+    return heirOf(old, [created.spec], []) !== undefined;
+  });
+  return takesOverFrom.length === 0 ? created : { ...created, takesOverFrom };
+}
+
+/** The updated service and the others of its deployment share their data, so none waits for another. */
+export function deployedTogether(
+  view: StateView,
+  updated: Service,
+  deployedWith: readonly string[] = [],
+): { readonly service: Service; readonly actions: readonly Action[] } {
+  const actions = [...new Set(deployedWith)].flatMap((id) => {
+    const other = view.get('service', id);
+    return other?.takesOverFrom?.includes(updated.id) ? put('service', sharing(other, [updated.id])) : [];
+  });
+  return { service: sharing(updated, deployedWith), actions };
+}
+
+function sharing(service: Service, ids: readonly string[]): Service {
+  const takesOverFrom = service.takesOverFrom?.filter((id) => !ids.includes(id));
+  return takesOverFrom === undefined ? service : { ...service, takesOverFrom };
+}

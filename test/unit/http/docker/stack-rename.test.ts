@@ -1,0 +1,77 @@
+/** The calls of `docker stack deploy`, which tell a renamed service from one that shares its data. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { Agent, request } from 'node:http';
+import { json } from 'node:stream/consumers';
+import { test } from 'node:test';
+import { STACK_LABEL } from '../../../../src/model/objects.ts';
+import { startApiNode } from '../../../support/api-node.ts';
+
+async function site(t) {
+  const api = await startApiNode();
+  t.after(() => api.close());
+  const { store } = api.log;
+  async function deploy(commands) {
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    const call = async (path, body?) => {
+      const sent = request({ socketPath: api.socketPath, agent, path, method: body ? 'POST' : 'GET' });
+      if (body) sent.setHeader('content-type', 'application/json');
+      const [response] = await once(sent.end(body && JSON.stringify(body)), 'response');
+      const answer = await json(response);
+      assert.ok(response.statusCode < 300, JSON.stringify(answer));
+      api.plan();
+      return answer;
+    };
+    const filters = encodeURIComponent(JSON.stringify({ label: { [`${STACK_LABEL}=shop`]: true } }));
+    const listed = await call(`/services?filters=${filters}`);
+    for (const [key, command] of Object.entries(commands)) {
+      const Mounts = [{ Type: 'volume', Source: 'shop_rows', Target: '/data' }];
+      const spec = {
+        Name: `shop_${key}`,
+        Labels: { [STACK_LABEL]: 'shop' },
+        TaskTemplate: { ContainerSpec: { Image: 'app', Args: [command], Mounts } },
+      };
+      const old = listed.find(({ Spec }) => Spec.Name === spec.Name);
+      await call(old ? `/services/${old.ID}/update?version=${old.Version.Index}` : '/services/create', spec);
+    }
+    agent.destroy();
+  }
+  const released = () =>
+    [...store.all('task')]
+      .filter(({ desiredState }) => desiredState === 'running')
+      .map(({ serviceAnnotations }) => serviceAnnotations.name)
+      .sort();
+  return { api, deploy, released };
+}
+
+test('a renamed service waits until its predecessor is removed, also if the rename is undone', async (t) => {
+  const { api, deploy, released } = await site(t);
+  await deploy({ old: 'serve' });
+  for (const file of [{ next: 'serve' }, { next: 'serve' }, { old: 'serve' }]) {
+    await deploy(file);
+    assert.deepEqual(released(), ['shop_old']);
+  }
+  const { body } = await api.send('GET', '/tasks');
+  assert.match(JSON.stringify(body), /swarmd service rm shop_old/);
+  await api.send('DELETE', '/services/shop_old');
+  api.plan();
+  for (const { id, nodeId, desiredState } of [...api.log.store.all('task')]) {
+    const status = { state: 'shutdown', at: api.log.nowMs, message: '', error: '' };
+    if (desiredState === 'remove') api.log.apply([{ kind: 'report-task', id, nodeId, status }]);
+  }
+  api.plan();
+  assert.deepEqual(released(), ['shop_next']);
+});
+
+for (const files of [
+  [{ a: 'serve', b: 'serve' }],
+  [{ a: 'serve' }, { a: 'serve', b: 'serve' }],
+  [{ a: 'serve' }, { b: 'serve', a: 'serve' }],
+  [{ a: 'serve' }, { b: 'serve' }, { a: 'serve', b: 'serve' }],
+  [{ a: 'serve' }, { b: 'dump' }],
+])
+  test(`services share their data after ${JSON.stringify(files)}`, async (t) => {
+    const { deploy, released } = await site(t);
+    for (const file of files) await deploy(file);
+    assert.deepEqual(released(), ['shop_a', 'shop_b']);
+  });
