@@ -51,22 +51,6 @@ export function wayAt({ model }: Turn, { machine }: Terminal): Release['way'] {
   return model.servers.includes(machine) ? 'node' : 'laptop';
 }
 
-/** swarmd does not replace a directory of the node that a service may have written to, unless the files are the same. */
-function conflictsWithNode({ env }: Turn, way: Release['way']): boolean {
-  const { head, release, checkouts, state } = env;
-  if (
-    state === 'new' ||
-    release.way !== 'node' ||
-    way === 'node' ||
-    head.site === null ||
-    head.site === 'conf'
-  )
-    return false;
-  return checkouts
-    .entries()
-    .some(([machine, { version }]) => machine.startsWith('server') && version.page !== head.page);
-}
-
 /** If a refusal names a remedy, the team follows it, and the command must then succeed. */
 async function tryWithAdvice(turn: Turn, at: Terminal, command: string): Promise<boolean> {
   const { ok, output } = await at.try(command);
@@ -94,7 +78,7 @@ export async function deployWith(
   mayRefuse = false,
 ): Promise<boolean> {
   turn.way = way;
-  if (!(mayRefuse || conflictsWithNode(turn, way))) await at.must(command);
+  if (!mayRefuse) await at.must(command);
   else if (!(await tryWithAdvice(turn, at, command))) return false;
   deployed(turn, { ...turn.env.head, way });
   if (/--remove-orphans|--prune/.test(command)) turn.env.orphans.clear();

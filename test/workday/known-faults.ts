@@ -25,15 +25,6 @@ interface KnownFault {
 }
 
 export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
-  "tracked files in a node's data directory ignore edits from elsewhere": {
-    issue: 76,
-    rules: ['wrong files'],
-    when: ({ subject, env }) =>
-      subject === 'page' &&
-      env.head.site === 'data' &&
-      env.release.way !== 'node' &&
-      env.checkouts.keys().some((machine) => machine.startsWith('server')),
-  },
   'status does not name the restore': {
     issue: 77,
     rules: ['no remedy', 'bad remedy'],

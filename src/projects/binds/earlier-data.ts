@@ -8,16 +8,8 @@ import { allMounts } from '../../model/pod.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { SENT_FILES_MAX } from '../../model/stack/bundle.ts';
 import { copyAt } from '../../model/stack/file-copies.ts';
-import {
-  type KnownDirectory,
-  type NodeInventory,
-  pinsOf,
-  type SameTree,
-  type StackInventory,
-  TREES_MAX,
-} from '../../model/stack/project.ts';
+import { type KnownDirectory, type StackInventory } from '../../model/stack/project.ts';
 import { isStoppedService } from '../../model/stack/stopped.ts';
-import { treeDigest } from '../../model/stack/tree-digest.ts';
 import {
   directoryAmong,
   directoryAt,
@@ -35,16 +27,18 @@ import { pathOfName, directoryVolume } from '../../stacks/plan/project/directory
 import { realPath, statTarget } from '../files.ts';
 import { withoutStaleRecords } from '../inventory.ts';
 import { type ProjectPlan, withRelativeBinds } from '../load.ts';
-import type { ApiCaller, ProjectFiles } from '../ports.ts';
+import type { ProjectFiles } from '../ports.ts';
 import { type DirectoryFacts, pathHere, pathUses, withoutDirectories } from './directories.ts';
-import { bindReader, isEmpty } from './reader.ts';
+import { isEmpty } from './reader.ts';
 import { heldRoots } from './roots.ts';
 import { looksLikeData, seedsOf } from './seeds.ts';
-import { type BindUse, bindUses, coveredNames, isBlank, isCovered, isOutside, shownPath } from './uses.ts';
+import { type BindUse, bindUses, isOutside, shownPath } from './uses.ts';
 
-interface EarlierFacts extends DirectoryFacts {
+export interface EarlierFacts extends DirectoryFacts {
   readonly files: ProjectFiles;
   readonly deployed: readonly ServiceSpec[];
+  /** The paths of the project that are named like data, but are none. */
+  readonly notData?: ReadonlySet<string>;
 }
 
 /** People commit an empty file so that the engine does not make a directory of it. */
@@ -60,8 +54,8 @@ export function isVacant(files: ProjectFiles, path: string): boolean {
 }
 
 /** Whether only a first deployment would send the files, as it does those of a database that ran on a laptop. */
-function isSeed(files: ProjectFiles, use: BindUse): boolean {
-  if (use.mount.readOnly) return false;
+function isSeed({ files, notData }: EarlierFacts, use: BindUse): boolean {
+  if (use.mount.readOnly || notData?.has(use.path)) return false;
   if (isOutside(use) || looksLikeData(use)) return true;
   try {
     const names = files.list(realPath(files, use.bind.source), SENT_FILES_MAX);
@@ -80,7 +74,7 @@ function volumePaths(stack: string, { inventory, deployed }: EarlierFacts): stri
   return heldRoots(stack, { deployed, inventory: held }).map(({ path }) => path);
 }
 
-function isInVolume(stack: string, path: string, facts: EarlierFacts): boolean {
+export function isInVolume(stack: string, path: string, facts: EarlierFacts): boolean {
   return volumePaths(stack, facts).some((root) => pathInside(root, path) !== null);
 }
 
@@ -235,7 +229,7 @@ export function withEarlierDirectories(plan: ProjectPlan, facts: EarlierFacts): 
     // Neither a laptop's own database, nor a stale ./data on node B, replaces the data that a service is
     // using on A. To use a copy on B, the user stops the service first.
     const isElsewhere = local === undefined || (nodeId !== local && isInUse(directory, nodeId, facts));
-    return isElsewhere && own.some((use) => use.bind.source === path && isSeed(files, use));
+    return isElsewhere && own.some((use) => use.bind.source === path && isSeed(facts, use));
   });
   if (kept.length === 0) return inventory;
   const known = inventory.directories ?? [];
@@ -275,7 +269,7 @@ export function withEarlierPaths(
     if (to === undefined) return [];
     const isKept =
       local === undefined
-        ? isVacant(files, path) || isSeed(files, use)
+        ? isVacant(files, path) || isSeed(facts, use)
         : to === path && volumePaths(plan.name, facts).some((root) => pathInside(root, use.path));
     return isKept ? { path, to, shown: shownPath(use) } : [];
   });
@@ -298,48 +292,4 @@ export function withEarlierPaths(
       ),
     ],
   };
-}
-
-/** The paths that the project could write on a node, but that have exactly the files which it would send. */
-export async function unwrittenTrees(
-  api: ApiCaller,
-  plan: StackPlan,
-  facts: EarlierFacts,
-): Promise<SameTree[]> {
-  // A node records a path only once a task starts, which a failing dependency may have prevented.
-  const pathsOn = ({ nodeId, boundPaths = [] }: NodeInventory): string[] => [
-    ...boundPaths,
-    ...facts.deployed
-      .filter((spec) => pinsOf(spec).includes(nodeId))
-      .flatMap(({ task }) => allMounts(task).filter((mount) => !mount.readOnly && !copyAt(task, mount)))
-      .flatMap((mount) => boundPath(mount) ?? []),
-  ];
-  const bound = [...new Set(facts.inventory.nodes.flatMap(pathsOn))];
-  const reader = bindReader(facts.files);
-  const trees = bindUses(plan).flatMap((use) => {
-    const paths = bound.filter((one) => use.path === '' || one.endsWith(`/${use.path}`));
-    if (
-      paths.length === 0 ||
-      use.mount.readOnly ||
-      isInVolume(plan.name, use.path, facts) ||
-      isBlank(reader.kindOf(use))
-    )
-      return [];
-    const { entries } = reader.read(use, (name) => isCovered(use, name));
-    const digest = treeDigest(entries.filter(({ type }) => type === 'file'));
-    return paths.map((path) => ({ path, skipped: coveredNames(use), digest }));
-  });
-  if (trees.length === 0) return [];
-  const query = { stack: plan.name, volumes: [], images: [], trees: trees.slice(0, TREES_MAX) };
-  const { nodes } = await api.call('volume.inventory', query);
-  // Several nodes may have a path, and several binds may show different parts of it.
-  const count = (all: readonly { path: string }[], path: string): number =>
-    all.filter((one) => one.path === path).length;
-  const isSameEverywhere = ({ path }: SameTree): boolean =>
-    nodes.every(
-      (node) => !pathsOn(node).includes(path) || count(node.sameTrees ?? [], path) === count(trees, path),
-    );
-  return nodes
-    .flatMap((node) => (node.sameTrees ?? []).filter(({ path }) => pathsOn(node).includes(path)))
-    .filter(isSameEverywhere);
 }

@@ -1,22 +1,17 @@
 /** Decides where each bind of a project gets its files: from earlier data, from this machine, or from what is sent. */
-import { LEVEL_0_3, LEVEL_0_4 } from '../../base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4, LEVEL_0_5 } from '../../base/feature-level.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { type StackInventory, predatesProjects } from '../../model/stack/project.ts';
 import { withoutStaleRecords } from '../inventory.ts';
 import type { ProjectPlan } from '../load.ts';
 import type { ApiCaller, CommitFacts, ProjectFiles } from '../ports.ts';
 import { type DirectoryFacts, pathUses, withMovedDirectories, withoutDirectories } from './directories.ts';
-import {
-  unwrittenTrees,
-  withEarlierDirectories,
-  withEarlierPaths,
-  withPwdBinds,
-  withHomeVolumes,
-} from './earlier-data.ts';
+import { withEarlierDirectories, withEarlierPaths, withPwdBinds, withHomeVolumes } from './earlier-data.ts';
 import { withOwnerLabels, withSentOwner } from './owners.ts';
 import { bindReader } from './reader.ts';
 import { replaceBinds } from './replace.ts';
 import { bindUses } from './uses.ts';
+import { pathsWithoutData, unwrittenTrees } from './unwritten.ts';
 
 interface ResolveFacts extends DirectoryFacts {
   readonly files: ProjectFiles;
@@ -39,9 +34,11 @@ export async function resolveBinds(
   const { deployed, level, nodes } = facts;
   const isRemote = facts.local === undefined;
   const { inactive, ...loaded } = withPwdBinds(withHomeVolumes(project, facts), facts);
-  const inventory = withEarlierDirectories(loaded, facts);
+  const notData =
+    isRemote && level >= LEVEL_0_5 ? await pathsWithoutData(api, loaded, facts) : new Set<string>();
+  const inventory = withEarlierDirectories(loaded, { ...facts, notData });
   const moved = withMovedDirectories(loaded, { ...facts, inventory });
-  const { plan, lines } = withEarlierPaths(moved.plan, facts);
+  const { plan, lines } = withEarlierPaths(moved.plan, { ...facts, notData });
   const unwritten = isRemote && level >= LEVEL_0_4 ? await unwrittenTrees(api, plan, facts) : [];
   const redirected = pathUses(plan).filter(({ bind }) => bind === undefined);
   const { files, owner } = withSentOwner(facts.files, plan, deployed, unwritten[0]);

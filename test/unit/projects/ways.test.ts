@@ -225,6 +225,27 @@ test('committed files do not replace a directory in which a service has written'
   );
 });
 
+for (const directory of ['html', 'data'])
+  test(`edits of a checkout's ./${directory} arrive from elsewhere, unless a service has written there`, async () => {
+    const version = (page) =>
+      projectOf([{ volumes: [`./${directory}:/f/site`] }], { [`${directory}/page`]: page });
+    for (const written of [{}, { page: 'edited' }, { upload: 'x' }]) {
+      await using site = await startSite();
+      await site.deploy('node', version('one'));
+      execFileSync('sh', ['-c', 'git init -q; git add -A'], { cwd: site.cli.cwd });
+      writeFiles(join(site.cli.cwd, directory), written);
+      const before = site.specs()[0].task.container.mounts;
+      const deployed = site.deploy('git', version('two'));
+      if (Object.keys(written).length === 0) {
+        await deployed;
+        assert.equal((await filesIn(site, site.specs()[0]))['/f/site/page'], 'two');
+        continue;
+      }
+      await (directory === 'html' ? assert.rejects(deployed, /may have written/) : deployed);
+      assert.deepEqual(site.specs()[0].task.container.mounts, before);
+    }
+  });
+
 test('ignored files on the node stay in use, also inside a directory that is sent', async () => {
   await using site = await startSite();
   const files = projectOf([

@@ -175,6 +175,7 @@ export const resourceShapes = (once: z.ZodType<string | null>) => ({
             path: z.string().max(4_096),
             skipped: z.array(z.string().max(4_096)).max(TREES_MAX),
             digest: z.string().max(64),
+            acceptsCheckout: z.literal(true).exactOptional(),
           }),
         )
         .max(TREES_MAX)

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { SENT_BYTES_MAX, SENT_FILES_MAX } from '../../../model/stack/bundle.ts';
 import type { SameTree, TreeQuery } from '../../../model/stack/project.ts';
 import { treeDigest } from '../../../model/stack/tree-digest.ts';
+import { blobId, checkedOutFiles } from './git-index.ts';
 
 /** A path differs if it cannot be read, or has more than a project can send. */
 export async function sameTrees(queries: readonly TreeQuery[], signal: AbortSignal): Promise<SameTree[]> {
@@ -11,7 +12,9 @@ export async function sameTrees(queries: readonly TreeQuery[], signal: AbortSign
   for (const query of queries) {
     try {
       const { uid, gid } = await lstat(query.path);
-      if ((await digestOf(query, signal)) === query.digest) same.push({ path: query.path, uid, gid });
+      const files = await filesOf(query, signal);
+      if (files !== null && (treeDigest(files) === query.digest || (await isCheckedOut(query, files))))
+        same.push({ path: query.path, uid, gid });
     } catch {
       signal.throwIfAborted();
     }
@@ -19,9 +22,24 @@ export async function sameTrees(queries: readonly TreeQuery[], signal: AbortSign
   return same;
 }
 
-async function digestOf({ path, skipped }: TreeQuery, signal: AbortSignal): Promise<string | null> {
+interface TreeFile {
+  readonly name: string;
+  readonly data: string;
+}
+
+/** Whether git has every file, so that no service has written one. They may be of another commit than the query's. */
+async function isCheckedOut(
+  { path, acceptsCheckout }: TreeQuery,
+  files: readonly TreeFile[],
+): Promise<boolean> {
+  if (!acceptsCheckout || files.length === 0) return false;
+  const ids = await checkedOutFiles(path);
+  return files.every(({ name, data }) => ids.get(name) === blobId(Buffer.from(data, 'latin1')));
+}
+
+async function filesOf({ path, skipped }: TreeQuery, signal: AbortSignal): Promise<TreeFile[] | null> {
   const names = [''];
-  const files: { name: string; data: string }[] = [];
+  const files: TreeFile[] = [];
   let bytes = 0;
   for (const name of names) {
     signal.throwIfAborted();
@@ -41,5 +59,5 @@ async function digestOf({ path, skipped }: TreeQuery, signal: AbortSignal): Prom
       files.push({ name, data: buffer.toString('latin1', 0, bytesRead) });
     } else if (name === '') return null;
   }
-  return treeDigest(files);
+  return files;
 }

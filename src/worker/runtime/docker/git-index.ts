@@ -1,0 +1,48 @@
+/**
+ * Reads what git has checked out in a directory, from the index (gitformat-index(5)). The daemon does not run git
+ * there, because the checkout's settings can make git run commands.
+ */
+import { hash } from 'node:crypto';
+import { lstat, readFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { pathInside } from '../../../model/volumes/directories.ts';
+
+const INDEX_BYTES_MAX = 2 ** 25;
+const HEADER_BYTES = 12;
+/** Offsets in an entry. */
+const [ID_AT, FLAGS_AT, NAME_AT] = [40, 60, 62];
+const HAS_MORE_FLAGS = 0x4000;
+
+/** The id that git gives a file's content. */
+export function blobId(content: Buffer): string {
+  return hash('sha1', Buffer.concat([Buffer.from(`blob ${content.length}\0`), content]));
+}
+
+/** The ids of the files below `directory`, by their paths from it. It is empty without an index in the default format. */
+export async function checkedOutFiles(directory: string): Promise<Map<string, string>> {
+  for (let root = directory; root !== dirname(root); root = dirname(root)) {
+    const path = join(root, '.git/index');
+    const stats = await lstat(path).catch(() => undefined);
+    if (stats === undefined) continue;
+    if (!stats.isFile() || stats.size > INDEX_BYTES_MAX) break;
+    return new Map(
+      entriesOf(await readFile(path)).flatMap(([name, id]) => {
+        const inside = pathInside(directory, join(root, name));
+        return inside === null ? [] : [[inside, id] as const];
+      }),
+    );
+  }
+  return new Map();
+}
+
+function* entriesOf(index: Buffer): Generator<readonly [name: string, id: string]> {
+  if (index.toString('latin1', 0, 4) !== 'DIRC' || ![2, 3].includes(index.readUInt32BE(4))) return;
+  for (let left = index.readUInt32BE(8), at = HEADER_BYTES; left > 0; left--) {
+    const start = at + NAME_AT + (index.readUInt16BE(at + FLAGS_AT) & HAS_MORE_FLAGS ? 2 : 0);
+    const end = index.indexOf(0, start);
+    if (end < 0) return;
+    yield [index.toString('utf8', start, end), index.toString('hex', at + ID_AT, at + FLAGS_AT)];
+    // Null bytes fill the entry up to a multiple of eight.
+    at += (end - at + 8) & ~7;
+  }
+}
