@@ -24,18 +24,20 @@ export interface RiskFacts {
 
 export function dataRisks(facts: RiskFacts): Findings {
   const { errors, warnings } = replacedVolumes(facts);
+  const renamed = renamedProject(facts);
   const lost = misplacedData(facts).flatMap((one) => {
     if (!('loss' in one)) return [];
     const restore = fallbackAdvice('backup', `swarmd volume restore ${one.name}`);
     return `${lossText(one)}; ${lossAdvice(one, restore)}`;
   });
   return {
-    errors: [...lost, ...renamedProject(facts), ...errors, ...secondServers(facts)],
+    errors: [...lost, ...renamed.errors, ...errors, ...secondServers(facts)],
     warnings: [
       ...movedData(facts).map(
         ({ name, path, found }) =>
           `${path} is not used: its data has moved to ${found}, where the services follow it. You may move it back; ${abandonAdvice([name])}`,
       ),
+      ...renamed.warnings,
       ...warnings,
     ],
   };
@@ -83,22 +85,36 @@ function dataOf(services: readonly ServiceSpec[]): string[] {
   return services.flatMap((spec) => [...dataByTarget(spec).values()]);
 }
 
-function renamedProject(facts: RiskFacts): string[] {
+function renamedProject(facts: RiskFacts): Findings {
   const { stack, services, inventory } = facts;
+  const found: Findings = { errors: [], warnings: [] };
   const own = dataOf(services).filter((name) => name.startsWith(`${stack}_`));
   // It has run under this name too.
-  if (own.some((name) => isHeld(facts, name))) return [];
-  return (inventory.earlierProjects ?? []).flatMap(({ stack: earlier, isDeployed, data }) => {
-    const left = data.find(({ name, path }) => {
-      const heir = stack + name.slice(earlier.length);
+  if (own.some((name) => isHeld(facts, name))) return found;
+  for (const { stack: earlier, isDeployed, isGuess, data } of inventory.earlierProjects ?? []) {
+    const renamed = (name: string): string => stack + name.slice(earlier.length);
+    const left = data.find(({ name, service, path }) => {
+      const heir = renamed(name);
       return (
         own.includes(heir) &&
+        (!isGuess || services.some((one) => one.name === renamed(service))) &&
         (isDeployed || path === undefined || pathOf(heir, services) === undefined || startsEmpty(facts, heir))
       );
     });
-    if (left === undefined) return [];
-    return `these files have run as project ${earlier}, whose data is in ${left.path ?? `volume ${left.name}`}; project ${stack} would be a second one. To go on with that data, set "name: ${earlier}" in the compose file. For a second project, add "-p ${stack}" once`;
-  });
+    if (left === undefined) continue;
+    const place = left.path ?? `volume ${left.name}`;
+    const setName = `set "name: ${earlier}" in the compose file`;
+    // A released script may create a second environment in this way, so a guess refuses nothing.
+    if (isGuess)
+      found.warnings.push(
+        `project ${stack} is new, but project ${earlier} has data for the same service in ${place}. If you have renamed the project, run "swarmd down", and ${setName}`,
+      );
+    else
+      found.errors.push(
+        `these files have run as project ${earlier}, whose data is in ${place}; project ${stack} would be a second one. To go on with that data, ${setName}. For a second project, add "-p ${stack}" once`,
+      );
+  }
+  return found;
 }
 
 /** After `down`, only the records tell which volumes a service had. */
