@@ -338,7 +338,7 @@ export class DockerRuntime implements Runtime {
     await this.#gates.pass(taskId, signal);
     const info = await this.#index.required(taskId, signal);
     await this.#files.require(creatorOf(info), found.id, signal);
-    using _starting = await this.#storage.admit(found.id, signal);
+    using _starting = await this.#storage.bundles.admit(found.id, signal);
     await this.#storage.beforeStart(creatorOf(info), found.id, signal);
     await this.#terminationLogs.beforeStart(taskId, info);
     await this.#channels.beforeStart(info, signal);

@@ -63,7 +63,8 @@ test('a container that is created during the update starts after it, and others 
   const { storage, events, update } = aNode(containers, {
     write: () => {
       containers.push(aWriter('created'));
-      for (const id of ['w', 'other']) starts.push(storage.admit(id, signal).then(() => events.push(id)));
+      for (const id of ['w', 'other'])
+        starts.push(storage.bundles.admit(id, signal).then(() => events.push(id)));
       return setImmediate();
     },
   });
@@ -75,7 +76,7 @@ test('a container that is created during the update starts after it, and others 
 test('a container that is starting again is a writer', async () => {
   const { storage, update } = aNode([aWriter('exited')]);
   {
-    using _starting = await storage.admit('w', signal);
+    using _starting = await storage.bundles.admit('w', signal);
     assert.match(await update(), /no file was updated/);
   }
   assert.equal(await update(), '');
