@@ -8,6 +8,7 @@ import {
   EMPTY_FORM,
   followCommand,
   NO_CHANGE,
+  specOf,
 } from '../../../src/dashboard/browser/pages/follow/request.ts';
 
 const key = { file: './keys/a', content: Uint8Array.of(255) };
@@ -38,4 +39,12 @@ it('a log marks its gaps, and keeps its end within the limit', () => {
   assert.match(withProgress('a', { log: 'b', isCut: true }), /^a\n\[.*\]\nb$/);
   const long = withProgress('a'.repeat(SHOWN_LENGTH_MAX), { log: 'b', isCut: false });
   assert.deepEqual([long.length, long[0], long.at(-1)], [SHOWN_LENGTH_MAX, '[', 'b']);
+});
+
+it('the form follows a pattern of tags, and forced pushes', () => {
+  const form = { ...EMPTY_FORM, url: 'git://h/a', tag: ' v* ', allowForcePush: true };
+  assert.partialDeepStrictEqual(specOf(form), { tag: 'v*', allowForcePush: true });
+  assert.equal(followCommand(form, NO_CHANGE).join(' '), 'up --follow git://h/a --tag v* --allow-force-push');
+  // Managers below feature level 10 refuse the member.
+  assert.ok(!('allowForcePush' in specOf(EMPTY_FORM)));
 });

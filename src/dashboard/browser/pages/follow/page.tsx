@@ -16,7 +16,7 @@ import { showCommits } from './commits.tsx';
 import { EMPTY_FORM, followCommand, type FollowForm, NO_CHANGE, specOf } from './request.ts';
 import { readValues, ValueFields } from './values.tsx';
 
-type TextKey = Exclude<keyof FollowForm, 'backup' | 'traefikLabels' | 'acceptChanges'>;
+type TextKey = Exclude<keyof FollowForm, 'allowForcePush' | 'backup' | 'traefikLabels' | 'acceptChanges'>;
 
 export function FollowPage(): JSX.Element {
   const [form, setForm] = useState(EMPTY_FORM);
@@ -87,6 +87,16 @@ export function FollowPage(): JSX.Element {
                   {input('credentials', 'none')}
                 </Field>
                 <Field label="Branch">{input('branch', 'the default branch')}</Field>
+                <Field label="Tag" hint="In place of a branch. v* follows the newest release.">
+                  {input('tag', 'none')}
+                </Field>
+                <Check
+                  label="Forced pushes"
+                  value={form.allowForcePush}
+                  onChange={(allowForcePush) => set({ allowForcePush })}
+                >
+                  Deploy a commit even if a forced push has rewritten the history.
+                </Check>
                 <Field label="Compose files" hint="Paths from the repository's root, separated by commas.">
                   {input('files', 'compose.yaml and its override file')}
                 </Field>

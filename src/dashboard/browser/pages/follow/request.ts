@@ -9,6 +9,8 @@ export interface FollowForm {
   readonly url: string;
   readonly name: string;
   readonly branch: string;
+  readonly tag: string;
+  readonly allowForcePush: boolean;
   /** Both are separated by commas. */
   readonly files: string;
   readonly profiles: string;
@@ -22,6 +24,8 @@ export const EMPTY_FORM: FollowForm = {
   url: '',
   name: '',
   branch: '',
+  tag: '',
+  allowForcePush: false,
   files: '',
   profiles: '',
   credentials: '',
@@ -50,7 +54,8 @@ export function specOf(form: FollowForm): SourceSpec {
   return {
     url: form.url.trim(),
     branch: form.branch.trim(),
-    tag: '',
+    tag: form.tag.trim(),
+    ...(form.allowForcePush && { allowForcePush: true }),
     composeFiles: listOf(form.files),
     envFiles: [],
     profiles: listOf(form.profiles),
@@ -68,11 +73,13 @@ export function specOf(form: FollowForm): SourceSpec {
 }
 
 export function followCommand(form: FollowForm, values: ValuesForm): string[] {
-  const { url, branch, composeFiles, profiles, credentials } = specOf(form);
+  const { url, branch, tag, composeFiles, profiles, credentials } = specOf(form);
   return [
     ...['up', '--follow', url || 'URL'],
     ...each('-p', [form.name.trim()]),
     ...each('--branch', [branch]),
+    ...each('--tag', [tag]),
+    ...(form.allowForcePush ? ['--allow-force-push'] : []),
     ...each('-f', composeFiles),
     ...each('--profile', profiles),
     ...each('--git-credentials', [credentials]),
