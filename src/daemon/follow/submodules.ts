@@ -7,7 +7,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
-import { type ParentRepository, submoduleUrls } from '../../model/follow/submodule-urls.ts';
+import { type ParentRepository, reachOf, submoduleUrls } from '../../model/follow/submodule-urls.ts';
 import type { SubmoduleRequest } from './bridge.ts';
 import { Git, type GitLimits, type GitRemote, LEADER_ADVICE } from './git.ts';
 
@@ -43,7 +43,7 @@ export class Submodules {
   constructor(options: Options) {
     this.#options = options;
     this.#fetched = [
-      { prefix: '', url: options.remote.spec.url, isOwn: true, commit: options.commit, depth: 0 },
+      { prefix: '', url: options.remote.spec.url, reach: '', commit: options.commit, depth: 0 },
     ];
   }
 
@@ -83,12 +83,13 @@ export class Submodules {
       );
     const urls = submoduleUrls(written, parent, remote.spec.url);
     if (!urls.ok) throw new SwarmdError('COMPOSE', `its URL ${urls.reason}`);
-    const isOwn = urls.value.some(({ hasCredentials }) => hasCredentials);
+    const isTrusted = urls.value.some(({ hasCredentials }) => hasCredentials);
     const reasons: string[] = [];
     for (const { url, hasCredentials } of urls.value)
       try {
         const tree = await this.#download(url, hasCredentials, commit, signal);
-        this.#fetched.push({ prefix: `${path}/`, url, isOwn, commit, depth: parent.depth + 1 });
+        const reach = isTrusted ? reachOf(url, parent, remote.spec.url) : null;
+        this.#fetched.push({ prefix: `${path}/`, url, reach, commit, depth: parent.depth + 1 });
         return tree;
       } catch (error) {
         if (!(error instanceof SwarmdError) || error.code !== 'UNAVAILABLE') throw error;
@@ -114,7 +115,7 @@ export class Submodules {
       : {
           ...LEADER_ADVICE,
           noCredentials:
-            "the stack's credentials go only to the server of its own repository, and never through a submodule of another server",
+            "the stack's credentials go only to the server of its own repository, and through another owner's submodule only to that owner's repositories there",
         };
     try {
       const submodule = new Git(source, own, limits, signal, advice);

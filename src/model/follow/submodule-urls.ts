@@ -1,7 +1,8 @@
 /**
  * Decides where a submodule is fetched from, and whether the stack's credentials go with the request (ADR 178).
- * Invariants: credentials go only to the protocol, host and port of the stack's URL, and never below a
- * repository of another server. No result is a path of the managers. No refusal quotes a URL, which may hold a password.
+ * Invariants: credentials go only to the protocol, host and port of the stack's URL. A third party's repository
+ * passes them on only to its owner's repositories, and one of another server not at all.
+ * No result is a path of the managers. No refusal quotes a URL, which may hold a password.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { type GitUrl, parseGitUrl } from './git-names.ts';
@@ -13,8 +14,8 @@ export interface SubmoduleUrl {
 
 export interface ParentRepository {
   readonly url: string;
-  /** Whether it and every repository above it are on the stack's server. */
-  readonly isOwn: boolean;
+  /** The directory of the stack's server in which its submodules get credentials: `team/`, or empty for all. */
+  readonly reach: string | null;
 }
 
 interface Place {
@@ -54,7 +55,7 @@ export function submoduleUrls(
     );
   if (place.protocol === 'file') return refuse(LOCAL);
   // Otherwise a third party could name a private repository, and have the stack's token fetch it.
-  const isOwnHost = parent.isOwn && place.hostname === own.hostname;
+  const isOwnHost = place.hostname === own.hostname && isInside(place, parent.reach);
   if (isOwnHost && place.protocol === own.protocol && place.port === own.port)
     return ok([{ url, hasCredentials: true }]);
   // A team often writes ssh URLs for itself, and gives the cluster a token, or the other way round.
@@ -65,6 +66,31 @@ export function submoduleUrls(
   // ssh cannot read a repository without a key, even a public repository.
   const overHttps = { url: `https://${place.hostname}/${path}`, hasCredentials: false };
   return ok([isOwnHost && own.protocol !== 'ssh' ? likeOwn : overHttps]);
+}
+
+/** The {@link ParentRepository.reach} of a submodule that may get credentials. */
+export function reachOf(url: string, parent: ParentRepository, followed: string): string | null {
+  const [place, own] = [placeOf(url), placeOf(followed)];
+  if (place === null || own === null) return null;
+  if (parent.reach !== '') return parent.reach;
+  return isInside(place, ownerOf(own)) ? '' : ownerOf(place);
+}
+
+/** The directory that has the repository, such as `team/`. Null if a server could take the path for another. */
+function ownerOf({ path }: Place): string | null {
+  const names = path
+    .toLowerCase()
+    .split('/')
+    .filter((name) => name !== '');
+  if (names.some((name) => /^\.\.?$|[\\;]|%(?!20)/.test(name))) return null;
+  return names
+    .slice(0, -1)
+    .map((name) => `${name}/`)
+    .join('');
+}
+
+function isInside(place: Place, directory: string | null): boolean {
+  return directory === '' || (directory !== null && ownerOf(place)?.startsWith(directory) === true);
 }
 
 /** As in git, the parent's URL counts as a directory: its sibling is `../lib.git`. */

@@ -1,13 +1,13 @@
 /** Where submodules are fetched from, and which of those requests carry the stack's credentials. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { submoduleUrls } from '../../../src/model/follow/submodule-urls.ts';
+import { reachOf, submoduleUrls } from '../../../src/model/follow/submodule-urls.ts';
 
 const [HTTPS, SCP] = ['https://git.example/team/shop.git', 'git@git.example:team/shop.git'];
 
 /** A `+` marks credentials. */
-function tried(written: string, followed: string, parent = followed, isOwn = true): string {
-  const urls = submoduleUrls(written, { url: parent, isOwn }, followed);
+function tried(written: string, followed: string, parent = followed, reach: string | null = ''): string {
+  const urls = submoduleUrls(written, { url: parent, reach }, followed);
   return urls.ok
     ? urls.value.map((one) => `${one.hasCredentials ? '+' : ''}${one.url}`).join(' ')
     : urls.reason;
@@ -45,7 +45,26 @@ test("credentials go only to the stack's protocol, host and port", () => {
 test("below another server's repository, no form of URL gets credentials", () => {
   for (const followed of [HTTPS, SCP])
     for (const written of ['https://git.example/team/lib', 'git@git.example:team/lib', '../lib'])
-      assert.equal(tried(written, followed, HTTPS, false), 'https://git.example/team/lib');
+      assert.equal(tried(written, followed, HTTPS, null), 'https://git.example/team/lib');
+});
+
+test("a third party on the stack's server passes credentials only to its own repositories", () => {
+  for (const followed of [HTTPS, SCP]) {
+    /** Whether the last of these nested submodules gets credentials. */
+    const isOpened = (...paths: string[]): boolean => {
+      let parent = { url: followed, reach: '' as string | null };
+      const urls = paths.map((path) => `https://git.example/${path}`);
+      for (const url of urls.slice(0, -1)) parent = { url, reach: reachOf(url, parent, followed) };
+      return tried(urls.at(-1) ?? '', followed, parent.url, parent.reach).includes('+');
+    };
+    assert.ok(isOpened('other/lib'));
+    assert.ok(isOpened('Team/lib', 'team/group/a', 'other/lib'));
+    assert.ok(isOpened('other/lib', 'other/group/a', 'other/b'));
+    for (const path of ['team/a', 'others/a', 'other/../team/a', 'other/%2e%2e/team/a', 'other'])
+      assert.ok(!isOpened('other/lib', path), path);
+    assert.ok(!isOpened('team/lib', 'other/lib', 'other/a', 'team/a'));
+    assert.ok(!isOpened('team/../other/lib', 'team/a'));
+  }
 });
 
 test('a URL for which the stack has no key or token is read in a way that can work', () => {
