@@ -85,6 +85,15 @@ describe("a commit's image", () => {
     assert.deepEqual(results.flat(), [1, 1, 2, 1, 3, 4, 5, 5, 6]);
   });
 
+  it("is not a deployer's for an admin, also below feature level 10", async () => {
+    const { build, view } = cluster(node('m1'));
+    const asDeployer = (files) => build(files, ONE_BUILD, { rights: { ...ADMIN_RIGHTS, isConfined: true } });
+    const results = [await asDeployer({}), await asDeployer({}), await build(), await build()];
+    results.push(await build({ app: '2' }), await asDeployer({ app: '2' }));
+    assert.deepEqual(results.flat(), [1, 1, 2, 2, 3, 3]);
+    assert.ok(view.all('image').every(({ builds }) => !('isConfined' in builds[0])));
+  });
+
   it('is built once for two services, and again after its base', async () => {
     const { build } = cluster(node('m1'));
     const compose = 'services: {a: {build: a}, b: {build: a}, base: {build: ., image: base}}';

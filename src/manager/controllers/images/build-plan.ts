@@ -44,6 +44,14 @@ export function inputsOf({ recipe, secrets }: PackedBuild, bases: readonly Built
   );
 }
 
+/**
+ * What a build's stamp records. An admin's differs, so that an admin never reuses a deployer's build, whose secrets
+ * and builder the deployer chose. A mark on the deployer's stamp would be missing below feature level 10.
+ */
+export function stampedInputs(inputs: string, isConfined: boolean): string {
+  return isConfined ? inputs : hash('sha256', `admin ${inputs}`);
+}
+
 /** Whether equal inputs do not settle the image: what a URL serves may have changed. */
 export function isAlwaysBuilt({ recipe }: PackedBuild): boolean {
   const hasUrl = contextsOf(recipe).some(
@@ -105,11 +113,10 @@ export function reusableImage(
   inputs: string,
 ): ClusterImage | undefined {
   const hosts = build.recipe.platform === undefined ? hostsOf(view, build) : [];
+  const accepted = [stampedInputs(inputs, false), stampedInputs(inputs, isConfined)];
   return history(view, stack).find(
     (one) =>
-      one.inputs === inputs &&
-      // Its builder chose the values of the secrets.
-      (isConfined || one.isConfined !== true) &&
+      accepted.includes(one.inputs) &&
       runsOn(one.image.platform, hosts) &&
       nodesAmong(view, one.image.holders).some(isNodeUp),
   )?.image;

@@ -26,7 +26,7 @@ import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext, FollowContext } from '../../calls/context.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { masking } from './build-mask.ts';
-import { buildNodes, inputsOf, isAlwaysBuilt, reusableImage, stamping } from './build-plan.ts';
+import { buildNodes, inputsOf, isAlwaysBuilt, reusableImage, stampedInputs, stamping } from './build-plan.ts';
 import { copyCandidates, copyTargets, nodesAmong } from './plan.ts';
 import { registration } from './records.ts';
 import { sendContexts } from './send-contexts.ts';
@@ -130,7 +130,13 @@ async function obtain(
   const pushed = { ...built, name: imageName(build.image) };
   await commitLatest(context, () => registration(view, nodeId, pushed, context.nowMs(), false), signal);
   const isConfined = request.rights.isConfined && clusterLevel(view) >= LEVEL_0_5;
-  const stamp = { stack, inputs, from: build.from, nodeId, ...(isConfined && { isConfined }) };
+  const stamp = {
+    stack,
+    inputs: stampedInputs(inputs, request.rights.isConfined),
+    from: build.from,
+    nodeId,
+    ...(isConfined && { isConfined }),
+  };
   await commitLatest(context, () => [stamping(view, recordOf(context, built.digest), stamp)], signal);
   return built.digest;
 }
