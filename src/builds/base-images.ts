@@ -36,7 +36,7 @@ interface Mention extends Word {
 }
 
 /** The words of each instruction. The lines of a here-document are no instructions. */
-function instructionsOf(dockerfile: string): Word[][] {
+export function instructionsOf(dockerfile: string): Word[][] {
   // Comments, empty lines and continuations become NULs, so that each word keeps its position.
   const masked = dockerfile.replace(/(?<![^\n])[^\S\n]*(?:#[^\n]*)?\n|\\[^\S\n]*\n/g, ({ length }) =>
     '\0'.repeat(length),

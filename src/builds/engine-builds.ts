@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { errorMessage } from '../base/errors.ts';
 import type { BuiltBase } from '../model/images/builds.ts';
+import type { PushedBuild } from '../model/images/messages.ts';
 import type { BuildRecipe } from '../model/images/recipe.ts';
 import { imageName } from '../model/images/reference.ts';
 import type { NamedImage } from '../model/images/resolve.ts';
@@ -17,20 +18,24 @@ import { isRemoteContext, type ServiceBuild } from '../stacks/compose/service/bu
 import { withBuiltBases } from './base-images.ts';
 import { type BuildJob, type BuildUser, chooseBuilder, requireSources } from './builders.ts';
 import { readIgnored } from './context.ts';
+import { BuilderReport } from './context-use.ts';
 import { readDockerfile, usedImages } from './dockerfile.ts';
 import { privateTag, untagImage } from './engine-tags.ts';
+import { digestInputs, type FinishedBuild } from './inputs.ts';
 import { buildError, inBuildOrder } from './order.ts';
 
 const CLEANUP_TIMEOUT_MS = 10_000;
 
-export interface BuildResult {
+export interface BuildResult extends Pick<PushedBuild, 'inputs' | 'isFresh'> {
   /** Its private tag. */
   readonly tag: string;
   readonly image: string;
   readonly tags: readonly string[];
 }
 
-export interface EngineSite extends Pick<BuildJob, 'engineHost' | 'platform'> {
+export interface EngineSite
+  extends Pick<BuildJob, 'engineHost' | 'platform'>,
+    Pick<FinishedBuild, 'inspect'> {
   readonly user: BuildUser;
   /** The stack's earlier builds of these images, where the engine's name may mean another stack's build. */
   earlierBuilds(images: readonly string[]): Promise<readonly BuiltBase[]>;
@@ -64,15 +69,29 @@ export async function buildOnEngine(
     const tag = privateTag(randomUUID());
     // A build that failed has no image.
     cleanup.defer(() => untagImage(engineHost, tag, AbortSignal.timeout(CLEANUP_TIMEOUT_MS)).catch(() => {}));
+    const [report, startedAt] = [new BuilderReport(), Date.now()];
     await site
-      .showing(image, (onOutput) => builder(user, { image: tag, recipe, engineHost, platform, onOutput }))
+      .showing(image, (show) => {
+        const onOutput = (text: string): void => {
+          report.write(text);
+          show(text);
+        };
+        return builder(user, { image: tag, recipe, engineHost, platform, onOutput });
+      })
       .catch((error: unknown) => {
         user.signal.throwIfAborted();
         throw buildError(build, `the build failed, and nothing was deployed: ${errorMessage(error)}`, error);
       });
+    const inputs = await digestInputs({
+      recipe,
+      platform,
+      startedAt,
+      report,
+      inspect: (one) => site.inspect(one),
+    });
     // Of several builds with one name, the last gives the image.
     const tags = [...(results.get(imageName(image))?.tags ?? []), ...written.tags];
-    results.set(imageName(image), { tag, image, tags });
+    results.set(imageName(image), { tag, image, tags, inputs, isFresh: recipe.noCache || recipe.pull });
   }
   const images: NamedImage[] = [];
   for (const [name, result] of results) images.push({ ...(await store(result)), names: [name] });

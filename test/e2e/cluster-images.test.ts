@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { busyboxEntries, importImage, rootEntries } from '../../examples/voting/lib/node-image.ts';
 import { systemClock } from '../../src/base/clock.ts';
@@ -121,6 +121,21 @@ test('a changed build updates the service, and the first image is kept for a rol
       [['shop-web:latest'], ['shop/2', 'shop_web']],
     ],
   );
+});
+
+test('the same files keep their image on an engine without the cache, until --no-cache', async () => {
+  const up = async ({ daemon, host }: EngineNode, ...first: string[]): Promise<string> => {
+    const file = join(host.directory, 'same/compose.yml');
+    mkdirSync(dirname(file), { recursive: true });
+    const build = { context: '.', dockerfile_inline: 'FROM scratch\nCOPY compose.yml /' };
+    writeFileSync(file, JSON.stringify({ services: { web: { build, deploy: { replicas: 0 } } } }));
+    if (first.length > 0) await daemon.run('compose', '-f', file, 'build', ...first);
+    await daemon.run('stack', 'deploy', '--build', '-c', file, 'same');
+    return (await daemon.call('service.inspect', { ref: 'same_web' })).spec.task.container.image;
+  };
+  const image = await up(third);
+  assert.deepEqual([await up(second), await up(builder)], [image, image]);
+  assert.notEqual(await up(second, '--no-cache'), image);
 });
 
 test('a pushed image starts on a node that never had it after its source is lost', async () => {

@@ -3,6 +3,8 @@ import type { ClusterImage } from './objects.ts';
 
 /** A manager to the leader, with an {@link ImageRegistration} and perhaps a `build`: it has stored a pushed image. */
 export const REGISTER_METHOD = 'images.register';
+/** A manager to the leader, with a {@link PushedBuild} as `build`. Returns the digest that stays in its place, or null. */
+export const KEPT_METHOD = 'images.kept';
 /** A node to the leader, with an {@link ImageReport}. Returns the digests that it must remove. */
 export const REPORT_METHOD = 'images.report';
 /** A node to the leader, with a {@link LocateRequest}. Returns an {@link ImageLocation}. */
@@ -30,6 +32,10 @@ export interface PushedBuild {
   readonly deploys: boolean;
   /** The image is for one job, and takes no name. */
   readonly isOneOff?: boolean | undefined;
+  /** The digest of what it was built from. The stack's image with the same inputs takes the place of this image. */
+  readonly inputs?: string | undefined;
+  /** The user has asked for a new image, even from the same inputs. */
+  readonly isFresh?: boolean | undefined;
 }
 
 /** The digests in a node's store. */

@@ -31,6 +31,8 @@ export interface StackBuild {
   readonly name: string;
   /** By the leader's wall clock. */
   readonly builtAt: number;
+  /** @see PushedBuild.inputs. No view has it, because it would confirm a guess of a build's arguments. */
+  readonly inputs?: string;
   /** The stack has built the name again, or someone has pushed it. */
   readonly isReplaced?: true;
   /** A non-admin has built it, so it does not count for an admin. */
@@ -46,7 +48,7 @@ export interface BuildStamp {
   readonly nodeId: NodeId;
   /** Orders the builds of one stack. */
   readonly number: number;
-  /** A non-admin has built it, so no admin's build reuses it. Since feature level 10. */
+  /** A non-admin has built it, so an admin's commit gives it no name. Since feature level 10. */
   readonly isConfined?: true;
 }
 

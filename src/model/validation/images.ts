@@ -14,6 +14,8 @@ export const pushedBuild = z.object({
   name,
   deploys: z.boolean(),
   isOneOff: z.boolean().optional(),
+  inputs: word.optional(),
+  isFresh: z.boolean().optional(),
 });
 
 function parser<T>(what: string, schema: z.ZodType): (value: unknown) => T {

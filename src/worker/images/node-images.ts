@@ -20,6 +20,7 @@ import {
   type BlobRequest,
   type ImageLocation,
   type ImageRegistration,
+  KEPT_METHOD,
   LOCATE_METHOD,
   type PushedBuild,
   REGISTER_METHOD,
@@ -102,6 +103,8 @@ export class NodeImages {
   async push(image: string, signal: AbortSignal, build?: PushedBuild): Promise<ImageView> {
     this.#pushes.begun += 1;
     try {
+      if (build?.inputs !== undefined && build.isFresh !== true)
+        await this.#keepEarlier(image, build, signal);
       return (await this.#call(
         REGISTER_METHOD,
         { ...(await this.#copyIn(image, signal, build?.name ?? image)), build },
@@ -109,6 +112,21 @@ export class NodeImages {
       )) as ImageView;
     } finally {
       this.#endPush();
+    }
+  }
+
+  /** Moves a build's tag to the stack's image from the same inputs. A build without its cache gives another digest. */
+  async #keepEarlier(tag: string, build: PushedBuild, signal: AbortSignal): Promise<void> {
+    try {
+      const digest = await this.#call(KEPT_METHOD, { build }, signal);
+      if (!isDigest(digest)) return;
+      const reference = clusterReference(build.name, digest);
+      await this.ensure(reference, digest, signal);
+      // The engine may have the image although every copy is lost. The push then stores it again.
+      await this.#requireEngine().engine.tag(engineImage(reference), imageName(tag), signal);
+    } catch (error) {
+      signal.throwIfAborted();
+      this.#dependencies.log.warn('an earlier build is not available', { error: errorMessage(error) });
     }
   }
 

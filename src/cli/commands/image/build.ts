@@ -4,6 +4,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { buildOnEngine, type BuildResult, type EngineSite } from '../../../builds/engine-builds.ts';
 import { tagImage } from '../../../builds/engine-tags.ts';
+import type { ImageInfo } from '../../../model/image-origin.ts';
 import type { BuiltBase } from '../../../model/images/builds.ts';
 import { clusterReference, engineImage, imageName } from '../../../model/images/reference.ts';
 import { imageNamed, type NamedImage } from '../../../model/images/resolve.ts';
@@ -50,6 +51,7 @@ export async function buildPlan(context: BuildCommand, plan: StackPlan): Promise
         signal: cli.interrupt,
         registryAuth: (image) => registryAuthFor(cli, image).registryAuth,
       },
+      inspect: (image) => inspect(context, image),
       earlierBuilds: (images) => earlierBuilds(context, plan.name, images),
       showing: (image, run) => {
         if (!context.quiet) printError(cli, `Building ${image}`);
@@ -97,12 +99,19 @@ async function showing<T>(
   }
 }
 
+async function inspect({ cli, command }: BuildCommand, image: string): Promise<ImageInfo | null> {
+  const path = `/images/${image}/json`;
+  const { status, body } = await cli.queryEngine(endpointOf(command, cli), path, {}, cli.interrupt);
+  return status === 200 ? (body as ImageInfo) : null;
+}
+
 async function store(
-  { cli, api, quiet, deploys, isOneOff }: BuildCommand,
+  context: BuildCommand,
   stack: string,
   engineHost: string,
-  { tag, image, tags }: BuildResult,
+  { tag, image, tags, inputs, isFresh }: BuildResult,
 ): Promise<NamedImage> {
+  const { cli, api, quiet, deploys, isOneOff } = context;
   const giveNames = async (names: readonly string[]): Promise<void> => {
     for (const name of names) await tagImage(engineHost, tag, name, cli.interrupt);
   };
@@ -111,10 +120,16 @@ async function store(
     await giveNames([image, ...tags]);
     return await api.call('image.push', { image });
   }
+  const built = await inspect(context, tag);
   const pushed = await api.call('image.push', {
     image: tag,
-    build: { stack, name: image, deploys, isOneOff },
+    build: { stack, name: image, deploys, isOneOff, inputs, isFresh },
   });
+  if (!quiet && built?.Id !== (await inspect(context, tag))?.Id)
+    printError(
+      cli,
+      `note: keeping the earlier build of ${image}, which has the same files and settings. To replace it, run "swarmd compose build --no-cache"`,
+    );
   if (isOneOff) return { ...pushed, names: [imageName(image)] };
   const hasName = pushed.names.includes(imageName(image));
   // `docker push` may follow `compose build`.
@@ -128,18 +143,17 @@ async function store(
 }
 
 async function earlierBuilds(
-  { cli, command, api }: BuildCommand,
+  context: BuildCommand,
   stack: string,
   images: readonly string[],
 ): Promise<BuiltBase[]> {
-  const pushed = images.length === 0 ? [] : await listPushed(api, images);
+  const pushed = images.length === 0 ? [] : await listPushed(context.api, images);
   const bases: BuiltBase[] = [];
   for (const image of images) {
     const own = pushed.find((one) => builtNames(one, stack).includes(image));
     if (own === undefined || own === imageNamed(pushed, image)) continue;
-    const path = `/images/${engineImage(clusterReference(image, own.id))}/json`;
-    const { status } = await cli.queryEngine(endpointOf(command, cli), path, {}, cli.interrupt);
-    if (status === 200) bases.push({ image, tags: [], digest: own.id });
+    if ((await inspect(context, engineImage(clusterReference(image, own.id)))) !== null)
+      bases.push({ image, tags: [], digest: own.id });
   }
   return bases;
 }

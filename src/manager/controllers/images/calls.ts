@@ -1,7 +1,12 @@
 /** The calls about cluster images that a manager serves: to API clients, and to nodes. */
 import { SwarmdError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import { LOCATE_METHOD, REGISTER_METHOD, REPORT_METHOD } from '../../../model/images/messages.ts';
+import {
+  KEPT_METHOD,
+  LOCATE_METHOD,
+  REGISTER_METHOD,
+  REPORT_METHOD,
+} from '../../../model/images/messages.ts';
 import type { ClusterImage } from '../../../model/images/objects.ts';
 import { clusterReference } from '../../../model/images/reference.ts';
 import {
@@ -15,7 +20,7 @@ import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { LeaderForwarder } from '../../calls/forwarding/leader-forwarder.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
-import { naming, updating, withReplaced } from './names.ts';
+import { keptImage, naming, updating, withReplaced } from './names.ts';
 import { holderChanges, inspectImage, locateImage, registration, released } from './records.ts';
 
 export interface ImageCallDependencies {
@@ -27,12 +32,16 @@ export interface ImageCallDependencies {
 
 export type NodeCall = (context: ApiContext, nodeId: NodeId, params: unknown, signal: AbortSignal) => unknown;
 
+function requireManager({ view }: ApiContext, nodeId: NodeId): void {
+  if (view.get('node', nodeId)?.manager === undefined)
+    throw new SwarmdError('PERMISSION_DENIED', 'only managers may push images');
+}
+
 /** What the leader does for a node's call. */
 export const nodeCalls: Readonly<Record<string, NodeCall>> = {
   async [REGISTER_METHOD](context, nodeId, params, signal) {
     const { view } = context;
-    if (view.get('node', nodeId)?.manager === undefined)
-      throw new SwarmdError('PERMISSION_DENIED', 'only managers may push images');
+    requireManager(context, nodeId);
     const pushed = parseRegistration(params);
     const { build } = parsePushedBuild(params);
     const { name, digest } = pushed;
@@ -42,13 +51,22 @@ export const nodeCalls: Readonly<Record<string, NodeCall>> = {
       const replace = (image: ClusterImage): ClusterImage => withReplaced(image, (one) => one.name === name);
       await commitLatest(context, () => updating(view, replace), signal);
     } else if (build.isOneOff !== true) {
-      const { stack, deploys } = build;
+      const { stack, deploys, inputs } = build;
       const takes = deploys || objectsOf(view, stack).services.length > 0 ? 'unused' : 'always';
       const images = new Map([[name, digest]]);
-      await commitLatest(context, () => naming(view, { stack, images, takes }, context.nowMs()), signal);
+      await commitLatest(
+        context,
+        () => naming(view, { stack, images, takes, inputs }, context.nowMs()),
+        signal,
+      );
     }
     // Another push may have taken the name meanwhile.
     return { ...inspectImage(view, digest), reference: clusterReference(name, digest) };
+  },
+  [KEPT_METHOD](context, nodeId, params) {
+    requireManager(context, nodeId);
+    const { build } = parsePushedBuild(params);
+    return build === undefined ? null : keptImage(context.view, build);
   },
   async [REPORT_METHOD](context, nodeId, params, signal) {
     const report = parseReport(params);

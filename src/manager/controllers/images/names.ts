@@ -7,8 +7,9 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { withoutDigest } from '../../../model/image-reference.ts';
+import type { PushedBuild } from '../../../model/images/messages.ts';
 import type { ClusterImage, StackBuild } from '../../../model/images/objects.ts';
-import { clusterReference, imageName } from '../../../model/images/reference.ts';
+import { clusterDigest, clusterReference, imageName } from '../../../model/images/reference.ts';
 import { imagesOfServices } from '../../../model/images/resolve.ts';
 import { builtNames } from '../../../model/images/stack-names.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
@@ -27,6 +28,8 @@ export interface BuiltNames {
   readonly takes: 'always' | 'unused' | 'never';
   /** A non-admin has built them. */
   readonly isConfined?: boolean;
+  /** @see PushedBuild.inputs */
+  readonly inputs?: string | undefined;
 }
 
 /** Whether another stack runs an image of this name, and has no build of its own that would come first. */
@@ -58,9 +61,24 @@ export function updating(view: StateView, change: (image: ClusterImage) => Clust
   });
 }
 
+/** The stack's latest build of the name, or else an image that the stack runs, if it has the same inputs. */
+export function keptImage(view: StateView, { stack, name, inputs }: PushedBuild): string | null {
+  const isSame = (one: StackBuild): boolean =>
+    inputs !== undefined && one.inputs === inputs && one.stack === stack && one.name === imageName(name);
+  const same = [...view.all('image')].filter(({ builtFor = [] }) => builtFor.some(isSame));
+  const specs = [...view.all('service')].flatMap(({ spec }) =>
+    spec.labels[STACK_LABEL] === stack ? spec : [],
+  );
+  const running = imagesOfServices(specs).map(clusterDigest);
+  const kept =
+    same.find((image) => builtNames(image, stack).includes(imageName(name))) ??
+    same.find(({ id }) => running.includes(id));
+  return kept?.id ?? null;
+}
+
 /** Makes registered images the stack's latest builds. */
 export function naming(view: StateView, built: BuiltNames, nowMs: number): Action[] {
-  const { stack, images, takes, isConfined = false } = built;
+  const { stack, images, takes, inputs, isConfined = false } = built;
   const recordsStacks = clusterLevel(view) >= LEVEL_0_5;
   const taken = [...images.keys()].filter(
     (name) => takes === 'always' || (takes === 'unused' && !(recordsStacks && isReliedOn(view, name, stack))),
@@ -75,7 +93,13 @@ export function naming(view: StateView, built: BuiltNames, nowMs: number): Actio
     const named = { ...withReplaced(image, isOver), names };
     if (!recordsStacks || own.length === 0) return named;
     const builtFor = [
-      ...own.map((name) => ({ stack, name, builtAt: nowMs, ...(isConfined && { isConfined }) })),
+      ...own.map((name) => ({
+        stack,
+        name,
+        builtAt: nowMs,
+        ...(inputs !== undefined && { inputs }),
+        ...(isConfined && { isConfined }),
+      })),
       ...(named.builtFor ?? []).filter((one) => !isOver(one) || !own.includes(one.name)),
     ];
     return { ...named, builtFor: builtFor.slice(0, STACK_BUILDS_MAX) };

@@ -39,6 +39,7 @@ function viewsOf(view: StateView, images: readonly ClusterImage[], name?: string
   const candidates = copyCandidates(view);
   return images.map(({ builds: _private, ...image }) => ({
     ...image,
+    ...(image.builtFor && { builtFor: image.builtFor.map(({ inputs: _hidden, ...one }) => one) }),
     reference: clusterReference(name ?? image.pushedAs, image.id),
     nodes: nodesAmong(view, image.holders)
       .filter(isNodeUp)

@@ -152,6 +152,7 @@ const rules = {
     'relay.leader': MANAGERS,
     'relay.node': MANAGERS,
     'images.register': MANAGERS,
+    'images.kept': MANAGERS,
     'samples.list': MANAGERS,
     'source.pushed': MANAGERS,
     'samples.get': MANAGERS,
