@@ -2,13 +2,14 @@
  * Decides whether a deployment would replace one environment with another, or one application with another (ADR 174).
  * Invariant: what is unknown on either side is no difference, so a stack of an earlier release deploys as before.
  */
+import { hash } from 'node:crypto';
 import { basename, dirname } from 'node:path/posix';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { isSameRepository, repositoryName } from '../follow/git-names.ts';
 import { refText, type SourceSpec } from '../follow/source.ts';
 import { repositoryOf } from '../image-reference.ts';
 import type { ServiceSpec } from '../spec.ts';
-import type { DeployedFrom } from './objects.ts';
+import type { DeployedFrom, Program } from './objects.ts';
 
 /** What a stack runs, or what a command would deploy. */
 export interface Side extends DeployedFrom {
@@ -16,13 +17,6 @@ export interface Side extends DeployedFrom {
   /** The caller's own files from which a followed stack got its variables. */
   readonly valueFiles?: readonly string[];
   readonly services?: readonly Program[];
-}
-
-/** What a service runs. The image of a build is absent, because its name says nothing. */
-export interface Program {
-  readonly service: string;
-  readonly image?: string;
-  readonly command: readonly string[];
 }
 
 export interface Difference {
@@ -41,7 +35,8 @@ export function followedSide({ url, branch, tag, composeFiles, envFiles }: Sourc
 }
 
 export function programOf({ name, task: { container } }: ServiceSpec, isBuilt = false): Program {
-  const command = [...(container.command ?? []), ...(container.args ?? [])];
+  const words = [...(container.command ?? []), ...(container.args ?? [])];
+  const command = hash('sha256', JSON.stringify(words)).slice(0, 4);
   return { service: name, command, ...(!isBuilt && { image: basename(repositoryOf(container.image)) }) };
 }
 
@@ -125,7 +120,7 @@ function runsOtherPrograms({ services: deployed = [] }: Side, { services: next =
   });
   return (
     pairs.some(({ old, now }) => now.image !== undefined && old.image !== now.image) ||
-    pairs.every(({ old, now }) => !deepEqual(old.command, now.command))
+    pairs.every(({ old, now }) => old.command !== now.command)
   );
 }
 

@@ -41,6 +41,21 @@ export interface DeployedFrom {
   readonly directory?: string;
 }
 
+/** What a service runs. The image of a build is absent, because its name says nothing. */
+export interface Program {
+  readonly service: string;
+  readonly image?: string;
+  /** A hash, because a command may contain a password. */
+  readonly command: string;
+}
+
+/** What the volumes of a removed stack remember of it. */
+export interface FormerOrigin extends DeployedFrom {
+  readonly services: readonly Program[];
+  /** `NAME=MARK` for its variables that looked like passwords. */
+  readonly credentials: readonly string[];
+}
+
 export interface AtomicDeployment {
   readonly revision: number;
   /** The revision that a failure returns to; 0 if no service ran before. */

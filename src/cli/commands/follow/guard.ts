@@ -6,6 +6,7 @@ import type { StackView } from '../../../model/stack/api.ts';
 import { compareSides, followedSide, type Side } from '../../../model/stack/environment-guard.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
+import { formerOriginOf } from '../stack/former-origin.ts';
 import { guardDeployment, type Intent } from '../stack/guard.ts';
 
 interface ByFollowing extends Intent {
@@ -21,7 +22,7 @@ export async function guardFollowing(
   options: DeployOptions,
 ): Promise<void> {
   const { following, values } = byFollowing;
-  const deployed = deployedSide(byFollowing);
+  const deployed = await deployedSide(api, byFollowing);
   if (deployed === undefined) return;
   const { valueFiles = [] } = following.values ?? {};
   const next = { ...followedSide(following.spec), ...(valueFiles.length > 0 && { valueFiles }) };
@@ -39,11 +40,16 @@ export async function guardFollowing(
   );
 }
 
-function deployedSide({ deployed, values }: ByFollowing): Side | undefined {
+async function deployedSide(
+  api: ApiConnection,
+  { following, deployed, values }: ByFollowing,
+): Promise<Side | undefined> {
   const { source, deployedFrom } = deployed ?? {};
   const valueFiles = compact({ valueFiles: values?.valueFiles });
   if (source !== undefined) return { ...followedSide(source.spec), ...valueFiles };
   // After `down` and `stack unfollow`, the values still belong to the data.
   if (values?.followed !== undefined) return { ...values.followed, ...valueFiles, isFollowed: true };
-  return deployedFrom && { ...deployedFrom, isFollowed: false };
+  const isRemoved = deployed === undefined && following.spec.project !== undefined;
+  const from = isRemoved ? await formerOriginOf(api, following.stack) : deployedFrom;
+  return from && { ...from, isFollowed: false };
 }

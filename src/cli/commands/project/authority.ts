@@ -2,19 +2,22 @@
 import { relative, resolve } from 'node:path';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { shellWord } from '../../../base/shell-word.ts';
+import { STACK_IMAGE_LABEL } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { compareSides, type Comparison, programOf } from '../../../model/stack/environment-guard.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
-import type { ProjectFlags } from '../../../projects/find.ts';
+import type { Project, ProjectFlags } from '../../../projects/find.ts';
 import { storesStacks } from '../../../projects/level.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import type { Lookup } from '../../../stacks/compose/substitute.ts';
+import { isCredentialEntry } from '../../../stacks/plan/credential-marks.ts';
 import { checkoutRoot } from '../../checkout-marks.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { deployedFromOf } from '../stack/deployed-from.ts';
 import { findStack } from '../stack/guard.ts';
 import { planIfLoadable } from './declared.ts';
-import { changedVariables } from './files-guard.ts';
+import { changedEntries } from './files-guard.ts';
 import { projectIfAny, projectName } from './find-project.ts';
 
 export type Authority =
@@ -31,8 +34,10 @@ export interface Deployed {
   readonly why: string;
   /** Set if flags could make the command use the files that are here: those that deployed the stack, or else `-f`. */
   readonly fileFlags?: string;
-  /** Set for a clone with the stack's branch, files and values, as a CI job has that releases it. */
-  readonly isAlike?: true;
+  /** Set for the files of a script that releases the stack, such as a CI job's clone. `run` uses those. */
+  readonly isRelease?: true;
+  /** The images that the files give the named services, where other images are deployed. */
+  readonly newImages?: readonly string[];
 }
 
 /** Whether a flag of the command asks for this machine's files. */
@@ -65,19 +70,93 @@ export async function authorityOf(
   if (project === null) return deployed('has no compose file here');
   if (view.deployedFrom === undefined) return { kind: 'checkout' };
   const here = deployedFromOf(cli, project.input.directory, project.files);
-  // A colleague's clone has the same files, but its own variables.
   const isElsewhere = here.directory !== view.deployedFrom.directory;
-  const plan = isElsewhere ? await planIfLoadable(project) : null;
+  if (!isElsewhere && compare(view.deployedFrom, [], here, null).differences.length === 0)
+    return { kind: 'checkout' };
+  const fromShell = new Set<string | undefined>();
+  const environment: Lookup = (name) => {
+    fromShell.add(cli.env[name] || undefined);
+    return project.input.environment(name);
+  };
+  const plan = await planWith({ ...project, input: { ...project.input, environment } }, keys);
   const existing = (await api.call('service.list', { stack })).map(({ spec }) => spec);
-  const { differences } = compare(view.deployedFrom, existing, here, plan);
-  if (!isElsewhere && differences.length === 0) return { kind: 'checkout' };
+  const comparison = compare(view.deployedFrom, existing, here, plan);
+  const { differences } = comparison;
   const isDeployed = keys.every((key) => view.objects.services.includes(`${stack}_${key}`));
-  const isAlike = differences.length === 0 && plan !== null && changedVariables(existing, plan).length === 0;
+  const names = keys.map((key) => `${stack}_${key}`);
+  const newImages = plan === null ? [] : newImagesOf(existing, plan, names);
+  const isRelease =
+    plan !== null &&
+    releases({
+      comparison,
+      changed: changedEntries(existing, plan),
+      newImages,
+      builds: plan.builds.some(({ service }) => names.includes(service)),
+      fromShell,
+    });
   const omittedEnvFiles = here.envFiles?.length === 0 ? (view.deployedFrom.envFiles ?? []) : [];
-  if (wantsFiles || (!isDeployed && isAlike)) return { kind: 'other-files', omittedEnvFiles };
+  if (wantsFiles || (!isDeployed && isRelease)) return { kind: 'other-files', omittedEnvFiles };
   const origin = isElsewhere ? 'another directory' : differences.map((one) => one.deployed).join(', ');
   const fileFlags = flagsOf(cli, project.input.directory, view.deployedFrom, here) || '-f FILE';
-  return { ...deployed(`was deployed from ${origin}`), fileFlags, ...(isAlike && { isAlike }) };
+  return {
+    ...deployed(`was deployed from ${origin}`),
+    fileFlags,
+    newImages,
+    ...(isRelease && { isRelease }),
+  };
+}
+
+/** Like {@link planIfLoadable}, with the profiles of the named services. */
+async function planWith({ input, files }: Project, keys: readonly string[]): Promise<StackPlan | null> {
+  const plan = await planIfLoadable({ input, files });
+  if (plan === null || !keys.some((key) => plan.disabledServices.includes(`${plan.name}_${key}`)))
+    return plan;
+  const { profilesFor } = await import('../../../stacks/compose/render.ts');
+  return (await planIfLoadable({ input: { ...input, profiles: profilesFor(input, keys) }, files })) ?? plan;
+}
+
+/** How the files on this machine differ from the deployed stack. */
+interface Changes {
+  readonly comparison: Comparison;
+  /** `NAME=VALUE`. */
+  readonly changed: readonly string[];
+  readonly newImages: readonly string[];
+  /** Whether the named services have a build. */
+  readonly builds: boolean;
+  /** The values that the files took from the shell, and so from the command's own script. */
+  readonly fromShell: ReadonlySet<string | undefined>;
+}
+
+/**
+ * Tells a script that releases the stack from a colleague's clone. Both have files that `up` would accept.
+ * A release brings new code, or sets variables in its shell. A colleague's `.env` has other passwords or settings.
+ */
+function releases({ comparison, changed, newImages, builds, fromShell }: Changes): boolean {
+  const ofFiles = changed.filter((entry) => !fromShell.has(entry.slice(entry.indexOf('=') + 1)));
+  if (comparison.kind !== 'same-application' || ofFiles.some(isCredentialEntry)) return false;
+  // Each release may have its own branch, but then the script must name the image.
+  if (comparison.differences.length > 0)
+    return newImages.some((image) => fromShell.has(image) || fromShell.has(image.split(':').at(-1)));
+  return ofFiles.length === 0 || builds || newImages.length > 0;
+}
+
+function newImagesOf(
+  existing: readonly ServiceSpec[],
+  { services }: StackPlan,
+  names: readonly string[],
+): string[] {
+  return services.flatMap(
+    ({
+      name,
+      task: {
+        container: { image },
+      },
+    }) => {
+      const deployed = existing.find((one) => one.name === name);
+      const written = deployed?.labels[STACK_IMAGE_LABEL] ?? deployed?.task.container.image;
+      return names.includes(name) && image !== (written ?? image) ? image : [];
+    },
+  );
 }
 
 /** The flags that choose the files of the stack's last `up`, from the working directory. */

@@ -8,7 +8,7 @@ import { chosenName } from '../../flags/inherited.ts';
 import { printError } from '../../output/format.ts';
 import { loadSources } from '../../../projects/sources.ts';
 import { declaredNames, planIfLoadable } from './declared.ts';
-import { guardFiles } from './files-guard.ts';
+import { guardFiles, guardVolumes } from './files-guard.ts';
 import { removeServices, passStopHooks } from './remove.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { nameOf, type Project, type ProjectFlags } from '../../../projects/find.ts';
@@ -52,6 +52,7 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
   const disabled = plan?.disabledServices ?? [];
   return await withApi(command, cli, async (api) => {
     await guardFiles(cli, api, command);
+    if (flags.volumes === true && project && plan) await guardVolumes(cli, api, command, { project, plan });
     if (keys.length > 0) return await downServices(cli, api, { stack: name, plan, keys }, flags);
     const volumes = flags.volumes === true ? await announceVolumes(cli, api, name, plan) : [];
     const deployed =

@@ -1,18 +1,26 @@
-/** The guard of the verbs that change a deployed project, against the flags of another environment (ADR 174). */
+/** The guard of the verbs that change a deployed project, against another environment's flags, and another application (ADR 174). */
 import { firstNames } from '../../../base/counted.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { type Difference, verdictOf } from '../../../model/stack/environment-guard.ts';
+import {
+  compareSides,
+  type Difference,
+  programOf,
+  verdictOf,
+} from '../../../model/stack/environment-guard.ts';
 import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
-import { OVERRIDE_FILES, type ProjectFlags } from '../../../projects/find.ts';
+import { OVERRIDE_FILES, type Project, type ProjectFlags } from '../../../projects/find.ts';
 import { storesStacks } from '../../../projects/level.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { variableName } from '../../../stacks/plan/credential-marks.ts';
 import { checkoutRoot } from '../../checkout-marks.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { chosenName } from '../../flags/inherited.ts';
 import { compareValues } from '../follow/replaced-values.ts';
 import { deployedFromOf, lastingNames } from '../stack/deployed-from.ts';
+import { formerOriginOf } from '../stack/former-origin.ts';
+import { sideOf } from '../stack/guard-by-hand.ts';
 import { findStack, guardChange } from '../stack/guard.ts';
 import { planIfLoadable } from './declared.ts';
 import { findProject, projectName } from './find-project.ts';
@@ -52,13 +60,49 @@ export async function guardFiles(cli: CliEnv, api: ApiConnection, command: Swarm
   await guardChange(cli, { stack, comparison }, details, verdict === 'needs-name' || volumes === true);
 }
 
+/**
+ * For `down -v`. Throws FAILED_PRECONDITION if another application has the volumes of the derived name.
+ * Another branch counts only in another directory, because people reset a project after they switch branches.
+ */
+export async function guardVolumes(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  { project, plan }: { readonly project: Project; readonly plan: StackPlan },
+): Promise<void> {
+  if (chosenName(cli, command) !== undefined || !(await storesStacks(api))) return;
+  const stack = plan.name;
+  const view = await findStack(api, stack);
+  const former = (view?.revision ?? 0) === 0 ? await formerOriginOf(api, stack) : undefined;
+  const origin: DeployedFrom | undefined = view?.source
+    ? { repository: view.source.spec.url }
+    : (view?.deployedFrom ?? former);
+  if (origin === undefined) return;
+  const services =
+    former?.services ?? (await api.call('service.list', { stack })).map(({ spec }) => programOf(spec));
+  const here = sideOf(
+    cli,
+    { plan, project },
+    deployedFromOf(cli, project.input.directory, project.files),
+    origin.repository,
+  );
+  const deployed = { ...origin, services, isFollowed: false };
+  // Scripts remove a project with fewer flags than `up` had, and `guardFiles` has checked those that are given.
+  const { composeFiles: _files, envFiles: _variables, ...unflagged } = here;
+  const whole = compareSides(deployed, here);
+  const isOther = whole.kind !== 'same-application';
+  const comparison = isOther ? whole : compareSides(deployed, unflagged);
+  if (isOther || (comparison.differences.length > 0 && here.directory !== origin.directory))
+    await guardChange(cli, { stack, comparison }, [], isOther);
+}
+
 async function originOf(api: ApiConnection, stack: string): Promise<Origin | undefined> {
   const { source, deployedFrom } = (await findStack(api, stack)) ?? {};
   if (source === undefined && deployedFrom !== undefined) return deployedFrom;
   // After `down`, the values still belong to the data.
   const { followed, valueFiles } = await compareValues(api, stack, {});
   const files = source?.spec ?? followed;
-  if (files === undefined) return undefined;
+  if (files === undefined) return await formerOriginOf(api, stack);
   const { composeFiles = [], envFiles = [] } = files;
   return {
     composeFiles,
@@ -68,13 +112,16 @@ async function originOf(api: ApiConnection, stack: string): Promise<Origin | und
 }
 
 /** The variables that have another value in the plan. A release may add or remove one. */
-export function changedVariables(existing: readonly ServiceSpec[], plan: StackPlan | null): string[] {
-  const changed = (plan?.services ?? []).flatMap(({ name, task }) => {
+function changedVariables(existing: readonly ServiceSpec[], plan: StackPlan | null): string[] {
+  return [...new Set(changedEntries(existing, plan).map(variableName))];
+}
+
+/** The same variables, as `NAME=VALUE` with the plan's value. */
+export function changedEntries(existing: readonly ServiceSpec[], plan: StackPlan | null): string[] {
+  return (plan?.services ?? []).flatMap(({ name, task }) => {
     const deployed = existing.find((one) => one.name === name)?.task.container.env ?? [];
-    return task.container.env.flatMap((entry) => {
-      const [variable = ''] = entry.split('=', 1);
-      return (deployed.find((one) => one.startsWith(`${variable}=`)) ?? entry) === entry ? [] : variable;
-    });
+    return task.container.env.filter(
+      (entry) => (deployed.find((one) => one.startsWith(`${variableName(entry)}=`)) ?? entry) !== entry,
+    );
   });
-  return [...new Set(changed)];
 }

@@ -112,7 +112,7 @@ async function fromDeployed(
   authority: Deployed,
   key: string,
 ): Promise<Origin> {
-  const { stack, why, fileFlags } = authority;
+  const { stack, why, fileFlags, newImages = [] } = authority;
   const flags = command.opts<RunFlags & ProjectFlags>();
   const project = await selectDeployed(api, command, authority, [key]);
   const spec = releasedSpec(assertDefined(project.services[0], 'a named service is selected'));
@@ -128,6 +128,10 @@ async function fromDeployed(
       const instead =
         fileFlags === undefined ? ignored : `; to use your files, put ${fileFlags} before "run"`;
       printError(cli, `note: using the deployed image and settings, because stack ${stack} ${why}${instead}`);
+      for (const image of newImages)
+        printWarnings(cli, [
+          `the command does not run ${image}, which your files name, but the deployed image`,
+        ]);
       if (flags.deps) await startPrerequisites(cli, api, stack, prerequisiteNames(project));
       return spec;
     },
@@ -148,7 +152,7 @@ async function runOnce(
     printWarnings(cli, [
       `the command does not get the stack's variables from ${authority.omittedEnvFiles.join(' + ')}; add --env-file`,
     ]);
-  const origin = await (authority.kind === 'deployed' && !authority.isAlike
+  const origin = await (authority.kind === 'deployed' && !authority.isRelease
     ? fromDeployed(cli, api, command, authority, key)
     : fromFiles(cli, api, command, key, authority.kind !== 'checkout'));
   const { stack } = origin;

@@ -13,6 +13,7 @@ import { clusterLevel } from '../../../projects/level.ts';
 import type { Planner } from '../../../projects/ports.ts';
 import { targetOf } from '../../../projects/target.ts';
 import type { LoadStackInput, StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { changedSince } from '../../../stacks/plan/credential-marks.ts';
 import { checkoutRoot } from '../../checkout-marks.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { findCheckout } from '../follow/checkout.ts';
@@ -20,6 +21,7 @@ import { readValueFile } from '../follow/given-values.ts';
 import { compareValues, keptNames } from '../follow/replaced-values.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import { deployedFromOf } from './deployed-from.ts';
+import { formerOriginOf } from './former-origin.ts';
 import { findStack, guardDeployment, type Intent } from './guard.ts';
 
 interface ByHand extends Intent {
@@ -45,16 +47,18 @@ export async function guardByHand(
   if (level < STACKS_LEVEL) return {};
   const from = project && deployedFromOf(cli, project.input.directory, project.files);
   const remembered = from && level >= LEVEL_0_5 ? { deployedFrom: from } : {};
-  const { source, deployedFrom } = (await findStack(api, plan.name)) ?? {};
+  const view = await findStack(api, plan.name);
+  const former = project && (view?.revision ?? 0) === 0 ? await formerOriginOf(api, plan.name) : undefined;
+  const { source, deployedFrom = former } = view ?? {};
   const deployed: Side | undefined = source
     ? followedSide(source.spec)
     : project && deployedFrom && { ...deployedFrom, isFollowed: false };
   if (deployed === undefined) return remembered;
   const existing = await api.call('service.list', { stack: plan.name });
-  if (existing.length === 0 && source === undefined) return remembered;
-  const next = sideOf(cli, byHand, from, source?.spec.url);
+  if (existing.length === 0 && (source ?? former) === undefined) return remembered;
+  const next = sideOf(cli, byHand, from, source?.spec.url ?? former?.repository);
   const comparison = compareSides(
-    { ...deployed, services: existing.map(({ spec }) => programOf(spec)) },
+    { ...deployed, services: former?.services ?? existing.map(({ spec }) => programOf(spec)) },
     next,
   );
   const planner = { ...byHand.planner, report: () => {} };
@@ -70,14 +74,22 @@ export async function guardByHand(
       replaced: async (preview) =>
         source?.spec.project !== undefined && level >= LEVEL_0_4
           ? await keptOtherwise(cli, api, plan.name, project?.input)
-          : changedCredentials(await preview(), plan, existing),
+          : former
+            ? changedSince(former.credentials, plan.services)
+            : changedCredentials(await preview(), plan, existing),
     },
     options,
   );
   return existing.some(({ spec }) => byHand.spares?.(spec.name) === true) ? {} : remembered;
 }
 
-function sideOf(cli: CliEnv, { plan, project }: ByHand, from: DeployedFrom = {}, followed?: string): Side {
+/** What the files would deploy. `followed` is the URL of the stack's repository. */
+export function sideOf(
+  cli: CliEnv,
+  { plan, project }: Pick<ByHand, 'plan' | 'project'>,
+  from: DeployedFrom = {},
+  followed?: string,
+): Side {
   const isCheckout = project && followed && findCheckout({ ...cli, cwd: project.input.directory }, followed);
   const built = new Set(plan.builds.map(({ service }) => service));
   return {

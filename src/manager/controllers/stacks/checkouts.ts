@@ -1,11 +1,16 @@
-/** Remembers which checkouts have deployed a stack, so that `up` notices when one changes its project's name (ADR 169). */
+/** Remembers which checkouts have deployed a stack, so that `up` notices a renamed project (ADR 169), or another one (ADR 174). */
 import { compact } from '../../../base/compact.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { VolumeLocation } from '../../../model/objects.ts';
 import { volumeName } from '../../../model/placement/local-volumes.ts';
 import type { StackTarget } from '../../../model/stack/api.ts';
-import type { Stack } from '../../../model/stack/objects.ts';
+import { programOf } from '../../../model/stack/environment-guard.ts';
+import type { FormerOrigin, Stack } from '../../../model/stack/objects.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
 import { CHECKOUT_MARKS_MAX, type EarlierProject } from '../../../model/stack/project.ts';
+import { isBindName } from '../../../model/volumes/directories.ts';
+import { credentialMarks } from '../../../stacks/plan/credential-marks.ts';
+import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
@@ -30,13 +35,38 @@ function recordsOf(view: StateView, stack: string): VolumeLocation[] {
   );
 }
 
-/** The data outlasts the stack's record, and so must the marks. */
-export function keepCheckouts(view: StateView, stack: string): Action[] {
-  const marks = view.get('stack', stack)?.checkouts;
-  if (marks === undefined) return [];
-  return recordsOf(view, stack).map((record) =>
-    put('volume', { ...record, leftBy: { stack, checkouts: marks } }),
+function hasData(view: StateView, record: VolumeLocation): boolean {
+  const node = holderOf(view, record);
+  return !record.unused && node !== undefined && reportsVolume(node, volumeName(record));
+}
+
+/** The values of a followed stack record its reference and its files. */
+function originOf(view: StateView, stack: string): FormerOrigin | undefined {
+  const url = view.get('source', stack)?.spec.url;
+  const from = url === undefined ? view.get('stack', stack)?.deployedFrom : { repository: url };
+  const specs = objectsOf(view, stack).services.flatMap(({ spec }) => (isOneOff(spec) ? [] : spec));
+  return (
+    from && { ...from, services: specs.map((spec) => programOf(spec)), credentials: credentialMarks(specs) }
   );
+}
+
+/** The data outlasts the stack's record, and so must the marks and the origin. */
+export function keepCheckouts(view: StateView, stack: string): Action[] {
+  if (clusterLevel(view) < LEVEL_0_5) return [];
+  const [marks, origin] = [view.get('stack', stack)?.checkouts, originOf(view, stack)];
+  return recordsOf(view, stack).flatMap((record) => {
+    const earlier = record.leftBy?.stack === stack ? record.leftBy : undefined;
+    if ((marks ?? origin ?? earlier?.origin) === undefined) return [];
+    const checkouts = marks ?? earlier?.checkouts ?? [];
+    return put('volume', { ...record, leftBy: { stack, checkouts, ...compact({ origin }) } });
+  });
+}
+
+/** Where a removed stack came from. A bound directory does not count, because it outlasts `down -v`. */
+export function formerOrigin(view: StateView, stack: string): FormerOrigin | undefined {
+  return recordsOf(view, stack).find(
+    (record) => record.leftBy?.stack === stack && !isBindName(volumeName(record)) && hasData(view, record),
+  )?.leftBy?.origin;
 }
 
 /** The stacks with data that the checkout has deployed. */
@@ -51,10 +81,8 @@ export function earlierProjects(view: StateView, marks: readonly string[]): Earl
   return Array.from(names, (stack) => ({
     stack,
     isDeployed: view.get('stack', stack) !== undefined,
-    data: recordsOf(view, stack).flatMap((record) => {
-      const [name, node] = [volumeName(record), holderOf(view, record)];
-      if (record.unused || node === undefined || !reportsVolume(node, name)) return [];
-      return { name, ...compact({ path: record.directory?.path }) };
-    }),
+    data: recordsOf(view, stack)
+      .filter((record) => hasData(view, record))
+      .map((record) => ({ name: volumeName(record), ...compact({ path: record.directory?.path }) })),
   }));
 }

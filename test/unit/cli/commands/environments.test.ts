@@ -3,13 +3,15 @@
  * @needs git
  */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempDisposableSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempDisposableSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { ok } from '../../../../src/base/result.ts';
 import type { Repositories } from '../../../../src/manager/calls/repositories.ts';
 import { keptValues } from '../../../../src/manager/controllers/follow/values.ts';
+import type { VolumeId } from '../../../../src/model/ids.ts';
+import { NEW_META } from '../../../../src/model/meta.ts';
 import { startApiNode } from '../../../support/api-node.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 import { target } from '../../../support/fixtures/stack-cluster.ts';
@@ -22,6 +24,8 @@ const FILES = {
   '.env.production': 'PASSWORD=PLANTED1',
   '.env.staging': 'PASSWORD=PLANTED2',
 };
+/** No node would end a task, and `down` waits for that. */
+const NO_TASKS = 'deploy: {replicas: 0}';
 const UP = ['up', '--no-wait', '--resolve-image', 'never'];
 const FOLLOW = [...UP, '--follow', URL];
 const [PRODUCTION, STAGING] = [
@@ -74,8 +78,19 @@ async function aTeam(t: TestContext) {
     assert.doesNotMatch(output, /PLANTED/);
     return output;
   };
+  /** As if a task of the stack had written to its volume, or the volume had been deleted since. */
+  const setData = (stack: string, exists = true): void => {
+    const [vm = assert.fail(), name] = [store.get('node', node.nodeId), `${stack}_data`];
+    const volumes = { engineId: 'e', local: exists ? [name] : [], other: [] };
+    const object = { ...vm, description: { ...vm.description, volumes } };
+    node.log.apply([{ kind: 'update', table: 'node', object, expect: vm.meta.version }]);
+    if (!exists) return;
+    const user = { taskId: 'task' as never, service: `${stack}_web`, slot: 1, createdAt: 1, constraints: [] };
+    const record = { id: `${name}/${stack}_web/1` as VolumeId, meta: NEW_META, nodeId: vm.id, name, user };
+    node.log.apply([{ kind: 'create', table: 'volume', object: record }]);
+  };
   return {
-    ...{ cli, store, enter, clone, run },
+    ...{ cli, store, enter, clone, run, setData },
     followed: () => [
       store.get('source', 'shop')?.spec.branch,
       keptValues(store, 'shop').variables['PASSWORD'],
@@ -334,4 +349,56 @@ test('a preview, which builds nothing, does not call the stack up to date', asyn
     assert.match(output, /deployed in another way/);
     assert.doesNotMatch(output, /up to date/);
   }
+});
+
+test('the volumes that down leaves are kept from another application or environment', async (t) => {
+  const team = await aTeam(t);
+  const { run, setData, store } = team;
+  const clone = (directory: string, url?: string): TestRepository => {
+    const repository = team.clone(directory, url);
+    team.enter(directory, { 'compose.yaml': COMPOSE.replace('image: web', `image: web, ${NO_TASKS}`) });
+    return repository;
+  };
+  clone('shop');
+  await run([...UP, ...PRODUCTION]);
+  setData('shop');
+  await run(['down']);
+  assert.doesNotMatch(JSON.stringify([...store.all('volume')]), /PLANTED/);
+  assert.match(await run([...UP, ...STAGING], 1), /values that change: PASSWORD\n/);
+  assert.match(await run(['down', '-v', ...STAGING], 1), /add -p shop;/);
+  const blog = URL.replace('shop', 'blog');
+  clone('blog/shop', blog);
+  for (const command of [UP, ['down', '-v'], FOLLOW.with(-1, blog)])
+    assert.match(await run(command, 1), /runs another application/);
+  await run(['down', '-v', '-p', 'shop']);
+  const fresh = clone('job/shop');
+  assert.doesNotMatch(await run(['down', '-v'], 0, 'n'), /another/);
+  fresh.git('switch', '-c', 'staging');
+  assert.match(await run(['down', '-v'], 1, 'n'), /now: branch staging/);
+  await run([...UP, ...PRODUCTION]);
+  fresh.git('switch', '-c', 'next');
+  assert.doesNotMatch(await run(['down', '-v'], 0, 'n'), /another/);
+  setData('shop', false);
+  clone('wiki/shop', URL.replace('shop', 'wiki'));
+  await run(UP, 0, 'n');
+});
+
+test('without git, down -v knows a moved directory from another application', async (t) => {
+  const { cli, enter, run, setData } = await aTeam(t);
+  const app = (command: string) => ({
+    'compose.yaml': `services: {web: {image: node, ${NO_TASKS}, command: ${command}}}`,
+  });
+  enter('shop/app', app('shop'));
+  const directory = dirname(cli.cwd);
+  await run(UP);
+  setData('app');
+  for (const isDown of [false, true]) {
+    if (isDown) await run(['down', '-p', 'app']);
+    enter('blog/app', app('blog'));
+    for (const command of [UP, ['down', '-v']]) assert.match(await run(command, 1), /another application/);
+  }
+  renameSync(directory, `${directory}-moved`);
+  enter('shop-moved/app');
+  await run(['down', '-v'], 0, 'n');
+  await run(UP, 0, 'n');
 });
