@@ -16,6 +16,13 @@ import { runSameTasks } from '../model/task-currency.ts';
 /** A service as a command left it. A deployment's result has only the version. */
 export type Written = Pick<Service, 'specVersion'> & Partial<Pick<Service, 'id' | 'spec'>>;
 
+/** Whether the spec `now` supersedes a command's change from `before` to `own`. */
+export type Replaces = (before: ServiceSpec | undefined, own: ServiceSpec, now: ServiceSpec) => boolean;
+
+/** The rule of an attached `up`, during which people stop, start and scale its services. */
+export const replacesProgram: Replaces = (_before, own, now) =>
+  !runSameTasks(settingsOf(own), settingsOf(now));
+
 export function supersededText(what: string): string {
   return `superseded: ${what} was changed again before this command had finished`;
 }
@@ -23,14 +30,16 @@ export function supersededText(what: string): string {
 /** One command's change of one service, compared with each later read of that service. */
 export class OwnChange {
   readonly #before: ServiceSpec | undefined;
+  readonly #replaces: Replaces;
   #written: Written | undefined;
 
   /**
    * @param before the spec before the command; undefined if the command has created the service.
    * @param written if the managers did not return it, the first read takes its place.
    */
-  constructor(before: ServiceSpec | undefined, written: Written | undefined) {
+  constructor(before: ServiceSpec | undefined, written: Written | undefined, rule: Replaces = replaces) {
     this.#before = before;
+    this.#replaces = rule;
     this.#written = written;
   }
 
@@ -44,7 +53,7 @@ export class OwnChange {
     // Only an automatic rollback leaves no previous spec. That of the command's own update is its failure.
     if (isRollback(now.updateStatus) && now.previousSpec === undefined)
       return now.specVersion > specVersion + 1;
-    if (spec === undefined || replaces(this.#before, spec, now.spec)) return true;
+    if (spec === undefined || this.#replaces(this.#before, spec, now.spec)) return true;
     this.#written = { id, spec, specVersion: now.specVersion };
     return false;
   }
@@ -69,10 +78,8 @@ function earlierSpec(now: Service, specVersion: number): ServiceSpec | undefined
 }
 
 function replaces(before: ServiceSpec | undefined, own: ServiceSpec, now: ServiceSpec): boolean {
-  if (isIdle(own) !== isIdle(now)) return true;
-  const [written, present] = [settingsOf(own), settingsOf(now)];
-  if (!isIdle(own) && !runSameTasks(written, present)) return true;
-  return undoes(before && settingsOf(before), written, present);
+  if (isIdle(own) !== isIdle(now) || (!isIdle(own) && replacesProgram(before, own, now))) return true;
+  return undoes(before && settingsOf(before), settingsOf(own), settingsOf(now));
 }
 
 function isIdle(spec: ServiceSpec): boolean {

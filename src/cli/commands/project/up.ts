@@ -4,7 +4,7 @@ import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
 import { printError, reporterOf } from '../../output/format.ts';
 import { PROFILE, TRAEFIK_FLAG } from '../stack/compose-files.ts';
-import { REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
+import { type DeployOptions, REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
 import { deployStack } from '../stack/deployment.ts';
 import { reportWarnings, hintAtTraefikLabels } from '../../../projects/warnings.ts';
 import { isFollow, withProjectFollowFlags } from '../follow/flags.ts';
@@ -201,9 +201,10 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       return await createContainers(cli, api, plan, flags.recreate ? recreated : null, sparing);
     const ordered = { ...sparing, ...(await skippingOthers(api, plan.services)) };
     const monitored = withMonitor(plan, ordered, recreated);
-    const deploy = async (): Promise<number> => {
-      if (!flags.recreate) return await deployMissing(cli, api, plan, monitored);
-      const timed = withRecreationNotes(cli, plan, due, withTimeout(plan, monitored, timeout));
+    const deploy = async (hooks: Pick<DeployOptions, 'onWritten'> = {}): Promise<number> => {
+      const hooked = { ...monitored, ...hooks };
+      if (!flags.recreate) return await deployMissing(cli, api, plan, hooked);
+      const timed = withRecreationNotes(cli, plan, due, withTimeout(plan, hooked, timeout));
       return recreated.length > 0
         ? await recreate(cli, api, plan, { names: recreated, timeout }, timed)
         : await deployStack(cli, api, plan, timed);

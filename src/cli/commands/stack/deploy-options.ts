@@ -10,6 +10,7 @@ import { pinStack } from '../../../projects/images.ts';
 import { type ResolveMode, registriesOf } from '../../image-digest.ts';
 import type { TargetOptions } from '../../../projects/target.ts';
 import { clusterOf } from '../../output/format.ts';
+import type { StackWrites } from './own-deployment.ts';
 
 export interface DeployOptions extends TargetOptions {
   readonly quiet: boolean;
@@ -36,6 +37,8 @@ export interface DeployOptions extends TargetOptions {
   readonly note?: string;
   /** Sees the plan that is about to be applied, and throws to refuse it. */
   readonly check?: (plan: StackChanges) => void;
+  /** Sees what the command has written, before any wait. */
+  readonly onWritten?: (writes: StackWrites) => void;
 }
 
 export const TIMEOUT = '10m';

@@ -2,7 +2,7 @@
 import type { Service } from '../../../model/objects.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
 import type { ApiConnection } from '../../context.ts';
-import { OwnChange, type Written } from '../../own-change.ts';
+import { OwnChange, type Replaces, type Written } from '../../own-change.ts';
 
 export interface StackWrites {
   readonly stack: string;
@@ -40,11 +40,12 @@ export type SupersededCheck = (now: Service) => Promise<boolean>;
 export function supersededCheck(
   api: ApiConnection,
   { stack, before, written, lastRevision }: StackWrites,
+  rule?: Replaces,
 ): SupersededCheck {
   const changes = new Map<string, OwnChange>();
   return async (now) => {
     const { name } = now.spec;
-    const own = changes.get(name) ?? new OwnChange(before.get(name)?.spec, written?.get(name));
+    const own = changes.get(name) ?? new OwnChange(before.get(name)?.spec, written?.get(name), rule);
     changes.set(name, own);
     if (!own.isSuperseded(now)) return false;
     if (lastRevision === undefined) return true;

@@ -59,6 +59,7 @@ export async function waitForStack(
   options: DeployOptions,
 ): Promise<number> {
   if (deployed === null) return 0;
+  options.onWritten?.(deployed);
   const hasPaused = options.retry === true && (await checkPauses(api, deployed, deployed.changed));
   const exitCode = options.detach ? 0 : await waitForOutcome(cli, api, deployed, options);
   if (hasPaused && exitCode === 0 && !options.detach && !cli.interrupt.aborted)

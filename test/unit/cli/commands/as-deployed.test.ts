@@ -9,6 +9,7 @@ import type { CliEnv } from '../../../../src/cli/context.ts';
 import type { Caller } from '../../../../src/model/access/caller.ts';
 import type { ServiceView } from '../../../../src/model/api.ts';
 import { isOneOff } from '../../../../src/model/stack/one-off.ts';
+import { isStoppedService } from '../../../../src/model/stack/stopped.ts';
 import { sharedBundles } from '../../../../src/model/stack/sent-files.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
@@ -305,3 +306,62 @@ test("a profile's service gets no other variables than the stack's unasked", asy
   enter('clone/shop', { 'compose.yaml': FILE, '.env': 'PASSWORD=colleague' });
   assert.match(await swarmd('compose run tool', 1), /another directory\n.*-f compose.yaml/);
 });
+
+test('a script that changes variables migrates with them, and a colleague is told of the old image', async (t) => {
+  const text = FILE.replace(
+    '[db], environment: {',
+    '[db], environment: {VERSION: "${TAG:-1}", MODE: "${MODE:-}", ',
+  );
+  const { cli, enter, swarmd, service, job } = await shop(t, text);
+  await swarmd('up --no-wait -p shop --yes');
+  const { specVersion } = service('shop_db');
+  const prepare = (dotEnv: string, shell: Record<string, string> = {}): void => {
+    enter('job/shop', { 'compose.yaml': text, '.env': `PASSWORD=development\n${dotEnv}` });
+    Object.assign(cli.env, { TAG: undefined, MODE: undefined, PASSWORD: undefined }, shell);
+  };
+  for (const [dotEnv, shell, expected] of [
+    ['', { TAG: '2' }, /^web:2 .*VERSION=2/],
+    ['TAG=3', {}, /^web:3 .*VERSION=3/],
+    ['', { MODE: 'slow' }, /MODE=slow/],
+    ['', { TAG: '4', PASSWORD: 'rotated' }, /^web:4 .*PASSWORD=rotated/],
+    ['MODE=debug', {}, /^web:1 .*MODE=( |$)/],
+  ] as const) {
+    prepare(dotEnv, shell);
+    assert.match(settings(await job('compose run web')), expected);
+  }
+  assert.equal(service('shop_db').specVersion, specVersion);
+  prepare('TAG=5\nPASSWORD=colleague');
+  cli.interceptors.set('service.create', () =>
+    Promise.reject(new SwarmdError('FAILED_PRECONDITION', 'enough')),
+  );
+  assert.match(await swarmd('compose run web', 1), /put -f compose.yaml .*\nwarning: .* not run web:5/);
+});
+
+for (const moment of ['stack.apply', 'service.list'] as const)
+  test(`an attached up fails once a deployment after its ${moment} supersedes it, but not for a scaling`, async (t) => {
+    const { cli, swarmd, service } = await shop(t, 'services: {web: {image: "web:${TAG:-1}"}}');
+    const colleague = Object.assign(new ShopCli(cli.node), { cwd: cli.cwd });
+    colleague.env['TAG'] = '3';
+    const steps = [
+      'service scale -d shop_web=2',
+      'service scale -d shop_web=3',
+      'up --no-wait --env-file prod.env',
+    ];
+    if (moment === 'stack.apply') steps.splice(0, 2);
+    const next = async (call: () => Promise<unknown>): Promise<unknown> => {
+      const result = await call();
+      assert.equal((await colleague.run(...(steps.shift() ?? '').split(' '))).exitCode, 0);
+      if (steps.length > 0) cli.interceptors.set('service.list', next);
+      return result;
+    };
+    cli.interceptors.set('stack.apply', (call) => {
+      if (moment === 'stack.apply') return next(call);
+      cli.interceptors.set('service.list', next);
+      return call();
+    });
+    cli.env['TAG'] = '2';
+    assert.match(await swarmd('up --env-file prod.env --exit-code-from web', 1), /superseded: stack shop/);
+    assert.deepEqual(steps, []);
+    assert.match(settings(service('shop_web').spec), /^web:3/);
+    assert.ok(!isStoppedService(service('shop_web').spec));
+  });

@@ -1,6 +1,6 @@
 /**
  * An attached `up`: shows output and exits until the services have ended, an exit aborts them, or Ctrl-C stops them.
- * Invariant: it only ever stops services, so their containers and data stay.
+ * Invariant: it only ever stops services, so their containers and data stay. It leaves those of a later deployment running.
  */
 import { sleep } from '../../../../base/clock.ts';
 import { errorMessage, failedPrecondition } from '../../../../base/errors.ts';
@@ -17,8 +17,17 @@ import { withSignal } from '../../../connection/host.ts';
 import { nextPage } from '../../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../../context.ts';
 import { printError, printLine } from '../../../output/format.ts';
+import { replacesProgram } from '../../../own-change.ts';
 import { ProgressDeadline } from '../../../progress-deadline.ts';
 import { POLL_MS } from '../../../wait.ts';
+import type { DeployOptions } from '../../stack/deploy-options.ts';
+import {
+  byName,
+  type StackWrites,
+  type SupersededCheck,
+  supersededCheck,
+} from '../../stack/own-deployment.ts';
+import { reportSuperseded } from '../../stack/wait.ts';
 import { type DeployedProject, hasStarted, keyOf, narrowed, readDeployed } from '../deployed.ts';
 import { stop as stopServices } from '../lifecycle.ts';
 import { INTERRUPTED } from '../one-off.ts';
@@ -31,14 +40,17 @@ export async function attachedUp(
   cli: CliEnv,
   api: ApiConnection,
   attachment: Attachment,
-  deploy: () => Promise<number>,
+  deploy: (hooks: Pick<DeployOptions, 'onWritten'>) => Promise<number>,
 ): Promise<number> {
   const { stack, shown, timestamps, hasPrefix } = attachment;
   const output = new AttachedOutput(cli, api, { tail: 'all', timestamps, raw: !hasPrefix });
   const before = await readDeployed(api, stack);
   await output.skipPast(currentTasks(named(before, shown).tasks));
+  let writes: StackWrites = { stack, before: byName(before.all) };
   try {
-    return (await deploy()) || (await new Session(cli, api, attachment, output, before).run());
+    const exitCode = await deploy({ onWritten: (own) => void (writes = own) });
+    const isSuperseded = supersededCheck(api, writes, replacesProgram);
+    return exitCode || (await new Session(cli, api, attachment, output, before).run(isSuperseded));
   } finally {
     await output.keepOnly([]);
   }
@@ -89,10 +101,10 @@ class Session {
     for (const name of attachment.watched) this.#deadlines.set(name, new ProgressDeadline(before.tasks));
   }
 
-  async run(): Promise<number> {
+  async run(isSuperseded: SupersededCheck): Promise<number> {
     const cli = this.#cli;
     try {
-      return await this.#watch();
+      return await this.#watch(isSuperseded);
     } catch (error) {
       if (!cli.interrupt.aborted) throw error;
     }
@@ -107,10 +119,13 @@ class Session {
     return INTERRUPTED;
   }
 
-  async #watch(): Promise<number> {
+  async #watch(isSuperseded: SupersededCheck): Promise<number> {
     const { clock, interrupt } = this.#cli;
     for (;;) {
       await this.#poll(interrupt);
+      for (const service of named(this.#project, this.#attachment.watched).services)
+        if (!service.pendingDelete && !isStoppedService(service.spec) && (await isSuperseded(service)))
+          return reportSuperseded(this.#cli, this.#attachment.stack, 'history');
       if (this.#cause !== undefined) {
         printError(this.#cli, 'Aborting on container exit...');
         await this.#stop(interrupt, false);
