@@ -2,7 +2,7 @@
 import type { ResolveMode } from '../model/image-origin.ts';
 import { clusterDigest, imageName } from '../model/images/reference.ts';
 import type { ImageView } from '../model/images/objects.ts';
-import { imageNamed, imagesOfServices } from '../model/images/resolve.ts';
+import { imageNamed, imagesOfServices, nextPlatforms } from '../model/images/resolve.ts';
 import { isBuildOfOthers } from '../model/images/stack-names.ts';
 import { type Service, STACK_LABEL } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
@@ -18,7 +18,11 @@ export function withImage(spec: ServiceSpec, resolved: ResolvedImage, before?: S
   const { container, placement } = spec.task;
   const previous = before?.task.container.image ?? '';
   const isStale = previous.includes('@') && previous !== resolved.image;
-  const platforms = resolved.platforms ?? (isStale ? [] : placement.platforms);
+  const platforms = resolved.platforms
+    ? nextPlatforms(resolved.platforms, before)
+    : isStale
+      ? []
+      : placement.platforms;
   const task = {
     ...spec.task,
     container: { ...container, image: resolved.image },

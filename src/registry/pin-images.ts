@@ -1,7 +1,7 @@
 /** Pins the images of a stack's services to digests, for `stack deploy` and for the leader when it deploys a commit. */
 import type { ClusterImage } from '../model/images/objects.ts';
 import { clusterDigest } from '../model/images/reference.ts';
-import { withExactImages } from '../model/images/resolve.ts';
+import { nextPlatforms, withExactImages } from '../model/images/resolve.ts';
 import { type Service, STACK_IMAGE_LABEL } from '../model/objects.ts';
 import { platformMatches } from '../model/placement/platform.ts';
 import { pinsDigest } from '../model/workload/pull-policy.ts';
@@ -80,19 +80,11 @@ async function pinService(
     image: images.get(name)?.image ?? one.image,
   }));
   if (task.placement.platforms.length > 0) return { ...spec, labels, task };
-  const common = commonPlatforms([...images.values()].map((one) => one.platforms ?? []));
-  // The service may run through an emulator that no node can see. Only its node can tell, and checks each new image.
-  const mayBeEmulated = common.length === 1 && before !== undefined && isPinnedForAnyPlatform(before);
-  const platforms = mayBeEmulated ? [] : common;
-  return { ...spec, labels, task: { ...task, placement: { ...task.placement, platforms } } };
-}
-
-function isPinnedForAnyPlatform({ task: { container, placement } }: ServiceSpec): boolean {
-  return (
-    container.image.includes('@') &&
-    clusterDigest(container.image) === null &&
-    placement.platforms.length === 0
+  const platforms = nextPlatforms(
+    commonPlatforms([...images.values()].map((one) => one.platforms ?? [])),
+    before,
   );
+  return { ...spec, labels, task: { ...task, placement: { ...task.placement, platforms } } };
 }
 
 /** The platforms that all images of a pod run on; an empty list allows any. Without a common one, the first image decides. */

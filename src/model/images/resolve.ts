@@ -1,7 +1,7 @@
 /** Resolves the names of pushed images to exact references. */
 import { imageReferenceProblem } from '../image-reference.ts';
 import { containersOf, mapContainers } from '../pod.ts';
-import type { ServiceSpec, TaskSpec } from '../spec.ts';
+import type { Placement, ServiceSpec, TaskSpec } from '../spec.ts';
 import type { ClusterImage } from './objects.ts';
 import { clusterDigest, clusterReference, imageName } from './reference.ts';
 
@@ -111,4 +111,17 @@ function buildNamed(
     if (digest === null || clusterReference(image, digest) !== reference) return false;
     return images.some(({ id }) => id === digest);
   });
+}
+
+/**
+ * The platforms of a service that gets an image for `found`. A service that runs a pinned image without a platform may
+ * use an emulator that no node can see. Only its node can tell, and checks each new image (ADR 176).
+ */
+export function nextPlatforms(
+  found: Placement['platforms'],
+  before: ServiceSpec | undefined,
+): Placement['platforms'] {
+  if (found.length !== 1 || before?.task.placement.platforms.length !== 0) return found;
+  const { image } = before.task.container;
+  return image.includes('@') && clusterDigest(image) === null ? [] : found;
 }

@@ -184,10 +184,13 @@ test('a service that runs without a platform may go on using an emulator that no
   const cli = cliWith({
     '/distribution/app:1/json': published(DIGEST),
     '/distribution/app:2/json': single(next),
+    '/distribution/app:3/json': single(DIGEST),
   });
   for (const tag of [1, 2]) {
     cli.stdin = `services: {a: {image: "app:${tag}"}}`;
     await cli.run('stack', 'deploy', '-c', '-', 'shop');
   }
   assert.deepEqual([imageOf(cli), platformsOf(cli)], [`app:2@${next}`, []]);
+  await cli.run('service', 'update', '-d', '--image', 'app:3', 'shop_a');
+  assert.deepEqual([imageOf(cli), platformsOf(cli)], [`app:3@${DIGEST}`, []]);
 });

@@ -10,6 +10,7 @@ import {
 import type { NodeId, ServiceId } from '../../../../model/ids.ts';
 import { registryOf, withoutDigest } from '../../../../model/image-reference.ts';
 import { clusterReference, shownName } from '../../../../model/images/reference.ts';
+import { nextPlatforms } from '../../../../model/images/resolve.ts';
 import { type ClusterNode, type Service, STACK_LABEL } from '../../../../model/objects.ts';
 import { platformMatches } from '../../../../model/placement/platform.ts';
 import { isUpdating } from '../../../../model/status/service-status.ts';
@@ -110,7 +111,7 @@ export function decideAutoUpdate(
     return stay(`its tag is at ${shortDigest(digest)}, which was rolled back`);
   if (isChanging(view, service) || waiting.has(spec.name))
     return stay(`${shortDigest(digest)} waits for the update in progress`);
-  const platforms = narrowed(spec.task.placement.platforms, found.value.platforms);
+  const platforms = narrowed(spec.task.placement.platforms, nextPlatforms(found.value.platforms, spec));
   if (platforms === null) return stay(`${shortDigest(digest)} has no image for the service's platforms`);
   return { kind: 'update', spec: withPinnedImage(spec, { ...found.value, platforms }) };
 }
