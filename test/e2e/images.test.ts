@@ -3,7 +3,7 @@
  * @needs images
  */
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { busyboxEntries, importImage, rootEntries } from '../../examples/voting/lib/node-image.ts';
@@ -93,6 +93,31 @@ for (const [index, store] of ['classic', 'containerd'].entries()) {
       await publish('second');
       assert.equal(await cycle(), first);
       assert.notEqual(await cycle('--pull', 'always'), first);
+    });
+
+    await t.test('up changes no service if the registry has lost a layer of one image', async () => {
+      const file = join(host.directory, 'pair.yaml');
+      const up = (image: (name: string) => string, ...flags: string[]) => {
+        const service = (name: string) => ({ image: image(name), stop_signal: 'KILL', network_mode: 'none' });
+        writeFileSync(file, JSON.stringify({ name: 'pair', services: { a: service('a'), b: service('b') } }));
+        return daemon.run('compose', '-f', file, 'up', ...flags);
+      };
+      const running = async () =>
+        [...(await daemon.waitForRunning('pair_a', 1)), ...(await daemon.waitForRunning('pair_b', 1))].map(
+          ({ id }) => id,
+        );
+      await up(() => '127.0.0.1:5000/app:old', '--no-wait');
+      const before = await running();
+      const next = (name: string): string => `127.0.0.1:5000/${name}`;
+      for (const name of ['a', 'b']) {
+        await build(name, `${next(name)}:latest`);
+        await docker('push', next(name));
+        await docker('rmi', next(name));
+      }
+      rmSync(join(host.directory, 'registry/docker/registry/v2/repositories/b/_layers'), { recursive: true });
+      await assert.rejects(up(next), /cannot get the image of pair_b: .*nothing was changed/);
+      assert.deepEqual(await running(), before);
+      await daemon.run('compose', '-f', file, 'down');
     });
 
     await t.test('a pinned service gets the new image and its platform', async () => {
