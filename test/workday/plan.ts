@@ -5,6 +5,7 @@ import { besideActs } from './acts/beside.ts';
 import { checkoutActs } from './acts/checkout.ts';
 import { deployActs } from './acts/deploy.ts';
 import { editActs } from './acts/edit.ts';
+import { environmentActs } from './acts/environments.ts';
 import { gitActs } from './acts/git.ts';
 import { operateActs } from './acts/operate.ts';
 import { serverActs } from './acts/servers.ts';
@@ -19,6 +20,7 @@ export const ACTS: Acts = {
   ...editActs,
   ...deployActs,
   ...gitActs,
+  ...environmentActs,
   ...swarmActs,
   ...operateActs,
   ...backupActs,

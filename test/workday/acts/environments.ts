@@ -1,0 +1,43 @@
+/** Mistakes between staging and production, and the way back from them. */
+import { edit, open } from '../checkouts.ts';
+import { compose, deployWith, upCommand, wayAt } from '../deployments.ts';
+import { isCurrent, isFollowed, isProject } from '../model.ts';
+import { parseFacts } from '../observation.ts';
+import type { Acts } from '../turn.ts';
+
+export const environmentActs: Acts = {
+  'forget-the-name': {
+    states: ['new', 'serving'],
+    needsCalm: true,
+    when: (env, { environments: [production] }) =>
+      env !== production &&
+      production.stack === 'shop' &&
+      production.state === 'serving' &&
+      isProject(production),
+    // The directory has the name of production, which must stay as it is.
+    async play(turn) {
+      const verb = turn.dice.pick(['up -d', 'down -v', 'restart', 'run --rm -T web witness report']);
+      await (await open(turn)).try(`cp .env staging.env; swarmd compose --env-file staging.env ${verb}`);
+    },
+  },
+  'undo-values': {
+    when: (env) => isFollowed(env) && isCurrent(env),
+    async play(turn, env) {
+      await turn.manager.must(`swarmd stack values ${env.stack} -e DB_PASSWORD=mistyped`);
+      await turn.manager.must(`swarmd stack values ${env.stack} --previous-values`);
+      env.previous = null;
+      turn.touch(['web', 'db']);
+    },
+  },
+  'migrate-before-up': {
+    when: (env) => isProject(env) && isCurrent(env) && !isFollowed(env),
+    async play(turn, env) {
+      const [at, code] = [await open(turn), turn.fresh()];
+      await edit(turn, at, { code });
+      const seen = parseFacts(await at.must(compose(env, 'run --rm -T --build web witness report')))['code'];
+      turn.expect('wrong result', seen === `${code}`, `the migration had version ${seen} instead of ${code}`);
+      await deployWith(turn, at, upCommand(env), wayAt(turn, at));
+      env.previous = null;
+    },
+  },
+};
