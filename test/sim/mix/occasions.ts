@@ -83,6 +83,8 @@ export const OCCASIONS = [
   'commit',
   'commit.resumed',
   'commit.backedUp',
+  'commit.unpulled',
+  'stackBuild',
   'ordinaryVolume',
   'renamedWriter',
   'handedOver',

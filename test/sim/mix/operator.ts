@@ -25,7 +25,7 @@ import { checkRemoval } from './promises/removals.ts';
 import { DATABASE, ordinaryFeatures, ordinaryRecipe } from './ordinary-day.ts';
 import { cook, maybe, type Patch, type Recipe } from './recipe.ts';
 import { firstName, otherName, withNames, writtenMounts } from './renames.ts';
-import { FOLLOWER, Repository, SOURCE } from './repository.ts';
+import { FOLLOWER, Repository, SOURCE, withImages } from './repository.ts';
 import {
   ENGINE_NETWORKS,
   FILES,
@@ -206,7 +206,7 @@ export class Operator {
       await this.#create(ref, this.#recipe(ref));
     },
     deploy: () => this.#apply({ definition: this.#definition(), revision: null }),
-    up: () => {
+    up: async () => {
       const written = this.#definition(200);
       const volumeGeneration = ++this.#upCount;
       // As with -V.
@@ -216,9 +216,17 @@ export class Operator {
           ? { ...spec, task: { ...spec.task, volumeGeneration } }
           : spec,
       );
-      const definition = { ...written, services };
+      const definition = withImages({ ...written, services });
+      // Managers that are too old for this refuse it.
+      const pulled = await this.#call('stack.pull', {
+        stack: STACK,
+        definition,
+        revision: null,
+        prune: false,
+      }).catch(ignoreRefusal);
+      if (pulled?.problem !== undefined) return this.#ledger.count('action.upUnpulled');
       for (const { name } of definition.services) this.#ledger.startedServices.add(name);
-      return this.#apply({ definition, revision: null, retry: true }, this.#anyCaller());
+      await this.#apply({ definition, revision: null, retry: true }, this.#anyCaller());
     },
     // As `up --no-deps SERVICE`.
     upOne: () => {
@@ -514,7 +522,9 @@ export class Operator {
     else if (dice.chance(50)) await this.#call('source.remove', { stack });
     else if (dice.chance(150)) {
       const [TOKEN, redeploy] = [dice.oneOf('a', 'b', null), dice.chance(500)];
-      const values = TOKEN === null && redeploy ? { previous: true } : { variables: { TOKEN } };
+      const file = TOKEN && { data: btoa(TOKEN), mode: 0o600, ...(TOKEN === 'b' && { isNamed: true }) };
+      const files = { '.npmrc': file };
+      const values = TOKEN === null && redeploy ? { previous: true } : { variables: { TOKEN }, files };
       await this.#call('source.setValues', { stack, values, redeploy });
     } else if (dice.chance(600))
       await this.#call('source.sync', { stack, force: dice.chance(100), detach: true }, this.#anyCaller());

@@ -7,9 +7,13 @@ import { LEVEL_0_5 } from '../../../src/base/feature-level.ts';
 import { ok, refuse } from '../../../src/base/result.ts';
 import type { LoadedCommit, Repositories } from '../../../src/manager/calls/repositories.ts';
 import type { Identity } from '../../../src/model/access/identity.ts';
+import type { PackedBuild } from '../../../src/model/images/builds.ts';
+import { clusterReference } from '../../../src/model/images/reference.ts';
+import type { NamedImage } from '../../../src/model/images/resolve.ts';
 import { NEW_META } from '../../../src/model/meta.ts';
 import type { SourceProblem, SourceSpec } from '../../../src/model/follow/source.ts';
 import type { StackDefinition } from '../../../src/model/stack/definition.ts';
+import { isUnpullable } from '../world/runtime.ts';
 
 export const SOURCE: SourceSpec = {
   url: 'https://example.com/shop.git',
@@ -41,6 +45,35 @@ const EMPTY: SourceProblem = { reason: 'FetchFailed', message: 'no commit yet', 
 /** Every fifth push is forced. */
 const FORCED_EVERY = 5;
 
+/** Every third commit of a project builds nothing. */
+const BUILT_EVERY = 3;
+export const BUILT_IMAGE = 'shop-app:latest';
+
+function packedBuild(commit: string): PackedBuild {
+  const lists = { tags: [], cacheFrom: [], cacheTo: [], extraHosts: [], secrets: [], ssh: [] };
+  const maps = { args: { commit }, labels: {}, additionalContexts: {} };
+  const recipe = {
+    context: 'docker-image://app:1',
+    dockerfile: '',
+    noCache: false,
+    pull: false,
+    ...lists,
+    ...maps,
+  };
+  return { label: 'build', image: BUILT_IMAGE, recipe, secrets: {}, bases: [], from: '' };
+}
+
+/** Gives the services with the usual image `built`, and a version that cannot be pulled an image of its own. */
+export function withImages(definition: StackDefinition, built?: string): StackDefinition {
+  const services = definition.services.map((spec) => {
+    const { task } = spec;
+    const image = isUnpullable(task) ? 'app:missing' : built;
+    if (image === undefined || task.container.image !== 'app:1') return spec;
+    return { ...spec, task: { ...task, container: { ...task.container, image } } };
+  });
+  return { ...definition, services };
+}
+
 export interface Build {
   readonly durationMs: number;
   readonly isBroken: boolean;
@@ -50,7 +83,7 @@ export interface Build {
 
 export class Repository {
   /** Newest first. */
-  readonly commits: (LoadedCommit & { readonly build?: Build })[] = [];
+  readonly commits: (LoadedCommit & { readonly definition: StackDefinition; readonly build?: Build })[] = [];
 
   push(definition: StackDefinition, build?: Build): void {
     const id = String(this.commits.length).padEnd(40, 'f');
@@ -85,15 +118,18 @@ export class Repository {
         await planning?.onCommit?.(commit);
         if (ancestor !== null && this.#isRewritten(ancestor))
           return refuse({ reason: 'HistoryRewritten', message: 'a forced push', commit: commit.id });
-        // The leader checks the grant, although there is no image to build.
-        await planning?.serve({ kind: 'build', builds: [] }, () => Readable.from([]), signal);
+        // The leader checks the grant, also if there is no image to build.
+        const builds = this.commits.length % BUILT_EVERY === 0 ? [] : [packedBuild(latest.commit.id)];
+        const built = await planning?.serve({ kind: 'build', builds }, () => Readable.from([]), signal);
+        const [image] = (built ?? []) as readonly NamedImage[];
         planning?.onLog?.('building\n');
         await sleep(clock, build.durationMs, signal);
         const isImageLate = level >= LEVEL_0_5 && this.commits.length % 2 === 0;
         const loss = isImageLate ? 'ImageUnavailable' : 'BuildInterrupted';
         const reason = build.losses-- > 0 ? loss : build.isBroken ? 'BuildFailed' : null;
         if (reason !== null) return refuse({ reason, message: 'the build has ended', commit: commit.id });
-        return ok({ ...latest, commit, ...(project.backup && { backup: { stack } }) });
+        const definition = withImages(latest.definition, image && clusterReference(BUILT_IMAGE, image.id));
+        return ok({ ...latest, commit, definition, ...(project.backup && { backup: { stack } }) });
       },
     };
   }

@@ -315,6 +315,7 @@ export class WorkerHost {
     return {
       ...handlers,
       calls: { ...handlers.calls, ...this.images.calls(this.engine), [REMOVE_VOLUME_METHOD]: remove },
+      streams: { ...handlers.streams, ...this.images.streams(this.engine) },
     };
   }
 

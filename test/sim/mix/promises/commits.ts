@@ -1,6 +1,7 @@
 /** A followed project deploys each attempt at most once, never a broken or overtaken commit, and ends at the last push. */
 import type { Store } from '../../../../src/manager/state/store.ts';
 import { isOpen } from '../../../../src/model/follow/attempt.ts';
+import { isUnpullable } from '../../world/runtime.ts';
 import type { Ledger, PromiseCheck } from '../ledger.ts';
 import type { Repository } from '../repository.ts';
 import { STACK } from '../service-settings.ts';
@@ -18,6 +19,10 @@ export function commits(ledger: Ledger, repository: Repository): PromiseCheck {
         if (before === null || after === null) continue;
         if (isOpen(before) && !isOpen(after))
           ledger.count(`action.commit.${after.lastReason ?? after.state}`);
+        if (isOpen(before) && after.problem?.message.includes('cannot get the image') === true) {
+          ledger.count('check.commit.unpulled');
+          if (after.revision !== undefined) violation(`attempt ${id} is deployed although a pull has failed`);
+        }
         if (before.revision !== undefined && after.revision !== before.revision)
           violation(`attempt ${id} is deployed again`);
         if (before.problem?.reason === 'BuildFailed' && isOpen(after))
@@ -58,10 +63,11 @@ export function unfinishedCommits(store: Store, { commits: [head] }: Repository)
   if (store.get('source', STACK)?.spec.project === undefined) return [];
   const attempts = store.all('attempt').toSorted((a, b) => b.number - a.number);
   const reason = attempts[0]?.problem?.reason;
+  const mayWait = head?.definition.services.some(({ task }) => isUnpullable(task)) === true;
   if (
     attempts[0]?.commit.id !== head?.commit.id ||
     reason === 'BuildInterrupted' ||
-    reason === 'ImageUnavailable'
+    (reason === 'ImageUnavailable' && !mayWait)
   )
     return ['commits: the last push is not deployed'];
   return attempts.filter(isOpen).map(({ id, state }) => `commits: attempt ${id} is still ${state}`);

@@ -1,7 +1,13 @@
-/** A shared image takes no name, stays while a service names it, and gets a second copy unless all are lost. */
+/**
+ * A cluster image stays while a service names it, and gets a second copy unless all are lost. Only an admin's build takes
+ * a name, and a name means one build in its stack.
+ */
 import type { Store } from '../../../../src/manager/state/store.ts';
+import { builtNames, isDeployersBuild } from '../../../../src/model/images/stack-names.ts';
 import type { WorkerHost } from '../../world/worker-host.ts';
 import type { Ledger, PromiseCheck } from '../ledger.ts';
+import { BUILT_IMAGE } from '../repository.ts';
+import { STACK } from '../service-settings.ts';
 
 export function sharedImages(ledger: Ledger): PromiseCheck {
   const { violation } = ledger.world;
@@ -9,8 +15,13 @@ export function sharedImages(ledger: Ledger): PromiseCheck {
     committed(store, changes) {
       for (const { table, id, after } of changes) {
         if (table !== 'image') continue;
-        if (after !== null && after.names.length > 0)
+        if (after?.names.some((name) => name !== BUILT_IMAGE || isDeployersBuild(after)) === true)
           violation(`image: ${id} is named ${after.names.join()}`);
+        if (after?.builtFor !== undefined) {
+          ledger.count('check.stackBuild');
+          const latest = store.all('image').filter((one) => builtNames(one, STACK).includes(BUILT_IMAGE));
+          if (latest.length > 1) violation(`image: the stack has ${latest.length} latest builds of one name`);
+        }
         const user = [...store.all('service')].find(({ spec }) => spec.task.container.image.endsWith(id));
         if (user === undefined) continue;
         ledger.count('check.sharedImage');
