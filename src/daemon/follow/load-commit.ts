@@ -96,7 +96,10 @@ async function load(
     if (spec.project === undefined) return withoutOptionalBuilds(loadStack(given));
     return loadWithValues(given, { root: ROOT, exists: (path) => exists(files, path), report });
   };
-  const selection = await loadProject(workspace, project, [], (given) => Promise.try(read, given));
+  const job = request.planning?.job;
+  const selection = await loadProject(workspace, project, job === undefined ? [] : [job], (given) =>
+    Promise.try(read, given),
+  );
   const needs = spec.project === undefined ? needsOfProject(selection.plan, input.isProject === true) : [];
   if (needs.length > 0) throw new SwarmdError('COMPOSE', needs.join('\n'));
   for (const note of input.notes ?? []) report('warning', note);

@@ -8,7 +8,7 @@ export interface LoadRequest extends Omit<Remote, 'credentials'> {
   readonly stack: string;
   readonly commit: string;
   /** Absent: a project is only read. */
-  readonly planning?: Pick<Planning, 'dryRun' | 'appliedDigest' | 'followsCommit'>;
+  readonly planning?: Pick<Planning, 'dryRun' | 'appliedDigest' | 'followsCommit' | 'job'>;
 }
 
 export interface LoadPorts {

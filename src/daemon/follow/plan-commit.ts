@@ -33,10 +33,10 @@ type Ports = LoadPorts & Reporter & Pick<ValueUse, 'onPacked'> & { readonly file
 
 export async function planCommit(
   { spec, planning, values = NO_VALUES }: LoadRequest,
-  { plan: written, input }: Selection,
+  { plan: written, input, names }: Selection,
   ports: Ports,
 ): Promise<ProjectOutcome & { readonly plan: StackPlan }> {
-  const { appliedDigest, dryRun = false, followsCommit = false } = planning ?? {};
+  const { appliedDigest, dryRun = false, followsCommit = false, job } = planning ?? {};
   const unbuilt = digestOf(written, ports.files, []);
   if (written.builds.length === 0 && unbuilt === appliedDigest) return { plan: written, digest: unbuilt };
   const api = { call: (method, params) => ports.request({ kind: 'call', method, params }) } as ApiCaller;
@@ -59,6 +59,7 @@ export async function planCommit(
     },
     build: async (plan) => (images = await build(plan, values, ports)),
   };
+  if (job !== undefined) return { plan: await planJob(planner, written, names, spec.resolveImage) };
   const { plan, whole, backup } = await prepareProject(planner, written, {
     dryRun,
     backup: spec.project?.backup === true,
@@ -87,6 +88,22 @@ export async function planCommit(
     ...(backup && { backup }),
     ...(dryRun && { baseImages: basesOf(plan, ports.files) }),
   };
+}
+
+/** Builds and places only the named services. They keep their dependencies, which `run` starts. */
+async function planJob(
+  planner: Planner,
+  written: Selection['plan'],
+  names: readonly string[],
+  mode: ResolveMode,
+): Promise<StackPlan> {
+  const { plan } = await prepareProject(planner, written, { names, deps: false });
+  const existing = await planner.api.call('service.list', { stack: plan.name });
+  const services = (await finalServices(planner, plan, existing, pinning(planner, mode))).map((one) => {
+    const dependsOn = written.services.find(({ name }) => name === one.name)?.dependsOn;
+    return { ...one, ...(dependsOn && { dependsOn }) };
+  });
+  return { ...plan, services };
 }
 
 /** With `changed`, a push upgrades `postgres:latest` only if its service has `pull_policy: always`. */

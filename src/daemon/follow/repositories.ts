@@ -94,7 +94,9 @@ export class GitRepositories implements Repositories {
     const { credentials: _secret, ...source } = remote;
     const { spec } = source;
     return this.#withGit(remote, signal, async (git, directory) => {
-      const { commit, descends } = await git.fetch(ancestor);
+      const { at } = remote;
+      if (at !== undefined) await git.fetchCommit(at.id);
+      const { commit, descends } = at ? { commit: at, descends: true } : await git.fetch(ancestor);
       await planning?.onCommit?.(commit);
       if (!descends) {
         const message = `the ${refText(spec)} no longer contains commit ${shortCommit(ancestor ?? '')}, as after a force-push; to accept its new history: swarmd stack sync --force ${stack}; to accept every forced push, follow with --allow-force-push`;
@@ -105,6 +107,7 @@ export class GitRepositories implements Repositories {
           dryRun: planning.dryRun,
           appliedDigest: planning.appliedDigest,
           followsCommit: planning.followsCommit,
+          job: planning.job,
         },
       };
       const { limits } = this.#options;

@@ -1,5 +1,6 @@
 /** The API methods of stacks and their repositories. */
 import type { SourceSpec } from '../../model/follow/source.ts';
+import { prepareJob } from '../controllers/follow/job.ts';
 import { listValues, readProjectName, setValues } from '../controllers/follow/value-methods.ts';
 import type { StackTarget } from '../../model/stack/api.ts';
 import type { CallerScope } from '../access/caller-scope.ts';
@@ -138,6 +139,7 @@ export const stackHandlers = {
     },
   },
   'source.hook': { run: sourceHook, visibility: { params: inScope } },
+  'source.job': { run: prepareJob, visibility: { params: inScope } },
   'source.name': { run: readProjectName, visibility: { params: ownCredentials } },
   'source.values': { run: listValues, visibility: { params: inScope } },
   'source.setValues': { run: setValues, visibility: { params: inScope } },

@@ -17,6 +17,8 @@ export interface Remote {
   /** The cluster's feature level, if it may be lower than this program's. */
   readonly level?: number;
   readonly values?: SourceValues;
+  /** The commit to load in place of the latest. */
+  readonly at?: Commit;
 }
 
 /** The stack that a commit's files describe. Only the images of a planned project are pinned. */
@@ -75,6 +77,8 @@ export interface Planning {
   readonly appliedDigest?: string | undefined;
   /** Whether the stack is as its last commit left it. */
   readonly followsCommit?: boolean | undefined;
+  /** The key of the only service to plan and build. Its profiles count as active. */
+  readonly job?: string | undefined;
   /** The commit was fetched. */
   readonly onCommit?: (commit: Commit) => Promise<void> | void;
   /** `details.sourceProblem` of an error is the reason of the commit's problem. */

@@ -292,6 +292,11 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => 'object' in action && 'valueWarnings' in action.object,
   },
   {
+    name: 'new values for a commit that was rolled back to',
+    level: LEVEL_0_5,
+    isUsedBy: (action) => 'object' in action && action.table === 'attempt' && 'undone' in action.object,
+  },
+  {
     name: 'a commit that waits for an image',
     level: LEVEL_0_5,
     isUsedBy: (action) =>

@@ -1,6 +1,6 @@
 /** The methods of stacks and their repositories. */
 import { LEVEL_0_4, LEVEL_0_5, STACKS_LEVEL } from '../../base/feature-level.ts';
-import type { AttemptProgress, SourceResult } from '../follow/api.ts';
+import type { AttemptProgress, SourceJob, SourceResult } from '../follow/api.ts';
 import type { Attempt } from '../follow/attempt.ts';
 import type { SourceSpec } from '../follow/source.ts';
 import type { ValueNames, ValuesChange, ValuesComparison } from '../follow/values.ts';
@@ -114,6 +114,12 @@ export const stackContracts = {
       level: [LEVEL_0_4, 'a push hook'],
       inDashboard: true,
     }),
+    /** For `compose run`. It builds the service and creates the objects that it uses, but changes no service. */
+    'source.job': onLeader<{ stack: string; service: string }, SourceJob>('deployer', 'change', {
+      locks: 'none',
+      level: [LEVEL_0_5, 'running a service that a followed stack does not deploy'],
+      isLarge: true,
+    }),
     /** The name that the latest commit gives its project. It stores nothing, but sends the credentials to the URL. */
     'source.name': onLeader<{ spec: SourceSpec; values?: ValuesChange }, string>('deployer', 'change', {
       locks: 'none',
@@ -126,7 +132,7 @@ export const stackContracts = {
       { stack: string; values?: ValuesChange },
       ValueNames & { readonly comparison?: ValuesComparison }
     >('deployer', 'read', { isLarge: true }),
-    /** Only stores them. The next poll, or `source.sync`, deploys them. */
+    /** The next poll, or `source.sync`, deploys them. After a rollback they go to the commit that runs, unless `redeploy`. */
     'source.setValues': onLeader<{ stack: string; values: ValuesChange; redeploy?: boolean }, ValueNames>(
       'deployer',
       'change',

@@ -1,5 +1,6 @@
 /** The API methods that make a stack follow a git repository. `stack.inspect` and `stack.list` return its state. */
 import type { Forecast } from '../forecast.ts';
+import type { ServiceSpec } from '../spec.ts';
 import type { StackChanges } from '../stack/api.ts';
 import type { Attempt } from './attempt.ts';
 import type { Commit } from './source.ts';
@@ -25,4 +26,11 @@ export interface AttemptProgress {
   readonly isCut: boolean;
   /** About the kept values that reach nothing, for a client that does not show the log. */
   readonly valueWarnings?: readonly string[];
+}
+
+/** A service of the commit that runs, which the stack does not deploy. */
+export interface SourceJob {
+  readonly commit: Commit;
+  /** Its image is built, and its networks, secrets and configs exist. */
+  readonly spec: ServiceSpec;
 }

@@ -419,6 +419,14 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     summary: "Returns the URL and the secret of the webhook that makes swarmd poll a stack's repository.",
     parameters: { stack: stackName, rotate: flag('Replace the secret.') },
   },
+  'source.job': {
+    summary:
+      'Builds a service that a followed stack does not deploy, from the commit that runs, and returns its spec.',
+    parameters: {
+      stack: stackName,
+      service: z.string().min(1).max(255).describe('Its name in the compose file.'),
+    },
+  },
   'source.name': {
     summary: "Reads the name of the project in a git repository's latest commit.",
     parameters: { spec: spec('SourceSpec'), values: sourceValues.optional() },
@@ -435,7 +443,9 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       values: sourceValues,
       redeploy: z
         .boolean()
-        .describe('Accept that a commit that was undone by hand is deployed again.')
+        .describe(
+          'Deploy the latest commit even if it was undone by hand. Otherwise the commit that runs gets the values.',
+        )
         .optional(),
     },
   },

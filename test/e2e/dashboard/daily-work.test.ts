@@ -490,15 +490,13 @@ step('the project follows git, with a live build log, and the overview names a f
   await blogServes('site/key', 'k3y');
 });
 
-step('a new value deploys an undone commit only on request', async () => {
+step('a new value does not deploy an undone commit', async () => {
   await daemon.run('stack', 'rollback', '--detach', 'blog');
   await button(ann, 'Change values').click();
   await dialog().getByLabel('Variables').fill('TITLE=again');
-  await button(ann, 'Save and deploy').click();
-  await shows(dialog(), 'was undone');
-  await dialog().getByRole('checkbox', { name: 'Redeploy' }).check();
   await confirm(ann, 'Save and deploy');
   await blogServes('', 'again');
+  assert.equal((await daemon.call('stack.inspect', { stack: 'blog' })).source?.state, 'rolled-back');
 });
 
 step("the hook's secret is shown on request, and a viewer sees only the outcomes", async () => {

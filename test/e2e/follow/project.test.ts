@@ -17,6 +17,16 @@ services:
     volumes: [./conf:/conf:ro, ./data:/data]
     ports: ["\${PORT}:80"]
     stop_signal: SIGKILL
+  tool:
+    build: ..
+    profiles: [tools]
+    depends_on: [web]
+    command: [sh, -c, 'echo $$(cat /version /conf/color /own/name /note /data/logo) \${WORD}']
+    volumes: [./conf:/conf:ro, ./own:/own:ro, ./data:/data]
+    configs: [note]
+    networks: [default, tools]
+configs: {note: {content: "noted\\n"}}
+networks: {tools: {}}
 `;
 
 test('each commit is built and deployed, written files last, and a broken build changes nothing', async (t) => {
@@ -35,6 +45,7 @@ test('each commit is built and deployed, written files last, and a broken build 
     'deploy/compose.yaml': COMPOSE,
     'deploy/.env': 'PORT=8080\nCOMPOSE_PROJECT_NAME=shop\n',
     'deploy/conf/color': 'red\n',
+    'deploy/own/name': 'tool\n',
     Dockerfile: `FROM ${BUSYBOX_IMAGE}\nCOPY version /\n`,
     version: '1\n',
   });
@@ -70,6 +81,13 @@ test('each commit is built and deployed, written files last, and a broken build 
     attempts.map(({ state }) => state),
     ['deployed', 'deployed', 'unchanged', 'failed'],
   );
+
+  // A profile's service runs from the deployed commit, and not from the broken one.
+  const run = ['compose', '-p', 'shop', 'run', '--rm', '-T'];
+  const { revision } = await daemon.call('stack.inspect', { stack: 'shop' });
+  assert.match(await swarmd(0, ...run, 'tool'), /^2 blue tool noted a kept$/m);
+  assert.match(await swarmd(1, ...run, 'tol'), /no such service: tol/);
+  assert.partialDeepStrictEqual(await daemon.call('stack.inspect', { stack: 'shop' }), { revision });
 
   await swarmd(0, 'stack', 'rollback', '--detach=false', 'shop');
   assert.equal((await bed.client.fetch(`http://${host.address}:8080/logo`)).status, 404);

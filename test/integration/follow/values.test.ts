@@ -3,10 +3,11 @@
  * @needs git
  */
 import assert from 'node:assert/strict';
-import { renameSync, writeFileSync } from 'node:fs';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { TestRepository } from '../../support/git-repository.ts';
+import { waitFor } from '../../support/wait.ts';
 import { LocalCluster } from '../lib/cluster.ts';
 
 const cluster = new LocalCluster();
@@ -69,19 +70,33 @@ test('a flag that cannot apply to each commit is refused by name', async () => {
   assert.match(await run([...FOLLOW, '--no-build'], 125), /--no-build cannot be combined with --follow/);
 });
 
-test('a value does not bring back a commit that was undone, unless you ask', async () => {
+test('after a rollback, a value goes to the commit that runs, unless you ask for the latest', async () => {
+  const path = join(repository.path, 'compose.yaml');
+  const text = readFileSync(path, 'utf8');
+  const set = (value: string, exitCode = 0): Promise<string> =>
+    run(['stack', 'values', 'shop', '-e', `PASSWORD=${value}`], exitCode, '/');
+  const sync = (exitCode = 0): Promise<string> => run(['stack', 'sync', 'shop'], exitCode, '/');
+  repository.commit('Break', { 'compose.yaml': text.replace('environment: {', 'environment: {BAD: "1", ') });
+  await sync();
   await run(['stack', 'rollback', 'shop']);
-  assert.match(await run(['stack', 'values', 'shop', '-e', 'PASSWORD=4'], 1), /was undone/);
-  // The leader refuses every client, also while the repository is unreachable.
+  assert.match(await set('2'), /was undone, so the values go to commit/);
+  await sync();
+  assert.deepEqual(await variables(), ['PASSWORD=2']);
+  // A value that could not be deployed at first does not bring the commit back either.
   renameSync(repository.path, `${repository.path}.away`);
-  await run(['stack', 'sync', 'shop'], 1, '/');
-  renameSync(`${repository.path}.away`, repository.path);
-  await assert.rejects(
-    manager.call('source.setValues', { stack: 'shop', values: { variables: { A: '1' } } }),
-    { details: { reason: 'undone' } },
+  await set('3', 1);
+  await waitFor(
+    'the failure',
+    async () => (await manager.call('source.attempts', { stack: 'shop' })).at(-1)?.problem,
   );
-  assert.equal(await run(['stack', 'values', 'shop', '-q']), 'PASSWORD\n');
+  renameSync(`${repository.path}.away`, repository.path);
+  await sync();
+  await waitFor('the value', async () => (await variables()).join() === 'PASSWORD=3');
+  assert.equal((await manager.call('stack.inspect', { stack: 'shop' })).source?.state, 'rolled-back');
   await run(['stack', 'values', 'shop', '-e', 'PASSWORD=4', '--redeploy']);
+  assert.deepEqual(await variables(), ['BAD=1', 'PASSWORD=4']);
+  repository.commit('Repair', { 'compose.yaml': text });
+  await sync();
   assert.deepEqual(await variables(), ['PASSWORD=4']);
 });
 

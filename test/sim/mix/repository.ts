@@ -110,8 +110,8 @@ export class Repository {
   serve(clock: Clock): Repositories {
     return {
       head: async () => (this.commits[0] === undefined ? refuse(EMPTY) : ok(this.commits[0].commit.id)),
-      load: async ({ spec: { project }, level = 0 }, stack, ancestor, signal, planning) => {
-        const [latest] = this.commits;
+      load: async ({ spec: { project }, level = 0, at }, stack, ancestor, signal, planning) => {
+        const latest = this.commits.find(({ commit }) => commit.id === (at ?? commit).id);
         if (latest === undefined) return refuse(EMPTY);
         const [{ build }, commit] = [latest, { ...latest.commit, subject: 'Build' }];
         if (project === undefined || build === undefined) return ok(latest);

@@ -181,6 +181,7 @@ function methodParams({
     'source.sync': { stack: other, force: false },
     'source.attempts': { stack },
     'source.attempt': { stack, number: 1, offset: 0 },
+    'source.job': { stack: other, service: 'tool' },
     'source.name': { spec: {} },
     'source.values': { stack },
     'source.setValues': { stack: other, values: {} },

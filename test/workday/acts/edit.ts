@@ -1,11 +1,11 @@
 /** Someone edits the project, and deploys it in the usual way. */
 import { edit, open } from '../checkouts.ts';
-import { compose, deployWith, ship, usualCommand } from '../deployments.ts';
+import { compose, deployed, deployWith, ship, usualCommand } from '../deployments.ts';
 import { type Environment, isCurrent, isFollowed, isProject } from '../model.ts';
 import { isBuilt, type Project, type Values } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
 
-/** After a rollback, a followed stack takes new values only with a confirmation. */
+/** After a rollback, a followed stack gives new values to another commit than the head. */
 function takesValues(env: Environment): boolean {
   return !isFollowed(env) || isCurrent(env);
 }
@@ -47,6 +47,20 @@ export const editActs: Acts = {
   },
   'change-password': { when: takesValues, play: (turn) => changeValue(turn, { password: turn.fresh() }) },
   'rotate-key': { weight: 3, when: takesValues, play: (turn) => changeValue(turn, { key: turn.fresh() }) },
+  'roll-back-and-rotate-key': {
+    weight: 6,
+    when: (env) => isFollowed(env) && isCurrent(env) && env.previous?.envFile === env.head.envFile,
+    async play(turn, env) {
+      const [at, key, previous] = [await open(turn), turn.fresh(), env.previous ?? env.release];
+      await at.must(`swarmd stack rollback --detach=false ${env.stack}`);
+      deployed(turn, previous);
+      await edit(turn, at, { key });
+      await at.must(
+        `swarmd stack values ${env.stack} ${previous.envFile ? '--secret-file app.env' : '--env-file .env'}`,
+      );
+      deployed(turn, { ...previous, key });
+    },
+  },
   'add-service': {
     when: ({ head }) => !head.worker,
     play: (turn) => ship(turn, { worker: true, code: turn.fresh() }),

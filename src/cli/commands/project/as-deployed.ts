@@ -1,10 +1,13 @@
 /** What `run`, `scale` and `create` do from the deployed services, without files. None replaces a running task (ADR 173). */
+import { assertDefined } from '../../../base/assert.ts';
 import { firstNames } from '../../../base/counted.ts';
-import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import { stableService } from '../../../model/canary/status.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
+import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { isStoppedService, startsNoTask, withoutStop } from '../../../model/stack/stopped.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
@@ -62,8 +65,53 @@ export async function selectDeployed(
   }
 }
 
+interface Job {
+  readonly project: DeployedProject;
+  readonly spec: ServiceSpec;
+  /** In the order of their start. */
+  readonly prerequisites: readonly string[];
+}
+
+/** The service that `run` copies. If a followed stack does not deploy it, the leader takes it from the commit that runs. */
+export async function selectJob(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  authority: Deployed,
+  key: string,
+): Promise<Job> {
+  const { stack, isFollowed } = authority;
+  try {
+    const project = await selectDeployed(api, command, authority, [key]);
+    const spec = releasedSpec(assertDefined(project.services[0], 'a named service is selected'));
+    return { project, spec, prerequisites: prerequisiteNames(project) };
+  } catch (error) {
+    if (!isFollowed || !hasCode(error, 'NOT_FOUND') || (await clusterLevel(api)) < LEVEL_0_5) throw error;
+  }
+  printError(
+    cli,
+    `note: ${key} is not deployed, so swarmd loads it from the stack's commit, which may take a build`,
+  );
+  const { spec } = await api.call('source.job', { stack, service: key });
+  const project = await readDeployed(api, stack);
+  const deployed = project.all.map((one) => one.spec);
+  const { present = [], absent = [] } = Object.groupBy(spec.dependsOn ?? [], ({ service }) =>
+    deployed.some(({ name }) => name === service) ? 'present' : 'absent',
+  );
+  const missing = absent.flatMap(({ service, required }) => (required ? keyOf(stack, service) : []));
+  if (missing.length > 0 && command.opts<{ deps: boolean }>().deps)
+    throw failedPrecondition(
+      `${key} depends on ${firstNames(missing)}, which stack ${stack} does not deploy; follow with its --profile, or add --no-deps`,
+    );
+  const prerequisites = withPrerequisites(
+    deployed,
+    present.map(({ service }) => service),
+  );
+  return { project, spec: { ...spec, dependsOn: present }, prerequisites };
+}
+
 /** What a new replica would run. During an update that is held or has canaries, that is the earlier version. */
-export function releasedSpec(service: ServiceView): ServiceSpec {
+function releasedSpec(service: ServiceView): ServiceSpec {
   const { spec, dependencyStatus } = stableService(service);
   return withoutStop({ ...spec, task: dependencyStatus?.hold?.released?.task ?? spec.task });
 }
@@ -94,7 +142,7 @@ export async function startPrerequisites(
 }
 
 /** The names of the services that the selected ones depend on, in the order of their start. */
-export function prerequisiteNames(project: DeployedProject): string[] {
+function prerequisiteNames(project: DeployedProject): string[] {
   return inStartOrder(project).flatMap((one) => (project.services.includes(one) ? [] : one.spec.name));
 }
 

@@ -32,6 +32,8 @@ export interface Deployed {
   readonly stack: string;
   /** Why the files do not count. It continues "stack NAME". */
   readonly why: string;
+  /** The stack's repository may have further services. */
+  readonly isFollowed?: true;
   /** Set if flags could make the command use the files that are here: those that deployed the stack, or else `-f`. */
   readonly fileFlags?: string;
   /** Set for the files of a script that releases the stack, such as a CI job's clone. `run` uses those. */
@@ -64,7 +66,7 @@ export async function authorityOf(
   const stack = await projectName(cli, command);
   const view = (await storesStacks(api)) ? await findStack(api, stack) : undefined;
   const deployed = (why: string): Deployed => ({ kind: 'deployed', stack, why });
-  if (view?.source !== undefined) return deployed('follows a repository');
+  if (view?.source !== undefined) return { ...deployed('follows a repository'), isFollowed: true };
   if (view === undefined || view.objects.services.length === 0) return { kind: 'checkout' };
   const project = await projectIfAny(cli, command);
   if (project === null) return deployed('has no compose file here');

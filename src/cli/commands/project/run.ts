@@ -29,7 +29,7 @@ import { AUTO_REMOVE_LABEL, isOneOff, ONE_OFF_CLIENT_WAIT_MS } from '../../../mo
 import { withLabels } from './change.ts';
 import { type ProjectFlags, projectVariables } from '../../../projects/find.ts';
 import type { Lookup } from '../../../stacks/compose/substitute.ts';
-import { prerequisiteNames, releasedSpec, selectDeployed, startPrerequisites } from './as-deployed.ts';
+import { selectJob, startPrerequisites } from './as-deployed.ts';
 import { authorityOf, type Deployed } from './authority.ts';
 import { declaredNames } from './declared.ts';
 import { hasStarted } from './deployed.ts';
@@ -114,8 +114,7 @@ async function fromDeployed(
 ): Promise<Origin> {
   const { stack, why, fileFlags, newImages = [] } = authority;
   const flags = command.opts<RunFlags & ProjectFlags>();
-  const project = await selectDeployed(api, command, authority, [key]);
-  const spec = releasedSpec(assertDefined(project.services[0], 'a named service is selected'));
+  const { project, spec, prerequisites } = await selectJob(cli, api, command, authority, key);
   const needsVariables = flags.envFromFile.length > 0 || flags.env.some((entry) => !entry.includes('='));
   return {
     stack,
@@ -132,7 +131,7 @@ async function fromDeployed(
         printWarnings(cli, [
           `the command does not run ${image}, which your files name, but the deployed image`,
         ]);
-      if (flags.deps) await startPrerequisites(cli, api, stack, prerequisiteNames(project));
+      if (flags.deps) await startPrerequisites(cli, api, stack, prerequisites);
       return spec;
     },
   };

@@ -115,6 +115,11 @@ export class AttemptRun {
     const remote = admittedRemote(context, source);
     if (!remote.ok) return remote.reason;
     if (this.log.end > 0) this.#printLine('Trying again');
+    const { undone, commit: at } = this.#attempt;
+    if (this.#staysUndone())
+      this.#printLine(
+        `Commit ${shortCommit(undone ?? '')} was undone, so the values go to commit ${shortCommit(at.id)}, which runs`,
+      );
     const places = this.#places();
     const options = loadOptions(source, this.#attempt);
     if (this.#loads.isFull) this.#printLine('Waiting for the builds of other stacks');
@@ -122,7 +127,7 @@ export class AttemptRun {
       loadSource(
         context,
         source,
-        remote.value,
+        { ...remote.value, ...(undone !== undefined && { at }) },
         { ...options, onCommit: (commit) => this.#fetched(commit), onLog: (text) => this.#print(text) },
         signal,
       ),
@@ -158,10 +163,16 @@ export class AttemptRun {
           'a service moved to another node meanwhile, so the commit will be planned again',
           '',
         );
-      const request = parseTarget({ ...prepared.request, retry: hasWork });
+      const request = parseTarget({ ...prepared.request, retry: hasWork, isRollback: this.#staysUndone() });
       await deploy(context, request, null, signal, (changes) => this.#applied(loaded, prepared, changes));
       return null;
     });
+  }
+
+  /** Whether it deploys an earlier commit than the applied one, so that the stack remains rolled back. */
+  #staysUndone(): boolean {
+    const { undone, commit } = this.#attempt;
+    return undone !== undefined && undone !== commit.id;
   }
 
   /** The nodes to which the services are pinned. A drain moves them with their data, which outdates a plan. */
@@ -241,6 +252,7 @@ export class AttemptRun {
     this.#changes = { ...changes, warnings };
     const source = appliedSource(context, former, loaded, warnings);
     const attempt = appliedAttempt(context, this.#record(), changes);
+    if (this.#staysUndone()) return [...putProblem(view, former, undefined), ...putAttempt(view, attempt)];
     // Without a new watch, a failed version that could not be rolled back is still deployed.
     const failure = view.get('stack', source.id)?.atomic?.state === 'rollback-failed' && former.failure;
     return [putSource(view, { ...source, ...(failure && { failure }) }), ...putAttempt(view, attempt)];

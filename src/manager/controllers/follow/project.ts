@@ -10,7 +10,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { repositoriesOf } from './commit-request.ts';
 import { servingPlanner } from './plan-requests.ts';
-import { isAtAnyCommit } from './source-view.ts';
+import { runningCommit } from './source-view.ts';
 import { storedValues } from './values.ts';
 
 function isProject(view: StateView, stack: string): boolean {
@@ -48,7 +48,7 @@ export async function loadSource(
   };
   return await repositoriesOf(context).load({ ...remote, ...meaning, values }, stack, ancestor, signal, {
     ...load,
-    followsCommit: isAtAnyCommit(view, stack),
+    followsCommit: runningCommit(view, stack) !== undefined,
     serve,
   });
 }

@@ -4,7 +4,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { AttemptProgress } from '../../../model/follow/api.ts';
 import { type Attempt, ATTEMPTS_MAX, type StoredAttempt } from '../../../model/follow/attempt.ts';
-import type { FollowedSource, SourceView } from '../../../model/follow/source.ts';
+import type { Commit, FollowedSource, SourceView } from '../../../model/follow/source.ts';
 import type { StoredRevision } from '../../../model/stack/objects.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { attemptsOf } from '../../records/stacks/attempts.ts';
@@ -32,12 +32,16 @@ export function isAtCommit(view: StateView, stack: string): boolean {
   );
 }
 
-/** Like {@link isAtCommit}, but also after a rollback to an earlier commit. */
-export function isAtAnyCommit(view: StateView, stack: string): boolean {
+/** The commit that the stack runs, also after a rollback. Undefined after a deployment by hand. */
+export function runningCommit(view: StateView, stack: string): Commit | undefined {
+  if (isAtCommit(view, stack)) {
+    const { id, subject } = findSource(view, stack).applied;
+    return { id, subject };
+  }
   const latest = revisionDigest(view, stack, view.get('stack', stack)?.revision ?? 0);
   const madeLatest = ({ revision = 0 }: StoredAttempt): boolean =>
     revisionDigest(view, stack, revision) === latest;
-  return isAtCommit(view, stack) || (latest !== '' && attemptsOf(view, stack).some(madeLatest));
+  return latest === '' ? undefined : attemptsOf(view, stack).findLast(madeLatest)?.commit;
 }
 
 /** Whether a user has undone the latest known commit, by a rollback or a restore. */
@@ -45,7 +49,8 @@ export function isUndone(view: StateView, stack: string): boolean {
   const { problem, ...source } = findSource(view, stack);
   const { id } = source.applied;
   // A failed poll names no commit.
-  const isLatest = id !== '' && (problem?.commit || id) === id;
+  const head = attemptsOf(view, stack).at(-1)?.undone ?? (problem?.commit || id);
+  const isLatest = id !== '' && head === id;
   if (!isLatest || source.failure !== undefined || isAtCommit(view, stack)) return false;
   return describeSource(source, revisionsOf(view, stack), []).state === 'rolled-back';
 }

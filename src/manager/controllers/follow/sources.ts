@@ -199,7 +199,7 @@ async function followProject(
 }
 
 /** Adds a record, which ends the attempt that is preparing. */
-function recordAttempt(
+export function recordAttempt(
   { view, nowMs }: FollowContext,
   stack: string,
   of: Commit,
@@ -365,9 +365,17 @@ async function syncProject(
       return source.problem?.commit === ''
         ? putProblem(view, source, latest && preparationProblem(latest))
         : [];
+    // Another try of values that failed must not bring back the commit that was undone.
+    const again = mode !== 'force' &&
+      latest?.undone === head &&
+      latest.values === values && { commit: latest.commit, undone: head };
     return [
       putSource(view, mode === 'force' ? { ...healthy, forcedCommit: head } : healthy),
-      ...recordAttempt(context, source.id, { id: head, subject: '' }, (one) => ({ ...one, values })),
+      ...recordAttempt(context, source.id, { id: head, subject: '' }, (one) => ({
+        ...one,
+        values,
+        ...again,
+      })),
     ];
   };
   const outcome = (): Outcome => {

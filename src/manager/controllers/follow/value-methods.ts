@@ -1,5 +1,6 @@
 /** The API methods that list and change the values of a followed project, and that read its name. */
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import { repositoryName } from '../../../model/follow/git-names.ts';
 import { changeValues, NO_VALUES, valueNames } from '../../../model/follow/values.ts';
@@ -9,9 +10,11 @@ import { admitSource, delegationOf } from '../../admission/confinement.ts';
 import { commit } from '../../calls/commit.ts';
 import type { ApiContext, FollowContext } from '../../calls/context.ts';
 import { required } from '../../calls/required.ts';
+import { putProblem } from '../../records/stacks/attempts.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import { remoteOf, repositoriesOf } from './commit-request.ts';
-import { findSource, isUndone } from './source-view.ts';
-import { orThrow } from './sources.ts';
+import { findSource, isUndone, runningCommit } from './source-view.ts';
+import { orThrow, recordAttempt } from './sources.ts';
 import { compareValues, keptValues, nextValues, valueActions, valuesVersion } from './values.ts';
 
 /** Values outlast `stack unfollow` and `down`. */
@@ -31,7 +34,7 @@ export function listValues(
   return { ...names, comparison: compareValues(view, stack, by, values) };
 }
 
-/** The next poll sees that the values have changed, and deploys the latest commit again. */
+/** The next poll sees that the values have changed, and deploys the latest commit again. After a rollback, the commit that runs gets them. */
 export async function setValues(
   context: FollowContext,
   { stack, values: change, redeploy = false }: ApiParams<'source.setValues'>,
@@ -49,7 +52,9 @@ export async function setValues(
       `an admin set the source of stack ${stack}, so only an admin can change its values`,
     );
   // The commit may have a migration that destroyed data. After an automatic rollback, a value may be the fix.
-  if (!redeploy && isUndone(view, stack))
+  const staysUndone = !redeploy && isUndone(view, stack);
+  const running = staysUndone && clusterLevel(view) >= LEVEL_0_5 ? runningCommit(view, stack) : undefined;
+  if (staysUndone && running === undefined)
     throw new SwarmdError(
       'FAILED_PRECONDITION',
       `the latest commit of stack ${stack} was undone, and a new value would deploy it again; push a fix first, or add --redeploy`,
@@ -57,6 +62,14 @@ export async function setValues(
     );
   const values = nextValues(view, stack, by, change);
   const actions = valueActions(context, source, values);
+  if (running !== undefined) {
+    const version = actions.find((one) => one.kind === 'create')?.object.id ?? valuesVersion(view, stack);
+    const undone = source.applied.id;
+    actions.push(
+      ...putProblem(view, source, undefined),
+      ...recordAttempt(context, stack, running, (one) => ({ ...one, values: version, undone })),
+    );
+  }
   if (actions.length > 0) await commit(context, actions, signal);
   return valueNames(values);
 }

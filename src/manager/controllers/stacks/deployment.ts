@@ -96,6 +96,8 @@ export interface DeploymentRequest extends StackTarget {
   readonly registryAuth?: Readonly<Record<string, string>>;
   /** Set if it deploys a commit of the repository that the stack follows. */
   readonly isFromSource?: true;
+  /** The definition is that of an earlier commit with new values, so the stack remains rolled back. */
+  readonly isRollback?: boolean;
   /** Set if this is the rollback of an atomic deployment: why it failed. */
   readonly failure?: string;
   /** Set by a restore: the revision that comes back with its data. That of a backup is in no history. */
@@ -545,8 +547,14 @@ function snapshotAfter(
   return snapshots[0] as StackSnapshot;
 }
 
-function causeOf({ revision, note, failure }: DeploymentRequest): Pick<NewRevision, 'cause' | 'note'> {
-  if (revision === null && failure === undefined) return { cause: 'deploy', note: note ?? '' };
+function causeOf({
+  revision,
+  note,
+  failure,
+  isRollback = false,
+}: DeploymentRequest): Pick<NewRevision, 'cause' | 'note'> {
+  if (revision === null && failure === undefined)
+    return { cause: isRollback ? 'rollback' : 'deploy', note: note ?? '' };
   const target = revision === null ? 'services removed' : `to revision ${revision}`;
   const reason = failure ?? note ?? '';
   return { cause: 'rollback', note: reason === '' ? target : `${target}: ${reason}` };

@@ -33,6 +33,8 @@ export function commits(ledger: Ledger, repository: Repository): PromiseCheck {
         if (before.revision !== undefined || after.revision === undefined) continue;
         if (!isOpen(before) || repository.commits[ageOf(after.commit.id)]?.build?.isBroken)
           violation(`attempt ${id} is deployed although it has ended, or cannot be built`);
+        if (after.undone !== undefined && after.undone !== source.applied.id)
+          violation(`attempt ${id} gives values to an old commit, although a later push was deployed`);
         ledger.count('check.commit');
         if (after.log.restarts > after.failures + 1) ledger.count('check.commit.resumed');
         if (after.undo !== undefined) ledger.count('check.commit.backedUp');
@@ -65,7 +67,7 @@ export function unfinishedCommits(store: Store, { commits: [head] }: Repository)
   const reason = attempts[0]?.problem?.reason;
   const mayWait = head?.definition.services.some(({ task }) => isUnpullable(task)) === true;
   if (
-    attempts[0]?.commit.id !== head?.commit.id ||
+    (attempts[0]?.undone ?? attempts[0]?.commit.id) !== head?.commit.id ||
     reason === 'BuildInterrupted' ||
     (reason === 'ImageUnavailable' && !mayWait)
   )

@@ -100,6 +100,9 @@ for (const place of ['followed', 'without its flags', 'no files', 'a clone', 'an
     const [db, web] = [service('shop_db'), service('shop_web')];
     assert.equal(settings(await job(`${compose} run --rm -e A=1 web`)), `${settings(web.spec)} A=1`);
     assert.match(await swarmd(`${compose} create`), /nothing to create/);
+    cli.interceptors.set('source.job', () =>
+      Promise.reject(new SwarmdError('FAILED_PRECONDITION', 'no such service: wbe')),
+    );
     for (const verb of ['run wbe', 'scale wbe=2', 'create wbe'])
       assert.match(await swarmd(`${compose} ${verb}`, 1), /no such service: wbe/);
     for (const flag of ['run --remove-orphans web', 'create --force-recreate'])
@@ -114,9 +117,26 @@ for (const place of ['followed', 'without its flags', 'no files', 'a clone', 'an
     assert.equal(service('shop_db').specVersion, db.specVersion);
   });
 
-test('a followed stack knows no service that only the files have, and builds nothing', async (t) => {
-  const { cli, swarmd } = await shop(t);
+test("a followed stack runs a profile's service of its commit, and knows none that only the files have", async (t) => {
+  const { cli, swarmd, service, job } = await shop(t);
   cli.isFollowed = true;
+  const { spec: web } = service('shop_web');
+  const answer = (dependency: string): void => {
+    const dependsOn = web.dependsOn?.map((one) => ({ ...one, service: dependency }));
+    cli.interceptors.set('source.job', async () => ({ spec: { ...web, name: 'shop_tool', dependsOn } }));
+  };
+  answer('shop_db');
+  assert.equal(settings(await job('compose run tool')), settings(web));
+  answer('shop_cache');
+  assert.match(await swarmd('compose run tool', 1), /depends on cache, .*--no-deps/);
+  answer('shop_cache');
+  await job('compose run --no-deps tool');
+  let reads = 0;
+  const older = async (call: () => Promise<unknown>): Promise<unknown> => {
+    if (reads++ === 0) cli.interceptors.set('cluster.inspect', older);
+    return { ...((await call()) as object), featureLevel: 9 };
+  };
+  cli.interceptors.set('cluster.inspect', older);
   assert.match(
     await swarmd('compose run tool', 1),
     /no such service: tool[^]*follows a repository\n.*\(db, web\): swarmd compose -p shop run --rm SERVICE COMMAND/,

@@ -131,7 +131,10 @@ function ValuesDialog(props: {
       apply={flags.length > 0 ? apply : null}
       onClose={onClose}
     >
-      <p>The latest commit is deployed again. Values that you do not name stay as they are.</p>
+      <p>
+        The latest commit is deployed again, or after a rollback the commit that runs. Values that you do not
+        name stay as they are.
+      </p>
       <ValueFields form={form} change={setForm} />
       <div>
         {(['variables', 'files'] as const).map((kind) => names[kind].map((name) => removal(kind, name)))}

@@ -45,12 +45,12 @@ export function needsAttempt(
 ): boolean {
   const latest = attempts.at(-1);
   if (latest === undefined || mode === 'force' || latest.values !== values) return true;
+  const known = latest.undone ?? latest.commit.id;
   if (!isPreparing(latest))
     return (
-      head !== latest.commit.id ||
-      (mode === 'sync' && (preparationProblem(latest) ?? source.failure) !== undefined)
+      head !== known || (mode === 'sync' && (preparationProblem(latest) ?? source.failure) !== undefined)
     );
-  if (head === latest.commit.id) return false;
+  if (head === known) return false;
   if (mode === 'sync') return true;
   // A push cancels a build, which may hang. The time doubles with each cancelled build, so that pushes that
   // come faster than builds end still get deployed.
@@ -75,8 +75,10 @@ export interface LoadOptions {
 
 export function loadOptions(
   { spec, applied, digests, failure, forcedCommit }: FollowedSource,
-  { commit, failures, lastReason }: StoredAttempt,
+  { commit, failures, lastReason, undone }: StoredAttempt,
 ): LoadOptions {
+  const isLastTry = lastReason === 'BuildInterrupted' && failures >= NETWORK_RETRIES_MAX;
+  if (undone !== undefined) return { ancestor: null, appliedDigest: '', isLastTry };
   const hasBuilt =
     lastReason === 'Refused' || lastReason === 'BackupFailed' || lastReason === 'ImageUnavailable';
   // After a failed rollout, the same files are worth another try.
@@ -84,7 +86,7 @@ export function loadOptions(
   return {
     ancestor: applied.id === '' || !keepsHistory(spec) ? null : (forcedCommit ?? applied.id),
     appliedDigest: commit.id === forcedCommit && !hasBuilt ? undefined : digest,
-    isLastTry: lastReason === 'BuildInterrupted' && failures >= NETWORK_RETRIES_MAX,
+    isLastTry,
   };
 }
 

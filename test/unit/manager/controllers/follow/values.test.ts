@@ -251,3 +251,11 @@ test('a named file stays named with a new content, and needs feature level 10', 
   await set({ files: { 'a/key': { ...file, data: 'AQ==' }, b: file } });
   assert.deepEqual(kept().files, { 'a/key': { ...file, data: 'AQ==', isNamed: true }, b: file });
 });
+
+test("a deployer's job gets none of an admin's values, and no job runs without a known commit", async () => {
+  const { cluster, become } = await aProject(LEVEL_0_5);
+  const job = () => cluster.call('source.job', { stack, service: 'tool' });
+  await assert.rejects(job(), /runs no commit that it still knows/);
+  become('deployer');
+  await assert.rejects(job(), { code: 'PERMISSION_DENIED' });
+});
