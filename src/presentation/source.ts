@@ -26,6 +26,7 @@ export function sourceFacts(source: StackView['source']): readonly (readonly [st
       'Follows:',
       `${spec.url}, ${refText(spec)}${spec.allowForcePush === true ? ' with forced pushes' : ''}, every ${formatDuration(spec.intervalMs)}`,
     ],
+    ...each('Named services:', spec.project?.services ?? []),
     ['Commit:', applied.id === '' ? 'none yet' : `${shortCommit(applied.id)} ${commitTitle(applied)}`],
     ['Sync state:', state],
     ...each('Problem:', problem === undefined ? [] : problemLines(problem)),

@@ -97,9 +97,8 @@ async function load(
     return loadWithValues(given, { root: ROOT, exists: (path) => exists(files, path), report });
   };
   const job = request.planning?.job;
-  const selection = await loadProject(workspace, project, job === undefined ? [] : [job], (given) =>
-    Promise.try(read, given),
-  );
+  const keys = job === undefined ? spec.project?.services : [job];
+  const selection = await loadProject(workspace, project, keys, (given) => Promise.try(read, given));
   const needs = spec.project === undefined ? needsOfProject(selection.plan, input.isProject === true) : [];
   if (needs.length > 0) throw new SwarmdError('COMPOSE', needs.join('\n'));
   for (const note of input.notes ?? []) report('warning', note);

@@ -61,6 +61,7 @@ export async function planCommit(
   };
   if (job !== undefined) return { plan: await planJob(planner, written, names, spec.resolveImage) };
   const { plan, whole, backup } = await prepareProject(planner, written, {
+    names,
     dryRun,
     backup: spec.project?.backup === true,
   });

@@ -276,7 +276,7 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => 'object' in action && ('checkouts' in action.object || 'leftBy' in action.object),
   },
   {
-    name: 'following a pattern of tags, or forced pushes',
+    name: 'following a pattern of tags, forced pushes, or only some services',
     level: LEVEL_0_5,
     isUsedBy: (action) =>
       'object' in action && action.table === 'source' && newerSetting(action.object.spec) !== null,

@@ -20,6 +20,8 @@ export interface ProjectSettings {
   readonly backup: boolean;
   readonly traefikLabels: boolean;
   readonly monitorMs?: number;
+  /** The keys of the services that each commit deploys, with their dependencies. Absent for all. */
+  readonly services?: readonly string[];
   /** The first commit may change the variables and secrets of services that are deployed already. */
   readonly acceptChanges?: boolean;
 }
@@ -119,7 +121,8 @@ export function keepsHistory({ tag, allowForcePush }: SourceSpec): boolean {
 }
 
 /** The setting that needs feature level 10, in words; null if there is none. */
-export function newerSetting({ tag, allowForcePush }: SourceSpec): string | null {
+export function newerSetting({ tag, allowForcePush, project }: SourceSpec): string | null {
+  if (project?.services !== undefined) return 'following only some services';
   if (isTagPattern(tag)) return 'a pattern of tags';
   return allowForcePush === undefined ? null : 'following forced pushes';
 }
@@ -154,7 +157,7 @@ export function refollowCommand(stack: string, spec: SourceSpec): string {
     ...time('--timeout', atomicTimeoutMs, project && ROLLOUT_TIMEOUT_MS),
     ...time('--monitor', project?.monitorMs),
     ...Object.entries(switches).flatMap(([flag, isOn]) => (isOn === true ? flag : [])),
-    ...(project ? ['-p', stack] : [stack]),
+    ...(project ? ['-p', stack, ...(project.services ?? [])] : [stack]),
   ];
   return `swarmd ${project ? 'up' : 'stack deploy'} --follow ${[spec.url, ...words].map(shellWord).join(' ')}`;
 }

@@ -33,6 +33,7 @@ export const sourceSpecSchema = object<SourceSpec>({
     backup: z.boolean().default(false),
     traefikLabels: z.boolean().default(false),
     monitorMs: number(0).optional(),
+    services: list(text).optional(),
     acceptChanges: z.boolean().optional(),
   }).optional(),
 });

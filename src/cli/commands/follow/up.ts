@@ -47,7 +47,12 @@ interface UpFollowFlags extends ProjectFlags, ValueFlags {
 
 /** The flags of `up` that cannot apply to every commit, by the reason. */
 const REFUSED: Readonly<Record<string, readonly string[]>> = {
-  'each commit deploys the whole project': ['--no-deps', '--no-start', '--no-recreate', '--no-build'],
+  'each commit deploys the services with all that they need': [
+    '--no-deps',
+    '--no-start',
+    '--no-recreate',
+    '--no-build',
+  ],
   'a commit replaces only what it changes': ['--force-recreate', '--renew-anon-volumes'],
   'a commit that fails is always rolled back': ['--no-atomic'],
   'set deploy.replicas in the compose file': ['--scale'],
@@ -64,7 +69,7 @@ const REFUSED: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-function refuseFlags(command: SwarmdCommand, services: readonly string[]): void {
+function refuseFlags(command: SwarmdCommand): void {
   const given = new Set(givenFlags(command).values());
   // Other flags, and `compose`, set these.
   const { t, projectDirectory, compatibility } = command.opts<ProjectFlags & { t?: string }>();
@@ -74,11 +79,6 @@ function refuseFlags(command: SwarmdCommand, services: readonly string[]): void 
     for (const flag of flags)
       if (given.has(flag))
         throw new UsageError(`${flag} cannot be combined with --follow: ${reason}`, fullName(command));
-  if (services.length > 0)
-    throw new UsageError(
-      '--follow deploys the whole project, and takes no services; name the stack with -p',
-      fullName(command),
-    );
 }
 
 export async function followProject(
@@ -86,7 +86,7 @@ export async function followProject(
   command: SwarmdCommand,
   services: readonly string[],
 ): Promise<number> {
-  refuseFlags(command, services);
+  refuseFlags(command);
   const flags = command.opts<UpFollowFlags>();
   const options = {
     ...deployOptionsOf(cli, command),
@@ -111,6 +111,7 @@ export async function followProject(
       backup: flags.backup === true,
       traefikLabels: flags.traefikLabels === true,
       ...(options.monitorMs !== undefined && { monitorMs: options.monitorMs }),
+      ...(services.length > 0 && { services }),
       ...(flags.acceptChanges === true && { acceptChanges: true }),
     },
   };

@@ -100,11 +100,16 @@ export async function followSource(
   const remote = orThrow(remoteOf(view, spec));
   // This names a missing branch more plainly than a fetch does.
   const head = orThrow(await repositoriesOf(context).head(remote, signal));
-  if (spec.project !== undefined && !dryRun)
+  const isQueued = spec.project !== undefined && !dryRun;
+  const load = (): ReturnType<typeof loadSource> =>
+    loadSource(context, target, remote, { ancestor: null, dryRun: dryRun || isQueued, values }, signal);
+  if (isQueued) {
+    // A mistyped service must not replace settings that work. Invalid files may only lack a value, which can follow.
+    const trial = spec.project.services && (await load());
+    if (trial?.ok === false && trial.reason.reason === 'Refused') orThrow(trial);
     return await followProject(context, target, head, change, signal);
-  const loaded = orThrow(
-    await loadSource(context, target, remote, { ancestor: null, dryRun, values }, signal),
-  );
+  }
+  const loaded = orThrow(await load());
   const { request, warnings, written } = await prepareCommit(context, target, loaded, signal);
   const result = (changes: StackChanges): ApiResult<'source.follow'> => ({
     commit: loaded.commit,

@@ -307,6 +307,11 @@ test('a source that allows forced pushes, or follows releases, takes any commit;
   }
 });
 
+test('older managers would deploy all services, so naming some needs their upgrade', async (t) => {
+  const spec = { url: '/shop', project: { services: ['web'] } };
+  await assert.rejects((await aProject(t)).follow({}, { spec }), /needs feature level 10/);
+});
+
 test('a commit follows a commit after a rollback, but not after a deployment by hand', async (t) => {
   const { cluster, push, loads, states } = await aProject(t);
   await push(web('v2'), 15);
