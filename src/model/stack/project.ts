@@ -153,12 +153,14 @@ export interface InventoryQuery {
 
 export const CHECKOUT_MARKS_MAX = 32;
 
-/** Another stack that the query's checkout has deployed. */
+/** Another stack that the query's checkout has deployed, or may have. */
 export interface EarlierProject {
   readonly stack: string;
   readonly isDeployed: boolean;
-  /** Its volumes. A directory has a `path`. */
-  readonly data: readonly { readonly name: string; readonly path?: string }[];
+  /** Its checkout is unknown, because its last `up` was below feature level 10. */
+  readonly isGuess?: true;
+  /** Its volumes, each with the service that used it. A directory has a `path`. */
+  readonly data: readonly { readonly name: string; readonly service: string; readonly path?: string }[];
 }
 
 export const TREES_MAX = 100;
@@ -169,6 +171,8 @@ export interface TreeQuery {
   /** The names in it that do not count. */
   readonly skipped: readonly string[];
   readonly digest: string;
+  /** The path also matches if it has only what git has checked out there. Nodes below feature level 10 ignore it. */
+  readonly acceptsCheckout?: true;
 }
 
 export interface SameTree {

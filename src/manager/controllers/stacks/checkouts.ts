@@ -7,9 +7,15 @@ import type { StackTarget } from '../../../model/stack/api.ts';
 import { programOf } from '../../../model/stack/environment-guard.ts';
 import type { FormerOrigin, Stack } from '../../../model/stack/objects.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
-import { CHECKOUT_MARKS_MAX, type EarlierProject } from '../../../model/stack/project.ts';
+import {
+  CHECKOUT_MARKS_MAX,
+  type EarlierProject,
+  type InventoryQuery,
+  isOfProject,
+} from '../../../model/stack/project.ts';
 import { isBindName } from '../../../model/volumes/directories.ts';
 import { credentialMarks } from '../../../stacks/plan/credential-marks.ts';
+import { stackOf } from '../../admission/patterns.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
@@ -69,20 +75,46 @@ export function formerOrigin(view: StateView, stack: string): FormerOrigin | und
   )?.leftBy?.origin;
 }
 
-/** The stacks with data that the checkout has deployed. */
-export function earlierProjects(view: StateView, marks: readonly string[]): EarlierProject[] {
-  const isMarked = (some: readonly string[] = []): boolean => some.some((one) => marks.includes(one));
+/** The projects that no `up` has marked yet. After `down`, only the key of a volume leads to one. */
+function unmarkedProjects(view: StateView, { stack, volumes }: CheckoutQuery): string[] {
+  const keys = volumes.flatMap((name) => (name.startsWith(`${stack}_`) ? name.slice(stack.length) : []));
+  const removed = [...view.all('volume')].flatMap((record) => {
+    const name = volumeName(record);
+    const key = record.leftBy ? undefined : keys.find((one) => name.endsWith(one));
+    return key === undefined ? [] : name.slice(0, -key.length);
+  });
+  const deployed = [...view.all('service')].flatMap(({ spec }) => (isOfProject(spec) ? stackOf(spec) : []));
+  return [
+    ...removed.filter((name) => view.get('stack', name) === undefined),
+    ...deployed.filter((name) => {
+      const { checkouts, deployedFrom } = view.get('stack', name) ?? {};
+      return (checkouts ?? deployedFrom ?? view.get('source', name)) === undefined;
+    }),
+  ];
+}
+
+type CheckoutQuery = Required<Pick<InventoryQuery, 'stack' | 'volumes' | 'checkout'>>;
+
+/** The stacks with data that the checkout has deployed, or may have. */
+export function earlierProjects(view: StateView, query: CheckoutQuery): EarlierProject[] {
+  const isMarked = (some: readonly string[] = []): boolean =>
+    some.some((one) => query.checkout.includes(one));
   const names = new Set([
     ...[...view.all('stack')].flatMap(({ id, checkouts }) => (isMarked(checkouts) ? id : [])),
     ...[...view.all('volume')].flatMap(({ leftBy }) =>
       leftBy && isMarked(leftBy.checkouts) ? leftBy.stack : [],
     ),
   ]);
-  return Array.from(names, (stack) => ({
+  return Array.from(names.union(new Set(unmarkedProjects(view, query))), (stack) => ({
     stack,
+    ...(!names.has(stack) && { isGuess: true as const }),
     isDeployed: view.get('stack', stack) !== undefined,
     data: recordsOf(view, stack)
       .filter((record) => hasData(view, record))
-      .map((record) => ({ name: volumeName(record), ...compact({ path: record.directory?.path }) })),
+      .map((record) => ({
+        name: volumeName(record),
+        service: record.user?.service ?? '',
+        ...compact({ path: record.directory?.path }),
+      })),
   }));
 }

@@ -98,9 +98,9 @@ export async function stackInventory(
       .some(({ service }) => !service.pendingDelete && stackOf(service.spec) !== stack),
   );
   const isShortOfRoom = ((payloadsLength(view) + STACK_REQUEST_BYTES_MAX) / 4) * 3 > PAYLOADS_BYTES_MAX;
-  const earlier = (checkout && stackCreatedAt === undefined ? earlierProjects(view, checkout) : []).filter(
-    (one) => one.stack !== stack && isInScope(caller, one.stack),
-  );
+  const earlier = (
+    checkout && stackCreatedAt === undefined ? earlierProjects(view, { stack, volumes, checkout }) : []
+  ).filter((one) => one.stack !== stack && isInScope(caller, one.stack));
   const inventory = {
     searched,
     nodes,

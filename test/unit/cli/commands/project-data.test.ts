@@ -1237,6 +1237,29 @@ test('a renamed project is refused, also after down, unless a flag names it', as
   await up();
 });
 
+for (const isDown of [false, true])
+  test(`the rename of a project without marks is noticed too${isDown ? ', after down' : ''}`, async (t) => {
+    const { cli, store, vm, write, up, down, start } = await site(t);
+    write({ db: { ...DATA, ...on('vm') } });
+    await up();
+    start();
+    vm.volumes.set('shop_data', OWN);
+    const node = store.get('node', cli.node.nodeId);
+    const description = { ...node.description, volumes: { engineId: 'e', local: ['shop_data'], other: [] } };
+    const { checkouts: _checkouts, deployedFrom: _from, ...stack } = store.get('stack', 'shop');
+    cli.node.log.apply([
+      { kind: 'update', table: 'node', object: { ...node, description }, expect: node.meta.version },
+      { kind: 'update', table: 'stack', object: stack, expect: stack.meta.version },
+    ]);
+    if (isDown) await down(0, '-p', 'shop');
+    const file = join(cli.cwd, 'compose.yaml');
+    const text = readFileSync(file, 'utf8');
+    writeFileSync(file, text.replace('"shop"', '"store"'));
+    assert.match(await up(), /project shop has data for the same service in volume shop_data.*"name: shop"/);
+    writeFileSync(file, text.replace('"shop"', '"wiki"').replace('"db"', '"pages"'));
+    assert.doesNotMatch(await up(), /renamed/);
+  });
+
 test('an up that changes nothing marks the checkout once, without a revision', async (t) => {
   const { store, write, up, run } = await site(t);
   write({ db: DATA });
