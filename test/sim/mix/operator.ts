@@ -477,6 +477,7 @@ export class Operator {
     const file = this.#definition(200);
     const old = dice.pick(file.services.filter((spec) => writtenMounts(spec).length > 0))?.name;
     if (old === undefined) return;
+    if (dice.chance(250)) return await this.#renameByCalls(old);
     const services = file.services.map((spec) =>
       withNames(spec, (one) => (one === old ? otherName(old) : one)),
     );
@@ -486,6 +487,15 @@ export class Operator {
     await this.#client.sleep(dice.below(dice.oneOf(2_000, 20_000)));
     await this.#apply({ definition: null, revision: Math.max(1, revision - 1) });
     this.#ledger.count('action.renameRolledBack');
+  }
+
+  /** As `docker stack deploy` does without `--prune`. A person removes the old service later. */
+  async #renameByCalls(ref: string): Promise<void> {
+    const { spec } = await this.#call('service.inspect', { ref });
+    await this.#call('service.create', { spec: { ...spec, name: otherName(ref) }, deployedWith: [] });
+    await this.#client.sleep(this.#dice.below(20_000));
+    await this.#call('service.remove', { ref });
+    this.#ledger.count('action.renameByCalls');
   }
 
   /** Pushes to a repository that `up --follow` follows. Some commits change nothing, and some do not build. */
