@@ -110,6 +110,23 @@ export const besideActs: Acts = {
       await deployWith(turn, at, command, way);
     },
   },
+  'layers-lost': {
+    when: (env) => isProject(env) && !isFollowed(env) && !isBuilt(env.head),
+    async play(turn) {
+      const at = await open(turn);
+      await edit(turn, at, { code: turn.fresh() });
+      const [command, way] = usualCommand(turn, at);
+      const { router } = turn.stage.scene.bed;
+      const layers = `${router.directory}/registry/docker/registry/v2/repositories/shop/_layers`;
+      turn.note('the registry has the manifest, but loses the layers');
+      await router.run(['mv', layers, `${layers}.lost`]);
+      await at.try(command);
+      turn.note('the layers are back');
+      await router.run(['mv', `${layers}.lost`, layers]);
+      turn.disturb();
+      await deployWith(turn, at, command, way);
+    },
+  },
   'git-away': {
     when: isFollowed,
     async play(turn) {
