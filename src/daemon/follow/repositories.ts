@@ -45,6 +45,8 @@ export const repositoryLimits: RepositoryLimits = {
 
 /** Room for the largest build context, with a header for each of its files. */
 const ARCHIVE_BYTES_MAX = 2 ** 30;
+/** The window of a stream to a node. */
+const READ_BYTES = 2 ** 18;
 
 export interface RepositoriesOptions {
   /** Holds the temporary directories, and nothing else. */
@@ -135,7 +137,8 @@ export class GitRepositories implements Repositories {
       NODE_DISABLE_COMPILE_CACHE: '1',
     };
     const { responding } = await import('./bridge.ts');
-    const readContext = (id: string): AsyncIterable<Uint8Array> => createReadStream(join(directory, id));
+    const readContext = (id: string): AsyncIterable<Uint8Array> =>
+      createReadStream(join(directory, id), { highWaterMark: READ_BYTES });
     const { code, exceeded, stdout, stderr, killedBy } = await runLimited(
       {
         argv: [...program, 'load-commit', String(heapMiB)],
