@@ -294,7 +294,10 @@ export const features: readonly Feature[] = [
   {
     name: 'new values for a commit that was rolled back to',
     level: LEVEL_0_5,
-    isUsedBy: (action) => 'object' in action && action.table === 'attempt' && 'undone' in action.object,
+    isUsedBy: (action) =>
+      'object' in action &&
+      action.table === 'attempt' &&
+      ('undone' in action.object || 'keptRevision' in action.object),
   },
   {
     name: 'a commit that waits for an image',

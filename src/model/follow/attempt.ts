@@ -91,6 +91,8 @@ export interface StoredAttempt extends Attempt {
   readonly values: string;
   /** About those that reach nothing. The log has them too. Since feature level 10. */
   readonly valueWarnings?: readonly string[];
+  /** The revision that already was what its commit describes. Since feature level 10. */
+  readonly keptRevision?: number;
   /** The latest commit, which a user has undone. New values go to `commit`, which runs. Since feature level 10. */
   readonly undone?: string;
   /** The digests of the images whose loss began it. */

@@ -490,14 +490,19 @@ step('the project follows git, with a live build log, and the overview names a f
   await blogServes('site/key', 'k3y');
 });
 
-step('a new value does not deploy an undone commit', async () => {
-  await daemon.run('stack', 'rollback', '--detach', 'blog');
-  await button(ann, 'Change values').click();
-  await dialog().getByLabel('Variables').fill('TITLE=again');
-  await confirm(ann, 'Save and deploy');
-  await blogServes('', 'again');
-  assert.equal((await daemon.call('stack.inspect', { stack: 'blog' })).source?.state, 'rolled-back');
-});
+step(
+  'after a rollback to files from no commit, a new value deploys the undone commit only on request',
+  async () => {
+    await daemon.run('stack', 'rollback', '--detach', 'blog');
+    await button(ann, 'Change values').click();
+    await dialog().getByLabel('Variables').fill('TITLE=again');
+    await button(ann, 'Save and deploy').click();
+    await shows(dialog(), 'was undone');
+    await dialog().getByRole('checkbox', { name: 'Redeploy' }).check();
+    await confirm(ann, 'Save and deploy');
+    await blogServes('', 'again');
+  },
+);
 
 step("the hook's secret is shown on request, and a viewer sees only the outcomes", async () => {
   const { url, secret } = await daemon.call('source.hook', { stack: 'blog', rotate: false });

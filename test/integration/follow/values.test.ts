@@ -100,6 +100,15 @@ test('after a rollback, a value goes to the commit that runs, unless you ask for
   assert.deepEqual(await variables(), ['PASSWORD=4']);
 });
 
+test('a value also goes to a commit that had changed nothing', async () => {
+  await run(['stack', 'unfollow', 'shop']);
+  assert.match(await run(FOLLOW), /Nothing new/);
+  await run(['stack', 'values', 'shop', '-e', 'PASSWORD=5']);
+  await run(['stack', 'rollback', 'shop']);
+  await run(['stack', 'values', 'shop', '-e', 'PASSWORD=4']);
+  assert.deepEqual(await variables(), ['PASSWORD=4']);
+});
+
 const other = new TestRepository(join(cluster.place.directory, 'other'));
 other.commit('Start', {
   '.env': 'DEBUG=1\n',

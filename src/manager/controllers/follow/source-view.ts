@@ -39,7 +39,7 @@ export function runningCommit(view: StateView, stack: string): Commit | undefine
     return { id, subject };
   }
   const latest = revisionDigest(view, stack, view.get('stack', stack)?.revision ?? 0);
-  const madeLatest = ({ revision = 0 }: StoredAttempt): boolean =>
+  const madeLatest = ({ keptRevision = 0, revision = keptRevision }: StoredAttempt): boolean =>
     revisionDigest(view, stack, revision) === latest;
   return latest === '' ? undefined : attemptsOf(view, stack).findLast(madeLatest)?.commit;
 }
