@@ -193,6 +193,13 @@ export function isClaimed(state: Healed, task: Task): boolean {
   const mayRunRival = ({ description }: ClusterNode): boolean =>
     !(task.spec.whenCutOff === 'stop' && description.fencedRuntimes?.includes(task.spec.runtime));
   if (needsProof(task) && absentNodes(state).some(mayRunRival)) return true;
+  // A rename by separate calls waits until a person removes the old service.
+  const formers = state.services.find(({ id }) => id === task.serviceId)?.takesOverFrom ?? [];
+  const isFormer = (other: Task): boolean =>
+    formers.includes(other.serviceId) &&
+    isWanted(other) &&
+    written(other).some(({ name }) => written(task).some((one) => one.name === name));
+  if (task.desiredState === 'ready' && state.tasks.some(isFormer)) return true;
   return state.tasks.some((other) => {
     // A claim begins with the release, and delays only a task that is not released yet.
     // A placed task is not excused: it may have the room of the other.
