@@ -11,9 +11,9 @@ import {
   CHECKOUT_MARKS_MAX,
   type EarlierProject,
   type InventoryQuery,
-  isOfProject,
 } from '../../../model/stack/project.ts';
 import { isBindName } from '../../../model/volumes/directories.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { credentialMarks } from '../../../stacks/plan/credential-marks.ts';
 import { stackOf } from '../../admission/patterns.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
@@ -83,7 +83,9 @@ function unmarkedProjects(view: StateView, { stack, volumes }: CheckoutQuery): s
     const key = record.leftBy ? undefined : keys.find((one) => name.endsWith(one));
     return key === undefined ? [] : name.slice(0, -key.length);
   });
-  const deployed = [...view.all('service')].flatMap(({ spec }) => (isOfProject(spec) ? stackOf(spec) : []));
+  const deployed = [...view.all('service')].flatMap(({ spec }) =>
+    traitsOf(spec).isCheckedForRenames ? stackOf(spec) : [],
+  );
   return [
     ...removed.filter((name) => view.get('stack', name) === undefined),
     ...deployed.filter((name) => {
