@@ -6,6 +6,7 @@
 import { join } from 'node:path/posix';
 import type { SourceValues } from '../../model/follow/values.ts';
 import type { BuildSecret } from '../../model/images/recipe.ts';
+import { SENT_LABEL } from '../../model/stack/sent-files.ts';
 import { realPath, statTarget } from '../../projects/files.ts';
 import type { ProjectFiles } from '../../projects/ports.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
@@ -42,11 +43,13 @@ export function buildFilesOf(
     const real = files.realPath(join(ROOT, name));
     return real.ok ? real.value : name;
   };
+  // A secret is known by its content. Bound files also travel as secrets, and an empty file reveals nothing.
+  const declared = plan.secrets.filter(({ data, labels }) => data !== '' && !(SENT_LABEL in labels));
   const named = Object.entries(kept).filter(
     ([name, { data, isNamed }]) =>
       isNamed === true &&
       !secrets.values().some((path) => path === pathOf(name)) &&
-      !plan.secrets.some((secret) => secret.data === data),
+      !declared.some((secret) => secret.data === data),
   );
   const names = new Map(named.map(([name]) => [pathOf(name), name]));
   const [open, given] = [new CommitFiles(objects, Object.fromEntries(named)), new Set<string>()];

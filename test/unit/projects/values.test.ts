@@ -1,9 +1,12 @@
 /** How the loader of a commit uses the values that its stack keeps, and names those that are missing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { buildFilesOf } from '../../../src/daemon/follow/build-files.ts';
 import { CommitFiles, ROOT } from '../../../src/daemon/follow/commit-files.ts';
 import { watchValues } from '../../../src/daemon/follow/value-use.ts';
+import { SENT_LABEL } from '../../../src/model/stack/sent-files.ts';
 import { parseSourceSpec } from '../../../src/model/validation/source.ts';
+import { exists } from '../../../src/projects/files.ts';
 import { type CommitTree, loadTree, objectsOf } from '../../support/fixtures/commit.ts';
 
 /** The variables of the service, or the error. */
@@ -141,4 +144,20 @@ test('a kept file in a build context counts as used only if a build got it', () 
   assert.deepEqual(use.warnings('shop', project, plan), []);
   use.onPacked(new Set(['given']));
   assert.match(use.warnings('shop', project, plan).join(), /^nothing uses the file ignored; a build gets it/);
+});
+
+test('a named file is in the build context unless it has the content of a declared secret', () => {
+  const file = (text: string) => ({ data: btoa(text), mode: 0o600, isNamed: true });
+  const kept = { password: file('PLANTED'), bound: file('A=1'), marker: file('') };
+  const secrets = [
+    { data: kept.password.data, labels: {} },
+    { data: kept.bound.data, labels: { [SENT_LABEL]: 'true' } },
+    { data: '', labels: {} },
+  ];
+  const objects = objectsOf({});
+  const { sources } = buildFilesOf({ builds: [], secrets }, objects, new CommitFiles(objects, kept), kept);
+  assert.deepEqual(
+    Object.keys(kept).filter((name) => exists(sources, `${ROOT}/${name}`)),
+    ['bound', 'marker'],
+  );
 });
