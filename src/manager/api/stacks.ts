@@ -8,6 +8,7 @@ import { shownAttempt, shownChanges, shownForecast, shownSourceText, shownStack 
 import { inScope, listOf, nameOf } from '../access/visibility.ts';
 import { inspectAttempt, listAttempts } from '../controllers/follow/source-view.ts';
 import { followSource, syncSourceNow, unfollowSource } from '../controllers/follow/sources.ts';
+import { formerOrigin } from '../controllers/stacks/checkouts.ts';
 import {
   applyStack,
   forecastStack,
@@ -90,6 +91,10 @@ export const stackHandlers = {
   'stack.revision': {
     run: ({ view }, { stack, revision }) => inspectRevision(view, stack, revision),
     visibility: { params: existingStack },
+  },
+  'stack.formerOrigin': {
+    run: ({ view }, { stack }) => formerOrigin(view, stack),
+    visibility: { params: inScope },
   },
   'stack.remove': {
     run: removeStack,

@@ -7,7 +7,7 @@ import type { ValueNames, ValuesChange, ValuesComparison } from '../follow/value
 import type { Forecast } from '../forecast.ts';
 import type { AtTime } from '../history/at-time.ts';
 import type { StackChanges, StackTarget, StackView, RevisionSummary } from '../stack/api.ts';
-import type { StackRevision } from '../stack/objects.ts';
+import type { FormerOrigin, StackRevision } from '../stack/objects.ts';
 import { about, onLeader, onManager } from './contract.ts';
 import type { SourceHook } from '../follow/hook.ts';
 
@@ -62,6 +62,10 @@ export const stackContracts = {
     /** Oldest first. */
     'stack.history': onManager<{ stack: string }, RevisionSummary[]>('viewer', 'read'),
     'stack.revision': onManager<{ stack: string; revision: number }, StackRevision>('deployer', 'read'),
+    /** Where a removed stack came from. Null if the stack is deployed, or has left no volume. */
+    'stack.formerOrigin': onManager<{ stack: string }, FormerOrigin | null>('deployer', 'read', {
+      level: [LEVEL_0_5, 'the origin of a removed stack'],
+    }),
     /** Removes the stack's objects and revisions. Volumes stay, as does whatever another stack uses. */
     'stack.remove': onLeader<{ stack: string; once?: string }, StackChanges>('deployer', 'change', {
       locks: 'all',

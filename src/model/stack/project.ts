@@ -4,7 +4,6 @@ import type { Annotations, ServiceSpec } from '../spec.ts';
 import { LEVEL_0_3, reportedLevel } from '../../base/feature-level.ts';
 import type { Directory } from '../volumes/home.ts';
 import type { Whereabouts } from '../volumes/whereabouts.ts';
-import type { FormerOrigin } from './objects.ts';
 
 /** Marks a service that `up` deployed. It is a label of the service, so adding it replaces no task. */
 export const PROJECT_LABEL = 'swarmd.project';
@@ -276,8 +275,6 @@ export interface StackInventory {
   readonly directories?: readonly KnownDirectory[];
   /** Only for a stack that is not deployed. */
   readonly earlierProjects?: readonly EarlierProject[];
-  /** Only for a stack that was removed, and has left volumes. */
-  readonly formerOrigin?: FormerOrigin;
   /** The volumes of the query that the caller may know about. */
   readonly searched: readonly string[];
   readonly nodes: readonly NodeInventory[];

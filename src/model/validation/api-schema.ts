@@ -372,6 +372,10 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     summary: 'Returns a revision with its definition, without the payloads of secrets.',
     parameters: { stack: stackName, revision: z.number().describe('The number of the revision.') },
   },
+  'stack.formerOrigin': {
+    summary: 'Returns where a removed stack came from, while its volumes remain.',
+    parameters: { stack: stackName },
+  },
   'stack.remove': {
     summary: 'Removes the objects and revisions of a stack, except for objects that others use.',
     parameters: { stack: stackName, once },

@@ -171,6 +171,7 @@ function methodParams({
     'stack.inspect': { stack },
     'stack.history': { stack },
     'stack.revision': { stack, revision: 1 },
+    'stack.formerOrigin': { stack },
     'stack.plan': { ...target, definition: markedStack(stack, 2) },
     'stack.forecast': { ...target, definition: markedStack(stack, 2) },
     'stack.pull': { ...target, definition: markedStack(stack, 2) },

@@ -9,7 +9,7 @@ import type { ApiCaller } from '../../../projects/ports.ts';
 export async function formerOriginOf(api: ApiCaller, stack: string): Promise<FormerOrigin | undefined> {
   if ((await clusterLevel(api)) < LEVEL_0_5) return undefined;
   try {
-    return (await api.call('volume.inventory', { stack, volumes: [], images: [] })).formerOrigin;
+    return (await api.call('stack.formerOrigin', { stack })) ?? undefined;
   } catch (error) {
     if (hasCode(error, 'PERMISSION_DENIED')) return undefined;
     throw error;

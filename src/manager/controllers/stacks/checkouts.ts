@@ -69,10 +69,12 @@ export function keepCheckouts(view: StateView, stack: string): Action[] {
 }
 
 /** Where a removed stack came from. A bound directory does not count, because it outlasts `down -v`. */
-export function formerOrigin(view: StateView, stack: string): FormerOrigin | undefined {
-  return recordsOf(view, stack).find(
+export function formerOrigin(view: StateView, stack: string): FormerOrigin | null {
+  if (view.get('stack', stack) !== undefined) return null;
+  const left = recordsOf(view, stack).find(
     (record) => record.leftBy?.stack === stack && !isBindName(volumeName(record)) && hasData(view, record),
-  )?.leftBy?.origin;
+  );
+  return left?.leftBy?.origin ?? null;
 }
 
 /** The projects that no `up` has marked yet. After `down`, only the key of a volume leads to one. */

@@ -32,7 +32,7 @@ import type { StateView } from '../../state/view.ts';
 import { payloadsLength } from '../../state/payload-length.ts';
 import { PAYLOADS_BYTES_MAX } from '../../../model/defaults.ts';
 import { STACK_REQUEST_BYTES_MAX } from '../../../model/stack/limits.ts';
-import { earlierProjects, formerOrigin } from './checkouts.ts';
+import { earlierProjects } from './checkouts.ts';
 
 const ANSWER_TIMEOUT_MS = 10_000;
 const QUERIES_IN_FLIGHT_MAX = 128;
@@ -108,7 +108,6 @@ export async function stackInventory(
     shared,
     ...(isShortOfRoom && { isShortOfRoom }),
     ...(earlier.length > 0 && { earlierProjects: earlier }),
-    ...(stackCreatedAt === undefined && compact({ formerOrigin: formerOrigin(view, stack) })),
   };
   return withKnownDirectories(view, stack, inventory);
 }
