@@ -10,6 +10,7 @@ import { stackOf } from '../admission/patterns.ts';
 import { put } from '../controllers/volumes/core/records.ts';
 import type { Action } from '../state/actions.ts';
 import { clusterLevel } from '../state/feature-levels.ts';
+import { sharingWith } from '../state/former-writers.ts';
 import type { StateView } from '../state/view.ts';
 import { writerIndex } from '../state/writer-index.ts';
 
@@ -35,12 +36,7 @@ export function deployedTogether(
 ): { readonly service: Service; readonly actions: readonly Action[] } {
   const actions = [...new Set(deployedWith)].flatMap((id) => {
     const other = view.get('service', id);
-    return other?.takesOverFrom?.includes(updated.id) ? put('service', sharing(other, [updated.id])) : [];
+    return other?.takesOverFrom?.includes(updated.id) ? put('service', sharingWith(other, [updated.id])) : [];
   });
-  return { service: sharing(updated, deployedWith), actions };
-}
-
-function sharing(service: Service, ids: readonly string[]): Service {
-  const takesOverFrom = service.takesOverFrom?.filter((id) => !ids.includes(id));
-  return takesOverFrom === undefined ? service : { ...service, takesOverFrom };
+  return { service: sharingWith(updated, deployedWith), actions };
 }

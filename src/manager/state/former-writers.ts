@@ -2,7 +2,7 @@
  * Orders writers by their data (ADR 169). After `db` is renamed to `database`, the new service's task waits until
  * the task of `db` has stopped. Services whose present specs all write the data share it, and do not wait.
  */
-import type { Task } from '../../model/objects.ts';
+import type { Service, Task } from '../../model/objects.ts';
 import { expandedSource } from '../../model/placement/local-volumes.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { hasEnded, isDesired, mayHaveStarted } from '../../model/task-state.ts';
@@ -61,4 +61,12 @@ export function writersBeside(writers: readonly FormerWriter[], task: Task, node
         !isTemplate(data) || written === expandedSource(data, { ...task, nodeId: nodeId || old.nodeId }),
     )
     .map((one) => one.task);
+}
+
+/** The service once a deployment has had it together with `ids`. It is the same object if it waited for none of them. */
+export function sharingWith(service: Service, ids: readonly string[]): Service {
+  const { takesOverFrom = [], ...rest } = service;
+  const left = takesOverFrom.filter((id) => !ids.includes(id));
+  if (left.length === takesOverFrom.length) return service;
+  return left.length === 0 ? rest : { ...rest, takesOverFrom: left };
 }

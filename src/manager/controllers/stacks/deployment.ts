@@ -32,6 +32,7 @@ import type { DraftStore } from '../../planning/forecast/forecast.ts';
 import type { Action } from '../../state/actions.ts';
 import { serviceStopWarnings } from '../../planning/forecast/stop-warnings.ts';
 import { hostnameWarnings } from '../../planning/forecast/hostname-warnings.ts';
+import { sharingWith } from '../../state/former-writers.ts';
 import type { StateView } from '../../state/view.ts';
 import { withWithdrawal, withStorableHold } from '../../planning/orchestrator/hold.ts';
 import { startUpdate } from '../../planning/update/start.ts';
@@ -172,9 +173,8 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     request.retry === true
       ? retriedServices(view, plan, updated, context.nowMs(), request.skipDependencies)
       : new Map<string, Service>();
-  const all = [
-    ...withKeysAdopted(view, plan, new Map([...updated, ...retried]), request.definition === null),
-  ];
+  const changed = withSharedData(request, plan, new Map([...updated, ...retried]));
+  const all = [...withKeysAdopted(view, plan, changed, request.definition === null)];
   const written = new Map(all.filter(([name, { adoptsKeys }]) => updated.has(name) || adoptsKeys));
   const retries = all.flatMap(([name, object]): Action[] =>
     written.has(name) ? [] : [{ kind: 'update', table: 'service', object, expect: object.meta.version }],
@@ -258,6 +258,24 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       return withRenewals(context, request, plan, [...changes(), ...retained], retries);
     },
   };
+}
+
+/** The services of one file share their data. A revision does not count, because it may be adopted from a rename. */
+function withSharedData(
+  request: DeploymentRequest,
+  plan: DeploymentPlan,
+  changed: ReadonlyMap<string, Service>,
+): ReadonlyMap<string, Service> {
+  if (request.definition === null || request.with) return changed;
+  const existing = plan.services.flatMap((one) => (one.kind === 'create' ? [] : one.existing));
+  const ids = existing.map(({ id }) => id);
+  const shared = new Map(changed);
+  for (const stored of existing) {
+    const before = changed.get(stored.spec.name) ?? stored;
+    const after = sharingWith(before, ids);
+    if (after !== before) shared.set(stored.spec.name, after);
+  }
+  return shared;
 }
 
 /** Taken from the plan, because the state may have a later change by the time that the result is built. */

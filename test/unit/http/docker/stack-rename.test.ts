@@ -75,3 +75,21 @@ for (const files of [
     for (const file of files) await deploy(file);
     assert.deepEqual(released(), ['shop_a', 'shop_b']);
   });
+
+test("a file with both services ends the wait also through swarmd's own API, but a file with one does not", async (t) => {
+  const { api, deploy, released } = await site(t);
+  await deploy({ a: 'serve' });
+  await deploy({ b: 'serve' });
+  const apply = async (...keys) => {
+    const services = keys.map((key) => api.log.store.byName('service', `shop_${key}`)?.spec);
+    const definition = { name: 'shop', services };
+    const request = JSON.stringify({ stack: 'shop', definition, prune: false });
+    const { status, body } = await api.send('POST', '/swarmd/v1/stack.apply', request);
+    assert.equal(status, 200, JSON.stringify(body));
+    api.plan();
+  };
+  await apply('b');
+  assert.deepEqual(released(), ['shop_a']);
+  await apply('a', 'b');
+  assert.deepEqual(released(), ['shop_a', 'shop_b']);
+});
