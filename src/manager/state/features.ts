@@ -292,7 +292,7 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => 'object' in action && 'valueWarnings' in action.object,
   },
   {
-    name: 'new values for a commit that was rolled back to',
+    name: 'the record of which commit a stack runs after a rollback',
     level: LEVEL_0_5,
     isUsedBy: (action) =>
       'object' in action &&

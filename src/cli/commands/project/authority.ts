@@ -147,18 +147,12 @@ function newImagesOf(
   { services }: StackPlan,
   names: readonly string[],
 ): string[] {
-  return services.flatMap(
-    ({
-      name,
-      task: {
-        container: { image },
-      },
-    }) => {
-      const deployed = existing.find((one) => one.name === name);
-      const written = deployed?.labels[STACK_IMAGE_LABEL] ?? deployed?.task.container.image;
-      return names.includes(name) && image !== (written ?? image) ? image : [];
-    },
-  );
+  return services.flatMap(({ name, task }) => {
+    const deployed = existing.find((one) => one.name === name);
+    if (deployed === undefined || !names.includes(name)) return [];
+    const { image } = task.container;
+    return image === (deployed.labels[STACK_IMAGE_LABEL] ?? deployed.task.container.image) ? [] : image;
+  });
 }
 
 /** The flags that choose the files of the stack's last `up`, from the working directory. */

@@ -51,7 +51,7 @@ export async function guardFiles(cli: CliEnv, api: ApiConnection, command: Swarm
   const ofVariables = isDotEnv ? [] : other(envFile, origin.envFiles);
   if (ofFiles.length + ofVariables.length === 0) return;
   const existing = (await api.call('service.list', { stack })).map(({ spec }) => spec);
-  const changed = changedVariables(existing, await planIfLoadable(project));
+  const changed = [...new Set(changedEntries(existing, await planIfLoadable(project)).map(variableName))];
   const differences = [...ofFiles, ...(origin.isPartial === true && changed.length === 0 ? [] : ofVariables)];
   const comparison = { differences, kind: 'same-application' } as const;
   const verdict = verdictOf(comparison, changed, false);
@@ -111,12 +111,7 @@ async function originOf(api: ApiConnection, stack: string): Promise<Origin | und
   };
 }
 
-/** The variables that have another value in the plan. A release may add or remove one. */
-function changedVariables(existing: readonly ServiceSpec[], plan: StackPlan | null): string[] {
-  return [...new Set(changedEntries(existing, plan).map(variableName))];
-}
-
-/** The same variables, as `NAME=VALUE` with the plan's value. */
+/** The variables that have another value in the plan, as `NAME=VALUE`. A release may add or remove a variable. */
 export function changedEntries(existing: readonly ServiceSpec[], plan: StackPlan | null): string[] {
   return (plan?.services ?? []).flatMap(({ name, task }) => {
     const deployed = existing.find((one) => one.name === name)?.task.container.env ?? [];

@@ -12,7 +12,6 @@ import { PULL_METHOD, type PullFailure } from '../../../model/images/pull.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { forecastPulls, type ServicePulls } from '../../planning/forecast/pulls.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
 
 const PULLS_IN_FLIGHT_MAX = 64;
 /** After this, the deployment goes on, and each update waits for its own pull. */
@@ -26,7 +25,6 @@ export async function pullAhead(
   parent: AbortSignal,
 ): Promise<PullFailure | null> {
   const { view, random, connectionOf } = context;
-  if (clusterLevel(view) < LEVEL_0_5) return null;
   const failed = new AbortController();
   const signal = AbortSignal.any([parent, failed.signal]);
   const inFlight = new Semaphore(PULLS_IN_FLIGHT_MAX);
