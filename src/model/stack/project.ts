@@ -163,6 +163,7 @@ export interface EarlierProject {
 }
 
 export const TREES_MAX = 100;
+export const TREE_NAMES_MAX = 5_000;
 
 export interface TreeQuery {
   /** One of the node's `boundPaths`. */
@@ -170,8 +171,8 @@ export interface TreeQuery {
   /** The names in it that do not count. */
   readonly skipped: readonly string[];
   readonly digest: string;
-  /** The path also matches if it has only what git has checked out there. Nodes below feature level 10 ignore it. */
-  readonly acceptsCheckout?: true;
+  /** The path also matches if it has only these files, as git has checked them out. Since feature level 10. */
+  readonly names?: readonly string[];
 }
 
 export interface SameTree {

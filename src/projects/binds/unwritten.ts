@@ -2,7 +2,13 @@
 import { LEVEL_0_5 } from '../../base/feature-level.ts';
 import { allMounts } from '../../model/pod.ts';
 import { copyAt } from '../../model/stack/file-copies.ts';
-import { type NodeInventory, pinsOf, type SameTree, TREES_MAX } from '../../model/stack/project.ts';
+import {
+  type NodeInventory,
+  pinsOf,
+  type SameTree,
+  TREE_NAMES_MAX,
+  TREES_MAX,
+} from '../../model/stack/project.ts';
 import { treeDigest } from '../../model/stack/tree-digest.ts';
 import { boundPath } from '../../model/volumes/directories.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
@@ -36,7 +42,6 @@ export async function unwrittenTrees(
   ];
   const bound = [...new Set(facts.inventory.nodes.flatMap(pathsOn))];
   const reader = bindReader(facts.files);
-  const acceptsCheckout = facts.level >= LEVEL_0_5 && { acceptsCheckout: true as const };
   const trees = uses.flatMap((use) => {
     const paths = bound.filter((one) => mayBeAt(use, one));
     if (
@@ -47,8 +52,11 @@ export async function unwrittenTrees(
     )
       return [];
     const { entries } = reader.read(use, (name) => isCovered(use, name));
-    const digest = treeDigest(entries.filter(({ type }) => type === 'file'));
-    return paths.map((path) => ({ path, skipped: coveredNames(use), digest, ...acceptsCheckout }));
+    const files = entries.filter(({ type }) => type === 'file');
+    const digest = treeDigest(files);
+    const names = facts.level >= LEVEL_0_5 &&
+      files.length <= TREE_NAMES_MAX && { names: files.map(({ name }) => name) };
+    return paths.map((path) => ({ path, skipped: coveredNames(use), digest, ...names }));
   });
   if (trees.length === 0) return [];
   const query = { stack: plan.name, volumes: [], images: [], trees: trees.slice(0, TREES_MAX) };

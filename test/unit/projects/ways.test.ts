@@ -229,11 +229,12 @@ for (const directory of ['html', 'data'])
   test(`edits of a checkout's ./${directory} arrive from elsewhere, unless a service has written there`, async () => {
     const version = (page) =>
       projectOf([{ volumes: [`./${directory}:/f/site`] }], { [`${directory}/page`]: page });
-    for (const written of [{}, { page: 'edited' }, { upload: 'x' }]) {
+    for (const written of [{}, { page: 'edited' }, { upload: 'x' }, { added: 'x' }]) {
       await using site = await startSite();
       await site.deploy('node', version('one'));
       execFileSync('sh', ['-c', 'git init -q; git add -A'], { cwd: site.cli.cwd });
       writeFiles(join(site.cli.cwd, directory), written);
+      if ('added' in written) execFileSync('git', ['add', '-A'], { cwd: site.cli.cwd });
       const before = site.specs()[0].task.container.mounts;
       const deployed = site.deploy('git', version('two'));
       if (Object.keys(written).length === 0) {

@@ -1,7 +1,7 @@
 /** The parameters of the methods that tell what uses a network, secret, config or volume, and of those that change volumes. */
 import * as z from 'zod';
 import { STACK_NAME } from '../../stack/definition.ts';
-import { CHECKOUT_MARKS_MAX, INVENTORY_NAMES_MAX, TREES_MAX } from '../../stack/project.ts';
+import { CHECKOUT_MARKS_MAX, INVENTORY_NAMES_MAX, TREE_NAMES_MAX, TREES_MAX } from '../../stack/project.ts';
 import { SAFE_VOLUME_NAME } from '../../workload/volumes.ts';
 import { at } from './past.ts';
 import { directorySchema } from '../workload/directories.ts';
@@ -175,7 +175,7 @@ export const resourceShapes = (once: z.ZodType<string | null>) => ({
             path: z.string().max(4_096),
             skipped: z.array(z.string().max(4_096)).max(TREES_MAX),
             digest: z.string().max(64),
-            acceptsCheckout: z.literal(true).exactOptional(),
+            names: z.array(z.string().max(4_096)).max(TREE_NAMES_MAX).exactOptional(),
           }),
         )
         .max(TREES_MAX)

@@ -28,11 +28,10 @@ interface TreeFile {
 }
 
 /** Whether git has every file, so that no service has written one. They may be of another commit than the query's. */
-async function isCheckedOut(
-  { path, acceptsCheckout }: TreeQuery,
-  files: readonly TreeFile[],
-): Promise<boolean> {
-  if (!acceptsCheckout || files.length === 0) return false;
+async function isCheckedOut({ path, names }: TreeQuery, files: readonly TreeFile[]): Promise<boolean> {
+  const sent = new Set(names);
+  // Someone may have committed a service's files on the node, and not pushed them.
+  if (files.length === 0 || !files.every(({ name }) => sent.has(name))) return false;
   const ids = await checkedOutFiles(path);
   return files.every(({ name, data }) => ids.get(name) === blobId(Buffer.from(data, 'latin1')));
 }
