@@ -100,6 +100,15 @@ test('after a rollback, a value goes to the commit that runs, unless you ask for
   assert.deepEqual(await variables(), ['PASSWORD=4']);
 });
 
+test('a value also goes to a commit whose services were scaled before a rollback', async () => {
+  await run(['service', 'scale', 'shop_web=2']);
+  await run(['stack', 'values', 'shop', '-e', 'PASSWORD=6']);
+  await run(['stack', 'rollback', 'shop']);
+  assert.equal((await manager.call('service.inspect', { ref: 'shop_web' })).spec.mode.replicas, 2);
+  await run(['stack', 'values', 'shop', '-e', 'PASSWORD=4']);
+  assert.deepEqual(await variables(), ['PASSWORD=4']);
+});
+
 test('a value also goes to a commit that had changed nothing', async () => {
   await run(['stack', 'unfollow', 'shop']);
   assert.match(await run(FOLLOW), /Nothing new/);

@@ -38,10 +38,24 @@ export function runningCommit(view: StateView, stack: string): Commit | undefine
     const { id, subject } = findSource(view, stack).applied;
     return { id, subject };
   }
-  const latest = revisionDigest(view, stack, view.get('stack', stack)?.revision ?? 0);
-  const madeLatest = ({ keptRevision = 0, revision = keptRevision }: StoredAttempt): boolean =>
-    revisionDigest(view, stack, revision) === latest;
-  return latest === '' ? undefined : attemptsOf(view, stack).findLast(madeLatest)?.commit;
+  const commitBy = (digestOf: typeof revisionDigest): Commit | undefined => {
+    const latest = digestOf(view, stack, view.get('stack', stack)?.revision ?? 0);
+    const madeLatest = ({ keptRevision = 0, revision = keptRevision }: StoredAttempt): boolean =>
+      digestOf(view, stack, revision) === latest;
+    return latest === '' ? undefined : attemptsOf(view, stack).findLast(madeLatest)?.commit;
+  };
+  // A backup or a rollback also brings back how someone had scaled the commit's services.
+  return commitBy(revisionDigest) ?? commitBy(unscaledDigest);
+}
+
+function unscaledDigest(view: StateView, stack: string, number: number): string {
+  const revision = revisionOf(view, stack, number);
+  if (revision === undefined) return '';
+  const definition = definitionOf(view, revision);
+  const services = definition.services.map((spec) =>
+    spec.mode.kind === 'replicated' ? { ...spec, mode: { ...spec.mode, replicas: 0 } } : spec,
+  );
+  return deployedDigest({ ...definition, services });
 }
 
 /** Whether a user has undone the latest known commit, by a rollback or a restore. */
@@ -52,7 +66,8 @@ export function isUndone(view: StateView, stack: string): boolean {
   const head = attemptsOf(view, stack).at(-1)?.undone ?? (problem?.commit || id);
   const isLatest = id !== '' && head === id;
   if (!isLatest || source.failure !== undefined || isAtCommit(view, stack)) return false;
-  return describeSource(source, revisionsOf(view, stack), []).state === 'rolled-back';
+  const { state } = describeSource(source, revisionsOf(view, stack), []);
+  return state === 'rolled-back' && runningCommit(view, stack)?.id !== id;
 }
 
 /** The member `source` of a stack's view. `drifted` are the services that differ from its revision. */
