@@ -5,6 +5,7 @@
 import { LEVEL_0_5 } from '../../base/feature-level.ts';
 import type { Service } from '../../model/objects.ts';
 import { writtenData } from '../../model/volumes/written-data.ts';
+import { isJob } from '../../model/workload/service-mode.ts';
 import { heirOf } from '../../stacks/plan/renames.ts';
 import { stackOf } from '../admission/patterns.ts';
 import { put } from '../controllers/volumes/core/records.ts';
@@ -23,7 +24,7 @@ export function withTakeovers(view: StateView, created: Service, deployedWith?: 
     const old = view.get('service', id)?.spec;
     if (old === undefined || deployedWith.includes(id) || stackOf(old) !== stackOf(created.spec))
       return false;
-    return heirOf(old, [created.spec], []) !== undefined;
+    return !isJob(old) && heirOf(old, [created.spec], []) !== undefined;
   });
   return takesOverFrom.length === 0 ? created : { ...created, takesOverFrom };
 }

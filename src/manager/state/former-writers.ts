@@ -5,7 +5,7 @@
 import type { Service, Task } from '../../model/objects.ts';
 import { expandedSource } from '../../model/placement/local-volumes.ts';
 import type { TaskSpec } from '../../model/spec.ts';
-import { hasEnded, isDesired, mayHaveStarted } from '../../model/task-state.ts';
+import { isDesired, mayHaveStarted } from '../../model/task-state.ts';
 import { isTemplate } from '../../model/task-template.ts';
 import { writtenData } from '../../model/volumes/written-data.ts';
 import type { StateView } from './view.ts';
@@ -25,26 +25,19 @@ function dataLike(spec: TaskSpec, data: string): string[] {
 }
 
 /**
- * The tasks that may still write data of `spec`, although their service is removed, no longer has that data,
- * or was left out by the deployment that created the service of `spec`.
+ * The tasks that may still write data of `spec`, although their service is removed or no longer has that data.
  * A task that an update has yet to stop does not count: that update may itself wait for the new service.
  * @param name the service of `spec`. The other gates order the tasks of one name.
  */
 export function formerWriters(view: StateView, name: string, spec: TaskSpec): FormerWriter[] {
   const found: FormerWriter[] = [];
-  const leftOut = view.byName('service', name)?.takesOverFrom;
   for (const [data, isLocal] of writtenData(spec)) {
     for (const id of view.derived(writerIndex).writersOf(data)) {
       const service = view.get('service', id);
       const isRemoved = service?.pendingDelete !== false;
-      const isLeftOut = leftOut?.includes(id) === true;
-      if (!isRemoved && !isLeftOut && dataLike(service.spec.task, data).length > 0) continue;
-      const mayWrite = (task: Task): boolean =>
-        isDesired(task)
-          ? (isLeftOut && !hasEnded(task)) || (isRemoved && mayHaveStarted(task))
-          : mayHaveStarted(task);
+      if (!isRemoved && dataLike(service.spec.task, data).length > 0) continue;
       for (const task of view.tasksOfService(id))
-        if (task.serviceAnnotations.name !== name && mayWrite(task))
+        if (task.serviceAnnotations.name !== name && mayHaveStarted(task) && (isRemoved || !isDesired(task)))
           for (const own of dataLike(task.spec, data))
             found.push({ task, data, written: expandedSource(own, task), isLocal });
     }
@@ -61,6 +54,19 @@ export function writersBeside(writers: readonly FormerWriter[], task: Task, node
         !isTemplate(data) || written === expandedSource(data, { ...task, nodeId: nodeId || old.nodeId }),
     )
     .map((one) => one.task);
+}
+
+/** The service that this one would replace, as long as it exists and has their data. It can start a task at any time. */
+export function awaitedPredecessor(view: StateView, { takesOverFrom, spec }: Service): Service | undefined {
+  return takesOverFrom
+    ?.flatMap((id) => view.get('service', id) ?? [])
+    .find(
+      (old) =>
+        !old.pendingDelete &&
+        writtenData(spec.task)
+          .keys()
+          .some((data) => dataLike(old.spec.task, data).length > 0),
+    );
 }
 
 /** The service once a deployment has had it together with `ids`. It is the same object if it waited for none of them. */

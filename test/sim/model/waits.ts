@@ -2,7 +2,7 @@
  * Finds what keeps a wanted task from running in the healed cluster. A wait for another task counts only if
  * that one has a blocker too, so two tasks that wait for each other have none.
  */
-import type { ClusterNode, Task } from '../../../src/model/objects.ts';
+import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
 import { mountsOf } from './homes.ts';
 import { awaitedRuns, groupOf, providerNames, providerOf } from './groups.ts';
 import { hasPlace } from './placement.ts';
@@ -195,11 +195,8 @@ export function isClaimed(state: Healed, task: Task): boolean {
   if (needsProof(task) && absentNodes(state).some(mayRunRival)) return true;
   // A rename by separate calls waits until a person removes the old service.
   const formers = state.services.find(({ id }) => id === task.serviceId)?.takesOverFrom ?? [];
-  const isFormer = (other: Task): boolean =>
-    formers.includes(other.serviceId) &&
-    isWanted(other) &&
-    written(other).some(({ name }) => written(task).some((one) => one.name === name));
-  if (task.desiredState === 'ready' && state.tasks.some(isFormer)) return true;
+  const isFormer = ({ id, pendingDelete }: Service): boolean => formers.includes(id) && !pendingDelete;
+  if (task.desiredState === 'ready' && state.services.some(isFormer)) return true;
   return state.tasks.some((other) => {
     // A claim begins with the release, and delays only a task that is not released yet.
     // A placed task is not excused: it may have the room of the other.

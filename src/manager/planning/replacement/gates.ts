@@ -29,7 +29,12 @@ import { slotKey } from '../../../model/slots/slot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { mayBeRunning } from '../orchestrator/slots.ts';
 import { formerTasks, goneAt, isExclusive, reachableVolume } from './claims.ts';
-import { type FormerWriter, formerWriters, writersBeside } from '../../state/former-writers.ts';
+import {
+  awaitedPredecessor,
+  type FormerWriter,
+  formerWriters,
+  writersBeside,
+} from '../../state/former-writers.ts';
 import { takesTurns, yieldsTo } from './held-rollouts.ts';
 import { recoveryWait } from './recovery.ts';
 import type { Remedy, Wait } from './wait.ts';
@@ -179,20 +184,22 @@ function claimGate(context: GateContext): Gate {
 /** No task starts while a task of a service that has given up its data may still write it. */
 function formerWriterGate(context: GateContext): Gate {
   const { view, service } = context;
+  const old = awaitedPredecessor(view, service);
+  if (old !== undefined)
+    return () => ({
+      reason: 'predecessor-service',
+      blocker: old,
+      remedy: { kind: 'remove-service', service: old.spec.name },
+    });
   const bySpec = new Map<TaskSpec, readonly FormerWriter[]>();
   return (task) => {
     const writers = bySpec.getOrInsertComputed(task.spec, (spec) =>
       formerWriters(view, service.spec.name, spec),
     );
-    return waitForAny(context, task, writersBeside(writers, task), (_service, _task, blocker) =>
-      isDesired(blocker) && view.get('service', blocker.serviceId)?.pendingDelete === false
-        ? {
-            reason: 'left-out',
-            blocker,
-            remedy: { kind: 'remove-service', service: blocker.serviceAnnotations.name },
-          }
-        : { reason: 'old-task', blocker },
-    );
+    return waitForAny(context, task, writersBeside(writers, task), (_service, _task, blocker) => ({
+      reason: 'old-task',
+      blocker,
+    }));
   };
 }
 

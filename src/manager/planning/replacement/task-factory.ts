@@ -13,7 +13,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { mayMeetClaim } from './claims.ts';
-import { formerWriters } from '../../state/former-writers.ts';
+import { awaitedPredecessor, formerWriters } from '../../state/former-writers.ts';
 import { takesTurns } from './held-rollouts.ts';
 import { lastingHostname, slotHostname } from './hostnames.ts';
 import { taskLabels } from './version-labels.ts';
@@ -48,6 +48,7 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
     takesTurns(service) ||
     startsNoTask(spec) ||
     mayMeetClaim(view, service, template.task) ||
+    awaitedPredecessor(view, service) !== undefined ||
     formerWriters(view, spec.name, template.task).length > 0;
   return {
     id: newId<TaskId>(context.random),

@@ -69,10 +69,9 @@ const WAITS: { readonly [Reason in WaitReason]: Entry<Reason> } = {
     code: CLAIMED,
     text: (holder) => `${nameOf(holder)} of another service writes its volume`,
   },
-  'left-out': {
+  'predecessor-service': {
     code: CLAIMED,
-    text: ({ serviceAnnotations }) =>
-      `${serviceAnnotations.name}, which the deployment left out, runs the same program on its data`,
+    text: ({ spec }) => `${spec.name} runs the same program on its data, and no deployment has had both`,
   },
   'exclusive-original': {
     code: CLAIMED,
@@ -156,7 +155,7 @@ function remedyText(remedy: Remedy): string {
     case 'abandon-volume':
       return `bring that node back if you can; ${turnOffAdvice(`volume abandon ${remedy.volume}`)}`;
     case 'remove-service':
-      return `if you renamed it, run "swarmd service rm ${remedy.service}"`;
+      return `remove the one that has left your file; after a rename, run "swarmd service rm ${remedy.service}"`;
     case 'restart-engine':
       return 'restart that engine';
     case 'separate-volumes':

@@ -37,8 +37,8 @@ export interface Blockers {
   readonly 'hung-engine': Task;
   /** The holder belongs to another service, and is meant to keep running. */
   readonly 'other-writer': Task;
-  /** The task's service takes over the data of this task's service, which its deployment left running. */
-  readonly 'left-out': Task;
+  /** The task's service takes over the data of this one, which no deployment has removed. */
+  readonly 'predecessor-service': Service;
   /** The task is a canary, and the holder is the task that it should run beside. */
   readonly 'exclusive-original': Task;
 
@@ -89,9 +89,14 @@ export type Wait<Reason extends WaitReason = WaitReason> = {
 }[Reason];
 
 /** Has the task's service planned again as soon as the wait may be over. */
-export function replanAfter(builder: PlanBuilder, task: Task, { blocker, until = Infinity }: Wait): void {
+export function replanAfter(
+  builder: PlanBuilder,
+  task: Task,
+  { reason, blocker, until = Infinity }: Wait,
+): void {
   if (until < Infinity) wakeBy(builder, until);
   // A change of a task has only its own service planned again.
   const isTask = typeof blocker === 'object' && blocker !== null && 'serviceId' in blocker;
-  if (isTask && blocker.serviceId !== task.serviceId) builder.blocked.add(task.serviceId);
+  if (reason === 'predecessor-service' || (isTask && blocker.serviceId !== task.serviceId))
+    builder.blocked.add(task.serviceId);
 }

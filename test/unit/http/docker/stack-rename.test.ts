@@ -51,6 +51,12 @@ test('a renamed service waits until its predecessor is removed, also if the rena
     await deploy(file);
     assert.deepEqual(released(), ['shop_old']);
   }
+  // The old service's task ends, and waits for its restart.
+  const [first] = [...api.log.store.all('task')].filter(({ desiredState }) => desiredState === 'running');
+  const failed = { state: 'failed', at: api.log.nowMs, message: '', error: 'exit' };
+  api.log.apply([{ kind: 'report-task', id: first.id, nodeId: first.nodeId, status: failed }]);
+  api.plan();
+  assert.ok(!released().includes('shop_next'));
   const { body } = await api.send('GET', '/tasks');
   assert.match(JSON.stringify(body), /swarmd service rm shop_old/);
   await api.send('DELETE', '/services/shop_old');
