@@ -229,12 +229,22 @@ for (const directory of ['html', 'data'])
   test(`edits of a checkout's ./${directory} arrive from elsewhere, unless a service has written there`, async () => {
     const version = (page) =>
       projectOf([{ volumes: [`./${directory}:/f/site`] }], { [`${directory}/page`]: page });
-    for (const written of [{}, { page: 'edited' }, { upload: 'x' }, { added: 'x' }]) {
+    const commit = 'git -c user.name=a -c user.email=a@example.com commit -qam x';
+    const push = 'git update-ref refs/remotes/origin/main HEAD';
+    for (const [written, then] of [
+      [{}, ''],
+      [{}, 'git pack-refs --all'],
+      [{ page: 'edited' }, ''],
+      [{ page: 'edited' }, 'git add -A'],
+      [{ page: 'edited' }, commit],
+      [{ upload: 'x' }, ''],
+      [{ upload: 'x' }, `git add -A; ${commit}; ${push}`],
+    ]) {
       await using site = await startSite();
       await site.deploy('node', version('one'));
-      execFileSync('sh', ['-c', 'git init -q; git add -A'], { cwd: site.cli.cwd });
+      execFileSync('sh', ['-c', `git init -qb main; git add -A; ${commit}; ${push}`], { cwd: site.cli.cwd });
       writeFiles(join(site.cli.cwd, directory), written);
-      if ('added' in written) execFileSync('git', ['add', '-A'], { cwd: site.cli.cwd });
+      execFileSync('sh', ['-ec', then], { cwd: site.cli.cwd });
       const before = site.specs()[0].task.container.mounts;
       const deployed = site.deploy('git', version('two'));
       if (Object.keys(written).length === 0) {

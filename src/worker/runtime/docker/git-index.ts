@@ -18,21 +18,46 @@ export function blobId(content: Buffer): string {
   return hash('sha1', Buffer.concat([Buffer.from(`blob ${content.length}\0`), content]));
 }
 
-/** The ids of the files below `directory`, by their paths from it. It is empty without an index in the default format. */
+/**
+ * The ids of the files below `directory`, by their paths from it. It is empty if the checkout has work of its own,
+ * which may be a service's, or an index in another format than the default.
+ */
 export async function checkedOutFiles(directory: string): Promise<Map<string, string>> {
   for (let root = directory; root !== dirname(root); root = dirname(root)) {
     const path = join(root, '.git/index');
     const stats = await lstat(path).catch(() => undefined);
     if (stats === undefined) continue;
     if (!stats.isFile() || stats.size > INDEX_BYTES_MAX) break;
+    const index = await readFile(path);
+    if (!isCommitted(index) || !(await isPushed(dirname(path)))) break;
     return new Map(
-      entriesOf(await readFile(path)).flatMap(([name, id]) => {
+      entriesOf(index).flatMap(([name, id]) => {
         const inside = pathInside(directory, join(root, name));
         return inside === null ? [] : [[inside, id] as const];
       }),
     );
   }
   return new Map();
+}
+
+/** The extension TREE starts with the root's number of entries, which `git add` sets to -1 until the next commit. */
+function isCommitted(index: Buffer): boolean {
+  return /TREE.{4}\0\d/s.test(index.toString('latin1'));
+}
+
+/** Whether the branch is at the same commit as its namesake at `origin`. */
+async function isPushed(gitDirectory: string): Promise<boolean> {
+  const textOf = async (name: string): Promise<string> => {
+    const path = join(gitDirectory, name);
+    const stats = await lstat(path).catch(() => undefined);
+    return stats?.isFile() && stats.size <= INDEX_BYTES_MAX ? await readFile(path, 'utf8') : '';
+  };
+  const packed = (await textOf('packed-refs')).split('\n').map((line) => line.split(' '));
+  const commitOf = async (ref: string): Promise<string | undefined> =>
+    (await textOf(ref)).trim() || packed.find(([, name]) => name === ref)?.[0];
+  const branch = /^ref: refs\/heads\/(.+)/.exec(await textOf('HEAD'))?.[1];
+  const own = branch && (await commitOf(`refs/heads/${branch}`));
+  return own !== undefined && own === (await commitOf(`refs/remotes/origin/${branch}`));
 }
 
 function* entriesOf(index: Buffer): Generator<readonly [name: string, id: string]> {
