@@ -85,10 +85,11 @@ describe('init, join and daemon', () => {
     });
   });
 
-  it('take environment variables where there is no flag', async () => {
+  it('take environment variables where there is no flag', async (t) => {
     const { cli, started } = withDaemon(true);
+    const dataDir = temporary(t);
     Object.assign(cli.env, {
-      SWARMD_DATA_DIR: '/data',
+      SWARMD_DATA_DIR: dataDir,
       SWARMD_LISTEN_ADDR: '[::1]:1',
       DOCKER_HOST: 'unix:///d.sock',
       SWARMD_LOG_FORMAT: 'json',
@@ -97,7 +98,7 @@ describe('init, join and daemon', () => {
     const { options, mode } = started[0] as Started;
     assert.deepEqual(
       [options.dataDir, options.listen, options.engineHost, options.logFormat],
-      ['/data', { host: '127.0.0.1', port: 2 }, 'unix:///d.sock', 'json'],
+      [dataDir, { host: '127.0.0.1', port: 2 }, 'unix:///d.sock', 'json'],
     );
     assert.deepEqual(mode, { kind: 'resume' });
   });
