@@ -62,7 +62,7 @@ export const stackContracts = {
     /** Oldest first. */
     'stack.history': onManager<{ stack: string }, RevisionSummary[]>('viewer', 'read'),
     'stack.revision': onManager<{ stack: string; revision: number }, StackRevision>('deployer', 'read'),
-    /** Where a removed stack came from. Null if the stack is deployed, or has left no volume. */
+    /** Where the data in a stack's volumes came from, also after its removal. Null if it has no volume. */
     'stack.formerOrigin': onManager<{ stack: string }, FormerOrigin | null>('deployer', 'read', {
       level: [LEVEL_0_5, 'the origin of a removed stack'],
     }),

@@ -17,6 +17,8 @@ export interface Side extends DeployedFrom {
   /** The caller's own files from which a followed stack got its variables. */
   readonly valueFiles?: readonly string[];
   readonly services?: readonly Program[];
+  /** The names of the shell's variables. Set only if the command reads no file of variables. */
+  readonly shellOnly?: readonly string[];
 }
 
 export interface Difference {
@@ -28,6 +30,13 @@ export interface Comparison {
   readonly differences: readonly Difference[];
   /** `other-repository` is another application that the stack follows. */
   readonly kind: 'same-application' | 'other-application' | 'other-repository';
+}
+
+export const MISSING_DOT_ENV: Difference = { deployed: '.env', next: 'no .env' };
+
+/** The variables that came from a `.env` which is now missing, and that the shell does not set either. */
+export function lostVariables({ dotEnv = [] }: Side, { shellOnly }: Side): string[] {
+  return dotEnv.filter((name) => shellOnly?.includes(name) === false);
 }
 
 export function followedSide({ url, branch, tag, composeFiles, envFiles }: SourceSpec): Side {
@@ -59,6 +68,7 @@ export function compareSides(deployed: Side, next: Side): Comparison {
     ...(isOtherRef(deployed, next) ? both(({ ref }) => (ref ? refText(ref) : '')) : []),
     ...(isSameWay || isNamesake(deployed, next) ? lists('composeFiles', 'the default compose files') : []),
     ...(isSameWay ? lists('envFiles', 'no --env-file') : []),
+    ...(lostVariables(deployed, next).length > 0 ? [MISSING_DOT_ENV] : []),
     ...lists('valueFiles', 'values from no file'),
   ];
   if (!isOtherApplication) return { differences, kind: 'same-application' };

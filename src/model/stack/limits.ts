@@ -10,3 +10,6 @@ export const REVISIONS_MAX = 10;
 export const NOTE_LENGTH_MAX = 1_000;
 /** The pages of a revision that has pages. Stored revisions depend on this number. */
 export const REVISION_PAGES = 256;
+
+/** How many names of variables a stack remembers of its `.env`. */
+export const DOT_ENV_NAMES_MAX = 500;

@@ -37,6 +37,8 @@ export interface DeployedFrom {
   readonly composeFiles?: readonly string[];
   /** The files of `--env-file`. The default, `.env`, is an empty list. */
   readonly envFiles?: readonly string[];
+  /** The names of the variables that the files took from `.env`. */
+  readonly dotEnv?: readonly string[];
   /** A hash of the host's name and the project's directory. */
   readonly directory?: string;
 }

@@ -373,7 +373,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: { stack: stackName, revision: z.number().describe('The number of the revision.') },
   },
   'stack.formerOrigin': {
-    summary: 'Returns where a removed stack came from, while its volumes remain.',
+    summary: "Returns where the data in a stack's volumes came from, also after its removal.",
     parameters: { stack: stackName },
   },
   'stack.remove': {

@@ -20,6 +20,28 @@ export const environmentActs: Acts = {
       await (await open(turn)).try(`cp .env staging.env; swarmd compose --env-file staging.env ${verb}`);
     },
   },
+  'run-while-down': {
+    needsCalm: true,
+    when: (env) =>
+      env.branch === 'main' &&
+      env.release.storage === 'named' &&
+      isProject(env) &&
+      isCurrent(env) &&
+      !isFollowed(env),
+    // Another environment's password must neither start the database, nor make its volume deletable.
+    async play(turn, env) {
+      const at = await open(turn);
+      await at.must(compose(env, 'down --remove-orphans'));
+      env.state = 'down';
+      turn.touch();
+      await at.sh(`sed 's/^DB_PASSWORD=.*/DB_PASSWORD=other/' .env >staging.env`);
+      for (const verb of ['run --rm -T web witness report', 'down -v']) {
+        const { ok } = await at.try(compose(env, `--env-file staging.env ${verb}`));
+        turn.expect('wrong result', !ok, `"${verb}" accepted another environment's file`);
+      }
+      await deployWith(turn, at, upCommand(env), wayAt(turn, at));
+    },
+  },
   'undo-values': {
     when: (env) => isFollowed(env) && isCurrent(env),
     async play(turn, env) {

@@ -49,7 +49,6 @@ async function deployedSide(
   if (source !== undefined) return { ...followedSide(source.spec), ...valueFiles };
   // After `down` and `stack unfollow`, the values still belong to the data.
   if (values?.followed !== undefined) return { ...values.followed, ...valueFiles, isFollowed: true };
-  const isRemoved = deployed === undefined && following.spec.project !== undefined;
-  const from = isRemoved ? await formerOriginOf(api, following.stack) : deployedFrom;
+  const from = deployedFrom ?? (following.spec.project && (await formerOriginOf(api, following.stack)));
   return from && { ...from, isFollowed: false };
 }

@@ -4,7 +4,12 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { shellWord } from '../../../base/shell-word.ts';
 import { STACK_IMAGE_LABEL } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { compareSides, type Comparison, programOf } from '../../../model/stack/environment-guard.ts';
+import {
+  compareSides,
+  type Comparison,
+  programOf,
+  type Side,
+} from '../../../model/stack/environment-guard.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
 import type { Project, ProjectFlags } from '../../../projects/find.ts';
 import { storesStacks } from '../../../projects/level.ts';
@@ -15,6 +20,7 @@ import { checkoutRoot } from '../../checkout-marks.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { deployedFromOf } from '../stack/deployed-from.ts';
+import { shellOnlyOf } from '../stack/dot-env.ts';
 import { findStack } from '../stack/guard.ts';
 import { planIfLoadable } from './declared.ts';
 import { changedEntries } from './files-guard.ts';
@@ -71,7 +77,10 @@ export async function authorityOf(
   const project = await projectIfAny(cli, command);
   if (project === null) return deployed('has no compose file here');
   if (view.deployedFrom === undefined) return { kind: 'checkout' };
-  const here = deployedFromOf(cli, project.input.directory, project.files);
+  const here = {
+    ...deployedFromOf(cli, project.input.directory, project.files),
+    ...shellOnlyOf(cli, project),
+  };
   const isElsewhere = here.directory !== view.deployedFrom.directory;
   if (!isElsewhere && compare(view.deployedFrom, [], here, null).differences.length === 0)
     return { kind: 'checkout' };
@@ -169,7 +178,7 @@ function flagsOf(cli: CliEnv, directory: string, deployed: DeployedFrom, here: D
 function compare(
   deployedFrom: DeployedFrom,
   existing: readonly ServiceSpec[],
-  here: DeployedFrom,
+  here: Omit<Side, 'isFollowed'>,
   plan: StackPlan | null,
 ): Comparison {
   const built = new Set(plan?.builds.map(({ service }) => service));

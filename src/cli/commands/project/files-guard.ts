@@ -19,7 +19,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { chosenName } from '../../flags/inherited.ts';
 import { compareValues } from '../follow/replaced-values.ts';
 import { deployedFromOf, lastingNames } from '../stack/deployed-from.ts';
-import { formerOriginOf } from '../stack/former-origin.ts';
+import { changedOnReturn, formerOriginOf } from '../stack/former-origin.ts';
 import { sideOf } from '../stack/guard-by-hand.ts';
 import { findStack, guardChange } from '../stack/guard.ts';
 import { planIfLoadable } from './declared.ts';
@@ -30,13 +30,16 @@ interface Origin extends Pick<DeployedFrom, 'composeFiles' | 'envFiles'> {
   readonly isPartial?: boolean;
 }
 
-/** Throws FAILED_PRECONDITION if `-f` or `--env-file` may mean another stack than the one with the derived name. */
-export async function guardFiles(cli: CliEnv, api: ApiConnection, command: SwarmdCommand): Promise<void> {
+/**
+ * Throws FAILED_PRECONDITION if `-f` or `--env-file` may mean another stack than the one with the derived name.
+ * Resolves to whether it has warned.
+ */
+export async function guardFiles(cli: CliEnv, api: ApiConnection, command: SwarmdCommand): Promise<boolean> {
   const { file, envFile, volumes } = command.opts<ProjectFlags & { readonly volumes?: boolean }>();
-  if (file.length + envFile.length === 0 || chosenName(cli, command) !== undefined) return;
+  if (file.length + envFile.length === 0 || chosenName(cli, command) !== undefined) return false;
   const stack = await projectName(cli, command);
   const origin = (await storesStacks(api)) ? await originOf(api, stack) : undefined;
-  if (origin === undefined) return;
+  if (origin === undefined) return false;
   const project = await findProject(cli, command);
   const { directory } = project.input;
   const other = (given: readonly string[], known?: readonly string[], defaults = known): Difference[] => {
@@ -49,15 +52,22 @@ export async function guardFiles(cli: CliEnv, api: ApiConnection, command: Swarm
     origin.envFiles?.length === 0 && deployedFromOf(cli, directory, project.files).envFiles?.length === 0;
   const ofFiles = other(file, origin.composeFiles, [...DEFAULT_FILES, ...OVERRIDE_FILES]);
   const ofVariables = isDotEnv ? [] : other(envFile, origin.envFiles);
-  if (ofFiles.length + ofVariables.length === 0) return;
+  if (ofFiles.length + ofVariables.length === 0) return false;
   const existing = (await api.call('service.list', { stack })).map(({ spec }) => spec);
-  const changed = [...new Set(changedEntries(existing, await planIfLoadable(project)).map(variableName))];
+  const plan = await planIfLoadable(project);
+  const changed = [
+    ...new Set([
+      ...changedEntries(existing, plan).map(variableName),
+      ...changedOnReturn(await formerOriginOf(api, stack), existing, plan?.services ?? []),
+    ]),
+  ];
   const differences = [...ofFiles, ...(origin.isPartial === true && changed.length === 0 ? [] : ofVariables)];
   const comparison = { differences, kind: 'same-application' } as const;
   const verdict = verdictOf(comparison, changed, false);
-  if (verdict === 'deploy') return;
+  if (verdict === 'deploy') return false;
   const details = changed.length === 0 ? [] : [`  values that differ: ${firstNames(changed)}`];
   await guardChange(cli, { stack, comparison }, details, verdict === 'needs-name' || volumes === true);
+  return true;
 }
 
 /**
@@ -73,7 +83,7 @@ export async function guardVolumes(
   if (chosenName(cli, command) !== undefined || !(await storesStacks(api))) return;
   const stack = plan.name;
   const view = await findStack(api, stack);
-  const former = (view?.revision ?? 0) === 0 ? await formerOriginOf(api, stack) : undefined;
+  const former = await formerOriginOf(api, stack);
   const origin: DeployedFrom | undefined = view?.source
     ? { repository: view.source.spec.url }
     : (view?.deployedFrom ?? former);
@@ -88,7 +98,7 @@ export async function guardVolumes(
   );
   const deployed = { ...origin, services, isFollowed: false };
   // Scripts remove a project with fewer flags than `up` had, and `guardFiles` has checked those that are given.
-  const { composeFiles: _files, envFiles: _variables, ...unflagged } = here;
+  const { composeFiles: _files, envFiles: _variables, shellOnly: _shell, ...unflagged } = here;
   const whole = compareSides(deployed, here);
   const isOther = whole.kind !== 'same-application';
   const comparison = isOther ? whole : compareSides(deployed, unflagged);

@@ -22,6 +22,8 @@ import { applyStack } from '../stack/deployment.ts';
 import { reportWarnings } from '../../../projects/warnings.ts';
 import { warnOfOtherFiles, withOtherFiles } from '../stack/other-files.ts';
 import { TRAEFIK_FLAG, workspaceOf } from '../stack/compose-files.ts';
+import { guardByHand } from '../stack/guard-by-hand.ts';
+import { projectIntent } from '../stack/guard.ts';
 import { requireUnpaused } from '../stack/paused.ts';
 import { replacedBy } from './recreate.ts';
 import { sparingOthers } from '../../../projects/no-deps.ts';
@@ -38,7 +40,7 @@ import { withJobImage } from './job-image.ts';
 import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
 import { overridesOf, type RunFlags, variablesOf, withRunFlags } from './run-flags.ts';
 import { loadSelection } from './selection.ts';
-import { partOf, type ProjectPlan } from '../../../projects/load.ts';
+import { partOf, type ProjectPlan, type Selection } from '../../../projects/load.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { plannerOf } from '../../planner.ts';
 import { prepareProject } from '../../../projects/prepare.ts';
@@ -84,12 +86,13 @@ async function fromFiles(
   api: ApiConnection,
   command: SwarmdCommand,
   key: string,
-  sparesDeployed: boolean,
+  { sparesDeployed, isConfirmed }: { readonly sparesDeployed: boolean; readonly isConfirmed: boolean },
 ): Promise<Origin> {
   const selection = await loadSelection(cli, command, [key]);
   const { plan, names, input } = selection;
   const [name = ''] = names;
   reportWarnings(reporterOf(cli), plan, false);
+  if (!sparesDeployed) await guardLikeUp(cli, api, command, selection, isConfirmed);
   return {
     stack: plan.name,
     spec: specOf(plan, name),
@@ -102,6 +105,31 @@ async function fromFiles(
       return await prepare(aside, api, command, built, { name, sparesDeployed });
     },
   };
+}
+
+/** After `down`, any files count as the checkout, and would start services on the stack's data. The stack keeps its origin. */
+async function guardLikeUp(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  project: Selection,
+  isConfirmed: boolean,
+): Promise<void> {
+  const { plan, names } = project;
+  const choice = { names, deps: command.opts<RunFlags>().deps, builds: 'missing', dryRun: true } as const;
+  await guardByHand(
+    cli,
+    api,
+    {
+      ...projectIntent(cli, command),
+      isConfirmed,
+      plan,
+      project,
+      planner: plannerOf(cli, command, api),
+      prepare: async (planner) => (await prepareProject(planner, plan, choice)).plan,
+    },
+    { ...projectOptionsOf(cli, command), quiet: true },
+  );
 }
 
 /** The job is still the caller's own `service.create`, so it gets no access that only the stack's deployer had. */
@@ -145,7 +173,7 @@ async function runOnce(
   words: readonly string[],
 ): Promise<number> {
   const flags = command.opts<RunFlags>();
-  await guardFiles(cli, api, command);
+  const isConfirmed = await guardFiles(cli, api, command);
   const authority = await authorityOf(cli, api, command, [key]);
   if (authority.kind === 'other-files' && authority.omittedEnvFiles.length > 0)
     printWarnings(cli, [
@@ -153,7 +181,7 @@ async function runOnce(
     ]);
   const origin = await (authority.kind === 'deployed' && !authority.isRelease
     ? fromDeployed(cli, api, command, authority, key)
-    : fromFiles(cli, api, command, key, authority.kind !== 'checkout'));
+    : fromFiles(cli, api, command, key, { sparesDeployed: authority.kind !== 'checkout', isConfirmed }));
   const { stack } = origin;
   requireRunnable(origin.spec);
   if (flags.name !== undefined && origin.names.includes(`${stack}_${flags.name}`))

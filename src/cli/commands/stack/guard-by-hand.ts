@@ -1,4 +1,4 @@
-/** The guard of `up` and `stack deploy` against replacing another environment or application (ADR 174). */
+/** The guard of `up`, `run` and `stack deploy` against replacing another environment or application (ADR 174). */
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { LEVEL_0_4, LEVEL_0_5, STACKS_LEVEL } from '../../../base/feature-level.ts';
@@ -6,14 +6,22 @@ import { NO_DOT_ENV, type ValueFile, VALUES_BYTES_MAX } from '../../../model/fol
 import type { Service } from '../../../model/objects.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
-import { compareSides, followedSide, programOf, type Side } from '../../../model/stack/environment-guard.ts';
+import {
+  compareSides,
+  followedSide,
+  lostVariables,
+  MISSING_DOT_ENV,
+  programOf,
+  type Side,
+} from '../../../model/stack/environment-guard.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
 import type { Project } from '../../../projects/find.ts';
 import { clusterLevel } from '../../../projects/level.ts';
 import type { Planner } from '../../../projects/ports.ts';
 import { targetOf } from '../../../projects/target.ts';
 import type { LoadStackInput, StackPlan } from '../../../stacks/compose/load-stack.ts';
-import { changedSince } from '../../../stacks/plan/credential-marks.ts';
+import { isCredentialName } from '../../../stacks/plan/fields.ts';
 import { checkoutRoot } from '../../checkout-marks.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { findCheckout } from '../follow/checkout.ts';
@@ -21,7 +29,8 @@ import { readValueFile } from '../follow/given-values.ts';
 import { compareValues, keptNames } from '../follow/replaced-values.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import { deployedFromOf } from './deployed-from.ts';
-import { formerOriginOf } from './former-origin.ts';
+import { shellOnlyOf, withDotEnv } from './dot-env.ts';
+import { changedOnReturn, formerOriginOf } from './former-origin.ts';
 import { findStack, guardDeployment, type Intent } from './guard.ts';
 
 interface ByHand extends Intent {
@@ -46,21 +55,27 @@ export async function guardByHand(
   const level = await clusterLevel(api);
   if (level < STACKS_LEVEL) return {};
   const from = project && deployedFromOf(cli, project.input.directory, project.files);
-  const remembered = from && level >= LEVEL_0_5 ? { deployedFrom: from } : {};
   const view = await findStack(api, plan.name);
-  const former = project && (view?.revision ?? 0) === 0 ? await formerOriginOf(api, plan.name) : undefined;
+  const existing = await api.call('service.list', { stack: plan.name });
+  const specs = existing.flatMap(({ spec }) => (isOneOff(spec) ? [] : spec));
+  const former = project && (await formerOriginOf(api, plan.name));
   const { source, deployedFrom = former } = view ?? {};
+  // A script that names the stack may replace `.env` with its shell's variables.
+  const earlier = byHand.isNamed ? [] : deployedFrom?.dotEnv;
+  const remembered =
+    project && from && level >= LEVEL_0_5
+      ? { deployedFrom: await withDotEnv(cli, from, project, earlier) }
+      : {};
   const deployed: Side | undefined = source
     ? followedSide(source.spec)
     : project && deployedFrom && { ...deployedFrom, isFollowed: false };
-  if (deployed === undefined) return remembered;
-  const existing = await api.call('service.list', { stack: plan.name });
-  if (existing.length === 0 && (source ?? former) === undefined) return remembered;
+  if (deployed === undefined || (specs.length === 0 && (source ?? former) === undefined)) return remembered;
   const next = sideOf(cli, byHand, from, source?.spec.url ?? former?.repository);
   const comparison = compareSides(
-    { ...deployed, services: former?.services ?? existing.map(({ spec }) => programOf(spec)) },
+    { ...deployed, services: former?.services ?? specs.map((spec) => programOf(spec)) },
     next,
   );
+  const shellStandsIn = comparison.differences.length === 0 && deployed.dotEnv && next.shellOnly;
   const planner = { ...byHand.planner, report: () => {} };
   await guardDeployment(
     cli,
@@ -68,15 +83,23 @@ export async function guardByHand(
       ...byHand,
       stack: plan.name,
       comparison,
+      ...(shellStandsIn && {
+        comparison: { ...comparison, differences: [MISSING_DOT_ENV] },
+        isAboutValues: true,
+      }),
       showsDiff: options.showDiff === true,
       preview: async () =>
         api.call('stack.plan', await targetOf(planner, await byHand.prepare(planner), existing, options)),
       replaced: async (preview) =>
         source?.spec.project !== undefined && level >= LEVEL_0_4
           ? await keptOtherwise(cli, api, plan.name, project?.input)
-          : former
-            ? changedSince(former.credentials, plan.services)
-            : changedCredentials(await preview(), plan, existing),
+          : [
+              ...new Set([
+                ...lostVariables(deployed, next).filter(isCredentialName),
+                ...changedOnReturn(former, specs, plan.services),
+                ...(specs.length === 0 ? [] : changedCredentials(await preview(), plan, existing)),
+              ]),
+            ],
     },
     options,
   );
@@ -94,6 +117,7 @@ export function sideOf(
   const built = new Set(plan.builds.map(({ service }) => service));
   return {
     ...from,
+    ...(project && shellOnlyOf(cli, project)),
     isFollowed: false,
     // It may have that repository under any remote.
     ...(isCheckout && { repository: followed }),
@@ -137,7 +161,7 @@ function changedCredentials(
       .filter(({ spec }) => spec.name === service)
       .flatMap(({ spec }) => containersOf(spec.task).flatMap(({ env }) => env))
       .some((entry) => entry.startsWith(`${name}=`));
-  const names = (planned?.changes ?? []).flatMap(({ kind, name, fields }) =>
+  return (planned?.changes ?? []).flatMap(({ kind, name, fields }) =>
     fields.flatMap(({ path, masked }) => {
       if (masked !== true) return [];
       if (kind === 'secret') return secrets.flatMap((one) => (name.startsWith(one.name) ? one.name : []));
@@ -145,5 +169,4 @@ function changedCredentials(
       return path.at(-2) === 'env' && hasVariable(name, variable) ? variable : [];
     }),
   );
-  return [...new Set(names)];
 }

@@ -40,6 +40,8 @@ interface Guarded extends Intent, Compared {
   readonly replaced: (preview: () => Promise<StackChanges | null>) => Promise<readonly string[]>;
   /** The deployment prints its own diff. */
   readonly showsDiff: boolean;
+  /** The differences count only if values would be replaced. */
+  readonly isAboutValues?: boolean;
 }
 
 /** A name in `.env` does not count, because that file is often a copy of another environment's. */
@@ -69,6 +71,7 @@ export async function guardDeployment(
   let planned: Promise<StackChanges | null> | undefined;
   const preview = (): Promise<StackChanges | null> => (planned ??= previewOrNull(cli, guarded));
   const replaced = await guarded.replaced(preview);
+  if (guarded.isAboutValues === true && replaced.length === 0) return;
   const isRefused = verdictOf(comparison, replaced, isNamed) === 'needs-name';
   const asks = canAsk(cli) && !isConfirmed;
   const summary = summaryLines(guarded, replaced);

@@ -14,7 +14,7 @@ import {
 } from '../../../model/stack/project.ts';
 import { isBindName } from '../../../model/volumes/directories.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { credentialMarks } from '../../../stacks/plan/credential-marks.ts';
+import { credentialMarks, variableName } from '../../../stacks/plan/credential-marks.ts';
 import { stackOf } from '../../admission/patterns.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
@@ -46,35 +46,55 @@ function hasData(view: StateView, record: VolumeLocation): boolean {
   return !record.unused && node !== undefined && reportsVolume(node, volumeName(record));
 }
 
-/** The values of a followed stack record its reference and its files. */
-function originOf(view: StateView, stack: string): FormerOrigin | undefined {
+/**
+ * The values of a followed stack record its reference and its files.
+ * `run` records no origin, and `create` may bring back only some services, so the `earlier` origin fills the gaps.
+ */
+function originOf(view: StateView, stack: string, earlier?: FormerOrigin): FormerOrigin | undefined {
   const url = view.get('source', stack)?.spec.url;
   const from = url === undefined ? view.get('stack', stack)?.deployedFrom : { repository: url };
+  if (from === undefined) return earlier;
   const specs = objectsOf(view, stack).services.flatMap(({ spec }) => (isOneOff(spec) ? [] : spec));
-  return (
-    from && { ...from, services: specs.map((spec) => programOf(spec)), credentials: credentialMarks(specs) }
-  );
+  const filled = <T>(now: readonly T[], before: readonly T[] = [], key: (one: T) => string): T[] => {
+    const known = new Set(now.map(key));
+    return [...now, ...before.filter((one) => !known.has(key(one)))];
+  };
+  const programs = specs.map((spec) => programOf(spec));
+  return {
+    ...from,
+    services: filled(programs, earlier?.services, ({ service }) => service),
+    credentials: filled(credentialMarks(specs), earlier?.credentials, variableName),
+  };
 }
 
 /** The data outlasts the stack's record, and so must the marks and the origin. */
 export function keepCheckouts(view: StateView, stack: string): Action[] {
   if (clusterLevel(view) < LEVEL_0_5) return [];
-  const [marks, origin] = [view.get('stack', stack)?.checkouts, originOf(view, stack)];
+  const marks = view.get('stack', stack)?.checkouts;
+  const origin = originOf(view, stack, leftOrigin(stack, dataOf(view, stack)));
   return recordsOf(view, stack).flatMap((record) => {
     const earlier = record.leftBy?.stack === stack ? record.leftBy : undefined;
     if ((marks ?? origin ?? earlier?.origin) === undefined) return [];
     const checkouts = marks ?? earlier?.checkouts ?? [];
-    return put('volume', { ...record, leftBy: { stack, checkouts, ...compact({ origin }) } });
+    // A node that has just started may not have reported its volumes yet.
+    const kept = compact({ origin: origin ?? earlier?.origin });
+    return put('volume', { ...record, leftBy: { stack, checkouts, ...kept } });
   });
 }
 
-/** Where a removed stack came from. A bound directory does not count, because it outlasts `down -v`. */
+/** A bound directory does not count, because it outlasts `down -v`. */
+function dataOf(view: StateView, stack: string): VolumeLocation[] {
+  return recordsOf(view, stack).filter((record) => !isBindName(volumeName(record)) && hasData(view, record));
+}
+
+function leftOrigin(stack: string, data: readonly VolumeLocation[]): FormerOrigin | undefined {
+  return data.find(({ leftBy }) => leftBy?.stack === stack)?.leftBy?.origin;
+}
+
+/** Where the data in a stack's volumes came from, even if the stack or some of its services are removed. */
 export function formerOrigin(view: StateView, stack: string): FormerOrigin | null {
-  if (view.get('stack', stack) !== undefined) return null;
-  const left = recordsOf(view, stack).find(
-    (record) => record.leftBy?.stack === stack && !isBindName(volumeName(record)) && hasData(view, record),
-  );
-  return left?.leftBy?.origin ?? null;
+  const data = dataOf(view, stack);
+  return data.length === 0 ? null : (originOf(view, stack, leftOrigin(stack, data)) ?? null);
 }
 
 /** The projects that no `up` has marked yet. After `down`, only the key of a volume leads to one. */

@@ -347,9 +347,9 @@ function recordStart(view: StateView, volume: LocalVolume, task: Task): Action |
     !deepEqual(before.directory, volume.directory) &&
     (placedAt(before) < task.meta.createdAt || before.user?.taskId === task.id);
   if (known !== undefined && !hasOtherPath && !isNews(view, task, known, former !== undefined)) return null;
-  const { displaced } = before ?? {};
+  const { displaced, leftBy } = before ?? {};
   const record = recordOf(view, volume, task, task.nodeId as NodeId);
-  return writeRecord(before, displaced === undefined ? record : { ...record, displaced });
+  return writeRecord(before, { ...record, ...(displaced && { displaced }), ...(leftBy && { leftBy }) });
 }
 
 export function runsNow(view: StateView, task: Task): boolean {

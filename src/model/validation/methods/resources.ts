@@ -1,6 +1,7 @@
 /** The parameters of the methods that tell what uses a network, secret, config or volume, and of those that change volumes. */
 import * as z from 'zod';
 import { STACK_NAME } from '../../stack/definition.ts';
+import { DOT_ENV_NAMES_MAX } from '../../stack/limits.ts';
 import { CHECKOUT_MARKS_MAX, INVENTORY_NAMES_MAX, TREE_NAMES_MAX, TREES_MAX } from '../../stack/project.ts';
 import { SAFE_VOLUME_NAME } from '../../workload/volumes.ts';
 import { at } from './past.ts';
@@ -129,6 +130,7 @@ export const deployedFrom = z
     ref: z.object({ branch: path, tag: path }).exactOptional(),
     composeFiles: paths,
     envFiles: paths,
+    dotEnv: z.array(path).max(DOT_ENV_NAMES_MAX).exactOptional(),
     directory: z.string().max(64).exactOptional(),
   })
   .describe('Where the files come from, by which `up` notices another environment or application.')

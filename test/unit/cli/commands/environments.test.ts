@@ -7,6 +7,8 @@ import { mkdirSync, mkdtempDisposableSync, mkdtempSync, renameSync, rmSync, writ
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { failedPrecondition } from '../../../../src/base/errors.ts';
+import { LEVEL_0_5 } from '../../../../src/base/feature-level.ts';
 import { ok } from '../../../../src/base/result.ts';
 import type { Repositories } from '../../../../src/manager/calls/repositories.ts';
 import { keptValues } from '../../../../src/manager/controllers/follow/values.ts';
@@ -82,7 +84,7 @@ async function aTeam(t: TestContext) {
   const setData = (stack: string, exists = true): void => {
     const [vm = assert.fail(), name] = [store.get('node', node.nodeId), `${stack}_data`];
     const volumes = { engineId: 'e', local: exists ? [name] : [], other: [] };
-    const object = { ...vm, description: { ...vm.description, volumes } };
+    const object = { ...vm, description: { ...vm.description, volumes, featureLevel: LEVEL_0_5 } };
     node.log.apply([{ kind: 'update', table: 'node', object, expect: vm.meta.version }]);
     if (!exists) return;
     const user = { taskId: 'task' as never, service: `${stack}_web`, slot: 1, createdAt: 1, constraints: [] };
@@ -401,4 +403,94 @@ test('without git, down -v knows a moved directory from another application', as
   enter('shop-moved/app');
   await run(['down', '-v'], 0, 'n');
   await run(UP, 0, 'n');
+});
+
+/** Only `db` has the password. `web` can be created, and run, without it. */
+const WITH_DATABASE = `services:
+  web: {image: web, ${NO_TASKS}, depends_on: [db]}
+  db: {image: db, ${NO_TASKS}, environment: {PASSWORD: "\${PASSWORD:-none}"}}`;
+
+test('no verb brings a removed stack back from elsewhere, or makes it forget its origin', async (t) => {
+  const { cli, clone, enter, run, running, setData, store } = await aTeam(t);
+  for (const [directory, url] of [
+    ['blog/shop', URL.replace('shop', 'blog')],
+    ['shop', URL],
+  ] as const) {
+    clone(directory, url);
+    enter(directory, { 'compose.yaml': WITH_DATABASE });
+  }
+  await run([...UP, ...PRODUCTION]);
+  setData('shop');
+  const requireGuarded = async (): Promise<void> => {
+    for (const flags of [STAGING, []])
+      for (const verb of ['run --rm web', 'create', 'scale db=1', 'up'])
+        assert.match(await run(['compose', ...flags, ...verb.split(' ')], 1), /PASSWORD\n[^]*add -p shop/);
+    assert.match(await run(['down', '-v', ...STAGING], 1), /add -p shop;/);
+    enter('blog/shop');
+    for (const verb of ['run --rm web', 'create', 'down -v'])
+      assert.match(await run(['compose', ...verb.split(' ')], 1), /runs another application/);
+    enter('shop');
+  };
+  await run(['down']);
+  await requireGuarded();
+  assert.equal(store.count('service'), 0);
+
+  cli.interceptors.set('service.create', () => Promise.reject(failedPrecondition('no node runs the job')));
+  assert.match(await run(['compose', ...PRODUCTION, 'run', '--rm', '--no-deps', 'web'], 1), /no node runs/);
+  assert.ok(store.get('stack', 'shop'));
+  await requireGuarded();
+  await run(['down']);
+  await requireGuarded();
+
+  await run([...UP, ...PRODUCTION, '--no-deps', 'web']);
+  for (const command of [
+    [...UP, ...STAGING],
+    ['compose', ...STAGING, 'run', '--rm', 'web'],
+  ])
+    assert.match(await run(command, 1), /PASSWORD\n[^]*add -p shop/);
+  await run(['down']);
+  await requireGuarded();
+  await run([...UP, ...PRODUCTION], 0, 'n');
+  assert.equal(running('shop_db'), 'PASSWORD=PLANTED1');
+});
+
+for (const [use, setting] of [
+  ['a variable', 'environment: {PASSWORD: "${PASSWORD:-none}"}'],
+  ['a command', 'command: "serve --requirepass ${PASSWORD:-none}"'],
+  ['an optional env_file', 'env_file: [{path: .env, required: false}]'],
+])
+  test(`a missing .env does not replace the password in ${use}`, async (t) => {
+    const { clone, enter, run, setData } = await aTeam(t);
+    const files = { 'compose.yaml': `services: {web: {image: web, ${NO_TASKS}, ${setting}}}` };
+    clone('shop');
+    for (const password of ['PLANTED0', 'PLANTED1']) {
+      enter('shop', { ...files, '.env': `PASSWORD=${password}` });
+      await run(UP, 0, 'n');
+    }
+    setData('shop');
+    clone('fresh/shop');
+    enter('fresh/shop', files);
+    const refusal = /before: .env; now: no .env\n.*change: PASSWORD\n/;
+    assert.match(await run(UP, 1), refusal);
+    await run(['down'], 0, 'n');
+    for (const command of [UP, ['compose', 'run', '--rm', 'web']])
+      assert.match(await run(command, 1), refusal);
+    await run([...UP, '-p', 'shop']);
+    await run(UP, 0, 'n');
+  });
+
+test('the shell may give the values of a missing .env, and the stack still remembers the file', async (t) => {
+  const { cli, clone, enter, run, running } = await aTeam(t);
+  clone('shop');
+  enter('shop', { '.env': 'PASSWORD=PLANTED1\nUNUSED_TOKEN=PLANTED3' });
+  await run(UP);
+  clone('job/shop');
+  cli.env['PASSWORD'] = 'PLANTED1';
+  assert.doesNotMatch(await run(UP, 0, 'n'), /warning: stack/);
+  cli.env['PASSWORD'] = 'PLANTED2';
+  assert.match(await run(UP, 1), /now: no .env/);
+  delete cli.env['PASSWORD'];
+  assert.match(await run(UP, 1), /now: no .env/);
+  assert.match(await run(['compose', 'create']), /nothing to create: stack shop was deployed from .env/);
+  assert.equal(running(), 'PASSWORD=PLANTED1');
 });
