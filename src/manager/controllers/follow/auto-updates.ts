@@ -12,7 +12,7 @@ import { withoutDigest } from '../../../model/image-reference.ts';
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { automaticRefusal } from '../../admission/spec-checks.ts';
 import type { FollowContext } from '../../calls/context.ts';
-import { stackAction } from '../stacks/deployment.ts';
+import { stackAction } from '../stacks/recording.ts';
 import { commitPrepared } from '../stacks/staging.ts';
 import {
   addRevisions,

@@ -23,7 +23,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { Rounds } from '../rounds.ts';
-import { stackAction } from '../stacks/deployment.ts';
+import { stackAction } from '../stacks/recording.ts';
 import { commitPrepared, commitWhole } from '../stacks/staging.ts';
 import { formerKeysAfter } from './drafts.ts';
 import { deletePod } from './eviction.ts';

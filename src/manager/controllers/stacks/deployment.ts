@@ -1,9 +1,6 @@
 /**
  * Turns a target into the actions of one deployment, and its description.
- * Invariants:
- * - Planning and applying run the same code, so a plan finds every error that applying would.
- * - A deployment that changes nothing makes no revision.
- * - What ran before a deployment is a revision: if the current one does not describe it, it is adopted first.
+ * Invariant: planning and applying run the same code, so a plan finds every error that applying would.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { SwarmdError } from '../../../base/errors.ts';
@@ -15,12 +12,10 @@ import { NEW_META } from '../../../model/meta.ts';
 import type { Network, Service } from '../../../model/objects.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
-import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { Stack, StoredRevision } from '../../../model/stack/objects.ts';
 import { type ExistingObjects, undeployable } from '../../../stacks/plan/diff.ts';
 import { type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
 import { type DeploymentPlan, planDeployment } from '../../../stacks/plan/plan.ts';
-import { rejectionError } from '../../calls/commit.ts';
 import { type DeploymentLogins, deploymentLogins } from '../../calls/stack-logins.ts';
 import { requireNoCycle } from '../../admission/service-conflicts.ts';
 import { withUpdater } from '../../admission/spec-checks.ts';
@@ -40,26 +35,13 @@ import { outlivedFileWarnings, withMarkedVolumes } from '../../planning/update/u
 import { describeChanges, planDigest } from './changes.ts';
 import { conflictsOf } from './checks.ts';
 import {
-  addRevisions,
-  hasServices,
-  type NewRevision,
   objectPartsOf,
-  packageOf,
   retainPayload,
   revisionOf,
   revisionsOf,
   servicesOf,
-  versionedOf,
 } from '../../records/stacks/revisions.ts';
-import {
-  differingServices,
-  objectsOf,
-  packageIn,
-  packageRevisionNumber,
-  type StackSnapshot,
-  type TakeSnapshot,
-  takeSnapshot,
-} from '../../records/stacks/snapshot.ts';
+import type { TakeSnapshot } from '../../records/stacks/snapshot.ts';
 import { removal, serviceOf } from '../../calls/service-specs.ts';
 import { newUid } from '../../../model/kubernetes/objects.ts';
 import {
@@ -67,7 +49,6 @@ import {
   undoneWriteWarnings,
   dropLaterHelmRecords,
 } from '../../records/stacks/kubernetes-objects.ts';
-import { formerKeysAfter } from '../kubernetes/drafts.ts';
 import { restored, undoneFileWarnings } from './restored.ts';
 import { retriedServices, retriedSlots } from './retries.ts';
 import { secretWarnings } from './volume-secrets.ts';
@@ -78,6 +59,7 @@ import { adoptionWarnings, withKeysAdopted } from './adopted-keys.ts';
 import { restoredSecurityWarnings } from '../../state/pod-security.ts';
 import { checkoutsAfter } from './checkouts.ts';
 import { leftVolumeWarnings } from './left-volumes.ts';
+import { stackAction, withRevisions } from './recording.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;
@@ -448,168 +430,4 @@ function objectActions(
         ({ kind: 'delete', table: kind, id: object.id, expect: object.meta.version }) as const,
     ),
   ];
-}
-
-/** Adds the stack and its new revisions to the changes of objects. */
-function withRevisions(
-  context: DeploymentContext,
-  request: DeploymentRequest,
-  plan: DeploymentPlan,
-  pruned: readonly StackFile[],
-  actions: readonly Action[],
-): Action[] {
-  const { view, random } = context;
-  const { stack: name } = request;
-  const stack = view.get('stack', name);
-  const current = revisionOf(view, name, stack?.revision ?? 0);
-  const takePart = request.with?.part?.snapshots(current, actions);
-  const { before, adoptedAs } = stateBefore(view, name, current, takePart);
-  const take = (): StackSnapshot => (takePart ?? takeSnapshot)(view, plan.definition);
-  const after = actions.length === 0 ? take() : snapshotAfter(context, take, actions);
-  const recorded = servicesOf(view, current, before);
-  const hasRun = hasServices(view, current, before);
-  // What a failed deployment left behind is not worth returning to.
-  const adopts =
-    hasRun &&
-    request.failure === undefined &&
-    (current === undefined ||
-      (actions.length > 0 && differingServices(recorded, before.services).length > 0));
-  const added: NewRevision[] = [];
-  if (adopts) {
-    const note = current === undefined ? '' : 'changed by other commands';
-    added.push({ number: adoptedAs, cause: 'adopted', note, snapshot: before });
-  }
-  const last = added[0]?.number ?? current?.number ?? (before.package === undefined ? 0 : adoptedAs);
-  const isNew =
-    actions.length > 0 ||
-    request.failure !== undefined ||
-    !deepEqual(before.package, after.package) ||
-    (!adopts && differingServices(recorded, after.services).length > 0);
-  if (isNew)
-    added.push({
-      number: last + 1,
-      ...causeOf(request),
-      ...credentialsOf(view, plan.removed),
-      snapshot: after,
-    });
-  const revision = added.at(-1)?.number;
-  if (revision === undefined) return [];
-  const { atomic: earlier, ...rest } = stack ?? { id: name, meta: NEW_META, revision };
-  const previous = hasRun ? last : 0;
-  const atomic =
-    actions.length === 0 && request.failure === undefined
-      ? earlier
-      : atomicOf(context, request, earlier, { revision, previous });
-  const leaving = actions.flatMap((one) =>
-    one.kind === 'delete' && one.table === 'kubernetesObject' ? (view.get(one.table, one.id) ?? []) : [],
-  );
-  const object: Stack = {
-    ...rest,
-    ...formerKeysAfter(stack, leaving),
-    ...checkoutsAfter(view, stack, request),
-    ...request.with?.stack,
-    revision,
-    ...(atomic === undefined ? {} : { atomic }),
-  };
-  const removed = pruned.map((file) => file.object);
-  return [
-    stackAction(stack, object),
-    ...actions,
-    ...addRevisions(view, name, added, removed, () => newId(random)),
-  ];
-}
-
-export function stackAction(current: Stack | undefined, object: Stack): Action {
-  if (current === undefined) return { kind: 'create', table: 'stack', object };
-  return { kind: 'update', table: 'stack', object, expect: current.meta.version };
-}
-
-/** What runs now, and the number that it would get as a revision. */
-export function stateBefore(
-  view: StateView,
-  name: string,
-  current: StoredRevision | undefined,
-  takePart?: TakeSnapshot,
-): { readonly before: StackSnapshot; readonly adoptedAs: number } {
-  // The last revision that 0.1.0 recorded of a package is what runs, so adoption keeps its number.
-  const [legacy] = (current === undefined ? objectsOf(view, name).configs : [])
-    .filter((config) => packageRevisionNumber(config) > 0)
-    .sort((a, b) => packageRevisionNumber(b) - packageRevisionNumber(a));
-  const from = legacy === undefined ? packageOf(view, current) : packageIn(legacy);
-  const none = { networks: [], secrets: [], configs: [] };
-  const before = (takePart ?? takeSnapshot)(view, {
-    name,
-    ...none,
-    external: none,
-    versioned: current && !takePart ? versionedOf(view, current) : { secrets: [], configs: [] },
-    origins: current?.origins ?? {},
-    ...(from === undefined ? {} : { package: from }),
-  });
-  return {
-    before,
-    adoptedAs: legacy === undefined ? (current?.number ?? 0) + 1 : packageRevisionNumber(legacy),
-  };
-}
-
-function snapshotAfter(
-  context: DeploymentContext,
-  take: () => StackSnapshot,
-  actions: readonly Action[],
-): StackSnapshot {
-  const snapshots: StackSnapshot[] = [];
-  context.view.tentatively(context.nowMs(), (apply) => {
-    const refusal = apply(actions);
-    if (refusal !== null) throw rejectionError(refusal);
-    snapshots.push(take());
-  });
-  return snapshots[0] as StackSnapshot;
-}
-
-function causeOf({
-  revision,
-  note,
-  failure,
-  isRollback = false,
-}: DeploymentRequest): Pick<NewRevision, 'cause' | 'note'> {
-  if (revision === null && failure === undefined)
-    return { cause: isRollback ? 'rollback' : 'deploy', note: note ?? '' };
-  const target = revision === null ? 'services removed' : `to revision ${revision}`;
-  const reason = failure ?? note ?? '';
-  return { cause: 'rollback', note: reason === '' ? target : `${target}: ${reason}` };
-}
-
-/** The registry credentials of the services, which a rollback needs again once they are removed. */
-export function credentialsOf(
-  view: StateView,
-  services: readonly Service[],
-): Pick<NewRevision, 'credentials'> {
-  const entries = services.flatMap(({ id, spec }) => {
-    const auths = view.get('credential', id)?.auths;
-    return auths === undefined ? [] : [[spec.name, auths] as const];
-  });
-  return entries.length === 0 ? {} : { credentials: Object.fromEntries(entries) };
-}
-
-/** The stack's watch after a deployment. A newer deployment ends the watch of an older one. */
-function atomicOf(
-  context: DeploymentContext,
-  { failure, atomicTimeoutMs, isLenient, by }: DeploymentRequest,
-  earlier: Stack['atomic'],
-  revisions: { readonly revision: number; readonly previous: number },
-): Stack['atomic'] {
-  if (failure !== undefined && earlier !== undefined)
-    return { ...earlier, state: 'rolled-back', message: failure };
-  if (atomicTimeoutMs === undefined) return undefined;
-  // An undecided deployment is not worth returning to, as long as the revision before it is kept.
-  const inherits = earlier?.state === 'watching' && revisions.revision - earlier.previous < REVISIONS_MAX;
-  const previous = inherits ? earlier.previous : revisions.previous;
-  return {
-    ...revisions,
-    previous,
-    state: 'watching',
-    deadline: context.nowMs() + atomicTimeoutMs,
-    message: '',
-    ...(isLenient && { isLenient }),
-    ...(by === undefined ? {} : { by }),
-  };
 }

@@ -13,7 +13,7 @@ import type { StackContext } from '../../calls/context.ts';
 import type { Change } from '../../state/actions.ts';
 import { Rounds } from '../rounds.ts';
 import { atomicVerdict, migratedServices } from './atomic.ts';
-import { stackAction } from './deployment.ts';
+import { stackAction } from './recording.ts';
 import { deploy } from './methods.ts';
 import { forgetStack } from './removal.ts';
 import { isScopedWrite } from '../../records/stacks/revisions.ts';

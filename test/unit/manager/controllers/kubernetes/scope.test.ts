@@ -14,7 +14,7 @@ import type { ObjectChanges } from '../../../../../src/manager/controllers/kuber
 import { updateImage } from '../../../../../src/manager/controllers/follow/auto-updates.ts';
 import { Trials } from '../../../../../src/manager/controllers/kubernetes/overrides/trials.ts';
 import { scopeOf } from '../../../../../src/manager/controllers/kubernetes/scope.ts';
-import { stateBefore } from '../../../../../src/manager/controllers/stacks/deployment.ts';
+import { stateBefore } from '../../../../../src/manager/controllers/stacks/recording.ts';
 import { pageSnapshots } from '../../../../../src/manager/records/stacks/pages.ts';
 import {
   definitionOf,
