@@ -57,7 +57,7 @@ export async function pinStack(
     unresolved.push(image);
     cluster.report(
       'warning',
-      `cannot resolve the digest of ${image}: services that run it keep their version, but new services may get a different version on each node. Check the image's name and your access to its registry`,
+      `cannot resolve the digest of ${image}: services keep their last version if it is known, and otherwise each node may get a different version. Check the image's name and your access to its registry`,
     );
     return { image };
   };

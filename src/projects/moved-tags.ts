@@ -1,5 +1,5 @@
 /** Keeps a project on its images when their tags move. Under Compose only a pull upgrades `postgres:latest`. */
-import { withoutDigest } from '../model/image-reference.ts';
+import { repositoryOf, withoutDigest } from '../model/image-reference.ts';
 import { clusterDigest } from '../model/images/reference.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../model/objects.ts';
 import { containersOf } from '../model/pod.ts';
@@ -22,8 +22,8 @@ const isOfRegistry = (spec: ServiceSpec): boolean =>
 /** What a tag has meant so far. */
 interface Earlier {
   readonly image: string;
-  /** `pulled`: a node has the newer image. `gone`: none has this one. */
-  readonly state: 'deployed' | 'held' | 'pulled' | 'gone';
+  /** `pulled`: a node has the newer image. `gone`: none has this one. `fallback`: the registry has named no image. */
+  readonly state: 'deployed' | 'held' | 'pulled' | 'gone' | 'fallback';
   readonly platforms?: ServiceSpec['task']['placement']['platforms'];
 }
 
@@ -47,16 +47,16 @@ export function watchingTags(
         'warning',
         `cannot tell which version of ${unknown.join(', ')} last ran on the existing volumes or binds; the registry's version may be newer. To choose the version, write an exact tag in the compose file`,
       );
-    if (!keeps) return services;
     const held = written.flatMap((spec) => {
       const earlier = moved.get(spec.name);
-      return earlier?.state === 'held' ? withImage(spec, earlier) : [];
+      const isKept = earlier?.state === 'fallback' || (keeps && earlier?.state === 'held');
+      return isKept ? withImage(spec, earlier) : [];
     });
     // The earlier image may have other platforms.
     const resolved = held.length === 0 ? [] : await pin(api, held, []);
     return services.map((spec) => {
       const earlier = moved.get(spec.name);
-      if (earlier?.state === 'deployed') return withImage(spec, earlier);
+      if (keeps && earlier?.state === 'deployed') return withImage(spec, earlier);
       return resolved.find(({ name }) => name === spec.name) ?? spec;
     });
   };
@@ -67,7 +67,9 @@ function announce(reporter: Reporter, moved: readonly Earlier[], keeps: boolean)
     const images = [...new Set(group.map(({ image }) => image))];
     const tags = [...new Set(images.map(withoutDigest))].join(', ');
     const upgrading = `upgrading to the registry's newer ${tags}`;
-    if (state === 'pulled') reporter.report('note', `${upgrading}, which a node has pulled`);
+    if (state === 'fallback')
+      reporter.report('note', `using the version of ${tags} that the project last ran`);
+    else if (state === 'pulled') reporter.report('note', `${upgrading}, which a node has pulled`);
     else if (state === 'gone')
       reporter.report(
         'warning',
@@ -131,7 +133,7 @@ async function volumeNames(api: ApiCaller, sources: readonly string[]): Promise<
 
 /**
  * `moved`: by service, the other image that its tag has meant: for itself, for a sibling, or else on the nodes.
- * `unknown`: the tags that start on existing data whose nodes tell of no earlier image.
+ * `unknown`: the tags that start on existing data whose nodes tell of no earlier image, unless the user has changed the tag.
  */
 async function movedTags(
   api: ApiCaller,
@@ -140,11 +142,12 @@ async function movedTags(
   deployed: readonly ServiceSpec[],
 ): Promise<{ moved: Map<string, Earlier>; unknown: string[] }> {
   const byTag = Map.groupBy(deployed.filter(isOfRegistry), tagOf);
+  const deployedTags = new Map(deployed.map((spec) => [spec.name, tagOf(spec)]));
   const open = services.flatMap((spec) => {
     const { image, pullPolicy } = spec.task.container;
     if (image === '' || pullPolicy !== undefined || withoutDigest(image) !== tagOf(spec)) return [];
     if (!isOfRegistry(spec))
-      return image.includes('@') || deployed.some(({ name }) => name === spec.name)
+      return image.includes('@') || deployedTags.get(spec.name) === tagOf(spec)
         ? []
         : { spec, old: undefined };
     const users = byTag.get(tagOf(spec)) ?? [];
@@ -154,7 +157,7 @@ async function movedTags(
   const moved = new Map<string, Earlier>();
   // Only the images of main containers are kept.
   const sidecars = written
-    .filter((spec) => !deployed.some(({ name }) => name === spec.name))
+    .filter((spec) => !deployedTags.has(spec.name))
     .flatMap(({ task }) => containersOf(task).slice(1))
     .filter(({ image, pullPolicy }) => image !== '' && !image.includes('@') && pullPolicy === undefined);
   const stack = services[0]?.labels[STACK_LABEL];
@@ -168,6 +171,11 @@ async function movedTags(
     nodes.filter((node) => holdsData(node, container));
   const unknown = new Set(sidecars.filter((one) => holdersOf(one).length > 0).map(({ image }) => image));
   for (const { spec, old } of open) {
+    if (!isOfRegistry(spec)) {
+      const fallback = fallbackOf(spec, nodes);
+      if (fallback !== undefined) moved.set(spec.name, fallback);
+      continue;
+    }
     const isPulled = pulled.has(imageOf(spec));
     const earlier: Earlier | undefined = old
       ? {
@@ -176,15 +184,35 @@ async function movedTags(
           state: isPulled ? 'pulled' : 'deployed',
         }
       : onNodes(spec, nodes, isPulled);
-    if (earlier === undefined || earlier.image === imageOf(spec)) {
-      const holders = isOfRegistry(spec) ? holdersOf(spec.task.container) : [];
-      if (holders.length > 0 && onNodes(spec, holders, isPulled) === undefined) unknown.add(tagOf(spec));
+    if (earlier !== undefined && earlier.image !== imageOf(spec)) {
+      moved.set(spec.name, earlier);
       continue;
     }
-    // Without the registry's answer, no newer image is known.
-    if (isOfRegistry(spec) || (earlier.state === 'held' && !isPulled)) moved.set(spec.name, earlier);
+    const holders = holdersOf(spec.task.container);
+    const isNewTag =
+      (deployedTags.get(spec.name) ?? tagOf(spec)) !== tagOf(spec) || ranRepository(spec, holders);
+    if (holders.length > 0 && !isNewTag && onNodes(spec, holders, isPulled) === undefined)
+      unknown.add(tagOf(spec));
   }
   return { moved, unknown: [...unknown].sort() };
+}
+
+/** Whether the project has run some tag of the service's repository on these nodes. */
+function ranRepository(spec: ServiceSpec, nodes: readonly NodeInventory[]): boolean {
+  return nodes.some(({ usedImages = [] }) =>
+    usedImages.some(({ image }) => repositoryOf(image) === repositoryOf(tagOf(spec))),
+  );
+}
+
+/** For a tag without a digest: the image that the project last ran, unless an engine has a later or a local image of that name. */
+function fallbackOf(spec: ServiceSpec, nodes: readonly NodeInventory[]): Earlier | undefined {
+  const tagged = nodes.flatMap(({ images }) => images.filter(({ name }) => name === tagOf(spec)));
+  if (tagged.some(({ isLocal, isOriginUnknown }) => isLocal || isOriginUnknown)) return undefined;
+  const latest = onNodes(spec, nodes, false)?.image;
+  const used = nodes
+    .flatMap(({ usedImages = [] }) => usedImages)
+    .find(({ image, isHeld }) => isHeld && image === latest);
+  return used && { image: used.image, state: 'fallback' };
 }
 
 /** What the project ran or an engine has tagged, whichever is later. The node with the service's data comes first. */

@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { withoutDigest } from '../../../model/image-reference.ts';
+import { repositoryOf, withoutDigest } from '../../../model/image-reference.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import type { InventoryQuery, UsedImage } from '../../../model/stack/project.ts';
@@ -35,18 +35,37 @@ export async function recordUsedImage(
   }
 }
 
-/** For the tags of the query that last ran with a digest. */
+/** For the tags of the query that last ran with a digest. For any other tag, the stack's latest image of that repository. */
 export async function usedImages(
   dataDir: string,
   { stack, images }: InventoryQuery,
 ): Promise<Omit<UsedImage, 'isHeld'>[]> {
   const used = [];
+  const repositories = new Set<string>();
   for (const tag of new Set(images.map(withoutDigest))) {
     const path = pathOf(dataDir, stack, tag);
     const image = await readFile(path, 'utf8').catch(() => '');
     if (image.startsWith(`${tag}@`)) used.push({ image, usedAt: (await stat(path)).mtimeMs });
+    else repositories.add(repositoryOf(tag));
+  }
+  for (const { image } of used) repositories.delete(repositoryOf(image));
+  if (repositories.size === 0) return used;
+  for (const { path, usedAt } of (await newestFirst(dataDir)).slice(0, USED_IMAGES_MIN)) {
+    const image = await readFile(path, 'utf8').catch(() => '');
+    if (path === pathOf(dataDir, stack, withoutDigest(image)) && repositories.delete(repositoryOf(image)))
+      used.push({ image, usedAt });
   }
   return used;
+}
+
+async function newestFirst(dataDir: string): Promise<{ readonly path: string; readonly usedAt: number }[]> {
+  const records = [];
+  for (const name of await readdir(directoryOf(dataDir)).catch(() => [])) {
+    const path = join(directoryOf(dataDir), name);
+    const stats = await stat(path).catch(() => null);
+    if (stats !== null) records.push({ path, usedAt: stats.mtimeMs });
+  }
+  return records.sort((a, b) => b.usedAt - a.usedAt);
 }
 
 /**
@@ -58,15 +77,9 @@ export async function forgetUsedImages(
   isHeld: (image: string) => Promise<boolean>,
   { min, max } = { min: USED_IMAGES_MIN, max: USED_IMAGES_MAX },
 ): Promise<void> {
-  const records: { readonly path: string; readonly usedAt: number }[] = [];
-  for (const name of await readdir(directoryOf(dataDir)).catch(() => [])) {
-    const path = join(directoryOf(dataDir), name);
-    const stats = await stat(path).catch(() => null);
-    if (stats !== null) records.push({ path, usedAt: stats.mtimeMs });
-  }
   const held = new Map<string, boolean>();
   let kept = min;
-  for (const { path, usedAt } of records.toSorted((a, b) => b.usedAt - a.usedAt).slice(min)) {
+  for (const { path, usedAt } of (await newestFirst(dataDir)).slice(min)) {
     const image = await readFile(path, 'utf8').catch(() => '');
     if (!held.has(image)) held.set(image, image.includes('@') && (await isHeld(image)));
     if (held.get(image) === true && kept++ < max) continue;

@@ -1015,7 +1015,39 @@ test('after down, a tag means the image that the nodes hold', async (t) => {
   vm.images.set(imageOf('3'), {});
   assert.match(await runs('3', 'compose', 'up'), /which a node has pulled/);
   cli.askEngine = (path) => ({ status: path.startsWith('/distribution/') ? 500 : 404, body: null });
+  cli.node.caller = admin;
+  for (const command of [['compose', 'up'], ['up']]) {
+    const output = await runs('2', ...command);
+    assert.match(output, /note: using the version of x that the project last ran/);
+    assert.doesNotMatch(output, /newer/);
+  }
+  cli.node.caller = aCaller('deployer');
   await runs('2', 'compose', 'up');
+  await runs('2', 'up');
+});
+
+test('a new tag on existing data gets no warning, also after down', async (t) => {
+  const { cli, far, write, run, down } = await site(t);
+  const digest = `sha256:${'3'.repeat(64)}`;
+  cli.askEngine = (path) => ({
+    status: path.startsWith('/distribution/') ? 200 : 404,
+    body: { Descriptor: { digest } },
+  });
+  const warns = async (image: string): Promise<boolean> => {
+    write({ db: { image, volumes: ['data:/data'] } });
+    return (await run(0, 'up', '--no-wait')).includes('cannot tell which version');
+  };
+  far.volumes.set('shop_data', OWN);
+  assert.deepEqual([await warns('shop:3'), await warns('shop:4')], [true, false]);
+  const task = {
+    id: 't',
+    serviceAnnotations: { labels: OWN },
+    spec: { container: { image: `shop:4@${digest}` } },
+  };
+  await recordUsedImage(join(cli.cwd, 'far'), task as never);
+  await down(0);
+  cli.node.plan();
+  assert.equal(await warns('shop:5'), false);
 });
 
 test('ports are not published from internal networks, unless they were deployed so', async (t) => {
