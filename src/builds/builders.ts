@@ -1,6 +1,7 @@
 /** The two builders: BuildKit through `docker buildx`, and the engine's classic builder through its API. */
-import { stat } from 'node:fs/promises';
-import { resolve } from 'node:path';
+import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
 import { errorMessage, failedPrecondition } from '../base/errors.ts';
 import type { BuildRecipe } from '../model/images/recipe.ts';
 import { isRemoteContext } from '../stacks/compose/service/build.ts';
@@ -26,6 +27,8 @@ export interface BuildJob {
   readonly platform: string;
   /** A source policy, which only BuildKit enforces. */
   readonly policyFile?: string | undefined;
+  /** BuildKit reuses its copy of a context only under the same key. The classic builder keeps no copy. */
+  readonly contextKey?: string | undefined;
   onOutput(text: string): void;
 }
 
@@ -95,6 +98,14 @@ export function buildxCommand(
 
 async function buildWithBuildx(buildx: readonly string[], user: BuildUser, job: BuildJob): Promise<void> {
   const { args, env } = buildxCommand(job.image, job.recipe);
+  await using cleanup = new AsyncDisposableStack();
+  if (job.contextKey !== undefined) {
+    // No flag names the copy: buildx derives the name from this file, or else from a random id.
+    const directory = await mkdtemp(join(tmpdir(), 'swarmd-'));
+    cleanup.defer(() => rm(directory, { recursive: true, force: true }));
+    await writeFile(join(directory, '.buildNodeID'), job.contextKey);
+    env['BUILDX_CONFIG'] = directory;
+  }
   const settings = {
     ...user.env,
     ...env,

@@ -21,7 +21,7 @@ import { readIgnored } from './context.ts';
 import { BuilderReport } from './context-use.ts';
 import { readDockerfile, usedImages } from './dockerfile.ts';
 import { privateTag, untagImage } from './engine-tags.ts';
-import { digestInputs, type FinishedBuild } from './inputs.ts';
+import { contextKey, digestInputs, type FinishedBuild } from './inputs.ts';
 import { buildError, inBuildOrder } from './order.ts';
 
 const CLEANUP_TIMEOUT_MS = 10_000;
@@ -70,13 +70,14 @@ export async function buildOnEngine(
     // A build that failed has no image.
     cleanup.defer(() => untagImage(engineHost, tag, AbortSignal.timeout(CLEANUP_TIMEOUT_MS)).catch(() => {}));
     const [report, startedAt] = [new BuilderReport(), Date.now()];
+    const key = await contextKey(recipe);
     await site
       .showing(image, (show) => {
         const onOutput = (text: string): void => {
           report.write(text);
           show(text);
         };
-        return builder(user, { image: tag, recipe, engineHost, platform, onOutput });
+        return builder(user, { image: tag, recipe, engineHost, platform, contextKey: key, onOutput });
       })
       .catch((error: unknown) => {
         user.signal.throwIfAborted();

@@ -3,7 +3,7 @@
  * @needs images
  */
 import assert from 'node:assert/strict';
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { busyboxEntries, importImage, rootEntries } from '../../examples/voting/lib/node-image.ts';
@@ -136,6 +136,26 @@ test('the same files keep their image on an engine without the cache, until --no
   const image = await up(third);
   assert.deepEqual([await up(second), await up(builder)], [image, image]);
   assert.notEqual(await up(second, '--no-cache'), image);
+});
+
+test("a directory's mode, and an edit that keeps the size and mtime, reach the image", async () => {
+  const directory = join(builder.host.directory, 'unseen');
+  const [compose, file] = [join(directory, 'compose.yml'), join(directory, 'src/sub/file')];
+  mkdirSync(dirname(file), { recursive: true, mode: 0o755 });
+  const build = { context: '.', dockerfile_inline: 'FROM base\nCOPY src /src' };
+  writeFileSync(compose, JSON.stringify({ services: { web: { image: 'unseen', build } } }));
+  const built = async (text: string, mode: number): Promise<string> => {
+    writeFileSync(file, text);
+    utimesSync(file, 1, 1);
+    chmodSync(dirname(file), mode);
+    await builder.daemon.run('compose', '-f', compose, 'build');
+    const script = 'echo $(cat /src/sub/file) $(stat -c %a /src/sub)';
+    return (await builder.docker('run', '--rm', '--network=none', 'unseen', 'sh', '-c', script)).trim();
+  };
+  assert.deepEqual(
+    [await built('a', 0o755), await built('b', 0o755), await built('b', 0o700)],
+    ['a 755', 'b 755', 'b 700'],
+  );
 });
 
 test('a pushed image starts on a node that never had it after its source is lost', async () => {

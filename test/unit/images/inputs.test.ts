@@ -1,11 +1,11 @@
 /** What decides whether a command's build keeps the stack's earlier image. */
 import assert from 'node:assert/strict';
-import { chmodSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { chmodSync, mkdtempSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { BuilderReport, readPrefixes } from '../../../src/builds/context-use.ts';
-import { digestInputs } from '../../../src/builds/inputs.ts';
+import { contextKey, digestInputs } from '../../../src/builds/inputs.ts';
 import { inBuildOrder } from '../../../src/builds/order.ts';
 import { keptImage, naming } from '../../../src/manager/controllers/images/names.ts';
 import { listImages, registration } from '../../../src/manager/controllers/images/records.ts';
@@ -47,6 +47,28 @@ test('the inputs are the same in another directory, beside unread files, and wit
   const first = (await inputs()) ?? assert.fail();
   assert.equal(await inputs({ 'app/b.md': '', 'app.log': '', 'data/1': '' }), first);
   assert.equal(await inputs({}, pruned(2)), first);
+});
+
+test("a change that BuildKit's copy of the context would miss gives another key, and an ordinary edit does not", async () => {
+  const context = mkdtempSync(join(root, 'key-'));
+  const key = async () => (await contextKey({ ...RECIPE, context })) ?? assert.fail();
+  const backdated = (name: string, text: string) => {
+    writeFiles(context, { [name]: text });
+    utimesSync(join(context, name), 1, 1);
+    return key();
+  };
+  const edited = (text: string) => {
+    for (const [name, content] of Object.entries({ ...FILES, 'app/a': text }))
+      writeFileSync(join(context, name), content);
+    return key();
+  };
+  writeFiles(context, FILES);
+  const keys = [await edited('1')];
+  assert.equal(await edited('2'), keys[0]);
+  chmodSync(join(context, 'app'), 0o777);
+  keys.push(await key(), await backdated('app/a', '1'), await backdated('app/a', '2'));
+  for (const end of '12') keys.push(await backdated('Dockerfile', FILES.Dockerfile + end));
+  assert.equal(new Set(keys).size, keys.length);
 });
 
 test('a file, a mode, a linked file, a setting or a base image gives other inputs', async () => {
