@@ -53,7 +53,8 @@ export function watchValues(values: SourceValues, files: CommitFiles): ValueUse 
       // `env_file: .env` passes every variable on.
       const isUsed = (name: string): boolean => lookedUp.has(name) || read.has(dotEnv);
       const opened = new Set([...composeFile, ...envFile, ...read].map(real));
-      const sources = [...opened, ...(plan ? deliveredPaths(plan).map(real) : [])];
+      const delivered = plan ? deliveredPaths(plan).map(real) : [];
+      const sources = [...opened, ...delivered];
       const contexts = plan ? contextPaths(plan).map(real) : [];
       const isOutside = (places: readonly string[], path: string): boolean =>
         places.every((place) => pathInside(place, join(ROOT, path)) === null);
@@ -61,9 +62,15 @@ export function watchValues(values: SourceValues, files: CommitFiles): ValueUse 
       const unused = unread.filter((path) => isOutside(contexts, path));
       const unpacked = unread.filter((path) => !unused.includes(path) && packed?.has(path) === false);
       const losers = new Set([dotEnv, ...envFile].map(real));
-      const definers = [...opened].map((path) => ({
+      const isInBuild = (path: string): boolean =>
+        packed?.has(path) ?? (values.files[path]?.isNamed === true && !isOutside(contexts, path));
+      const passed = valueNames(values)
+        .files.filter((path) => !isOutside(delivered, path) || isInBuild(path))
+        .map(real);
+      const definers = [...new Set([...opened, ...passed])].map((path) => ({
         path: relative(ROOT, path),
         loses: losers.has(path) && (path === real(dotEnv) || !read.has(path)),
+        isPassed: passed.includes(path),
         variables: variablesIn(files, path),
       }));
       return [
@@ -82,11 +89,13 @@ export function watchValues(values: SourceValues, files: CommitFiles): ValueUse 
   };
 }
 
-/** A file that the project has read, and what it defines if it is a file of variables. */
+/** A file that the project has read or passes on, and what it defines if it is a file of variables. */
 interface Definer {
   readonly path: string;
   /** A kept variable wins over this file. */
   readonly loses: boolean;
+  /** A service or a build gets the whole file, and may read any variable from it. */
+  readonly isPassed: boolean;
   readonly variables: ReadonlyMap<string, string>;
 }
 
@@ -118,7 +127,7 @@ function variableWarnings(
     );
   });
   const isDefined = (name: string): boolean =>
-    definers.some(({ loses, variables: own }) => !loses && own.has(name));
+    definers.some(({ loses, isPassed, variables: own }) => (isPassed || !loses) && own.has(name));
   const unused = names.filter((name) => !isUsed(name) && !isDefined(name));
   return [
     ...conflicts,

@@ -146,6 +146,26 @@ test('a kept file in a build context counts as used only if a build got it', () 
   assert.match(use.warnings('shop', project, plan).join(), /^nothing uses the file ignored; a build gets it/);
 });
 
+test('the variables of a kept file count as used if a service or a build gets the file', () => {
+  const values = {
+    variables: { A: '1', B: '2' },
+    files: { '.env': { data: btoa('A=1'), mode: 0o600, isNamed: true } },
+  };
+  const warnings = (binds: object[], packed: string[]): string => {
+    const use = watchValues(values, new CommitFiles(objectsOf({}), values.files));
+    use.onPacked(new Set(packed));
+    const project = { input: { directory: ROOT }, files: { composeFile: [], envFile: [`${ROOT}/.env`] } };
+    return use.warnings('shop', project, { binds, builds: [] }).join();
+  };
+  assert.match(warnings([], []), /^nothing uses the variable A.*B;/);
+  for (const text of [
+    warnings([], ['.env']),
+    warnings([{ source: `${ROOT}/.env` }], []),
+    warnings([{ source: ROOT }], []),
+  ])
+    assert.match(text, /^nothing uses the variable B;[^,]*$/);
+});
+
 test('a named file is in the build context unless it has the content of a declared secret', () => {
   const file = (text: string) => ({ data: btoa(text), mode: 0o600, isNamed: true });
   const kept = { password: file('PLANTED'), bound: file('A=1'), marker: file('') };
