@@ -28,7 +28,7 @@ import { pushedImages } from '../../calls/service-specs.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
-import type { DeploymentRequest } from '../stacks/deployment.ts';
+import type { DeploymentRequest } from '../stacks/request.ts';
 import type { StoredAttempt } from '../../../model/follow/attempt.ts';
 import { servicesOfCommit } from './commit-services.ts';
 import { filesDigest, revisionNote } from './core/source.ts';

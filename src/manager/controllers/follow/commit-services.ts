@@ -6,7 +6,7 @@ import type { StackTarget } from '../../../model/stack/api.ts';
 import { withChoices } from '../../../model/stack/manifests.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import type { LoadedCommit } from '../../calls/repositories.ts';
-import type { DeploymentRequest } from '../stacks/deployment.ts';
+import type { DeploymentRequest } from '../stacks/request.ts';
 import { planStack } from '../stacks/methods.ts';
 
 /** Warnings are stored in the cluster's state. */

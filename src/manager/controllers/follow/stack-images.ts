@@ -21,7 +21,7 @@ import { isEmptyAuth } from '../../calls/credentials.ts';
 import { loginHolders, loginsOf } from '../../calls/stack-logins.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
-import type { DeploymentRequest } from '../stacks/deployment.ts';
+import type { DeploymentRequest } from '../stacks/request.ts';
 import { stackInventory } from '../stacks/inventory.ts';
 import { pullStack } from '../stacks/methods.ts';
 import { lookupNodes, storedAuth } from './core/auto-update.ts';

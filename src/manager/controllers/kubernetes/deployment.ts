@@ -40,12 +40,8 @@ import type { Action } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { Follower, StateView } from '../../state/view.ts';
-import {
-  type Deployment,
-  type DeploymentContext,
-  type DeploymentRequest,
-  prepareDeployment,
-} from '../stacks/deployment.ts';
+import { type Deployment, prepareDeployment } from '../stacks/deployment.ts';
+import type { DeploymentContext, DeploymentRequest } from '../stacks/request.ts';
 import { formerKeysAfter, type ObjectChanges, objectsAfter, writtenObjects } from './drafts.ts';
 import { isOfTask, keepOverrides, type Kept, withUpdaterRights } from './overrides/keep.ts';
 import { networkWarnings } from './network-warnings.ts';

@@ -4,26 +4,22 @@
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { SwarmdError } from '../../../base/errors.ts';
-import type { Random } from '../../../base/random.ts';
-import type { Caller } from '../../../model/access/caller.ts';
 import { withRejectedDigest } from '../../../model/follow/auto-update.ts';
 import { newId, type NetworkId, type ServiceId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import type { Network, Service } from '../../../model/objects.ts';
-import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
+import type { StackChanges } from '../../../model/stack/api.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
-import type { Stack, StoredRevision } from '../../../model/stack/objects.ts';
-import { type ExistingObjects, undeployable } from '../../../stacks/plan/diff.ts';
+import type { StoredRevision } from '../../../model/stack/objects.ts';
+import { undeployable } from '../../../stacks/plan/diff.ts';
 import { type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
 import { type DeploymentPlan, planDeployment } from '../../../stacks/plan/plan.ts';
 import { type DeploymentLogins, deploymentLogins } from '../../calls/stack-logins.ts';
 import { requireNoCycle } from '../../admission/service-conflicts.ts';
 import { withUpdater } from '../../admission/spec-checks.ts';
 import { cancelRemovals } from '../../planning/dependencies/networks.ts';
-import type { ServiceSpec } from '../../../model/spec.ts';
 import { requireNoRestore, reservedServiceId } from '../../state/stack-operations.ts';
 import { skipDependants } from '../../planning/dependencies/restarts.ts';
-import type { DraftStore } from '../../planning/forecast/forecast.ts';
 import type { Action } from '../../state/actions.ts';
 import { serviceStopWarnings } from '../../planning/forecast/stop-warnings.ts';
 import { hostnameWarnings } from '../../planning/forecast/hostname-warnings.ts';
@@ -41,7 +37,6 @@ import {
   revisionsOf,
   servicesOf,
 } from '../../records/stacks/revisions.ts';
-import type { TakeSnapshot } from '../../records/stacks/snapshot.ts';
 import { removal, serviceOf } from '../../calls/service-specs.ts';
 import { newUid } from '../../../model/kubernetes/objects.ts';
 import {
@@ -60,46 +55,7 @@ import { restoredSecurityWarnings } from '../../state/pod-security.ts';
 import { checkoutsAfter } from './checkouts.ts';
 import { leftVolumeWarnings } from './left-volumes.ts';
 import { stackAction, withRevisions } from './recording.ts';
-
-export interface DeploymentContext {
-  readonly view: DraftStore;
-  readonly random: Random;
-  nowMs(): number;
-}
-
-/** A validated target, and how to apply it. */
-export interface DeploymentRequest extends StackTarget {
-  readonly note?: string;
-  readonly baseRevision?: number;
-  readonly atomicTimeoutMs?: number;
-  /** @see AtomicDeployment.isLenient */
-  readonly isLenient?: true;
-  /** The services that a rollback leaves at the current revision. */
-  readonly spared?: readonly string[];
-  readonly registryAuth?: Readonly<Record<string, string>>;
-  /** Set if it deploys a commit of the repository that the stack follows. */
-  readonly isFromSource?: true;
-  /** The definition is that of an earlier commit with new values, so the stack remains rolled back. */
-  readonly isRollback?: boolean;
-  /** Set if this is the rollback of an atomic deployment: why it failed. */
-  readonly failure?: string;
-  /** Set by a restore: the revision that comes back with its data. That of a backup is in no history. */
-  readonly restored?: StoredRevision;
-  /** The non-admin for whom it is made. */
-  readonly by?: Caller;
-  /** What changes together with the definition. `written` are the services that the deployment writes, by name. */
-  readonly with?: {
-    readonly stack: Pick<Stack, 'formerKeys' | 'isReachGiven'>;
-    readonly rescaled: ReadonlySet<string>;
-    readonly amend?: (spec: ServiceSpec) => ServiceSpec;
-    /** Set if the definition is about a part of the stack: all that it can meet, and how to record it. */
-    readonly part?: {
-      readonly existing: ExistingObjects;
-      snapshots(current: StoredRevision | undefined, actions: readonly Action[]): TakeSnapshot;
-    };
-    objectActions(written: ReadonlyMap<string, Service>): Action[];
-  };
-}
+import type { DeploymentContext, DeploymentRequest } from './request.ts';
 
 export interface Deployment {
   readonly plan: StackChanges;

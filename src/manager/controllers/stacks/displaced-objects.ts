@@ -5,12 +5,8 @@
 import { undeployable } from '../../../stacks/plan/diff.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
-import {
-  type Deployment,
-  type DeploymentContext,
-  type DeploymentRequest,
-  prepareDeployment,
-} from './deployment.ts';
+import { type Deployment, prepareDeployment } from './deployment.ts';
+import type { DeploymentContext, DeploymentRequest } from './request.ts';
 import { objectRelease } from '../kubernetes/claims/removal.ts';
 
 /** Like {@link prepareDeployment}. If it changes a derived service, the objects from files are forgotten. */

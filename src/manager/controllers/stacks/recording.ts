@@ -35,7 +35,7 @@ import {
 } from '../../records/stacks/snapshot.ts';
 import { formerKeysAfter } from '../kubernetes/drafts.ts';
 import { checkoutsAfter } from './checkouts.ts';
-import type { DeploymentContext, DeploymentRequest } from './deployment.ts';
+import type { DeploymentContext, DeploymentRequest } from './request.ts';
 
 /** Adds the stack and its new revisions to the changes of objects. */
 export function withRevisions(

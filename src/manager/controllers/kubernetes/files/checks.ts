@@ -24,7 +24,7 @@ import { stackOf } from '../../../admission/patterns.ts';
 import { objectsOf } from '../../../records/stacks/snapshot.ts';
 import { kubernetesIndex } from '../../../state/kubernetes-index.ts';
 import type { StateView } from '../../../state/view.ts';
-import type { DeploymentRequest } from '../../stacks/deployment.ts';
+import type { DeploymentRequest } from '../../stacks/request.ts';
 import { storageOf } from '../../stacks/volume-secrets.ts';
 import { placeOf } from './places.ts';
 

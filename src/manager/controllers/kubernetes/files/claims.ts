@@ -9,7 +9,7 @@ import type { FileObject } from '../../../../stacks/formats/kubernetes/apply/fil
 import { kubernetesIndex } from '../../../state/kubernetes-index.ts';
 import type { StateView } from '../../../state/view.ts';
 import { claimUsers, mayHaveData, storesClaims } from '../../../state/volume-claims.ts';
-import type { DeploymentRequest } from '../../stacks/deployment.ts';
+import type { DeploymentRequest } from '../../stacks/request.ts';
 import { remainderOf } from '../claims/removal.ts';
 import { placeOf } from './places.ts';
 

@@ -16,7 +16,7 @@ import { countersOf, objectWrite, writtenDigest } from '../../../records/stacks/
 import type { Action } from '../../../state/actions.ts';
 import { kubernetesIndex } from '../../../state/kubernetes-index.ts';
 import type { StateView } from '../../../state/view.ts';
-import type { DeploymentContext } from '../../stacks/deployment.ts';
+import type { DeploymentContext } from '../../stacks/request.ts';
 import { lastFiles } from '../drafts.ts';
 import { withAuthors, withReturned } from './authors.ts';
 import { withField } from './edits.ts';

@@ -6,7 +6,7 @@ import type { FieldDigests, KubernetesObject } from '../../../../model/kubernete
 import type { Service } from '../../../../model/objects.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import type { StateView } from '../../../state/view.ts';
-import type { DeploymentContext } from '../../stacks/deployment.ts';
+import type { DeploymentContext } from '../../stacks/request.ts';
 import { ClaimBinder } from '../claims/binding.ts';
 import { type Derived, deriveServices } from '../deployment.ts';
 import { objectsAfter } from '../drafts.ts';

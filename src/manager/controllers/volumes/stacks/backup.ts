@@ -23,7 +23,7 @@ import type { Action } from '../../../state/actions.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { defaultTarget, policyOf, wasOptedOut } from '../../../state/volume-policy.ts';
-import type { DeploymentContext } from '../../stacks/deployment.ts';
+import type { DeploymentContext } from '../../stacks/request.ts';
 import { credentialsOf, stateBefore } from '../../stacks/recording.ts';
 import { requireData } from '../core/drafts.ts';
 import { findVolume } from '../core/lookup.ts';

@@ -11,7 +11,7 @@ import { isHome, isOfSystem, NO_HOME, pathOn } from '../../../../model/volumes/d
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { managedVolume, managedVolumesNamed } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import type { DeploymentContext } from '../../stacks/deployment.ts';
+import type { DeploymentContext } from '../../stacks/request.ts';
 import { newVolume, nodesWith, recordsAt } from '../core/adoption.ts';
 import { readerOf } from '../core/drafts.ts';
 import { findVolume } from '../core/lookup.ts';

@@ -26,7 +26,8 @@ import { dirtyCheck } from '../../../planning/update/dirty.ts';
 import { objectsOf } from '../../../records/stacks/snapshot.ts';
 import type { Action } from '../../../state/actions.ts';
 import type { StateView } from '../../../state/view.ts';
-import { type Deployment, type DeploymentContext, prepareDeployment } from '../../stacks/deployment.ts';
+import { type Deployment, prepareDeployment } from '../../stacks/deployment.ts';
+import type { DeploymentContext } from '../../stacks/request.ts';
 import { put, remove } from '../core/records.ts';
 
 /** Throws unless `by`, or an admin, could deploy the revision now. */
