@@ -3,10 +3,11 @@
  * Strings may contain anything that tasks and users wrote, and must be rendered as text only.
  */
 import type { Severity } from '../model/summary/api.ts';
+import type { ClusterProblem } from '../model/problems/problem.ts';
 
-/** A service, node or stack that has a page. */
+/** An object that has a page. */
 export interface Subject {
-  readonly kind: 'service' | 'node' | 'stack';
+  readonly kind: 'service' | 'node' | 'stack' | 'volume' | 'route';
   readonly id: string;
   readonly name: string;
 }
@@ -24,6 +25,8 @@ export interface Finding {
   readonly help: string;
   /** By service id, the failed task that `why` comes from. */
   readonly failedTasks?: Readonly<Record<string, string>>;
+  /** In the order of the subjects. */
+  readonly problems: readonly [ClusterProblem, ...ClusterProblem[]];
 }
 
 /** An action on a service or a node. */

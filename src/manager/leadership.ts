@@ -49,6 +49,8 @@ import { TrafficSampler } from './controllers/traffic/sampler.ts';
 import { NodeNoter } from './controllers/nodes/noter.ts';
 import { reportedLevel } from '../base/feature-level.ts';
 import { HostnameReader } from './controllers/nodes/hostname-reader.ts';
+import { ProblemKeeper } from './controllers/problems/keeper.ts';
+import { Heartbeats } from './controllers/webhooks/heartbeats.ts';
 
 /** The part of the Raft node that the leader uses to confirm its term and to change membership. */
 export interface RaftCluster {
@@ -76,6 +78,7 @@ export interface LeadershipDependencies
   readonly tasksPerIteration?: number | undefined;
   readonly repositories?: Repositories;
   readonly callAs?: CallAs;
+  readonly readAs: CallAs;
   readonly archive?: ClusterArchive;
 }
 
@@ -97,6 +100,7 @@ export class Leadership {
   readonly saver: ClusterSaver | undefined;
   readonly frameworks: FrameworkLeader;
   readonly following: Following;
+  readonly problems: ProblemKeeper;
   readonly volumes: VolumeController;
   /** What the leader needs to plan and apply stacks by itself. */
   readonly stacks: StackContext;
@@ -164,6 +168,11 @@ export class Leadership {
     });
     const adjuster = new ClusterAdjuster(dependencies);
     this.following = new Following({ ...this.stacks, connectionOf, repositories, callAs }, dependencies);
+    this.problems = new ProblemKeeper(this.stacks, {
+      ...dependencies,
+      raftStatus: () => raft.status(),
+      measurements: () => Object.fromEntries(this.autoscaler.views()),
+    });
     this.#controllers = [
       this.following,
       new StackSupervisor(this.stacks, dependencies),
@@ -179,6 +188,12 @@ export class Leadership {
       new WebhookSender(this.stacks, dependencies),
       new NodeNoter(this.stacks, clock, raft.status()),
       new VolumeAlerter(this.stacks, dependencies),
+      this.problems,
+      new Heartbeats(this.stacks, {
+        ...dependencies,
+        confirmLeadership,
+        problems: () => this.problems.latest,
+      }),
       new CanaryAnalyzer({ ...dependencies, view: store, sampler }),
       this.volumes,
       this.autoscaler,

@@ -436,6 +436,8 @@ export class Manager {
       isLeaving: (raftId) => this.#leaving.has(raftId),
       withLocks: (claims, run) => this.#writes.run(claims, run),
       callAs: (...call) => this.#callLocal(...call),
+      readAs: (caller, method, params, signal) =>
+        runMethod(this.#apiContext(caller), method as never, params, signal),
       alerts: this.#alerts,
       logClock: this.#logClock,
     });
@@ -480,6 +482,7 @@ export class Manager {
       frameworks: this.#leadership?.frameworks,
       following: this.#leadership?.following,
       saver: this.#leadership?.saver,
+      problems: this.#leadership?.problems,
       samples: this.samples,
       history: this.history,
       withLocks: (claims, run) => this.#writes.run(claims, run),

@@ -178,6 +178,7 @@ const leaderMetrics = {
   swarmd_framework_rescinded_offers_total: counter('Offers taken back by this leader.'),
   swarmd_nodes: gauge('Nodes, by availability and state.', 'availability', 'state'),
   swarmd_nodes_with_condition: gauge('Nodes that are not down and have the condition.', 'condition'),
+  swarmd_problems: gauge('The entries of the list of problems, by level and code.', 'level', 'code'),
   swarmd_pending_tasks: gauge(
     'Desired tasks without a node, by reason; a task counts for each reason that rules out nodes.',
     'reason',

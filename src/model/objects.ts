@@ -56,6 +56,7 @@ import type { Task } from './task.ts';
 import type { Directory } from './volumes/home.ts';
 import type { BackupTarget, ManagedVolume, VolumeBackup, VolumeOperation } from './volumes/objects.ts';
 import type { FormerOrigin } from './stack/objects.ts';
+import type { ProblemRecord } from './problems/problem.ts';
 
 export type * from './status/node-description.ts';
 export type * from './network/attachments.ts';
@@ -332,6 +333,7 @@ export interface Tables {
   readonly volumeOperation: VolumeOperation;
   readonly kubernetesObject: KubernetesObject;
   readonly attempt: StoredAttempt;
+  readonly problem: ProblemRecord;
 }
 
 export type TableName = keyof Tables;
@@ -370,6 +372,7 @@ export const tableNames = [
   'volumeOperation',
   'kubernetesObject',
   'attempt',
+  'problem',
 ] as const satisfies TableName[];
 
 export { STACK_LABEL } from './meta.ts';

@@ -116,6 +116,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/controllers/follow/core/**',
       'manager/controllers/backup-targets/schedule.ts',
       'manager/controllers/webhooks/core/**',
+      'manager/controllers/problems/timeline.ts',
     ],
     mayImport: STATE,
     pure: true,
@@ -312,6 +313,11 @@ export const importRules: readonly ImportRule[] = [
   { files: ['host/doctor/core/**'], mayImport: [...LEAVES, 'network/plan/**'], pure: true },
   { files: ['daemon/**'], mayImport: ['!(cli|compat|dashboard|presentation)/**'] },
   // What the CLI and the dashboard share. It knows neither a terminal nor a page.
+  { files: ['problems/**'], mayImport: [...LEAVES, 'presentation/{route-errors,service-state,volumes}.ts'] },
+  {
+    files: ['manager/controllers/problems/keeper.ts'],
+    mayImport: [...LEAVES, 'manager/*/**', 'problems/**'],
+  },
   { files: ['presentation/**'], mayImport: [...LEAVES, 'stacks/compose/**'] },
   {
     files: CLI,
@@ -334,6 +340,7 @@ export const importRules: readonly ImportRule[] = [
       'http/client*.ts',
       'http/docker/{convert/*,errors,exact-json,go-json,schema}.ts',
       'presentation/**',
+      'problems/**',
       'dashboard/{views.ts,server/server.ts,shared/**}',
       'compat/dashboard/summary-fallback.ts',
     ],
@@ -345,6 +352,7 @@ export const importRules: readonly ImportRule[] = [
       'dashboard/{views.ts,server/**,shared/**}',
       'compat/dashboard/**',
       'presentation/**',
+      'problems/**',
       'http/wire.ts',
       'http/streams/**',
       'http/web/**',
@@ -364,6 +372,7 @@ export const importRules: readonly ImportRule[] = [
       'projects/**',
       'registry/pin-images.ts',
       'presentation/**',
+      'problems/**',
       'http/wire.ts',
     ],
   },

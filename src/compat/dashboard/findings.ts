@@ -5,9 +5,11 @@ import type { ClusterLists } from '../../model/summary/lists.ts';
 import { nodeProblems } from '../../model/summary/node.ts';
 import { serviceHealth, type ServiceHealth } from '../../model/summary/service-health.ts';
 import { worstOf } from '../../model/summary/severity.ts';
-import { findingOf, grouped, managerFindings } from '../../dashboard/shared/findings.ts';
+import { findingsOf as merged } from '../../dashboard/shared/findings.ts';
 import type { Finding, Subject } from '../../dashboard/views.ts';
 import { humanDuration } from '../../presentation/format.ts';
+import { managerProblems, problemsOfNode } from '../../problems/nodes.ts';
+import { problemsOfService } from '../../problems/services.ts';
 
 /** The health of every service. */
 export function assessServices(
@@ -25,22 +27,17 @@ export function findingsOf(
   nodes: readonly NodeView[],
   healths: ReadonlyMap<ServiceView, ServiceHealth>,
 ): Finding[] {
-  const ofServices = Array.from(healths).flatMap(([{ id, spec }, { problem }]) =>
-    problem === null ? [] : [findingOf({ kind: 'service', id, name: spec.name }, problem)],
-  );
-  return grouped([
-    ...managerFindings(nodes.map((node) => node.managerStatus)),
-    ...nodes.flatMap(nodeFindings),
-    ...ofServices,
+  return merged([
+    ...managerProblems(nodes.map((node) => node.managerStatus)),
+    ...nodes.flatMap((node) => problemsOfNode({ ...nodeSubject(node), problems: nodeProblems(node) })),
+    ...Array.from(healths).flatMap(([{ id, spec }, { problem }]) =>
+      problemsOfService({ id, name: spec.name, stack: '', problems: problem === null ? [] : [problem] }),
+    ),
   ]);
 }
 
 export function nodeSubject({ id, description }: NodeView): Subject {
   return { kind: 'node', id, name: description.hostname };
-}
-
-function nodeFindings(node: NodeView): Finding[] {
-  return nodeProblems(node).map((problem) => findingOf(nodeSubject(node), problem));
 }
 
 /** A node's worst severity and a short status label. */

@@ -67,7 +67,6 @@ export class PageData {
 
 /** Adds scheduling advice and the last output of failed tasks to the findings. */
 export async function explainOverview(page: Overview, reasons: Reasons): Promise<Overview> {
-  const unschedulable = page.services.filter((service) => service.isUnschedulable).map(({ id }) => id);
-  const found = await reasons.find(page.findings, new Set(unschedulable));
-  return { ...page, findings: withReasons(page.findings, found) };
+  const problems = page.findings.flatMap((finding) => finding.problems);
+  return { ...page, findings: withReasons(problems, await reasons.find(problems)) };
 }

@@ -1,4 +1,4 @@
-/** Provides what every page needs and an older daemon lacks: `whoami`, and `cluster.summary` and `cluster.watch` from its lists. */
+/** Provides what every page needs and an older daemon lacks: `whoami`, `problem.list`, and `cluster.summary` and `cluster.watch` from its lists. */
 import { type Clock, sleep } from '../../base/clock.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { hasCode } from '../../base/errors.ts';
@@ -16,6 +16,8 @@ import {
 import { summaryOfLists } from '../../model/summary/lists.ts';
 import { unsupportedPart } from '../../model/unsupported.ts';
 import { ClusterCache } from './cluster-cache.ts';
+import type { Read as ReadMethod } from '../../problems/list.ts';
+import { listOfOlderManager } from './problem-fallback.ts';
 
 /** How often a watch asks for the applied index. */
 export const POLL_MS = 500;
@@ -25,7 +27,7 @@ const NO_ROWS: ClusterSummary = { nodes: [], services: [], tasks: [] };
 /** Each call tries the daemon's own method first, so an upgrade takes effect. `stop` ends the reads that callers share. */
 export function withSummaries(api: ApiClient, clock: Clock, stop: AbortSignal): WatchingClient {
   const fallback = new Fallback(api, clock, stop);
-  return {
+  const client: WatchingClient = {
     async call<M extends ApiMethod>(method: M, params: ApiParams<M>, options: { signal: AbortSignal }) {
       try {
         return await api.call(method, params, options);
@@ -33,6 +35,10 @@ export function withSummaries(api: ApiClient, clock: Clock, stop: AbortSignal): 
         if (unsupportedPart(error) !== 'method') throw error;
         // A daemon without roles has only admins.
         if (method === 'whoami') return LOCAL_ADMIN as ApiResult<M>;
+        if (method === 'problem.list') {
+          const read: ReadMethod = (other, given) => client.call(other, given, options);
+          return (await listOfOlderManager(read, () => clock.nowMs())) as ApiResult<M>;
+        }
         if (method !== 'cluster.summary') throw error;
         const { at, ...selection } = params as ApiParams<'cluster.summary'>;
         // It has no history either.
@@ -51,6 +57,7 @@ export function withSummaries(api: ApiClient, clock: Clock, stop: AbortSignal): 
       return yield* fallback.watch(selection, options.signal);
     },
   };
+  return client;
 }
 
 class Fallback {

@@ -1,11 +1,10 @@
 /** The sentences that the overview and `swarmd status` share. */
 import { counted } from '../../base/counted.ts';
-import type { StackView } from '../../model/stack/api.ts';
 import { exitIn, plainReason } from '../../model/status/texts.ts';
-import type { NodeSummary, ServiceSummary, Severity } from '../../model/summary/api.ts';
+import type { Severity } from '../../model/summary/api.ts';
 import { capitalized } from '../../presentation/format.ts';
-import { managerFindings, sourceFindings } from './findings.ts';
-import { isRollingOut, type Rated } from './service-state.ts';
+import type { ProblemCode } from '../../model/problems/codes.ts';
+import { type ClusterProblem, isWrong } from '../../model/problems/problem.ts';
 
 /** A task's error for people: `exited with code 137: out of memory`. */
 export function errorText(error: string): string {
@@ -19,53 +18,47 @@ export interface Headline {
   readonly text: string;
 }
 
-/** How the cluster is, in one sentence. `others` are clauses about further problems. */
-export function headline(
-  nodes: readonly NodeSummary[],
-  services: readonly ServiceSummary[],
-  isBackupAtRisk = false,
-  stacks: readonly Pick<StackView, 'id' | 'source'>[] = [],
-  others: readonly string[] = [],
-  hasGaps = false,
-): Headline {
-  const clause = (
-    rows: readonly Pick<Rated, 'severity'>[],
-    severity: Severity,
-    noun: string,
-    state: string,
-  ): string[] => {
-    const count = rows.filter((row) => row.severity === severity).length;
-    return count === 0 ? [] : [`${counted(count, noun)} ${count === 1 ? 'is' : 'are'} ${state}`];
-  };
-  const broken = [
-    ...clause(nodes, 'broken', 'node', 'down'),
-    ...clause(services, 'broken', 'service', 'down'),
-  ];
-  const isQuorumAtRisk = managerFindings(nodes.map(({ manager }) => manager))[0]?.severity === 'troubled';
+/** How the cluster is, in one sentence. */
+export function headline(problems: readonly ClusterProblem[], services: number): Headline {
+  const idsOf = (kind: string, matches: (one: ClusterProblem) => boolean): Set<string> =>
+    new Set(
+      problems.filter((one) => one.subject.kind === kind && matches(one)).map(({ subject }) => subject.id),
+    );
+  const broken = (kind: string): Set<string> => idsOf(kind, ({ level }) => level === 'broken');
+  const degraded = (kind: string): Set<string> => idsOf(kind, isWrong).difference(broken(kind));
+  const clause = ({ size }: Set<string>, noun: string, one: string, many: string): string[] =>
+    size === 0 ? [] : [`${counted(size, noun)} ${size === 1 ? one : many}`];
+  const are = (ids: Set<string>, noun: string, state: string): string[] =>
+    clause(ids, noun, `is ${state}`, `are ${state}`);
+  const has = (...codes: ProblemCode[]): boolean => problems.some(({ code }) => codes.includes(code));
+  const down = [...are(broken('node'), 'node', 'down'), ...are(broken('service'), 'service', 'down')];
   const clauses = [
-    ...broken,
-    ...(isQuorumAtRisk ? ['the quorum is at risk'] : []),
-    ...(isBackupAtRisk ? ["the cluster's backup needs attention"] : []),
-    ...clause(nodes, 'troubled', 'node', 'degraded'),
-    ...clause(services, 'troubled', 'service', 'degraded'),
-    ...clause(sourceFindings(stacks), 'troubled', 'stack', 'not up to date'),
-    ...others,
+    ...down,
+    ...(has('QuorumAtRisk') ? ['the quorum is at risk'] : []),
+    ...(has('ClusterBackupAtRisk', 'ClusterBackupFailed') ? ["the cluster's backup needs attention"] : []),
+    ...are(degraded('node'), 'node', 'degraded'),
+    ...are(degraded('service'), 'service', 'degraded'),
+    ...are(degraded('stack'), 'stack', 'not up to date'),
+    ...['volume', 'route'].flatMap((kind) =>
+      clause(idsOf(kind, isWrong), kind, 'needs attention', 'need attention'),
+    ),
   ];
   if (clauses.length > 0)
     return {
-      severity: broken.length > 0 ? 'broken' : 'troubled',
+      severity: down.length > 0 ? 'broken' : 'troubled',
       text: capitalized(new Intl.ListFormat('en-GB').format(clauses)),
     };
   // A container that crashes at once counts as starting for its first few restarts.
-  const starting = services.filter(({ reason }) => reason === 'Starting').length;
-  if (starting > 0)
-    return {
-      severity: 'notice',
-      text: `${counted(starting, 'service')} ${starting === 1 ? 'is' : 'are'} not up yet`,
-    };
-  if (hasGaps) return { severity: 'fine', text: 'No problem was found, but not everything was checked' };
-  if (services.length === 0) return { severity: 'fine', text: 'The cluster is ready for its first service' };
-  const updates = services.filter(isRollingOut).length;
+  const [starting] = are(
+    idsOf('service', ({ code }) => code === 'Starting'),
+    'service',
+    'not up yet',
+  );
+  if (starting !== undefined) return { severity: 'notice', text: starting };
+  if (has('NotChecked'))
+    return { severity: 'fine', text: 'No problem was found, but not everything was checked' };
+  if (services === 0) return { severity: 'fine', text: 'The cluster is ready for its first service' };
+  const updates = idsOf('service', ({ level }) => level === 'progress').size;
   const suffix = updates === 0 ? '' : `, with ${counted(updates, 'update')} in progress`;
   return { severity: 'fine', text: `Nothing is wrong${suffix}` };
 }

@@ -1,15 +1,15 @@
 /**
- * Enriches the overview's worst findings with extra API calls: scheduling advice, and the last output of a failed task.
+ * Enriches the worst problems with extra API calls: scheduling advice, and the last output of a failed task.
  * The calls are limited in number and duration, and their results are cached briefly.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { ApiClient } from '../../model/api.ts';
 import { plainLogText } from '../../model/log-filter.ts';
-import { DATA_AT_RISK } from '../../model/summary/service.ts';
 import type { LogBatch } from '../../model/task-io.ts';
-import { grouped } from './findings.ts';
+import { findingOf, grouped } from './findings.ts';
 import { placementHelp } from './placement-help.ts';
 import type { Finding } from '../views.ts';
+import type { ClusterProblem } from '../../model/problems/problem.ts';
 
 /** In a finding's `why`, what separates the cause from the task's last output. */
 export const LAST_OUTPUT = '; it printed last: ';
@@ -59,8 +59,7 @@ export class Reasons {
     this.#ttlMs = ttlMs;
   }
 
-  /** `unschedulable` holds ids of services. */
-  async find(findings: readonly Finding[], unschedulable: ReadonlySet<string>): Promise<Found> {
+  async find(problems: readonly ClusterProblem[]): Promise<Found> {
     const known = new Map<string, CachedResult>();
     const run = async (query: Query, service: string, ref: string, why: string): Promise<Entry> => {
       const key = `${query.name} ${service} ${why}`;
@@ -70,14 +69,16 @@ export class Reasons {
     };
     const advice: Promise<Entry>[] = [];
     const output: Promise<Entry>[] = [];
-    for (const { subjects, failedTasks, why } of findings) {
-      for (const { id } of subjects) {
-        const task = failedTasks?.[id];
-        if (unschedulable.has(id))
-          advice.push(advice.length < EXPLAINED ? run(placementOf, id, id, why) : Promise.resolve([id, '']));
-        else if (task !== undefined && output.length < EXPLAINED)
-          output.push(run(lastOutputOf, id, task, why));
-      }
+    for (const {
+      code,
+      subject: { id },
+      taskId,
+      why,
+    } of problems) {
+      if (code === 'Unschedulable')
+        advice.push(advice.length < EXPLAINED ? run(placementOf, id, id, why) : Promise.resolve([id, '']));
+      else if (taskId !== undefined && output.length < EXPLAINED)
+        output.push(run(lastOutputOf, id, taskId, why));
     }
     this.#known = known;
     return { advice: new Map(await Promise.all(advice)), output: new Map(await Promise.all(output)) };
@@ -93,35 +94,19 @@ export class Reasons {
   }
 }
 
-/** Adds what was found to the findings, and merges those that still read the same. */
-export function withReasons(findings: readonly Finding[], { advice, output }: Found): Finding[] {
-  const enriched = findings.flatMap(bySubject).map((finding): Finding => {
-    const service = finding.subjects[0]?.id ?? '';
-    // Advice on placement must not replace the commands that bring data back.
-    const help = finding.what === DATA_AT_RISK ? undefined : advice.get(service);
-    if (help !== undefined)
-      return {
-        ...finding,
-        help: help || finding.help || 'run "swarmd service explain SERVICE" for the reason',
-      };
-    const last = finding.failedTasks?.[service] === undefined ? '' : (output.get(service) ?? '');
-    return last === '' ? finding : { ...finding, why: `${finding.why}${LAST_OUTPUT}${last}` };
-  });
-  return grouped(enriched);
-}
-
-/** One finding for each subject: services with the same symptom may have different causes. */
-function bySubject(finding: Finding): Finding[] {
-  if (finding.subjects.length < 2) return [finding];
-  const { failedTasks = {}, ...common } = finding;
-  return finding.subjects.map((subject) => {
-    const task = failedTasks[subject.id];
-    return {
-      ...common,
-      subjects: [subject],
-      ...(task === undefined ? {} : { failedTasks: { [subject.id]: task } }),
-    };
-  });
+/** The problems with what was found. Those that still read the same are one finding. */
+export function withReasons(problems: readonly ClusterProblem[], { advice, output }: Found): Finding[] {
+  return grouped(
+    problems.map((problem) => {
+      const { code, subject, taskId, why, fix } = problem;
+      const finding = findingOf(problem);
+      const help = code === 'Unschedulable' ? advice.get(subject.id) : undefined;
+      if (help !== undefined)
+        return { ...finding, help: help || fix || 'run "swarmd service explain SERVICE" for the reason' };
+      const last = taskId === undefined ? '' : (output.get(subject.id) ?? '');
+      return last === '' ? finding : { ...finding, why: `${why}${LAST_OUTPUT}${last}` };
+    }),
+  );
 }
 
 type Query = (api: Api, id: string, signal: AbortSignal) => Promise<string>;

@@ -4,5 +4,11 @@ import type { FrameworkContext } from '../controllers/frameworks/access.ts';
 import type { EventContext } from '../records/events/list.ts';
 import type { HistoryContext } from '../records/history/methods.ts';
 import type { SampleContext } from '../records/samples/methods.ts';
+import type { ProblemContext } from './problems.ts';
 
-export type MethodContext = EventContext & TargetContext & FrameworkContext & HistoryContext & SampleContext;
+export type MethodContext = EventContext &
+  TargetContext &
+  FrameworkContext &
+  HistoryContext &
+  SampleContext &
+  ProblemContext;

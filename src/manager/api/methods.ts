@@ -45,6 +45,7 @@ import { statsHandlers } from './stats.ts';
 import { routeErrorHandlers } from './route-errors.ts';
 import { routeHandlers } from './routes.ts';
 import { volumeHandlers } from './volumes/handlers.ts';
+import { problemHandlers } from './problems.ts';
 
 export const handlers: Required<Handlers> = {
   ...backupTargetHandlers,
@@ -64,6 +65,7 @@ export const handlers: Required<Handlers> = {
   ...oidcHandlers,
   ...trustHandlers,
   ...payloadHandlers,
+  ...problemHandlers,
   ...quotaHandlers,
   ...recordHandlers,
   ...rootRotationHandlers,

@@ -16,6 +16,7 @@ import type { Change } from '../state/actions.ts';
 import type { StoreStateMachine } from '../state/state-machine.ts';
 import { volumeMetrics } from '../controllers/volumes/core/reports.ts';
 import { hasFailed } from '../../model/task-state.ts';
+import type { ClusterProblem } from '../../model/problems/problem.ts';
 
 export interface ManagerMetricsDependencies {
   readonly clock: Clock;
@@ -26,6 +27,7 @@ export interface ManagerMetricsDependencies {
   /** The leader's components; null on a follower. */
   leadership(): {
     readonly dispatcher: { readonly sessionCount: number };
+    readonly problems?: { readonly latest: readonly ClusterProblem[] };
     readonly frameworks?: { metrics(): MetricValues };
     readonly autoscaler: { views(): ReadonlyMap<ServiceId, AutoscaleView> };
   } | null;
@@ -111,6 +113,7 @@ export class ManagerMetrics {
         ? {}
         : {
             swarmd_dispatcher_sessions: leading.dispatcher.sessionCount,
+            swarmd_problems: problemSamples(leading.problems?.latest ?? []),
             swarmd_preempted_tasks_total: this.#preemptions,
             ...leading.frameworks?.metrics(),
             swarmd_raft_follower_lag_entries: lagSamples(measured, status()),
@@ -133,6 +136,15 @@ function raftMetrics({ leaderId, term, commitIndex, appliedIndex, members }: Raf
     swarmd_raft_commit_index: commitIndex,
     swarmd_raft_applied_index: appliedIndex,
   };
+}
+
+function problemSamples(problems: readonly ClusterProblem[]): Sample[] {
+  return [...Map.groupBy(problems, ({ level }) => level)].flatMap(([level, some]) =>
+    Array.from(
+      Map.groupBy(some, ({ code }) => code),
+      ([code, { length }]): Sample => [length, level, code],
+    ),
+  );
 }
 
 function lagSamples(measured: RaftMetrics | null, { members }: RaftStatus): Sample[] {

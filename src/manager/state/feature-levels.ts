@@ -13,6 +13,7 @@ import {
   BASE_FEATURE_LEVEL,
   LEVEL_0_3,
   LEVEL_0_4,
+  LEVEL_0_5,
   SUPPORTED_FEATURE_LEVEL,
   reportedLevel,
 } from '../../base/feature-level.ts';
@@ -70,6 +71,7 @@ export const featureTable: FeatureTable = {
     volumeOperation: LEVEL_0_3,
     kubernetesObject: LEVEL_0_3,
     attempt: LEVEL_0_4,
+    problem: LEVEL_0_5,
   },
   actions: { create: 1, update: 1, delete: 1, 'patch-task': 1, 'report-task': 1, check: 1, switch: 3 },
   features,

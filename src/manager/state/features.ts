@@ -16,6 +16,7 @@ import { startsNoTask } from '../../model/stack/stopped.ts';
 import type { Action } from './actions.ts';
 import { NAME_LENGTH_MAX } from '../../model/validation/names.ts';
 import { isConfiguredByEngine } from '../../model/network/predefined-networks.ts';
+import { KINDS_OF_0_3 } from '../../model/history/webhook.ts';
 
 /** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */
 export interface Feature {
@@ -264,6 +265,15 @@ export const features: readonly Feature[] = [
     name: "a stack's own name for an image",
     level: LEVEL_0_5,
     isUsedBy: (action) => 'object' in action && action.table === 'image' && 'builtFor' in action.object,
+  },
+  {
+    name: 'a heartbeat, or the alerts "problem" and "resolved"',
+    level: LEVEL_0_5,
+    isUsedBy: (action) =>
+      'object' in action &&
+      action.table === 'webhook' &&
+      (action.object.format === 'heartbeat' ||
+        action.object.alerts.some((kind) => !KINDS_OF_0_3.includes(kind))),
   },
   {
     name: 'a service that takes over the data of another',

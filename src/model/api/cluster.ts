@@ -21,6 +21,7 @@ import type { ClusterSummary, SummarySelection } from '../summary/api.ts';
 import type { BackupSource } from '../volumes/target.ts';
 import { about, onDaemon, onLeader, onManager } from './contract.ts';
 import type { DashboardHostView } from '../routes/api.ts';
+import type { ProblemList } from '../problems/problem.ts';
 
 export const clusterContracts = {
   ...about('info', {
@@ -57,6 +58,8 @@ export const clusterContracts = {
       readsPast: true,
     }),
   }),
+
+  ...about('problem', { 'problem.list': onLeader<Record<never, never>, ProblemList>('viewer', 'read') }),
 
   ...about('node', {
     // Before this, a join or an unlock succeeds, there may be no audit log to write to.

@@ -2,7 +2,15 @@
 import type { Labels } from '../spec.ts';
 
 /** The kinds of events that need a person. Webhooks tell of these. */
-export type Alert = 'update-failed' | 'node-lost' | 'crash-loop' | 'certificate' | 'data' | 'node-unhealthy';
+export type Alert =
+  | 'update-failed'
+  | 'node-lost'
+  | 'crash-loop'
+  | 'certificate'
+  | 'data'
+  | 'node-unhealthy'
+  | 'problem'
+  | 'resolved';
 
 export const eventKinds = [
   'node',
@@ -15,6 +23,7 @@ export const eventKinds = [
   'volume',
   'backup-target',
   'cluster',
+  'route',
 ] as const;
 export type EventKind = (typeof eventKinds)[number];
 

@@ -9,9 +9,12 @@ export const alertKinds = [
   'certificate',
   'data',
   'node-unhealthy',
+  'problem',
+  'resolved',
 ] as const satisfies readonly Alert[];
 
-export const webhookFormats = ['slack', 'mattermost', 'discord', 'teams', 'ntfy'] as const;
+/** A `heartbeat` gets no alerts, but a request each minute while the cluster works. */
+export const webhookFormats = ['slack', 'mattermost', 'discord', 'teams', 'ntfy', 'heartbeat'] as const;
 export type WebhookFormat = (typeof webhookFormats)[number];
 
 /** The most webhooks in a cluster. */
@@ -69,9 +72,12 @@ export interface Webhook extends WebhookSettings {
 
 const KINDS_OF_0_2: readonly Alert[] = ['update-failed', 'node-lost', 'crash-loop', 'certificate'];
 
-/** A webhook that was created for all alerts also gets the kinds of later versions. */
+export const KINDS_OF_0_3: readonly Alert[] = [...KINDS_OF_0_2, 'data', 'node-unhealthy'];
+
+/** A webhook that 0.2.0 created for all alerts gets the kinds of 0.3.0 too. No webhook gets a later kind unasked. */
 export function alertsOf({ alerts, isSelective }: Webhook): readonly Alert[] {
-  return isSelective !== true && KINDS_OF_0_2.every((kind) => alerts.includes(kind)) ? alertKinds : alerts;
+  const isForAll = isSelective !== true && KINDS_OF_0_2.every((kind) => alerts.includes(kind));
+  return isForAll ? [...new Set([...KINDS_OF_0_3, ...alerts])] : alerts;
 }
 
 export interface WebhookView extends WebhookSettings {

@@ -4,6 +4,7 @@
  */
 import type { NodeSpec, ServiceSpec } from '../spec.ts';
 import type { DesiredState, TaskState } from '../task-state.ts';
+import type { ProblemCode } from '../problems/codes.ts';
 
 /**
  * `broken`: something that should run does not. `troubled`: it runs in part, or the next failure breaks it. `notice`:
@@ -13,6 +14,8 @@ export type Severity = 'broken' | 'troubled' | 'notice' | 'fine';
 
 /** What is wrong with a node or a service. */
 export interface Problem {
+  /** Absent in responses of 0.4.0 and earlier. */
+  readonly code: ProblemCode;
   readonly severity: Exclude<Severity, 'fine'>;
   /** A predicate of the object's name: `runs 0 of 2 tasks`. */
   readonly what: string;

@@ -27,7 +27,7 @@ export function idlenessOf(service: ServiceView, tasks: readonly Task[]): Idlene
     return ended(service, tasks) ?? paused(service, tasks) ?? unplaced(service, tasks);
   // It names no service, so that a stopped project is one finding.
   const help = `to start the whole project, run "swarmd compose -p ${projectOf(spec)} start"`;
-  return { severity: 'notice', state: 'stopped', what: 'is stopped', why: '', help };
+  return { code: 'Stopped', severity: 'notice', state: 'stopped', what: 'is stopped', why: '', help };
 }
 
 function projectOf({ labels }: ServiceSpec): string {
@@ -57,6 +57,7 @@ function ended(service: ServiceView, tasks: readonly Task[]): Idleness | null {
     ? composeCommand(spec, 'start')
     : `swarmd service update --force ${spec.name}`;
   return {
+    code: 'Exited',
     severity: taskCounts.running === 0 ? 'broken' : 'troubled',
     state: 'exited',
     what: `has ${counted(missed.length, 'task')} that ended`,
@@ -73,6 +74,7 @@ function paused({ spec, taskCounts }: ServiceView, tasks: readonly Task[]): Idle
   const count = tasks.filter((task) => isLive(task) && task.status.container?.paused === true).length;
   if (count === 0) return null;
   return {
+    code: 'Paused',
     severity: 'notice',
     state: count < taskCounts.running ? 'partly paused' : PAUSED,
     what: `has ${counted(count, 'paused task')}`,
@@ -86,6 +88,7 @@ function unplaced(service: ServiceView, tasks: readonly Task[]): Idleness | null
     task.finished === true ? task.status.state !== 'shutdown' : isDesired(task) && !isUnreachable(task);
   if (!isGlobal(service) || service.taskCounts.desired > 0 || tasks.some(hasNode)) return null;
   return {
+    code: 'NoEligibleNode',
     severity: 'broken',
     state: 'no node',
     what: 'has no eligible node',

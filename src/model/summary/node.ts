@@ -42,6 +42,7 @@ export function currentConditions({ status, description }: NodeView): string[] {
 /** A node's problems, and its availability if that is not `active`. */
 export function nodeProblems({ status, spec, description }: NodeView, hasTasks = false): Problem[] {
   const found: Problem[] = (description.warnings ?? []).map((why) => ({
+    code: description.conditions?.some(({ message }) => message === why) ? 'NodeUnhealthy' : 'NodeWarning',
     severity: 'troubled',
     what: 'has a problem',
     why,
@@ -49,6 +50,7 @@ export function nodeProblems({ status, spec, description }: NodeView, hasTasks =
   }));
   if (status.state === 'disconnected') {
     found.push({
+      code: 'NodeRestarting',
       severity: 'notice',
       what: 'is restarting: it keeps its tasks and takes no new ones',
       why: '',
@@ -56,15 +58,23 @@ export function nodeProblems({ status, spec, description }: NodeView, hasTasks =
     });
   } else if (status.state !== 'ready') {
     found.push({
+      code: status.state === 'down' ? 'NodeLost' : 'NodeSilent',
       severity: spec.availability === 'drain' ? 'notice' : status.state === 'down' ? 'broken' : 'troubled',
       what: status.state === 'down' ? 'is down' : 'is not responding',
       why: status.message,
       help: 'start the machine, or run "sudo swarmd doctor" on it to see why it does not connect',
     });
   } else if (spec.availability === 'drain' && hasTasks) {
-    found.push({ severity: 'notice', what: 'is draining: some tasks have yet to leave', why: '', help: '' });
+    found.push({
+      code: 'NodeDraining',
+      severity: 'notice',
+      what: 'is draining: some tasks have yet to leave',
+      why: '',
+      help: '',
+    });
   } else if (spec.availability !== 'active') {
     found.push({
+      code: spec.availability === 'drain' ? 'NodeDrained' : 'NodePaused',
       severity: 'notice',
       what:
         spec.availability === 'drain' ? 'is drained: it runs no tasks' : 'is paused: it takes no new tasks',

@@ -77,7 +77,13 @@ export function serviceHealth(service: ScaledView, tasks: readonly Task[], nowMs
   const state = LABELS[reason] ?? reason;
   if (type === 'Terminating') return { severity, reason, state, problem: null };
   if (limit !== undefined && (severity === 'fine' || severity === 'notice')) {
-    const problem: Problem = { severity: 'troubled', what: limit.message, why: '', help: limit.hint };
+    const problem: Problem = {
+      code: limit.reason,
+      severity: 'troubled',
+      what: limit.message,
+      why: '',
+      help: limit.hint,
+    };
     return { severity: 'troubled', reason: limit.reason, state: 'at its limit', problem };
   }
   const idleness = type === 'Available' || type === 'Recovered' ? idlenessOf(service, tasks) : null;
@@ -90,6 +96,9 @@ export function serviceHealth(service: ScaledView, tasks: readonly Task[], nowMs
     severity,
     reason,
     state,
-    problem: severity === 'fine' ? null : { severity, what: message, why: cause, help: hint, ...failed },
+    problem:
+      severity === 'fine'
+        ? null
+        : { code: reason, severity, what: message, why: cause, help: hint, ...failed },
   };
 }

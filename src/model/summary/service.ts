@@ -12,11 +12,11 @@ import { portsText, serviceWorkOf } from './texts.ts';
 /** A service can have a volume for each slot. */
 const RISKS_MAX = 3;
 
-/** Clients tell these problems from a service's others by this text, so it must not change. */
+/** Clients of 0.4.0 tell these problems from a service's others by this text, so it must not change. */
 export const DATA_AT_RISK = 'has data at risk';
 
 function riskProblem({ message, hint }: VolumeCondition): Problem {
-  return { severity: 'troubled', what: DATA_AT_RISK, why: message, help: hint };
+  return { code: 'DataAtRisk', severity: 'troubled', what: DATA_AT_RISK, why: message, help: hint };
 }
 
 function skippedCount(service: Service, tasks: readonly Task[], nodes: Iterable<ClusterNode>): number {

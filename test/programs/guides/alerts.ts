@@ -10,7 +10,7 @@ import { isShownBy } from './lib/page.ts';
 import { makeScriptImage } from './lib/shop.ts';
 
 const CHAT = `http.createServer(async (request, response) => {
-  console.log((await require('node:stream/consumers').json(request)).text);
+  if (request.method === 'POST') console.log((await require('node:stream/consumers').json(request)).text);
   response.end();
 }).listen(80)`;
 
@@ -23,6 +23,7 @@ export const guide: Guide = {
   prepare: async (scene) => {
     chat = scene.bed.router.spawn([process.execPath, '-e', CHAT], 'chat');
     await scene.addName('chat.example.com');
+    await scene.addName('monitor.example.com');
     await makeScriptImage(scene.on('server1'), 'busybox:1.37', 'sleep 3600');
     await scene.createCluster();
     await scene.sh('swarmd service create --detach --name web busybox:1.37');
@@ -35,5 +36,5 @@ export const guide: Guide = {
     },
     'webhook test@2': () => chat.stop(),
   },
-  values: { 'https://chat': 'http://chat' },
+  values: { 'https://chat': 'http://chat', 'https://monitor': 'http://monitor' },
 };

@@ -140,6 +140,7 @@ function methodParams({
     'node.unlock': { key: ref },
 
     'route.list': { stack: null, service: null },
+    'problem.list': {},
     'route.errors': { stack: null, service: null },
     'service.list': { stack: null },
     'service.inspect': { ref: service },

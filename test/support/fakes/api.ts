@@ -309,6 +309,9 @@ export class FakeApi implements ApiClient {
     },
     'route.list': () => this.routes,
     'route.errors': () => this.routeErrors,
+    'problem.list': () => {
+      throw unknownMethodError('problem.list');
+    },
     'cluster.summary': () => {
       throw unknownMethodError('cluster.summary');
     },

@@ -353,6 +353,7 @@ describe('leadership: Raft membership', () => {
     const start = () =>
       new Leadership(3, {
         alerts: followAlerts(stateMachine),
+        readAs: () => Promise.resolve([]),
         logClock: null,
         withLocks: (_claims, run) => run(),
         stateMachine,

@@ -26,6 +26,7 @@ const FORMATS_BY_URL: readonly (readonly [RegExp, WebhookFormat])[] = [
   [/^https:\/\/[^/]*\.(?:logic\.azure|api\.powerplatform)\.com[:/]/, 'teams'],
   [/^https:\/\/discord(?:app)?\.com\/(?!.*\/slack)/, 'discord'],
   [/^https:\/\/(?:[^/]*@)?ntfy\.sh\//, 'ntfy'],
+  [/^https:\/\/hc-ping\.com\/|\/api\/push\/\w+/, 'heartbeat'],
 ];
 
 export function registerWebhook(program: SwarmdCommand, run: Run): void {
@@ -51,6 +52,7 @@ function registerCreate(parent: SwarmdCommand, run: Run): void {
     const params = { name, url, alerts: flags.list('alert'), stacks: flags.list('stack') };
     const format = flags.oneOf('format', webhookFormats);
     const { secret, origin } = await api.call('webhook.create', { ...params, ...(format && { format }) });
+    if (format === 'heartbeat') return printLine(cli, name);
     printLine(cli, secret);
     const needed = FORMATS_BY_URL.find(([pattern]) => pattern.test(url))?.[1];
     if (format === undefined && needed !== undefined)

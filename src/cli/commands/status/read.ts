@@ -1,17 +1,14 @@
 /** Reads what `status` reports on. Whatever cannot be read becomes a part of the report. */
-import { errorMessage, hasCode, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import { withSummaries } from '../../../compat/dashboard/summary-fallback.ts';
-import { summaryFindings } from '../../../dashboard/shared/findings.ts';
 import { Reasons } from '../../../dashboard/shared/reasons.ts';
 import { isAuthenticationError } from '../../../model/access/token.ts';
 import type { InfoView } from '../../../model/api.ts';
-import { isTooOld } from '../../../model/unsupported.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote, withEndpoint, withSignal } from '../../connection/host.ts';
-import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
+import type { CliEnv, Endpoint } from '../../context.ts';
 import { entry, reportOf } from './report.ts';
-import type { Entry, Observed, Report } from './types.ts';
+import type { Entry, Report } from './types.ts';
 
 /** A daemon that hangs must not hang the monitoring too. */
 const TIMEOUT_MS = 20_000;
@@ -27,7 +24,10 @@ export async function readStatus(cli: CliEnv, command: SwarmdCommand): Promise<R
       const signal = AbortSignal.any([cli.interrupt, timeout]);
       const api = withSignal(withSummaries(connection, cli.clock, signal), signal);
       info = await api.call('info', {});
-      return reportOf(await observe(cli, api, info));
+      const list = await api.call('problem.list', {});
+      const reasons = await new Reasons(api, cli.clock, cli.interrupt).find(list.problems);
+      cli.interrupt.throwIfAborted();
+      return reportOf(list, reasons);
     });
   } catch (error) {
     cli.interrupt.throwIfAborted();
@@ -40,53 +40,6 @@ export async function readStatus(cli: CliEnv, command: SwarmdCommand): Promise<R
     if (!(error instanceof SwarmdError)) throw error;
     return blindReport(error, endpoint, info);
   }
-}
-
-async function observe(cli: CliEnv, api: ApiConnection, info: InfoView): Promise<Observed> {
-  const { nodes, services } = await api.call('cluster.summary', { nodes: true, services: true, tasks: null });
-  const gaps: Entry[] = [];
-  let hasFailedRead = false;
-  const tooOld = `the manager's version, ${info.version}, is too old for this check`;
-  const skip = (what: string, why: string): void => void gaps.push(entry('unchecked', what, { why }));
-  const optional = <T>(what: string, read: Promise<T>): Promise<T | undefined> =>
-    read.catch((error: unknown) => {
-      if (cli.interrupt.aborted || hasCode(error, 'NO_LEADER')) throw error;
-      hasFailedRead ||= !isTooOld(error) && !hasCode(error, 'PERMISSION_DENIED');
-      skip(what, isTooOld(error) ? tooOld : errorMessage(error));
-      return undefined;
-    });
-  const unschedulable = services.filter(({ reason }) => reason === 'Unschedulable').map(({ id }) => id);
-  const [caller, stacks = [], routes = [], requests, data, targets = [], reasons] = await Promise.all([
-    api.call('whoami', {}),
-    optional('deployments from git', api.call('stack.list', {})),
-    optional('routes and certificates', api.call('route.list', { stack: null, service: null })),
-    optional('failed requests', api.call('route.errors', { stack: null, service: null })),
-    optional('volumes', api.call('volume.list', { name: null, allNodes: true })),
-    optional("the cluster's own backups", api.call('backup-target.list', {})),
-    new Reasons(api, cli.clock, cli.interrupt).find(summaryFindings([], services), new Set(unschedulable)),
-  ]);
-  const { volumes = [], total = 0, transient = [] } = data ?? {};
-  const { errors: routeErrors = [], missing = [] } = requests ?? {};
-  for (const { hostname, message } of missing) skip(`failed requests on ${hostname}`, message);
-  if (caller.stacks !== null) skip('other stacks', `your access is limited to ${caller.stacks.join(', ')}`);
-  if (volumes.length > 0 && (info.featureLevel?.supported ?? 0) < LEVEL_0_4)
-    skip('whether every volume has a backup', tooOld);
-  if (total > volumes.length)
-    skip(`${total - volumes.length} of ${total} volumes`, 'the manager lists no more');
-  return {
-    nodes,
-    services,
-    stacks,
-    routes,
-    routeErrors,
-    volumes,
-    transient,
-    targets,
-    reasons,
-    gaps,
-    hasFailedRead,
-    nowMs: cli.clock.nowMs(),
-  };
 }
 
 /** The report when the cluster's state cannot be read at all. `info` is there if the daemon answered. */

@@ -8,7 +8,7 @@ import { useMay } from '../api/session.ts';
 import { type Cluster, useCluster } from '../app/cluster.ts';
 import { useAt } from '../app/location.ts';
 import { useSections } from '../app/sidebar.tsx';
-import { isJob } from '../../shared/service-state.ts';
+import { isJob } from '../../../presentation/service-state.ts';
 import type { Entry } from './ranking.ts';
 
 function serviceEntry({ id, name, mode, work, severity }: ServiceSummary): Entry {

@@ -2,7 +2,16 @@
 import type { JSX } from 'preact';
 import { href } from '../app/location.ts';
 
-export type ObjectKind = 'service' | 'node' | 'stack' | 'task' | 'network' | 'volume' | 'config' | 'secret';
+export type ObjectKind =
+  | 'service'
+  | 'node'
+  | 'stack'
+  | 'task'
+  | 'network'
+  | 'volume'
+  | 'config'
+  | 'secret'
+  | 'route';
 
 interface LinkProps {
   readonly kind: ObjectKind;

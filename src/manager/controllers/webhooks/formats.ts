@@ -31,6 +31,8 @@ export function bodyOf({ type, atMs, lines: raw, data }: Notice, format?: Webhoo
       return JSON.stringify({ type: 'message', attachments: [adaptiveCard(short)] });
     case 'ntfy':
       return short.join('\n');
+    case 'heartbeat':
+      return '';
   }
 }
 

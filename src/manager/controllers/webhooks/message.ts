@@ -20,6 +20,8 @@ const KINDS: Readonly<Record<Alert, { readonly type: string; readonly one: strin
     certificate: { type: 'alert.certificate', one: 'Certificate problem', many: 'certificate problems' },
     data: { type: 'alert.data', one: 'Data at risk', many: 'risks to data' },
     'node-unhealthy': { type: 'alert.node_unhealthy', one: 'Node unhealthy', many: 'problems of nodes' },
+    problem: { type: 'alert.problem', one: 'Problem', many: 'problems' },
+    resolved: { type: 'alert.resolved', one: 'Resolved', many: 'problems resolved' },
   };
 
 export interface Message {

@@ -7,6 +7,7 @@ import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import {
   alertKinds,
   alertsOf,
+  KINDS_OF_0_3,
   type DeliveryAttempt,
   type Webhook,
   WEBHOOKS_MAX,
@@ -22,6 +23,9 @@ import type { StateView } from '../../state/view.ts';
 import { newMessageId, newSecret, testMessage } from './message.ts';
 import { post } from './post.ts';
 import { clusterIdOf, updateWebhook } from './records.ts';
+import { LEVEL_0_5 } from '../../../base/feature-level.ts';
+import type { Alert } from '../../../model/history/event.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 
 const URL_LENGTH_MAX = 2_048;
 
@@ -33,7 +37,7 @@ async function createWebhook(
   const { view, random } = context;
   const secret = newSecret(random);
   const object: Webhook = {
-    ...parseSettings(params),
+    ...parseSettings(params, clusterLevel(view) < LEVEL_0_5 ? KINDS_OF_0_3 : alertKinds),
     meta: NEW_META,
     secret,
     queue: [],
@@ -62,16 +66,10 @@ function createdWebhook(view: StateView, { objectId, at }: Outcome): ApiResult<'
   return { ...viewOf(webhook), secret: webhook.secret };
 }
 
-function parseSettings({
-  name,
-  url,
-  alerts = [],
-  stacks = [],
-  format,
-}: ApiParams<'webhook.create'>): Pick<
-  Webhook,
-  'id' | 'url' | 'alerts' | 'stacks' | 'isSelective' | 'format'
-> {
+function parseSettings(
+  { name, url, alerts = [], stacks = [], format }: ApiParams<'webhook.create'>,
+  defaults: readonly Alert[],
+): Pick<Webhook, 'id' | 'url' | 'alerts' | 'stacks' | 'isSelective' | 'format'> {
   const invalid = (message: string): SwarmdError => invalidArgument(message);
   const parsed = URL.parse(url);
   if (parsed === null || !isHttp(parsed) || parsed.href.length > URL_LENGTH_MAX)
@@ -82,13 +80,18 @@ function parseSettings({
   checkFileObjectName(name, 'name', problems);
   if (!alerts.every((alert) => alertKinds.some((kind) => kind === alert)))
     problems.push(`invalid alert: must be one of ${alertKinds.join(', ')}`);
+  if (format === 'heartbeat' && alerts.length > 0)
+    problems.push('a heartbeat gets no alerts: create a second webhook for them');
   if (stacks.length > PATTERNS_MAX) problems.push(`a webhook has at most ${PATTERNS_MAX} stack patterns`);
   const [problem] = [...problems, ...stacks.flatMap((pattern) => stackPatternProblem(pattern) ?? [])];
   if (problem !== undefined) throw invalid(problem);
   return {
     id: name,
     url: parsed.href,
-    alerts: alertKinds.filter((kind) => alerts.length === 0 || alerts.includes(kind)),
+    alerts:
+      alerts.length === 0 && format !== 'heartbeat'
+        ? defaults
+        : alertKinds.filter((kind) => alerts.includes(kind)),
     stacks: stacks.length === 0 ? null : stacks,
     ...(alerts.length > 0 && { isSelective: true }),
     ...(format && { format }),

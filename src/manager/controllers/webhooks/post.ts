@@ -1,4 +1,4 @@
-/** One attempt to deliver a message: a POST on a connection of its own. It follows no redirect and reads no body. */
+/** One attempt to deliver a message: a request on a connection of its own. It follows no redirect and reads no body. */
 import type { IncomingMessage } from 'node:http';
 import { timeLimit } from '../../../base/abort.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -36,14 +36,12 @@ export async function post(
     'content-type': contentTypeOf(format),
     ...signatureHeaders(message, secret, clock.nowMs()),
   };
+  // Uptime Kuma before version 2 takes only GET.
+  const request =
+    format === 'heartbeat' ? { method: 'GET' } : { method: 'POST', headers, body: message.body };
   const late = (): Error => new SwarmdError('TIMEOUT', `no response within ${ATTEMPT_TIMEOUT_MS / 1_000} s`);
   using limit = timeLimit(clock, ATTEMPT_TIMEOUT_MS, late, signal);
-  const result = await send(new URL(url), {
-    method: 'POST',
-    headers,
-    body: message.body,
-    signal: limit.signal,
-  }).then(
+  const result = await send(new URL(url), { ...request, signal: limit.signal }).then(
     (response) => resultOf(response.destroy()),
     (error: unknown) => ({ error: reasonOf(error) }),
   );

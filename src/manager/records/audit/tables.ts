@@ -123,6 +123,7 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
     shown: [],
     reader: 'deployer',
   },
+  problem: null,
   webhook: {
     compared: ['url', 'secret', 'alerts', 'stacks', 'format'],
     shown: ['alerts', 'stacks', 'format'],

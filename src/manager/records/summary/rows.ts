@@ -102,6 +102,11 @@ export class Rows {
     for (const id of serviceIds) this.#services.delete(id);
   }
 
+  /** When time alone may next change a row. */
+  get expiresAtMs(): number {
+    return this.#services.values().reduce((first, { expiresAtMs }) => Math.min(first, expiresAtMs), Infinity);
+  }
+
   /** The services whose rows time, or else a change of a node, may have changed. */
   outdatedServices(hasNodeChanged: boolean): string[] {
     const nowMs = this.#source.nowMs();

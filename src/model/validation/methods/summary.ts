@@ -1,4 +1,4 @@
-/** The parameters of `cluster.summary` and `cluster.watch`. */
+/** The parameters of `cluster.summary`, `cluster.watch` and `problem.list`. */
 import * as z from 'zod';
 import { at } from './past.ts';
 
@@ -18,6 +18,10 @@ const summarySelection = {
 export const watchParamsSchema = z.strictObject(summarySelection);
 
 export const summaryShapes = {
+  'problem.list': {
+    summary: 'Lists what is wrong, in progress or unprotected, worst first.',
+    parameters: {},
+  },
   'cluster.summary': {
     summary: 'Returns one small row for each selected node, service and task.',
     parameters: { ...summarySelection, at },

@@ -16,6 +16,7 @@ import { describeWait } from '../../../../src/manager/planning/volumes/binding.t
 import { stopped } from '../../../../src/model/stack/stopped.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { aNode, aService, aServiceSpec, aTask } from '../../../support/fixtures/builders.ts';
+import { unknownMethodError } from '../../../../src/model/unsupported.ts';
 
 type Responses = Partial<Record<ApiMethod, unknown>>;
 
@@ -57,6 +58,8 @@ function cluster(responses: Responses = {}, services = [service('web')]): TestCl
   const all: Responses = {
     info: INFO,
     whoami: { stacks: null },
+    // The fallback derives the list as a leader does.
+    'problem.list': unknownMethodError('problem.list'),
     'cluster.summary': { nodes: [nodeSummary(aNode('n'), [])], services },
     'volume.list': { volumes: [], total: 0 },
     ...responses,
@@ -215,6 +218,7 @@ it('a crash loop has its cause, its last output and a command', async () => {
   assert.deepEqual([exitCode, status], [1, 'broken']);
   assert.deepEqual(findings, [
     {
+      code: 'CrashLoop',
       level: 'broken',
       kind: 'service',
       names: ['web'],

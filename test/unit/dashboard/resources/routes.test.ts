@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { certificatesOf, routeHealth, siteOf } from '../../../../src/dashboard/shared/route-health.ts';
+import { certificatesOf, routeHealth, siteOf } from '../../../../src/problems/route-health.ts';
 import type { RouteCertificateView, RouteView } from '../../../../src/model/routes/api.ts';
 
 const DAY_MS = 86_400_000;

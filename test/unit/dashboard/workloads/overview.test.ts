@@ -1,16 +1,18 @@
 /** What the overview says of a cluster, from summaries alone. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { errorText, headline } from '../../../../src/dashboard/shared/headline.ts';
+import { errorText, headline as headlineOf } from '../../../../src/dashboard/shared/headline.ts';
 import { nextSteps, totalsOf } from '../../../../src/dashboard/browser/pages/overview/summary.ts';
 import { findRow } from '../../../../src/dashboard/browser/pages/services/find.ts';
 import { sentence } from '../../../../src/dashboard/browser/ui/format.ts';
-import { summaryFindings } from '../../../../src/dashboard/shared/findings.ts';
+import { findingsOf } from '../../../../src/dashboard/shared/findings.ts';
 import { LAST_OUTPUT, withReasons } from '../../../../src/dashboard/shared/reasons.ts';
 import type { NodeSummary, Problem, ServiceSummary } from '../../../../src/model/summary/api.ts';
 import { nodeSummary } from '../../../../src/model/summary/node.ts';
 import { serviceSummary } from '../../../../src/model/summary/service.ts';
 import { aNode, aService } from '../../../support/fixtures/builders.ts';
+import { NO_FACTS } from '../../../../src/problems/facts.ts';
+import { problemsOf } from '../../../../src/problems/list.ts';
 
 function node(id: string, over: Partial<NodeSummary> = {}): NodeSummary {
   return { ...nodeSummary(aNode(id), []), ...over };
@@ -22,20 +24,31 @@ function service(id: string, over: Partial<ServiceSummary> = {}): ServiceSummary
   return { ...summary, severity: 'fine', reason: 'Running', problems: [], ...over };
 }
 
-const CRASH: Problem = { severity: 'broken', what: 'keeps failing', why: 'exit', help: '' };
+const CRASH: Problem = {
+  code: 'CrashLoop',
+  severity: 'broken',
+  what: 'keeps failing',
+  why: 'exit',
+  help: '',
+};
 
 function crashing(id: string, over: Partial<ServiceSummary> = {}): ServiceSummary {
   return service(id, {
     severity: 'broken',
     reason: 'CrashLoop',
-    problems: [{ ...CRASH, taskId: `${id}-task` }],
+    problems: [{ ...CRASH, code: over.reason ?? CRASH.code, taskId: `${id}-task` }],
     ...over,
   });
 }
 
+const listOf = (nodes, services) => problemsOf({ ...NO_FACTS, nodes, services });
+const headline = (nodes, services) => headlineOf(listOf(nodes, services), services.length);
+const summaryFindings = (nodes, services) => findingsOf(listOf(nodes, services));
+
 test('the headline names what is wrong, worst first', () => {
-  const nodes = [node('a', { severity: 'broken' }), node('b')];
-  assert.deepEqual(headline(nodes, [service('x', { severity: 'troubled' }), crashing('y'), crashing('z')]), {
+  const nodes = [node('a', { problems: [{ ...CRASH, code: 'NodeLost' }] }), node('b')];
+  const slow = service('x', { problems: [{ ...CRASH, code: 'SlowStart', severity: 'troubled' }] });
+  assert.deepEqual(headline(nodes, [slow, crashing('y'), crashing('z')]), {
     severity: 'broken',
     text: '1 node is down, 2 services are down and 1 service is degraded',
   });
@@ -80,7 +93,10 @@ test('equal problems merge, until their last output differs', () => {
     [['web2', 'web10'], ['n']],
   );
   assert.deepEqual(findings[0]?.failedTasks, { web10: 'web10-task', web2: 'web2-task' });
-  const explained = withReasons(findings, { advice: new Map(), output: new Map([['web2', 'no database']]) });
+  const explained = withReasons(
+    findings.flatMap(({ problems }) => problems),
+    { advice: new Map(), output: new Map([['web2', 'no database']]) },
+  );
   assert.deepEqual(
     explained.map(({ why }) => why),
     [`exit${LAST_OUTPUT}no database`, 'exit', ''],
@@ -89,9 +105,7 @@ test('equal problems merge, until their last output differs', () => {
 
 test('a finding links to its evidence, and to the fix only for those who may apply it', () => {
   const labels = (one: ServiceSummary, mayChange: boolean): string[] =>
-    summaryFindings([], [one]).flatMap((finding) =>
-      nextSteps(finding, one, mayChange).map(({ label }) => label),
-    );
+    summaryFindings([], [one]).flatMap((finding) => nextSteps(finding, mayChange).map(({ label }) => label));
   assert.deepEqual(labels(crashing('a', { stack: 'shop' }), true), ['Logs', 'Edit stack']);
   assert.deepEqual(labels(crashing('a', { stack: 'shop' }), false), ['Logs']);
   assert.deepEqual(labels(crashing('a', { reason: 'UpdatePaused' }), true), ['Logs', 'Roll back']);

@@ -15,7 +15,7 @@ import { Link } from '../../ui/links.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { Age, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
-import { isJob, worstFirst } from '../../../shared/service-state.ts';
+import { isJob, worstFirst } from '../../../../presentation/service-state.ts';
 
 /** With more jobs to read than this, one list of all services is cheaper. */
 const INSPECTED_MAX = 40;

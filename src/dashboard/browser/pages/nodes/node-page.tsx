@@ -49,7 +49,7 @@ export function NodePage({ id }: { readonly id: string }): JSX.Element {
       subtitle={sentence(`${roleOf(node)} · ${sizeOf(node)}`)}
       actions={<NodeActions node={node} />}
     >
-      <Findings nodes={[node]} services={[]} />
+      <Findings shows={({ id }) => id === node.id} />
       {node.availability === 'drain' && node.state === 'ready' && <DrainProgress node={node} />}
       <Stats>
         <Stat

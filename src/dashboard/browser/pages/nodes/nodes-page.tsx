@@ -97,7 +97,7 @@ export function NodesPage(): JSX.Element {
       subtitle={cluster.data && totals.join(' · ')}
       actions={<Choice label="View" options={VIEWS} value={view} onChange={setView} />}
     >
-      <Findings nodes={nodes} services={[]} isCluster />
+      <Findings shows={({ kind, id }) => kind === 'node' || (kind === 'cluster' && id === '')} />
       {view === 'table' ? (
         <Loaded query={cluster}>
           {() => (

@@ -1,12 +1,10 @@
-/** What is wrong with nodes, services and stacks, worst first, with the cause, advice and where to go next. */
+/** The problems that a page is about, worst first, with the cause, advice and where to go next. */
 import type { JSX } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { LOGS_METHOD } from '../../../../http/wire.ts';
 import type { ServiceLogBatch } from '../../../../model/api.ts';
 import { READ_OUTPUT_HINT } from '../../../../model/status/texts.ts';
-import type { StackView } from '../../../../model/stack/api.ts';
-import type { NodeSummary, ServiceSummary } from '../../../../model/summary/api.ts';
-import { grouped, managerFindings, sourceFindings, summaryFindings } from '../../../shared/findings.ts';
+import { findingsOf } from '../../../shared/findings.ts';
 import { LAST_OUTPUT, Reasons, withReasons } from '../../../shared/reasons.ts';
 import type { Finding } from '../../../views.ts';
 import { call, openStream } from '../../api/client.ts';
@@ -18,6 +16,8 @@ import { Link } from '../../ui/links.tsx';
 import { SeverityIcon } from '../../ui/states.tsx';
 import { errorText } from '../../../shared/headline.ts';
 import { type NextStep, nextSteps } from './summary.ts';
+import type { ClusterProblem, ProblemSubject } from '../../../../model/problems/problem.ts';
+import { useProblems } from './use-problems.ts';
 
 const LABELS = { broken: 'Broken', troubled: 'Degraded', notice: 'Note' } as const;
 /** Findings, and subjects of one finding, that are shown before "more". */
@@ -26,15 +26,15 @@ const SHOWN = { findings: 6, subjects: 3 };
 const REASONS_TTL_MS = 120_000;
 
 interface FindingsProps {
-  readonly nodes: readonly NodeSummary[];
-  readonly services: readonly ServiceSummary[];
-  readonly stacks?: readonly StackView[] | undefined;
-  /** `nodes` are all nodes, so the quorum can be judged. */
-  readonly isCluster?: boolean;
+  /** Which problems the page is about. */
+  readonly shows: (subject: ProblemSubject) => boolean;
 }
 
+/** Other parts of the pages show work in progress and unprotected data. */
+const LISTED: ReadonlySet<string> = new Set(['broken', 'degraded', 'note']);
+
 /** Adds placement advice and the last output of failed tasks as they arrive. The past has neither. */
-function useReasons(findings: readonly Finding[], services: readonly ServiceSummary[]): readonly Finding[] {
+function useReasons(problems: readonly ClusterProblem[]): readonly Finding[] {
   const [stop] = useState(() => new AbortController());
   useEffect(() => () => stop.abort(), []);
   const [reasons] = useState(
@@ -49,42 +49,32 @@ function useReasons(findings: readonly Finding[], services: readonly ServiceSumm
         REASONS_TTL_MS,
       ),
   );
-  const unschedulable = services.filter(({ reason }) => reason === 'Unschedulable').map(({ id }) => id);
-  const { data } = useRead(
-    useAt().at === undefined ? 'reasons' : null,
-    () => reasons.find(findings, new Set(unschedulable)),
-    [JSON.stringify(findings)],
-  );
-  if (data === undefined) return findings;
-  // Until the next read ends, a service may have another problem than the one that the advice is for.
-  const advice = new Map(
-    unschedulable.flatMap((id) => (data.advice.has(id) ? [[id, data.advice.get(id) ?? '']] : [])),
-  );
-  return withReasons(findings, { ...data, advice });
+  const { data } = useRead(useAt().at === undefined ? 'reasons' : null, () => reasons.find(problems), [
+    JSON.stringify(problems),
+  ]);
+  return data === undefined ? findingsOf(problems) : withReasons(problems, data);
 }
 
 /** Renders nothing if there is nothing to report. */
-export function Findings({ nodes, services, stacks, isCluster = false }: FindingsProps): JSX.Element | null {
-  const plain = useMemo(
-    () =>
-      grouped([
-        ...(isCluster ? managerFindings(nodes.map(({ manager }) => manager)) : []),
-        ...summaryFindings(nodes, services),
-        ...sourceFindings(stacks ?? []),
-      ]),
-    [nodes, services, stacks, isCluster],
-  );
-  const findings = useReasons(plain, services);
+export function Findings({ shows }: FindingsProps): JSX.Element | null {
+  return <FindingList problems={useProblems().filter(({ subject }) => shows(subject))} />;
+}
+
+export function FindingList({
+  problems,
+}: {
+  readonly problems: readonly ClusterProblem[];
+}): JSX.Element | null {
+  const findings = useReasons(problems.filter(({ level }) => LISTED.has(level)));
   const [limit, setLimit] = useState(SHOWN.findings);
   const mayChange = useMayChange('service.update');
   if (findings.length === 0) return null;
   return (
     <section class="card" aria-label="Findings">
       <ul class="findings">
-        {findings.slice(0, limit).map((finding) => {
-          const service = services.find(({ id }) => id === finding.subjects[0]?.id);
-          return <FindingItem finding={finding} steps={nextSteps(finding, service, mayChange)} />;
-        })}
+        {findings.slice(0, limit).map((finding) => (
+          <FindingItem finding={finding} steps={nextSteps(finding, mayChange)} />
+        ))}
       </ul>
       {findings.length > limit && (
         <div class="table-foot row">

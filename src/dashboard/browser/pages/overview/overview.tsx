@@ -5,24 +5,24 @@ import { counted } from '../../../../base/counted.ts';
 import { type Amount, fullest } from '../../../../model/samples/host.ts';
 import { percentText } from '../../../../presentation/host-usage.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
-import { useMay } from '../../api/session.ts';
 import { type Cluster, useCluster } from '../../app/cluster.ts';
-import { href, useAt, useNow } from '../../app/location.ts';
+import { href, useAt } from '../../app/location.ts';
 import { Command } from '../../ui/command.tsx';
 import { useMayChange } from '../../ui/dialog.tsx';
-import { bytesText, cpusText, momentText, numberText, sentence } from '../../ui/format.ts';
+import { bytesText, cpusText, momentText, numberText } from '../../ui/format.ts';
 import { Card, Page, Stat, Stats } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
-import { Empty, Loaded, Notice } from '../../ui/states.tsx';
+import { Empty, Loaded } from '../../ui/states.tsx';
 import { Status } from '../../ui/status.tsx';
 import { UsageCharts } from '../charts/usage.tsx';
 import { RecentEvents } from '../history/recent.tsx';
 import { useHostUsages } from '../nodes/host-usage.tsx';
 import { Updates } from '../services/updates.tsx';
 import { type StackRow, stackRows } from '../stacks/stack-rows.ts';
-import { Findings } from './findings.tsx';
+import { FindingList } from './findings.tsx';
 import { headline } from '../../../shared/headline.ts';
 import { type Totals, totalsOf } from './summary.ts';
+import { useProblems } from './use-problems.ts';
 
 const STACKS_SHOWN = 8;
 
@@ -45,12 +45,8 @@ function Overview(cluster: Cluster): JSX.Element {
     [services, views],
   );
   const { at } = useAt();
-  const seesTargets = useMay('backup-target.list') && at === undefined;
-  const targets = useQuery('backup-target.list', seesTargets ? {} : null, [
-    Math.floor(useNow(60_000) / 60_000),
-  ]);
-  const overdue = targets.data?.flatMap(({ conditions = [] }) => conditions) ?? [];
-  const { severity, text } = headline(nodes, services, overdue.length > 0, views);
+  const problems = useProblems();
+  const { severity, text } = headline(problems, services.length);
   const mayDeploy = useMayChange('service.create');
   const deploy = (
     <a class="button primary" href={href(['deploy'])}>
@@ -64,12 +60,7 @@ function Overview(cluster: Cluster): JSX.Element {
       subtitle={at === undefined ? undefined : `As of ${momentText(at)}`}
       actions={mayDeploy ? deploy : undefined}
     >
-      <Findings nodes={nodes} services={services} stacks={views} isCluster />
-      {overdue.map(({ message, hint }) => (
-        <Notice key={message} severity="troubled" title={sentence(message)}>
-          {sentence(hint)}
-        </Notice>
-      ))}
+      <FindingList problems={problems} />
       {services.length === 0 && at === undefined && <FirstSteps mayDeploy={mayDeploy} />}
       <Updates services={services} />
       <KeyStats

@@ -1,7 +1,7 @@
 /** What the overview derives from the summaries. */
 import type { NodeSummary, ServiceSummary } from '../../../../model/summary/api.ts';
-import { evidenceOf } from '../../../shared/findings.ts';
-import { taskCounts } from '../../../shared/service-state.ts';
+import { evidenceOf } from '../../../../problems/services.ts';
+import { taskCounts } from '../../../../presentation/service-state.ts';
 import type { Finding } from '../../../views.ts';
 
 export interface Totals {
@@ -39,26 +39,25 @@ export interface NextStep {
   readonly parameters?: Readonly<Record<string, string>>;
 }
 
-/** Links to the evidence for a finding, and to where it is fixed. `service` is its first subject, if that is one. */
+/** Links to the evidence for a finding, and to where it is fixed. */
 export function nextSteps(
-  finding: Finding,
-  service: ServiceSummary | undefined,
+  { subjects, severity, problems: [problem] }: Finding,
   mayChange: boolean,
 ): NextStep[] {
-  const { subjects } = finding;
-  if (subjects.length === 0) return [{ label: 'Nodes', segments: ['nodes'] }];
-  if (subjects.length === 1 && subjects[0]?.kind === 'stack')
-    return [{ label: 'Commits', segments: ['stack', subjects[0].id], parameters: { tab: 'commits' } }];
-  if (subjects.length > 1 || service === undefined) return [];
-  const { id, reason, stack, severity } = service;
+  const { kind, id, stack } = problem.subject;
+  if (kind === 'cluster' && id === '') return [{ label: 'Nodes', segments: ['nodes'] }];
+  if (subjects.length > 1) return [];
+  if (kind === 'stack')
+    return [{ label: 'Commits', segments: ['stack', id], parameters: { tab: 'commits' } }];
+  if (kind !== 'service') return [];
   const segments = ['service', id];
   const steps: NextStep[] = [];
-  const tab = evidenceOf(finding, reason);
+  const tab = evidenceOf(problem);
   if (tab !== 'tasks')
     steps.push({ label: tab === 'logs' ? 'Logs' : 'Placement', segments, parameters: { tab } });
   if (!mayChange || severity === 'notice') return steps;
-  if (reason === 'UpdatePaused')
+  if (problem.code === 'UpdatePaused')
     steps.push({ label: 'Roll back', segments, parameters: { action: 'rollback' } });
-  else if (stack !== '') steps.push({ label: 'Edit stack', segments: ['deploy', stack] });
+  else if (stack !== undefined) steps.push({ label: 'Edit stack', segments: ['deploy', stack] });
   return steps;
 }

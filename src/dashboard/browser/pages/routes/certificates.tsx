@@ -14,7 +14,12 @@ import { Empty, Loaded, Notice } from '../../ui/states.tsx';
 import { Age } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { toast } from '../../ui/toast.tsx';
-import { certificatesOf, expiryOf, type HostCertificate, ISSUERS } from '../../../shared/route-health.ts';
+import {
+  certificatesOf,
+  expiryOf,
+  type HostCertificate,
+  ISSUERS,
+} from '../../../../problems/route-health.ts';
 import { HealthCell } from './route-table.tsx';
 import { useRoutes } from './use-routes.ts';
 

@@ -8,7 +8,7 @@ import { Link } from '../../ui/links.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { Badge, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
-import { type Health, ISSUERS, routeHealth, worstHealthFirst } from '../../../shared/route-health.ts';
+import { type Health, ISSUERS, routeHealth, worstHealthFirst } from '../../../../problems/route-health.ts';
 import { type RouteSelection, useRouteErrors, useRoutes } from './use-routes.ts';
 
 type Row = RouteView & Health;

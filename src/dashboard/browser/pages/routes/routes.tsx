@@ -19,7 +19,7 @@ import {
   routeHealth,
   routeProblems,
   siteOf,
-} from '../../../shared/route-health.ts';
+} from '../../../../problems/route-health.ts';
 import { RouteTable } from './route-table.tsx';
 import { useRouteErrors, useRoutes } from './use-routes.ts';
 import { errorExplanation } from '../../../../presentation/route-errors.ts';

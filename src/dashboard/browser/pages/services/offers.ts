@@ -2,7 +2,7 @@
 import type { ServiceView } from '../../../../model/api.ts';
 import { awaitsPromotion } from '../../../../model/canary/status.ts';
 import type { ActionKind, ActionRequest } from '../../../views.ts';
-import { isJob } from '../../../shared/service-state.ts';
+import { isJob } from '../../../../presentation/service-state.ts';
 
 export interface Offer {
   readonly kind: ActionKind;

@@ -6,7 +6,7 @@ import { compareSeverities } from '../../../../model/summary/severity.ts';
 import { Link } from '../../ui/links.tsx';
 import { Age, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
-import { isJob, shownSeverity, worstFirst } from '../../../shared/service-state.ts';
+import { isJob, shownSeverity, worstFirst } from '../../../../presentation/service-state.ts';
 
 interface ServiceTableProps {
   readonly services: readonly ServiceSummary[];

@@ -34,10 +34,9 @@ import { Configuration } from './configuration.tsx';
 import { findRow } from './find.ts';
 import { Placement } from './placement.tsx';
 import { RolloutBar } from './rollout-bar.tsx';
-import { isJob, shownSeverity } from '../../../shared/service-state.ts';
+import { isJob, shownSeverity } from '../../../../presentation/service-state.ts';
 
 const FAILURES_SHOWN = 5;
-const NO_NODES = [] as const;
 
 export function ServicePage({ id }: { readonly id: string }): JSX.Element {
   const cluster = useCluster();
@@ -63,7 +62,6 @@ function Service({
   const query = useQuery('service.inspect', { ref: id, ...at }, [revision]);
   const tasks = useTasks({ service: id, ended: true });
   const service = query.data;
-  const services = useMemo(() => [summary], [summary]);
   const [hasTasks, hasRuns] = [mode !== 'selector', isJob(summary)];
   const verb = hasTasks ? 'running' : 'ready';
   const count =
@@ -80,7 +78,7 @@ function Service({
       subtitle={sentence(details.filter(Boolean).join(' · '))}
       actions={service && <ServiceActions service={service} />}
     >
-      <Findings nodes={NO_NODES} services={services} />
+      <Findings shows={(subject) => subject.id === summary.id} />
       {service?.conditions?.map(
         ({ type, message }) =>
           ['RouteUnavailable', 'PortUnavailable'].includes(type) && (

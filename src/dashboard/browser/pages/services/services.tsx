@@ -11,7 +11,7 @@ import { Choice } from '../../ui/form.tsx';
 import { Card, Page } from '../../ui/layout.tsx';
 import { Select } from '../../ui/select.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
-import { isRollingOut, shownSeverity } from '../../../shared/service-state.ts';
+import { isRollingOut, shownSeverity } from '../../../../presentation/service-state.ts';
 import { ServiceTable } from './service-table.tsx';
 
 const HEALTHS: readonly (readonly [

@@ -8,7 +8,7 @@ import { Card } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Badge } from '../../ui/status.tsx';
 import { RolloutBar } from './rollout-bar.tsx';
-import { isRollingOut, shownSeverity, worstFirst } from '../../../shared/service-state.ts';
+import { isRollingOut, shownSeverity, worstFirst } from '../../../../presentation/service-state.ts';
 
 /** Each update that is shown opens a stream. */
 const SHOWN_MAX = 4;

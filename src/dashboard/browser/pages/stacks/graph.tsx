@@ -10,9 +10,9 @@ import { href, useAt, useNow } from '../../app/location.ts';
 import { Card } from '../../ui/layout.tsx';
 import { Loaded } from '../../ui/states.tsx';
 import { Status } from '../../ui/status.tsx';
-import { routeHealth } from '../../../shared/route-health.ts';
+import { routeHealth } from '../../../../problems/route-health.ts';
 import { useRoutes } from '../routes/use-routes.ts';
-import { isJob, shownSeverity } from '../../../shared/service-state.ts';
+import { isJob, shownSeverity } from '../../../../presentation/service-state.ts';
 import type { GraphLayout } from './graph-layout.ts';
 import { type GraphEdge, routeNode, stackGraph } from './graph-model.ts';
 

@@ -27,8 +27,6 @@ import { type StackRow, stackRow } from './stack-rows.ts';
 import { useDeployments } from './use-deployments.ts';
 import { UnprotectedData } from '../resources/volumes.tsx';
 
-const NO_NODES = [] as const;
-
 /** Changes when the stack's services are created, updated or removed. */
 const specVersions = (services: StackRow['services']): string =>
   services
@@ -139,7 +137,7 @@ function Overview({ row: { name: stack, services, view } }: { readonly row: Stac
   const isPresent = useAt().at === undefined;
   return (
     <>
-      <Findings nodes={NO_NODES} services={services} stacks={view && [view]} />
+      <Findings shows={(subject) => subject.stack === stack} />
       {view !== undefined && <StackNotices view={view} />}
       {isPresent && <UnprotectedData stack={stack} services={services} />}
       {services.length > 0 && <Graph stack={stack} version={specVersions(services)} />}

@@ -7,7 +7,12 @@ import type { StackView } from '../../../../model/stack/api.ts';
 import type { ServiceSummary, Severity } from '../../../../model/summary/api.ts';
 import { worstOf } from '../../../../model/summary/severity.ts';
 import { attemptOutcome } from '../../../../presentation/source.ts';
-import { shownSeverity, type TaskCounts, taskCounts, worstFirst } from '../../../shared/service-state.ts';
+import {
+  shownSeverity,
+  type TaskCounts,
+  taskCounts,
+  worstFirst,
+} from '../../../../presentation/service-state.ts';
 
 export interface StackHealth {
   readonly severity: Severity;

@@ -102,6 +102,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
       case 'joinToken':
       case 'audit':
       case 'webhook':
+      case 'problem':
       case 'certificate':
       case 'acmeAccount':
       case 'framework':

@@ -18,6 +18,7 @@ import { serviceEvents } from './services.ts';
 import { attemptEvents, resourceEvents, sourceEvents, stackEvents } from './stacks.ts';
 import { taskEvents } from './tasks.ts';
 import { backupEvents, operationEvents, targetEvents, volumeEvents } from './volumes.ts';
+import { problemEvents } from './problems.ts';
 
 /** @param view the state right after the entry. */
 export function deriveEvents(
@@ -33,6 +34,7 @@ export function deriveEvents(
     else if (table === 'stack') stackEvents(entry, change.before, change.after);
     else if (table === 'source') sourceEvents(entry, change.before, change.after);
     else if (table === 'attempt') attemptEvents(entry, change.before, change.after);
+    else if (table === 'problem') problemEvents(entry, change.before, change.after);
     else if (table === 'certificate') certificateEvents(entry, change.before, change.after);
     else if (table === 'managedVolume') volumeEvents(entry, change.before, change.after);
     else if (table === 'volumeOperation') operationEvents(entry, change.before, change.after);

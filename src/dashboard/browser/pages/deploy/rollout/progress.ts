@@ -2,7 +2,7 @@
 import type { StackView } from '../../../../../model/stack/api.ts';
 import type { ServiceSummary, Severity, TaskSummary } from '../../../../../model/summary/api.ts';
 import { isFailing } from '../../../../../model/summary/severity.ts';
-import { isJob } from '../../../../shared/service-state.ts';
+import { isJob } from '../../../../../presentation/service-state.ts';
 import { naturalCompare } from '../../../../../presentation/format.ts';
 
 export interface Progress {

@@ -1,8 +1,9 @@
 /** What is wrong with routes and their certificates. */
-import type { RouteCertificateView, RouteError, RouteView } from '../../model/routes/api.ts';
-import type { Severity } from '../../model/summary/api.ts';
-import { compareSeverities } from '../../model/summary/severity.ts';
-import { errorExplanation } from '../../presentation/route-errors.ts';
+import type { RouteCertificateView, RouteError, RouteView } from '../model/routes/api.ts';
+import type { Severity } from '../model/summary/api.ts';
+import { compareSeverities } from '../model/summary/severity.ts';
+import { errorExplanation } from '../presentation/route-errors.ts';
+import type { RouteCode } from '../model/problems/codes.ts';
 
 /** Webhooks alert this long before an expiry too. */
 const EXPIRING_MS = 14 * 86_400_000;
@@ -21,6 +22,8 @@ const LASTING_CAUSES: ReadonlySet<string> = new Set([
 export const ISSUERS = { acme: 'ACME', cluster: "Cluster's CA", secret: 'Own certificate' } as const;
 
 export interface Health {
+  /** Absent if all is well, or if it only repeats how many tasks the route's service has. */
+  readonly code?: RouteCode;
   readonly severity: Severity;
   readonly state: string;
   /** May be empty. */
@@ -40,12 +43,13 @@ export function certificateHealth(tls: RouteCertificateView, nowMs: number): Hea
   const [expiresAt, why = ''] = [expiryOf(tls), tls.error];
   if (expiresAt === undefined)
     return why === ''
-      ? { severity: 'notice', state: 'pending', why }
-      : { severity: 'broken', state: 'not issued', why };
-  if (expiresAt <= nowMs) return { severity: 'broken', state: 'expired', why };
-  if (why !== '') return { severity: 'troubled', state: 'not renewed', why };
+      ? { code: 'CertificatePending', severity: 'notice', state: 'pending', why }
+      : { code: 'CertificateFailed', severity: 'broken', state: 'not issued', why };
+  if (expiresAt <= nowMs) return { code: 'CertificateExpired', severity: 'broken', state: 'expired', why };
+  if (why !== '') return { code: 'CertificateFailed', severity: 'troubled', state: 'not renewed', why };
   if (tls.source === 'secret' && expiresAt - nowMs < EXPIRING_MS)
     return {
+      code: 'CertificateExpiring',
       severity: 'troubled',
       state: 'expires soon',
       why: 'swarmd does not renew your own certificates',
@@ -59,9 +63,6 @@ function isAlarm({ cause, lastAt }: RouteError, { tasks }: RouteView, nowMs: num
   return nowMs - lastAt < RECOVERED_MS || LASTING_CAUSES.has(cause);
 }
 
-/** The states that only repeat how many tasks the route's service has. */
-export const TASK_COUNT_STATES: ReadonlySet<string> = new Set(['no ready task', 'degraded', 'scaled to 0']);
-
 /** One text for the nodes that have the same problem. */
 export function nodeProblemTexts(problems: RouteView['nodeProblems']): string[] {
   return Array.from(
@@ -74,29 +75,36 @@ export function nodeProblemTexts(problems: RouteView['nodeProblems']): string[] 
 export function routeProblems(route: RouteView, nowMs: number, errors: readonly RouteError[] = []): Health[] {
   const { tasks, tls, problem, nodeProblems, maintenance } = route;
   const found: Health[] = [];
-  const add = (severity: Severity, state: string, why: string): void =>
-    void found.push({ severity, state, why });
+  const add = (severity: Severity, state: string, why: string, code?: RouteCode): void =>
+    void found.push({ severity, state, why, ...(code && { code }) });
   const ready = `${tasks.ready} of ${tasks.desired} tasks are ready`;
-  if (problem !== undefined) add('broken', 'not served', problem);
+  if (problem !== undefined) add('broken', 'not served', problem, 'RouteNotServed');
   if (route.taskProblem !== undefined)
-    add(tasks.ready > 0 ? 'troubled' : 'broken', 'task not reachable', route.taskProblem);
-  if (maintenance !== undefined) add('notice', 'maintenance', 'requests get status 503');
+    add(
+      tasks.ready > 0 ? 'troubled' : 'broken',
+      'task not reachable',
+      route.taskProblem,
+      'RouteTaskUnreachable',
+    );
+  if (maintenance !== undefined) add('notice', 'maintenance', 'requests get status 503', 'RouteMaintenance');
   else if (route.redirect === undefined) {
     if (tasks.ready === 0 && tasks.desired > 0) add('broken', 'no ready task', ready);
     else if (tasks.ready < tasks.desired) add('troubled', 'degraded', ready);
     else if (tasks.ready === 0) add('notice', 'scaled to 0', '');
   }
-  for (const why of nodeProblemTexts(nodeProblems)) add('troubled', 'not on every node', why);
+  for (const why of nodeProblemTexts(nodeProblems))
+    add('troubled', 'not on every node', why, 'RouteNotEverywhere');
   for (const error of errors)
     if (error.isFault)
       add(
         isAlarm(error, route, nowMs) ? 'troubled' : 'notice',
         'requests failed',
         errorExplanation(error, nowMs),
+        'RequestsFailed',
       );
   const certificate = tls && certificateHealth(tls, nowMs);
   if (certificate !== undefined && certificate.severity !== 'fine')
-    add(certificate.severity, `certificate ${certificate.state}`, certificate.why);
+    add(certificate.severity, `certificate ${certificate.state}`, certificate.why, certificate.code);
   return found.sort(worstHealthFirst);
 }
 

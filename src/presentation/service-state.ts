@@ -1,7 +1,7 @@
 /** What all pages derive from the summary of a service. */
-import type { ServiceSummary, Severity } from '../../model/summary/api.ts';
-import { compareSeverities, isFailing } from '../../model/summary/severity.ts';
-import { naturalCompare } from '../../presentation/format.ts';
+import type { ServiceSummary, Severity } from '../model/summary/api.ts';
+import { compareSeverities, isFailing } from '../model/summary/severity.ts';
+import { naturalCompare } from './format.ts';
 
 export interface Rated {
   readonly severity: Severity;

@@ -1,0 +1,80 @@
+/** The one list of what is wrong with a cluster (ADR 180). */
+import type { Meta } from '../meta.ts';
+import type { ProblemCode } from './codes.ts';
+
+/** Worst first. Only the first two say that something is wrong. */
+export const PROBLEM_LEVELS = ['broken', 'degraded', 'progress', 'unprotected', 'note', 'unchecked'] as const;
+export type ProblemLevel = (typeof PROBLEM_LEVELS)[number];
+
+/** In this order, a node that is down comes before the services that it took along. */
+export const SUBJECT_KINDS = ['cluster', 'node', 'service', 'volume', 'stack', 'route'] as const;
+
+export interface ProblemSubject {
+  readonly kind: (typeof SUBJECT_KINDS)[number];
+  readonly id: string;
+  /** Empty if `what` is a whole statement. */
+  readonly name: string;
+  /** Absent outside stacks. */
+  readonly stack?: string;
+}
+
+/** Texts that do not apply are empty. */
+export interface ClusterProblem {
+  readonly code: ProblemCode;
+  readonly level: ProblemLevel;
+  readonly subject: ProblemSubject;
+  /** A predicate of the subject's name: `runs 0 of 2 tasks`. */
+  readonly what: string;
+  /** The cause. */
+  readonly why: string;
+  readonly fix: string;
+  /** A command that shows more. It never loses data. */
+  readonly next: string;
+  /** The failed task that `why` comes from. */
+  readonly taskId?: string;
+  /** Set if it is an effect of the nodes that are down. */
+  readonly cause?: 'node-down';
+  /** When the leader first saw it, in wall-clock milliseconds. Only for a failing problem, and from feature level 10. */
+  readonly since?: number;
+}
+
+export interface ProblemList {
+  readonly problems: readonly ClusterProblem[];
+  /** A check has failed, for another reason than the caller's role or a manager's version. */
+  readonly hasFailedCheck: boolean;
+  readonly counts: Readonly<
+    Record<
+      'nodes' | 'readyNodes' | 'services' | 'completedServices' | 'runningTasks' | 'desiredTasks',
+      number
+    >
+  >;
+}
+
+/** A problem that has raised its alert. The record goes with the message that it has ended. Since feature level 10. */
+export interface ProblemRecord {
+  /** See `problemKey`. */
+  readonly id: string;
+  readonly meta: Meta;
+  /** As it began. */
+  readonly code: ProblemCode;
+  readonly subject: ProblemSubject;
+  readonly since: number;
+  /** For its two events. */
+  readonly title: string;
+  readonly why: string;
+}
+
+export function isWrong({ level }: { readonly level: ProblemLevel }): boolean {
+  return level === 'broken' || level === 'degraded';
+}
+
+/** It stays the same while one trouble takes several forms, as when a service that restarts begins to crash. */
+export function problemKey({ code, subject }: Pick<ClusterProblem, 'code' | 'subject'>): string {
+  const { kind, id } = subject;
+  if (kind === 'service' && code !== 'DataAtRisk') return `service/${id}`;
+  return `${kind}/${id}/${code.startsWith('Certificate') ? 'Certificate' : code}`;
+}
+
+export function problemTitle({ subject: { kind, name }, what }: ClusterProblem): string {
+  return name === '' ? what : `${kind} ${name} ${what}`;
+}

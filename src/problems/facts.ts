@@ -1,0 +1,60 @@
+/** What problems are derived from, as the API returns it. */
+import { shellWord } from '../base/shell-word.ts';
+import type { ApiResult } from '../model/api.ts';
+import type { ProblemCode } from '../model/problems/codes.ts';
+import type { ClusterProblem, ProblemLevel, ProblemSubject } from '../model/problems/problem.ts';
+import type { VolumeView } from '../model/resource-api.ts';
+import type { RouteError } from '../model/routes/api.ts';
+import type { NodeSummary, ServiceSummary, Severity } from '../model/summary/api.ts';
+import type { TransientVolume } from '../model/volumes/hidden-paths.ts';
+
+export interface Facts {
+  readonly nodes: readonly NodeSummary[];
+  readonly services: readonly ServiceSummary[];
+  readonly stacks: ApiResult<'stack.list'>;
+  readonly routes: ApiResult<'route.list'>;
+  readonly routeErrors: readonly RouteError[];
+  readonly volumes: readonly VolumeView[];
+  readonly transient: readonly TransientVolume[];
+  readonly targets: ApiResult<'backup-target.list'>;
+  readonly nowMs: number;
+}
+
+export const NO_FACTS: Facts = {
+  nodes: [],
+  services: [],
+  stacks: [],
+  routes: [],
+  routeErrors: [],
+  volumes: [],
+  transient: [],
+  targets: [],
+  nowMs: 0,
+};
+
+export const LEVEL_OF: Readonly<Record<Severity, ProblemLevel>> = {
+  broken: 'broken',
+  troubled: 'degraded',
+  notice: 'note',
+  fine: 'note',
+};
+
+export const CLUSTER: ProblemSubject = { kind: 'cluster', id: '', name: '' };
+
+export function problem(
+  code: ProblemCode,
+  level: ProblemLevel,
+  subject: ProblemSubject,
+  what: string,
+  details: Partial<ClusterProblem> = {},
+): ClusterProblem {
+  return { code, level, subject, what, why: '', fix: '', next: '', ...details };
+}
+
+export function subjectOf(kind: ProblemSubject['kind'], id: string, name = id, stack = ''): ProblemSubject {
+  return { kind, id, name, ...(stack !== '' && { stack }) };
+}
+
+export function commandFor(words: string, { name }: { readonly name: string }): string {
+  return `swarmd ${words} ${shellWord(name)}`;
+}
