@@ -50,6 +50,7 @@ import {
 import type { KeyLock } from './identity/key-file.ts';
 import { rejectNewerData } from './data-dir/newer-data.ts';
 import type { NodeOptions, StartMode } from './types.ts';
+import { counted } from '../base/counted.ts';
 
 /** A node's identity, ready to start. `isNew`, `isChanged`: the identity, or a part of it, is not saved yet. */
 export interface Membership {
@@ -317,7 +318,7 @@ export async function leaveRaftCluster(
       'FAILED_PRECONDITION',
       voters <= 1
         ? 'You are attempting to leave the swarm on a node that is participating as a manager. It is the last manager: leaving erases all current state of the swarm. Use --force to ignore this message'
-        : `You are attempting to leave the swarm on a node that is participating as a manager. The quorum changes: ${voters} voters now. Use --force to ignore this message`,
+        : `You are attempting to leave the swarm on a node that is participating as a manager. First run "swarmd node demote ${nodeId}", so that the other ${counted(voters - 1, 'manager')} can go on without it. Use --force to ignore this message`,
     );
   }
   if (voters <= 1) return;

@@ -24,7 +24,10 @@ export function problemsOfService(
   const subject = subjectOf('service', service.id, service.name, service.stack);
   return service.problems.map((one) => {
     const { code, severity, what, why, help, taskId } = one;
-    const next = code === 'DataAtRisk' ? 'swarmd volume ls' : commandFor(EVIDENCE[evidenceOf(one)], service);
+    const next =
+      code === 'DataAtRisk' || code === 'DataNotFound'
+        ? 'swarmd volume ls'
+        : commandFor(EVIDENCE[evidenceOf(one)], service);
     return problem(code, LEVEL_OF[severity], subject, what, {
       why,
       fix: help,

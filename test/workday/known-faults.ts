@@ -25,31 +25,10 @@ interface KnownFault {
 }
 
 export const KNOWN_FAULTS: Readonly<Record<string, KnownFault>> = {
-  'status does not name the restore': {
-    issue: 77,
-    rules: ['no remedy', 'bad remedy'],
-    when: ({ trouble, turn }) => trouble === 'deleted-data' && !turn.remedy?.includes('restore'),
-  },
   'a container that docker has paused goes unnoticed': {
     issue: 77,
     rules: ['no alarm', 'no alert'],
     when: ({ trouble }) => trouble === 'paused',
-  },
-  'deleted data raises no alert': {
-    issue: 77,
-    rules: ['no alert'],
-    when: ({ trouble }) => trouble === 'deleted-data',
-  },
-  'a database that exits over its deleted directory counts as completed': {
-    issue: 77,
-    rules: ['no alarm'],
-    when: ({ trouble, env }) =>
-      trouble === 'deleted-data' && env.release.database === 'postgres' && !env.release.restart,
-  },
-  'an unhealthy database raises no alert': {
-    issue: 77,
-    rules: ['no alert'],
-    when: ({ trouble }) => trouble === 'sick-database',
   },
 };
 

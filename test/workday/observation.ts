@@ -22,6 +22,7 @@ export interface Status {
 }
 
 export interface Alert {
+  readonly type: string;
   readonly timestamp: string;
   readonly text: string;
 }

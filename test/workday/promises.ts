@@ -201,7 +201,9 @@ export function* reportChecks(
   const { status, alerts } = reports;
   for (const env of environments) if (env.state !== 'new') yield* psChecks(env, now, reports);
   const alertsSince = (ms: number): string[] =>
-    alerts.filter(({ timestamp }) => Date.parse(timestamp) >= ms).map(({ text }) => text);
+    alerts
+      .filter(({ type, timestamp }) => type !== 'alert.resolved' && Date.parse(timestamp) >= ms)
+      .map(({ text }) => text);
   if (trouble === null) {
     yield {
       rule: 'false alarm',

@@ -11,6 +11,9 @@ import type { ChannelPurpose, TaskAction } from '../../model/task-io.ts';
 import { holdsCredential } from '../../stacks/plan/fields.ts';
 import type { NamedTask } from '../../model/api/services.ts';
 import { placeOf } from '../../model/slots/slot.ts';
+import { SEARCHED_LENGTH_MIN } from '../../model/access/value-search.ts';
+import { containersOf } from '../../model/pod.ts';
+import type { TaskSpec } from '../../model/spec.ts';
 
 export type Subject = Pick<AuditEntry, 'objects' | 'stack' | 'detail'>;
 
@@ -30,7 +33,7 @@ export function reasonOf(message: string): string {
 
 /** `task` is undefined if this manager's replica does not have it yet. */
 export function channelSubject(taskId: string, task: Task | undefined, purpose: ChannelPurpose): Subject {
-  const detail = purposeText(purpose);
+  const detail = purposeText(purpose, task?.spec);
   if (task === undefined) return { objects: [{ kind: 'task', id: taskId, name: taskId }], detail };
   return taskSubject(task, detail);
 }
@@ -49,14 +52,29 @@ function taskSubject(task: NamedTask, detail: string): Subject {
   return { objects, ...(stack === undefined ? {} : { stack: short(stack) }), detail };
 }
 
-function purposeText(purpose: ChannelPurpose): string {
+/** How SQL sets a password. */
+const SQL_PASSWORD = /\b(?:password|identified(?: with \w+)? by)\W*['"]/i;
+
+/** Whether the command has the value of one of the task's variables that look like credentials. */
+function quotesCredential(command: string, spec: TaskSpec | undefined): boolean {
+  const values = (spec === undefined ? [] : containersOf(spec))
+    .flatMap(({ env }) => env.filter(holdsCredential))
+    .map((entry) => entry.slice(entry.indexOf('=') + 1));
+  return (
+    SQL_PASSWORD.test(command) ||
+    values.some((one) => one.length >= SEARCHED_LENGTH_MIN && command.includes(one))
+  );
+}
+
+function purposeText(purpose: ChannelPurpose, spec: TaskSpec | undefined): string {
   switch (purpose.kind) {
     case 'exec': {
       const { command, container } = purpose;
       const head = container === undefined ? 'exec' : `exec in ${container}`;
       const words = command.map((word) => (/^[^\s"]+$/.test(word) ? word : JSON.stringify(word)));
       const program = holdsCredential(command[0]) ? '' : ` ${words[0]}`;
-      const isHidden = holdsCredential([command, command.join(' ')]);
+      const isHidden =
+        holdsCredential([command, command.join(' ')]) || quotesCredential(command.slice(1).join(' '), spec);
       return detailOf(isHidden ? `${head}:${program} (arguments hidden)` : `${head}: ${words.join(' ')}`);
     }
     case 'attach':

@@ -114,7 +114,7 @@ type Query = (api: Api, id: string, signal: AbortSignal) => Promise<string>;
 const placementOf: Query = async (api, ref, signal) =>
   placementHelp((await api.call('service.explain', { ref }, { signal })).nodes);
 
-/** A task's last line on stderr, or else its last line. */
+/** A task's last line with words, preferably on stderr. Some programs end an error with a line such as `^`. */
 const lastOutputOf: Query = async (api, ref, signal) => {
   const selection = { ref, follow: false, tail: LAST_LINES, sinceMs: null };
   const records: LogBatch['records'][number][] = [];
@@ -122,7 +122,7 @@ const lastOutputOf: Query = async (api, ref, signal) => {
     if (batch.kind === 'lines') records.push(...batch.records);
   const nonEmpty = records
     .map(({ stream, line }) => ({ stream, text: plainLogText(line).trim() }))
-    .filter(({ text }) => text !== '');
+    .filter(({ text }) => /[\p{L}\p{N}]/u.test(text));
   const last = nonEmpty.findLast(({ stream }) => stream === 'stderr') ?? nonEmpty.at(-1);
   return last?.text.slice(0, LINE_LENGTH_MAX) ?? '';
 };

@@ -66,22 +66,24 @@ export function targetConditions(target: BackupTarget, nowMs: number): VolumeCon
 
 /** Those of the volumes that the service's tasks mount or wait for. */
 export function serviceVolumeConditions(view: StateView, service: Service, nowMs: number): VolumeCondition[] {
-  const unmanaged = unmanagedLosses(view, service);
-  if (view.count('managedVolume') === 0) return unmanaged;
+  const missing = [...unmanagedLosses(view, service), ...deletedVolumes(view, service, nowMs)];
+  if (view.count('managedVolume') === 0) return missing;
   const tasks = [...view.tasksOfService(service.id)];
   const records = view.derived(volumeIndex).ofService.get(service.spec.name);
   const volumes = new Set([
     ...tasks.flatMap((task) => dataOf(view, task)).flatMap((data) => managedBehind(view, data)),
     ...records.flatMap((record) => managedVolume(view, volumeName(record), record.nodeId) ?? []),
   ]);
-  return [...unmanaged, ...[...volumes].flatMap((volume) => volumeConditions(view, volume, nowMs))];
+  return [...missing, ...[...volumes].flatMap((volume) => volumeConditions(view, volume, nowMs))];
 }
 
 /** The service's lost directories that have no managed volume to report them. */
 function unmanagedLosses(view: StateView, { id, spec }: Service): VolumeCondition[] {
   const bound = boundData({ spec: spec.task, serviceAnnotations: spec });
   if (bound.length === 0) return [];
-  const nodeIds = new Set([...view.tasksOfService(id)].filter(isLive).map(({ nodeId }) => nodeId));
+  // A database may exit without an error when its files vanish.
+  const tasks = [...view.tasksOfService(id)].filter((task) => isLive(task) || task.finished === true);
+  const nodeIds = new Set(tasks.map(({ nodeId }) => nodeId));
   return [...nodeIds].flatMap((nodeId) =>
     bound.flatMap(({ name }) =>
       nodeId === '' || liveVolumesOn(view, name, nodeId).length > 0
@@ -89,6 +91,30 @@ function unmanagedLosses(view: StateView, { id, spec }: Service): VolumeConditio
         : (directoryLoss(view, { name, nodeId }) ?? []),
     ),
   );
+}
+
+/** The volumes that the service's tasks wait for, and that someone has deleted from their node. */
+function deletedVolumes(view: StateView, { id }: Service, nowMs: number): VolumeCondition[] {
+  const waiting = [...view.tasksOfService(id)].filter(
+    (task) => isLive(task) && task.status.state !== 'running',
+  );
+  const found = waiting
+    .flatMap((task) => dataOf(view, task, nowMs))
+    .flatMap(({ name: recorded, place, isRequired }): VolumeCondition[] => {
+      if (!isRequired || place.kind !== 'lost' || place.cause !== 'deleted') return [];
+      const { id: nodeId, description } = place.node;
+      // The commands of backups take the full name of an anonymous volume.
+      const name = liveVolumesOn(view, recorded, nodeId)[0]?.name ?? recorded;
+      if (directoryLoss(view, { name, nodeId }) !== undefined) return [];
+      const comeback = comebackOf(view, name, nodeId);
+      const ways = [
+        ...(comeback ? [fallbackAdvice(comeback.from, comeback.command)] : []),
+        abandonAdvice([recorded], nodeFlag(view, { name: recorded, nodeId })),
+      ];
+      const message = `volume ${name} was deleted from ${description.hostname}`;
+      return [{ type: 'VolumeLost', reason: 'NotFound', message, hint: ways.join('; ') }];
+    });
+  return [...new Map(found.map((one) => [one.message, one])).values()];
 }
 
 function directoryLoss(
@@ -103,7 +129,7 @@ function directoryLoss(
   const restore = backup ? fallbackAdvice('backup', restoreCommand(view, volume, backup)) : '';
   return {
     type: 'VolumeLost',
-    reason: 'Missing',
+    reason: volume === undefined ? 'NotFound' : 'Missing',
     // Viewers read this, and a path may have the value of a variable.
     message: lossText(lost, `of volume ${lost.name} on ${node.description.hostname}`),
     hint: lossAdvice(lost, restore, nodeFlag(view, place)),

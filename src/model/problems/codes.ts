@@ -41,6 +41,7 @@ export type ProblemCode =
   | 'ClusterBackupAtRisk'
   | 'ClusterBackupFailed'
   | 'DataAtRisk'
+  | 'DataNotFound'
   | 'BackupFailed'
   | 'Unprotected'
   | 'VolumeOperation'

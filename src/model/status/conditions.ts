@@ -143,6 +143,7 @@ export interface VolumeCondition
   extends Condition<
     (typeof VOLUME_CONDITIONS)[number],
     | 'Missing'
+    | 'NotFound'
     | 'TooOld'
     | 'HookSkipped'
     | 'PauseTooShort'

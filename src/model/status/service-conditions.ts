@@ -50,6 +50,9 @@ import { pendingCause } from './task-origin.ts';
 import { isGlobal, isJob } from '../workload/service-mode.ts';
 import { placeOf } from '../slots/slot.ts';
 import { portProblem } from './port-wait.ts';
+import { STACK_LABEL } from '../meta.ts';
+import { isKubernetesPod } from '../network/reach.ts';
+import type { ServiceSpec } from '../spec.ts';
 
 /** Older failures do not affect a service's health. */
 export const FAILURE_WINDOW_MS = 10 * 60_000;
@@ -264,11 +267,12 @@ const PAUSES = {
   },
 } as const;
 
-/** Failures that are over must not hide what keeps a task from being prepared now, such as a deleted volume. */
+/** Failures that are over must not hide what keeps a task from running now, such as a deleted volume or a node that is down. */
 function blockedFirst(evidence: Evidence): Evidence {
   const { slow, recentFailures, nowMs } = evidence;
   const blocked = slow.filter((task) => findCondition(task, 'Blocked')?.reason === 'Retrying');
   const isOver = recentFailures.every(({ status }) => nowMs - status.at >= GRACE_PERIOD_MS);
+  if (isOver && evidence.unreachable.length > 0) return { ...evidence, recentFailures: [] };
   return blocked.length > 0 && isOver ? { ...evidence, recentFailures: [], slow: blocked } : evidence;
 }
 
@@ -449,7 +453,7 @@ function jobHealth(evidence: Evidence): HealthCondition {
     return degraded('SlowStart', 'has tasks that cannot start');
   if (!isOver && failsRepeatedly(evidence)) {
     if (leftOut?.reason !== 'running') return degraded('CrashLoop', 'keeps failing');
-    const hint = 'limit its restarts to end such a run: --restart-max-attempts';
+    const hint = `to end such a run, limit its restarts with ${restartLimitKey(spec)}`;
     return degraded('CrashLoop', 'keeps failing, and scheduled runs are skipped meanwhile', hint);
   }
   if (spec.schedule?.suspended === true || (spec.job?.suspended === true && !isOver))
@@ -464,6 +468,12 @@ function jobHealth(evidence: Evidence): HealthCondition {
       message: 'is starting again with the service that it shares with',
     };
   return isOver ? COMPLETE : RUNNING;
+}
+
+/** The setting in the format that has deployed the service. */
+function restartLimitKey({ labels, task }: ServiceSpec): string {
+  if (isKubernetesPod(task)) return 'backoffLimit';
+  return STACK_LABEL in labels ? 'deploy.restart_policy.max_attempts' : '--restart-max-attempts';
 }
 
 type Cause = Pick<HealthCondition, 'cause' | 'taskId'>;

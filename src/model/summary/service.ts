@@ -15,8 +15,20 @@ const RISKS_MAX = 3;
 /** Clients of 0.4.0 tell these problems from a service's others by this text, so it must not change. */
 export const DATA_AT_RISK = 'has data at risk';
 
-function riskProblem({ message, hint }: VolumeCondition): Problem {
-  return { code: 'DataAtRisk', severity: 'troubled', what: DATA_AT_RISK, why: message, help: hint };
+function riskProblem({ reason, message, hint }: VolumeCondition): Problem {
+  const code = reason === 'NotFound' ? 'DataNotFound' : 'DataAtRisk';
+  return { code, severity: 'troubled', what: DATA_AT_RISK, why: message, help: hint };
+}
+
+/** A service that fails without its data has one problem. The managers know its remedies better than the node. */
+function problemsOf(own: Problem | null, risks: readonly VolumeCondition[]): Problem[] {
+  const loss = risks.find(
+    ({ type, reason }) => type === 'VolumeLost' && (reason === 'NotFound' || reason === 'Missing'),
+  );
+  if (own === null || loss === undefined || own.severity !== 'broken')
+    return [...(own === null ? [] : [own]), ...risks.map(riskProblem)];
+  const others = risks.filter((one) => one !== loss);
+  return [{ ...riskProblem(loss), severity: own.severity, what: own.what }, ...others.map(riskProblem)];
 }
 
 function skippedCount(service: Service, tasks: readonly Task[], nodes: Iterable<ClusterNode>): number {
@@ -55,7 +67,7 @@ export function serviceSummary(
     severity,
     reason,
     state,
-    problems: [...(health.problem === null ? [] : [health.problem]), ...risks.map(riskProblem)],
+    problems: problemsOf(health.problem, risks),
     running: selection?.ready ?? taskCounts.running,
     desired: selection?.selected ?? taskCounts.desired,
     completed: taskCounts.completed,

@@ -54,6 +54,17 @@ describe('what is wrong with a service', () => {
     return `${severity}, ${state}${problem === null ? '' : `: ${problem.what} | ${problem.why}`}`;
   };
 
+  it('is its node while that is down, and not the failures before', () => {
+    const failures = [300_000, 200_000].map((ageMs) =>
+      task('web', 'failed', ageMs, 'old error', { desiredState: 'shutdown' }),
+    );
+    const waiting = task('web', 'running', 100_000, '', { outage: 'waiting' });
+    assert.match(
+      judge(service('web', 0, 1), ...failures, waiting),
+      /^broken, node down: runs 0 of 1 task \| (?!old error)/,
+    );
+  });
+
   it('is nothing while it runs, starts, is updated or is not wanted', () => {
     const updateStatus = { state: 'updating', startedAt: NOW, message: '' } as const;
     assert.equal(judge(service('web', 1, 1), task('web', 'running', 9e6)), 'fine, running');

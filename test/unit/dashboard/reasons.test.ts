@@ -73,3 +73,7 @@ test('the last output loses its colours and the title that it sets', async () =>
   });
   assert.match(finding, /it printed last: fatal: <b>;/);
 });
+
+test('a line without words is no last output', async () => {
+  assert.doesNotMatch((await findingsFor('failed', { a: '    ^' }))[0], /printed last/);
+});

@@ -271,9 +271,10 @@ function waitWithAdvice(binding: VolumeBinding, advice: string): string {
 /** How to make a node take tasks again; nothing if it does. */
 function returnAdvice({ node }: NodeInfo): string[] {
   const { hostname } = node.description;
-  if (!isNodeUp(node)) return [`to keep all the data, bring ${hostname} back online`];
-  if (node.spec.availability === 'active') return [];
-  return [`to use ${hostname} again, run "swarmd node update --availability active ${hostname}"`];
+  const activate = `run "swarmd node update --availability active ${hostname}"`;
+  const isActive = node.spec.availability === 'active';
+  if (isNodeUp(node)) return isActive ? [] : [`to use ${hostname} again, ${activate}`];
+  return [`to keep all the data, bring ${hostname} back online${isActive ? '' : `, and ${activate}`}`];
 }
 
 /**

@@ -202,6 +202,25 @@ it('a service that does not serve is an alarm, unless a user asked for that', as
   for (const [cli, exitCode, text] of cases) await expectStatus(cli, exitCode, text);
 });
 
+it('a service without its volume is one finding, whose first command is the restore', async () => {
+  const health = {
+    type: 'Unavailable',
+    reason: 'SlowStart',
+    message: 'runs 0 of 1 task',
+    cause: abandonAdvice(['data']),
+  };
+  const hint = `${fallbackAdvice('backup', 'swarmd volume restore data')}; ${abandonAdvice(['data'])}`;
+  const loss = { type: 'VolumeLost', reason: 'NotFound', message: 'volume data was deleted from n', hint };
+  const view = {
+    ...aService('db'),
+    taskCounts: { running: 0, desired: 1, completed: 0 },
+    conditions: [health, loss],
+  };
+  const { stdout } = await cluster({}, [serviceSummary(view, [], [], 0)]).run('status');
+  assert.equal(stdout.match(/^(?:Broken|Degraded)/gm).length, 1);
+  assert.equal(/swarmd volume \w+/.exec(stdout)[0], 'swarmd volume restore');
+});
+
 it('advice on data is printed whole, without the counts of nodes', async () => {
   for (const advice of [abandonAdvice(['data']), fallbackAdvice('backup', 'swarmd volume restore data')]) {
     const why = `no suitable node (waiting for volume ${'x'.repeat(300)}; ${advice}; no data of volume x on 2 nodes)`;

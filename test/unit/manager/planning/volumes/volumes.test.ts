@@ -64,6 +64,18 @@ test('a slot returns to its data, and waits with the reason while the node is aw
     store.get('task', 'again')?.status.error,
     'no suitable node (waiting for node host-a, which has volume data-1; to keep all the data, bring host-a back online; to start empty and lose all the data, run "swarmd volume abandon data-1"; no data of volume data-1 on 2 nodes; 1 node not available for new tasks)',
   );
+  const setAvailability = (availability) => {
+    const node = store.get('node', home);
+    const object = { ...node, spec: { ...node.spec, availability } };
+    applyAll(store, [{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  };
+  setAvailability('drain');
+  schedule(store);
+  assert.match(
+    store.get('task', 'again').status.error,
+    /back online, and run "swarmd node update --availability active host-a"; to start empty/,
+  );
+  setAvailability('active');
   down('ready');
   schedule(store);
   assert.equal(nodeOf(store, 'again'), home);
