@@ -100,8 +100,8 @@ test('after a rollback, a value goes to the commit that runs, unless you ask for
   assert.deepEqual(await variables(), ['PASSWORD=4']);
 });
 
-test('a value also goes to a commit whose services were scaled before a rollback', async () => {
-  await run(['service', 'scale', 'shop_web=2']);
+test('a value also goes to a commit whose services were changed before a rollback', async () => {
+  await run(['service', 'update', '--detach', '--replicas', '2', '--env-add', 'EXTRA=1', 'shop_web']);
   await run(['stack', 'values', 'shop', '-e', 'PASSWORD=6']);
   await run(['stack', 'rollback', 'shop']);
   assert.equal((await manager.call('service.inspect', { ref: 'shop_web' })).spec.mode.replicas, 2);

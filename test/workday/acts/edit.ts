@@ -58,7 +58,8 @@ export const editActs: Acts = {
       await at.must(
         `swarmd stack values ${env.stack} ${previous.envFile ? '--secret-file app.env' : '--env-file .env'}`,
       );
-      deployed(turn, { ...previous, key });
+      // The commit's settings replace what someone had changed by hand.
+      deployed(turn, { ...previous, key, greeting: env.head.greeting, replicas: env.head.replicas });
     },
   },
   'add-service': {

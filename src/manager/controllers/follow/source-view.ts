@@ -38,14 +38,20 @@ export function runningCommit(view: StateView, stack: string): Commit | undefine
     const { id, subject } = findSource(view, stack).applied;
     return { id, subject };
   }
-  const commitBy = (digestOf: typeof revisionDigest): Commit | undefined => {
-    const latest = digestOf(view, stack, view.get('stack', stack)?.revision ?? 0);
-    const madeLatest = ({ keptRevision = 0, revision = keptRevision }: StoredAttempt): boolean =>
-      digestOf(view, stack, revision) === latest;
-    return latest === '' ? undefined : attemptsOf(view, stack).findLast(madeLatest)?.commit;
+  const revisions = revisionsOf(view, stack);
+  const commitOf = (number: number, digestOf = revisionDigest): Commit | undefined => {
+    const digest = digestOf(view, stack, number);
+    const hasMadeIt = ({ keptRevision = 0, revision = keptRevision }: StoredAttempt): boolean =>
+      digestOf(view, stack, revision) === digest;
+    return digest === '' ? undefined : attemptsOf(view, stack).findLast(hasMadeIt)?.commit;
   };
-  // A backup or a rollback also brings back how someone had scaled the commit's services.
-  return commitBy(revisionDigest) ?? commitBy(unscaledDigest);
+  // A rollback or a restore also brings back what someone had changed in the commit's services.
+  const latest = revisions.at(-1)?.number ?? 0;
+  const changed = revisions.findLast(
+    ({ number, cause }) =>
+      cause === 'adopted' && revisionDigest(view, stack, number) === revisionDigest(view, stack, latest),
+  );
+  return commitOf(latest) ?? commitOf(latest, unscaledDigest) ?? (changed && commitOf(changed.number - 1));
 }
 
 function unscaledDigest(view: StateView, stack: string, number: number): string {
