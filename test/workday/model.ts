@@ -56,6 +56,8 @@ export interface Trouble {
   /** The services that need not run as deployed, such as `shop_db`. */
   readonly services: readonly string[];
   readonly server: string;
+  /** The services that had a container on the absent server. It may take the place of its stand-in when the server returns. */
+  readonly displaced?: readonly string[];
   readonly sinceMs: number;
   /** Set once the team has waited long enough for an alert. */
   isAlertDue?: true;

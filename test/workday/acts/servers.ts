@@ -63,7 +63,8 @@ function beginAbsence(turn: Turn, kind: TroubleKind, server: string): void {
       )
       .map(({ service }) => service),
   );
-  model.trouble = { kind, server, services, environments: model.environments, sinceMs };
+  const displaced = there.map(({ service }) => service);
+  model.trouble = { kind, server, services, displaced, environments: model.environments, sinceMs };
   touchServer(turn, server);
   turn.allowTime();
 }

@@ -20,7 +20,8 @@ const REPAIRS: Record<TroubleKind, (turn: Turn, trouble: Trouble) => Promise<unk
     if (turn.env.backup === null) turn.model.isOver = true;
     else await turn.manager.must(`swarmd volume restore ${volumeOf(turn)}`);
   },
-  'server-off': (turn, { server }) => {
+  'server-off': (turn, { server, displaced = [] }) => {
+    for (const service of displaced) turn.touched.add(service);
     turn.note(`${server} is switched on`);
     return powerOn(turn.stage.scene.on(server), turn.stage.scene);
   },
