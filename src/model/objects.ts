@@ -56,7 +56,7 @@ import type { Task } from './task.ts';
 import type { Directory } from './volumes/home.ts';
 import type { BackupTarget, ManagedVolume, VolumeBackup, VolumeOperation } from './volumes/objects.ts';
 import type { FormerOrigin } from './stack/objects.ts';
-import type { ProblemRecord } from './problems/problem.ts';
+import type { ProblemRecord } from './problems/record.ts';
 
 export type * from './status/node-description.ts';
 export type * from './network/attachments.ts';

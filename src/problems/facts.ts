@@ -2,7 +2,8 @@
 import { shellWord } from '../base/shell-word.ts';
 import type { ApiResult } from '../model/api.ts';
 import type { ProblemCode } from '../model/problems/codes.ts';
-import type { ClusterProblem, ProblemLevel, ProblemSubject } from '../model/problems/problem.ts';
+import type { ClusterProblem, ProblemLevel } from '../model/problems/problem.ts';
+import type { ProblemSubject } from '../model/problems/record.ts';
 import type { VolumeView } from '../model/resource-api.ts';
 import type { RouteError } from '../model/routes/api.ts';
 import type { NodeSummary, ServiceSummary, Severity } from '../model/summary/api.ts';

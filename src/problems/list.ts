@@ -2,12 +2,8 @@
 import { errorMessage, hasCode } from '../base/errors.ts';
 import type { Caller } from '../model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../model/api.ts';
-import {
-  type ClusterProblem,
-  PROBLEM_LEVELS,
-  type ProblemList,
-  SUBJECT_KINDS,
-} from '../model/problems/problem.ts';
+import { type ClusterProblem, PROBLEM_LEVELS, type ProblemList } from '../model/problems/problem.ts';
+import { SUBJECT_KINDS } from '../model/problems/record.ts';
 import { isTooOld } from '../model/unsupported.ts';
 import { hasCompleted, taskCounts } from '../presentation/service-state.ts';
 import { withCauses } from './effects.ts';

@@ -4,11 +4,5 @@ import type { FrameworkContext } from '../controllers/frameworks/access.ts';
 import type { EventContext } from '../records/events/list.ts';
 import type { HistoryContext } from '../records/history/methods.ts';
 import type { SampleContext } from '../records/samples/methods.ts';
-import type { ProblemContext } from './problems.ts';
 
-export type MethodContext = EventContext &
-  TargetContext &
-  FrameworkContext &
-  HistoryContext &
-  SampleContext &
-  ProblemContext;
+export type MethodContext = EventContext & TargetContext & FrameworkContext & HistoryContext & SampleContext;

@@ -1,13 +1,6 @@
 /** The API method `problem.list`. */
 import { SwarmdError } from '../../base/errors.ts';
-import type { ApiContext } from '../calls/context.ts';
-import type { ProblemKeeper } from '../controllers/problems/keeper.ts';
 import type { Handlers } from './handler.ts';
-
-export interface ProblemContext extends ApiContext {
-  /** Absent unless this manager leads. */
-  readonly problems?: Pick<ProblemKeeper, 'list'> | undefined;
-}
 
 export const problemHandlers = {
   'problem.list': {

@@ -15,6 +15,7 @@ import type { PendingRemovals } from './pending-removals.ts';
 import type { Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import type { IdempotencyKey } from './idempotency.ts';
+import type { ProblemList } from '../../model/problems/problem.ts';
 
 /** The dependencies of API methods. */
 export interface ApiContext {
@@ -82,6 +83,8 @@ export interface NodeApiContext extends FollowContext {
   readonly leaving: PendingRemovals;
   /** What a node last reported of an operation on volumes. Absent in tests of one method. */
   readonly volumeProgress?: (operationId: string) => StepProgress | null;
+  /** Absent unless this manager leads. */
+  readonly problems?: { list(caller: Caller, signal: AbortSignal): Promise<ProblemList> } | undefined;
   /** This leader's last measurement of each autoscaled service. */
   autoscaling(): ReadonlyMap<ServiceId, AutoscaleView>;
   /** The same from any manager, by service id; null if the leader does not answer. Absent in tests of one method. */

@@ -1,22 +1,10 @@
 /** The one list of what is wrong with a cluster (ADR 180). */
-import type { Meta } from '../meta.ts';
 import type { ProblemCode } from './codes.ts';
+import type { ProblemSubject } from './record.ts';
 
 /** Worst first. Only the first two say that something is wrong. */
 export const PROBLEM_LEVELS = ['broken', 'degraded', 'progress', 'unprotected', 'note', 'unchecked'] as const;
 export type ProblemLevel = (typeof PROBLEM_LEVELS)[number];
-
-/** In this order, a node that is down comes before the services that it took along. */
-export const SUBJECT_KINDS = ['cluster', 'node', 'service', 'volume', 'stack', 'route'] as const;
-
-export interface ProblemSubject {
-  readonly kind: (typeof SUBJECT_KINDS)[number];
-  readonly id: string;
-  /** Empty if `what` is a whole statement. */
-  readonly name: string;
-  /** Absent outside stacks. */
-  readonly stack?: string;
-}
 
 /** Texts that do not apply are empty. */
 export interface ClusterProblem {
@@ -48,20 +36,6 @@ export interface ProblemList {
       number
     >
   >;
-}
-
-/** A problem that has raised its alert. The record goes with the message that it has ended. Since feature level 10. */
-export interface ProblemRecord {
-  /** See `problemKey`. */
-  readonly id: string;
-  readonly meta: Meta;
-  /** As it began. */
-  readonly code: ProblemCode;
-  readonly subject: ProblemSubject;
-  readonly since: number;
-  /** For its two events. */
-  readonly title: string;
-  readonly why: string;
 }
 
 export function isWrong({ level }: { readonly level: ProblemLevel }): boolean {

@@ -1,6 +1,7 @@
 /** What `status` reports. */
 import type { ProblemCode } from '../../../model/problems/codes.ts';
-import type { ProblemLevel, ProblemList, ProblemSubject } from '../../../model/problems/problem.ts';
+import type { ProblemLevel, ProblemList } from '../../../model/problems/problem.ts';
+import type { ProblemSubject } from '../../../model/problems/record.ts';
 
 /** A finding as `--format json` prints it. Texts that do not apply are empty. */
 export interface Entry {

@@ -9,9 +9,9 @@ import {
   isWrong,
   problemKey,
   type ProblemList,
-  type ProblemRecord,
   problemTitle,
 } from '../../../model/problems/problem.ts';
+import type { ProblemRecord } from '../../../model/problems/record.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 

@@ -16,7 +16,8 @@ import { Link } from '../../ui/links.tsx';
 import { SeverityIcon } from '../../ui/states.tsx';
 import { errorText } from '../../../shared/headline.ts';
 import { type NextStep, nextSteps } from './summary.ts';
-import type { ClusterProblem, ProblemSubject } from '../../../../model/problems/problem.ts';
+import type { ClusterProblem } from '../../../../model/problems/problem.ts';
+import type { ProblemSubject } from '../../../../model/problems/record.ts';
 import { useProblems } from './use-problems.ts';
 
 const LABELS = { broken: 'Broken', troubled: 'Degraded', notice: 'Note' } as const;
