@@ -173,10 +173,12 @@ function arrayHeadBytes(length: number): number {
   return length < 16 ? 1 : 3;
 }
 
-/** Empty defaults for the tables that a checkpoint at `level` may lack: those of higher levels, and three added later. */
+/** Empty defaults for the tables that a checkpoint at `level` may lack: those of higher levels, and four added later. */
 function optionalTables(level: number, features: FeatureTable): Partial<StoreContents['tables']> {
   const later = tableNames.filter((table) => features.tables[table] > level);
-  return Object.fromEntries(['credential', 'volume', 'attempt', ...later].map((table) => [table, []]));
+  return Object.fromEntries(
+    ['credential', 'volume', 'attempt', 'problem', ...later].map((table) => [table, []]),
+  );
 }
 
 /** Decodes a checkpoint, or returns why it is invalid. Throws FAILED_PRECONDITION for an unsupported feature level. */

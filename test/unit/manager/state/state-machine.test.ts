@@ -250,6 +250,7 @@ describe('state digest', () => {
           framework: [],
           roleWeight: [],
           attempt: [],
+          problem: [],
           backupTarget: [],
           managedVolume: [],
           volumeBackup: [],
