@@ -21,6 +21,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import { routeIndex } from '../../state/route-index.ts';
 import { Rounds } from '../rounds.ts';
 import { Timeline } from './timeline.ts';
+import { writtenData } from '../../../model/volumes/written-data.ts';
 
 /** Changes within this time share a round. */
 const GATHER_MS = 5_000;
@@ -29,6 +30,7 @@ const WATCH_MS = 10_000;
 /** Failed requests change no state, so the routers are asked this often. */
 const ROUTERS_MS = 60_000;
 const WITHOUT_EFFECT: ReadonlySet<TableName> = new Set(['audit', 'webhook', 'problem', 'identity']);
+const DATA_TABLES: ReadonlySet<TableName> = new Set(['volume', 'managedVolume', 'volumeBackup']);
 
 interface Dependencies extends Pick<RowSource, 'raftStatus' | 'measurements'> {
   readonly clock: Clock;
@@ -74,26 +76,29 @@ export class ProblemKeeper {
 
   /** The list as it is now, within the caller's role. */
   async list(caller: Caller, signal: AbortSignal): Promise<ProblemList> {
-    const list = await this.#read(caller, (method, params) =>
-      this.#dependencies.readAs(caller, method, params, signal),
-    );
+    const read = ((method, params) => this.#dependencies.readAs(caller, method, params, signal)) as Read;
+    const list = await readProblems(read, caller, () => this.#context.nowMs());
     const dated = (one: ClusterProblem): ClusterProblem =>
       isWrong(one) ? { ...one, since: this.#timeline.since(one) ?? this.#context.nowMs() } : one;
     return { ...list, problems: list.problems.map(dated) };
   }
 
-  #read(caller: Caller, call: (method: string, params: unknown) => Promise<unknown>): Promise<ProblemList> {
-    const read = (async (method, params) =>
-      method === 'cluster.summary' ? this.#summary(caller) : await call(method, params)) as Read;
-    return readProblems(read, caller, () => this.#context.nowMs());
-  }
-
   /** Builds only the rows that may have changed. */
   #summary(caller: Caller): ClusterSummary {
     const { view } = this.#context;
-    const { nodes, services, hasNodeChanged } = new Affected(view, this.#changes.take());
-    const measured = Object.keys(this.#dependencies.measurements());
-    this.#rows.forget(nodes, [...services, ...measured, ...this.#rows.outdatedServices(hasNodeChanged)]);
+    const changes = this.#changes.take();
+    const { nodes, services, hasNodeChanged } = new Affected(view, changes);
+    // What a node reports of its volumes, or a record of one, may concern any service with data.
+    const concernsData = hasNodeChanged || changes.some(({ table }) => DATA_TABLES.has(table));
+    const withData = concernsData
+      ? [...view.all('service')].filter(({ spec }) => writtenData(spec.task).size > 0)
+      : [];
+    this.#rows.forget(nodes, [
+      ...services,
+      ...withData.map(({ id }) => id),
+      ...Object.keys(this.#dependencies.measurements()),
+      ...this.#rows.outdatedServices(hasNodeChanged),
+    ]);
     return this.#rows.select(new CallerScope(caller, view), { nodes: true, services: true, tasks: null });
   }
 
@@ -104,13 +109,15 @@ export class ProblemKeeper {
     const { readAs, log, measurements } = this.#dependencies;
     const { signal } = this.#abort;
     try {
-      const list = await this.#read(caller, async (method, params) => {
+      const read = (async (method, params) => {
+        if (method === 'cluster.summary') return this.#summary(caller);
         const result = this.#results.getOrInsertComputed(method, () =>
           readAs(caller, method, params, signal),
         );
         if (method === 'route.errors') this.#results.delete(method);
         return await result;
-      });
+      }) as Read;
+      const list = await readProblems(read, caller, () => context.nowMs());
       this.latest = list.problems;
       if (list.hasFailedCheck) this.#results.clear();
       const actions = this.#timeline.advance(list, context.nowMs());

@@ -137,6 +137,26 @@ test("a lost node has one alert, which stands for its services' too", async (t) 
   assert.deepEqual(kinds(), ['node-lost', 'resolved']);
 });
 
+test('a directory that a node reports lost is noticed, although no task has changed', async (t) => {
+  const { replica, setTask, pass, kinds, keeper } = setUp(t);
+  const service = serviceIn('shop_db');
+  const { task } = service.spec;
+  const directory = { name: 'shop_bind.data', path: '/srv/data', home: { nodeId: 'n' } };
+  const mounts = [{ type: 'bind', source: directory.path, target: '/data', readOnly: false }];
+  const placement = { ...task.placement, directories: [directory] };
+  const spec = { ...service.spec, task: { ...task, placement, container: { ...task.container, mounts } } };
+  replica.put('service', { ...service, spec });
+  setTask('shop_db');
+  await pass(120);
+  const node = aNode('n');
+  const volumes = { engineId: 'e', local: [], other: [], lost: [{ ...directory, loss: 'deleted' }] };
+  replica.put('node', { ...node, description: { ...node.description, volumes } });
+  const { problems } = await keeper().list(LOCAL_ADMIN, signal);
+  assert.equal(problems[0].code, 'DataNotFound');
+  await pass(60);
+  assert.deepEqual(kinds(), ['problem']);
+});
+
 test('a caller sees the problems of its own stacks', async (t) => {
   const { setTask, keeper } = setUp(t);
   for (const name of ['shop_db', 'bank_db']) setTask(name, SICK);
