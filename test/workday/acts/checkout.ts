@@ -88,6 +88,8 @@ export const checkoutActs: Acts = {
       await edit(turn, at, { code: turn.fresh() }, `git switch -qc ${branch}; git commit -qam Edit`);
       await deployWith(turn, at, upCommand(env), wayAt(turn, at));
       await at.sh(`git switch -q -; git merge -q ${branch}; git push -q`);
+      // Until then the stack is of the other branch, and a new value needs -p.
+      await at.must(upCommand(env));
     },
   },
 };
