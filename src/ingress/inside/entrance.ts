@@ -33,7 +33,7 @@ export interface EntranceDependencies {
   readonly sockets: TcpSockets;
 }
 
-interface Door {
+interface Listener {
   readonly scheme: Scheme;
   readonly backends: PortBackends;
   readonly port: TcpPort;
@@ -44,7 +44,7 @@ interface Door {
 /** Call `update` with every state. Once its ports are open they stay so: without the kernel's rules nothing reaches them. */
 export class InsideEntrance {
   readonly #clock: Clock;
-  readonly #doors: readonly Door[];
+  readonly #listeners: readonly Listener[];
   #routing: RoutingState | undefined;
   #settings: DnsSettings | undefined;
   /** By address; built for the first connection after a change. */
@@ -59,7 +59,7 @@ export class InsideEntrance {
     at: Readonly<Record<Scheme, number> & { address: string }> = { address: INSIDE_ADDRESS, ...INSIDE_PORTS },
   ) {
     this.#clock = clock;
-    this.#doors = (['http', 'https'] as const).map((scheme) => {
+    this.#listeners = (['http', 'https'] as const).map((scheme) => {
       const backends = new PortBackends(PORT_OPTIONS, { clock });
       const port = new TcpPort(
         { ...PORT_OPTIONS, address: at.address, port: at[scheme] },
@@ -81,15 +81,15 @@ export class InsideEntrance {
 
   /** The bound ports. */
   get ports(): readonly number[] {
-    return this.#doors.map(({ port }) => port.port);
+    return this.#listeners.map(({ port }) => port.port);
   }
 
   get errors(): readonly string[] {
-    return this.#access === undefined ? [] : this.#doors.flatMap(({ error }) => error || []);
+    return this.#access === undefined ? [] : this.#listeners.flatMap(({ error }) => error || []);
   }
 
   get hasConnections(): boolean {
-    return this.#doors.some(({ port }) => port.connections > 0);
+    return this.#listeners.some(({ port }) => port.connections > 0);
   }
 
   /** Stops opening ports. A successor takes over those that are open. */
@@ -101,13 +101,13 @@ export class InsideEntrance {
   /** Closes the ports and resets every connection. */
   async close(): Promise<void> {
     this.retire();
-    await Promise.all(this.#doors.map(({ port }) => port.close()));
+    await Promise.all(this.#listeners.map(({ port }) => port.close()));
   }
 
   #setAccess(access: RouterAccess | undefined): void {
     this.#access = access;
     this.#balancers = new AddressSet(access?.proxyProtocolFrom ?? []);
-    for (const { scheme, backends } of this.#doors) {
+    for (const { scheme, backends } of this.#listeners) {
       const port = access?.[`${scheme}Port`] ?? 0;
       const routers = (access?.routers ?? []).map(({ address: host }) => {
         return { taskId: host, nodeId: host, host, port, local: false };
@@ -119,8 +119,8 @@ export class InsideEntrance {
 
   async #open(): Promise<void> {
     if (this.#access === undefined || this.#isRetired) return;
-    const closed = this.#doors.filter(({ state }) => state === 'closed');
-    await Promise.all(closed.map((door) => this.#listen(door)));
+    const closed = this.#listeners.filter(({ state }) => state === 'closed');
+    await Promise.all(closed.map((listener) => this.#listen(listener)));
     // The address appears with the node's rules, which some nodes never have.
     if (this.#settings?.hasVirtualIps !== true || closed.every(({ state }) => state === 'open')) return;
     this.#timer ??= this.#clock.setTimer(RETRY_MS, () => {
@@ -129,18 +129,18 @@ export class InsideEntrance {
     });
   }
 
-  async #listen(door: Door): Promise<void> {
-    door.state = 'opening';
+  async #listen(listener: Listener): Promise<void> {
+    listener.state = 'opening';
     try {
-      await door.port.open();
-      door.state = 'open';
-      door.error = '';
+      await listener.port.open();
+      listener.state = 'open';
+      listener.error = '';
     } catch (error) {
-      door.state = 'closed';
-      door.error =
+      listener.state = 'closed';
+      listener.error =
         systemErrorCode(error) === 'EADDRNOTAVAIL'
           ? ''
-          : `tasks cannot call the router by its name, which needs port ${door.port.port}/tcp: ${errorMessage(error)}`;
+          : `tasks cannot call the router by its name, which needs port ${listener.port.port}/tcp: ${errorMessage(error)}`;
     }
   }
 
