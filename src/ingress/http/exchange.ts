@@ -2,48 +2,40 @@
  * One request, from its head to the end of its response: the choice of a task, holding, retries and timeouts.
  *
  * 1. A request that a task may have acted on is sent again only if its method is idempotent, and no response has begun.
- * 2. A response that the task did not complete never looks complete to the client, nor a request to the task.
+ * 2. A request that the client did not complete never looks complete to the task.
  * 3. It finishes exactly once, and an exception in it ends nothing else.
  *
  * It has no timer: it keeps a deadline, and the router calls {@link Exchange.check}.
  */
 import type { Socket } from 'node:net';
-import type { Clock } from '../../base/clock.ts';
 import type { Slab } from '../../base/slab.ts';
 import { holdMsOf, routeDefaults } from '../../model/routes/route.ts';
 import { withDetail } from '../routing/pages.ts';
 import type { Decision, Forward, Page, Route } from '../routing/types.ts';
-import type { RouteMeter } from '../traffic/meters.ts';
-import type { Traffic } from '../traffic/traffic.ts';
 import { affinityCookie, affinityToken } from './affinity.ts';
 import type { ClientObserver, ClientRequest } from './clients/client.ts';
-import { Compressor, type CompressorContext, type ResponseWriter } from './compression/compressor.ts';
+import { Compressor, type CompressorContext } from './compression/compressor.ts';
 import { failureFor, failures } from './failures.ts';
 import { CLIENT_SHARE, isOverShare, SERVICE_SHARE } from './limits.ts';
 import type { NodeCounts } from './node-counts.ts';
 import { type BodyObserver, RequestBody } from './request-body.ts';
+import { type ReportContext, RequestReport } from './request-report.ts';
 import { endToEnd, type HeaderList, type HeaderTable } from './response-headers.ts';
+import { isValidHead, ResponseRelay } from './response-relay.ts';
 import { SignIns } from './sign-ins.ts';
-import { type Flow, StreamWatch, TunnelTraffic } from './streams.ts';
+import { type Flow, StreamWatch } from './streams.ts';
 import type { Call, CallFailure, CallObserver } from './tasks/call.ts';
 import { bodyFailure, HandshakeError } from './tasks/diagnosis.ts';
 import { serverNameOf } from './tasks/task-tls.ts';
 import type { Target } from './tasks/target.ts';
 import type { HeldRequest, Upstream } from './tasks/upstream.ts';
-import { joinSockets } from './tunnel.ts';
 
 /** @see RFC 9110 §9.2.2 */
 const IDEMPOTENT = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE', 'QUERY']);
-/** nginx's status for a client that left before the response. */
-const CLIENT_GONE = 499;
-/** Interim responses that are passed on. They ignore backpressure, so their number is limited. */
-const INTERIM_MAX = 16;
 /** Clients give up long before the default timeout. After this wait, that counts as the task's timeout. */
 const HANGING_MS = 60_000;
 
-export interface ExchangeContext extends CompressorContext {
-  readonly clock: Clock;
-  readonly traffic: Pick<Traffic, 'unrouted' | 'meterOf' | 'fail' | 'log'>;
+export interface ExchangeContext extends CompressorContext, ReportContext {
   readonly open: Slab<Exchange>;
   readonly counts: NodeCounts;
   decide(request: ClientRequest): Decision | Promise<Decision>;
@@ -58,15 +50,13 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
   readonly #client: ClientRequest;
   readonly #context: ExchangeContext;
   readonly #slot: number;
-  readonly #startMs: number;
-  /** The client, or a compressor in front of it. */
-  #response: ResponseWriter;
+  readonly #response: ResponseRelay;
+  readonly #report: RequestReport;
   #phase: Phase = 'deciding';
   #deadlineMs = Infinity;
   /** When its holding time began. */
   #waitsSinceMs: number;
   #decision: Decision | null = null;
-  #meter: RouteMeter | null = null;
   /** Set once the request is admitted. */
   #upstream: Upstream | null = null;
   #body: RequestBody | null = null;
@@ -78,26 +68,16 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
   #sentMs = 0;
   #sends = 0;
   #connectFailures = 0;
-  #interim = 0;
-  /** Whether the response waits for the client to read, or an upgraded connection for either side. */
-  #isStalled = false;
   #progressMs = 0;
-  #status = CLIENT_GONE;
-  #failure: Pick<Page, 'cause' | 'detail'> | null = null;
-  #bytes = 0;
-  #tunnel: TunnelTraffic | null = null;
-  #contentType: HeaderTable[string];
   #watch: StreamWatch | null = null;
-  /** The announced length of the response's body; -1 without one. */
-  #length = -1;
-  /** The chunk that completes that length. It waits for the task's confirmation, and leaves with the end. */
-  #last: Buffer | null = null;
 
   constructor(client: ClientRequest, context: ExchangeContext) {
-    this.#client = this.#response = client;
+    this.#client = client;
+    this.#response = new ResponseRelay(client);
+    this.#report = new RequestReport(client, context);
     this.#context = context;
     this.#slot = context.open.add(this);
-    this.#startMs = this.#waitsSinceMs = context.clock.monotonicMs();
+    this.#waitsSinceMs = this.#report.startMs;
     client.observer = this;
     context.counts.requests.add(1);
     client.peer.usage.requests.add(1);
@@ -143,8 +123,8 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
   }
 
   onDrain(): void {
-    if (this.#phase !== 'responding' || this.#status === 101) return;
-    this.#isStalled = false;
+    if (this.#phase !== 'responding' || this.#report.status === 101) return;
+    this.#response.isStalled = false;
     this.#extend(this.#context.clock.monotonicMs());
     this.#call?.resume();
   }
@@ -155,63 +135,45 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     const hasHung = this.#phase === 'sent' && !this.#awaitsClient && nowMs - this.#progressMs >= HANGING_MS;
     if (hasHung) this.#count(504, nowMs);
     // Most clients give up before the holding time is over.
-    if (this.#phase === 'held') this.#failure = (this.#upstream as Upstream).failure;
+    if (this.#phase === 'held') this.#report.failure = (this.#upstream as Upstream).failure;
     else if (hasHung)
-      this.#failure = { cause: 'timeout', detail: 'the client gave up after a minute or more' };
-    else if (this.#phase !== 'responding') this.#failure = { cause: 'client-gone' };
+      this.#report.failure = { cause: 'timeout', detail: 'the client gave up after a minute or more' };
+    else if (this.#phase !== 'responding') this.#report.failure = { cause: 'client-gone' };
     this.#finish();
   }
 
   onInformation(status: number, headers: HeaderTable): void {
     // A 101 that switches to no protocol, like a status below 100, is no interim response.
     if (status < 100 || status === 101) return this.onHead(status, headers, false);
-    if (status === 100 || ++this.#interim > INTERIM_MAX) return;
     try {
-      this.#client.inform(status, endToEnd(headers));
+      this.#response.inform(status, headers);
     } catch (error) {
       this.#crash(error);
     }
   }
 
   onHead(status: number, headers: HeaderTable, isLast: boolean): void {
-    const coding = headers['transfer-encoding'];
-    const isValid =
-      status >= 200 && status <= 999 && (coding === undefined || String(coding).toLowerCase() === 'chunked');
+    const isValid = isValidHead(status, headers);
     const nowMs = this.#context.clock.monotonicMs();
     this.#count(isValid ? status : 502, nowMs);
     if (!isValid) return this.#fail(withDetail(failures.malformed, 'invalid status or transfer coding'));
-    if (status >= 500) this.#failure = { cause: 'task-error', detail: `status ${status}` };
+    if (status >= 500) this.#report.failure = { cause: 'task-error', detail: `status ${status}` };
     try {
       const list = this.#responseHeaders(headers);
-      const length = status === 204 ? undefined : headers['content-length'];
-      // It comes last: Node garbles a `Content-Disposition` that is not ASCII if it already knows the length.
-      if (length !== undefined) list.push('content-length', String(length));
-      const hasBody = status !== 204 && status !== 304 && this.#client.method !== 'HEAD';
-      if (hasBody && length !== undefined) this.#length = Number(length);
-      if (isLast && this.#length > 0) return this.#fail(failures.brokenOff);
-      this.#contentType = headers['content-type'];
+      this.#response.expect(status, headers);
+      if (isLast && this.#response.isBrokenOff) return this.#fail(failures.brokenOff);
       this.#respond(status, nowMs);
-      const mayHaveTrailers = length === undefined || this.#isHttp2;
-      this.#response.begin(
-        status,
-        list,
-        isLast || !hasBody ? 'nothing' : mayHaveTrailers ? 'body-and-trailers' : 'body',
-      );
+      this.#response.begin(status, headers, list, isLast, this.#isHttp2);
     } catch (error) {
       this.#crash(error);
     }
   }
 
   onData(chunk: Buffer): boolean {
-    this.#bytes += chunk.length;
-    if (this.#bytes === this.#length) {
-      this.#last = chunk;
-      return true;
-    }
     try {
-      this.#isStalled = !this.#response.write(chunk);
+      if (!this.#response.write(chunk)) return true;
       this.#extend(this.#context.clock.monotonicMs());
-      return !this.#isStalled;
+      return !this.#response.isStalled;
     } catch (error) {
       this.#crash(error);
       return true;
@@ -220,10 +182,9 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
 
   onEnd(trailers: HeaderTable | null): void {
     this.#endCall();
-    if (this.#length >= 0 && this.#bytes !== this.#length) return this.#fail(failures.brokenOff);
+    if (this.#response.isBrokenOff) return this.#fail(failures.brokenOff);
     try {
-      const list = trailers === null ? null : endToEnd(trailers);
-      this.#response.end(this.#last, list?.length === 0 ? null : list);
+      this.#response.end(trailers);
       this.#finish();
     } catch (error) {
       this.#crash(error);
@@ -243,14 +204,10 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     if (!isOffered) return this.#fail(withDetail(failures.malformed, 'an upgrade that was not offered'));
     try {
       const list = this.#responseHeaders(headers);
-      list.push('connection', 'Upgrade', 'upgrade', protocol);
       this.#respond(status, nowMs);
-      const tunnel = (this.#tunnel = new TunnelTraffic());
-      joinSockets(this.#client.upgrade(list), socket, (toClient, toTask, isStalled) => {
-        this.#bytes += toClient;
-        this.#isStalled = isStalled;
+      this.#response.upgrade(protocol, list, socket, () => {
         this.onRequestProgress();
-        tunnel.add(toClient, toTask, this.#progressMs - nowMs);
+        return this.#progressMs - nowMs;
       });
     } catch (error) {
       this.#crash(error);
@@ -317,17 +274,11 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
   }
 
   #follow(decision: Decision): void {
-    const { traffic, limits, clock } = this.#context;
+    const { limits, clock } = this.#context;
     const client = this.#client;
     this.#decision = decision;
-    this.#meter = decision.route === undefined ? traffic.unrouted : traffic.meterOf(decision.route.record);
-    this.#meter.begin();
-    if (this.#phase === 'finished') {
-      // It ended while a guard was at work, perhaps because that guard has failed.
-      if (this.#status === CLIENT_GONE && decision.kind === 'answer' && decision.status >= 500)
-        this.#failure = decision;
-      return this.#report(decision, this.#meter);
-    }
+    this.#report.decide(decision);
+    if (this.#phase === 'finished') return;
     if (decision.kind === 'answer') return this.#answer(decision);
     const upstream = this.#context.upstreamOf(decision.route);
     if (upstream === undefined) return this.#fail(failures.noTask);
@@ -335,10 +286,11 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
       return this.#fail(failures.busy);
     upstream.requests.add(1);
     this.#upstream = upstream;
-    this.#meter.admit();
+    this.#report.admit();
     this.#phase = 'choosing';
     const { sticky, compress, bodyBytesMax = Infinity } = decision.route.record;
-    if (compress === true) this.#response = new Compressor(client, decision.headers, this, this.#context);
+    if (compress === true)
+      this.#response.writer = new Compressor(client, decision.headers, this, this.#context);
     if (sticky === true) this.#token = affinityToken(decision.cookie, upstream.cookieName);
     const hasBody = decision.isChunked || (decision.contentLength ?? (client.hasOpenStream ? 1 : 0)) > 0;
     if (!hasBody) return this.#attempt(clock.monotonicMs());
@@ -396,19 +348,19 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     this.#deadlineMs = Math.min(this.#waitsSinceMs, upstream.failingSinceMs) + this.#holdMs;
     if (nowMs >= this.#deadlineMs) {
       // Even a request that is not held must start a service that is scaled to zero.
-      this.#meter?.wait();
-      this.#meter?.endWait();
+      this.#report.meter?.wait();
+      this.#report.meter?.endWait();
       return this.#fail(upstream.failure);
     }
     if (!upstream.hold(this)) return this.#fail(failures.busy);
     this.#phase = 'held';
-    this.#meter?.wait();
+    this.#report.meter?.wait();
   }
 
   #endHold(): void {
     if (this.#phase !== 'held') return;
     this.#upstream?.release(this);
-    this.#meter?.endWait();
+    this.#report.meter?.endWait();
   }
 
   #delaysSuccessor(nowMs: number): boolean {
@@ -417,17 +369,17 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     const { isPassedThrough, isGrpc, method } = this.#client;
     const { drainMs = routeDefaults.drainMs } = record;
     const plain = isGrpc ? 'grpc' : 'http';
-    const response = { type: String(this.#contentType), hasLength: this.#length >= 0 };
+    const response = { type: String(this.#response.contentType), hasLength: this.#response.hasLength };
     const flow: Flow = {
-      protocol: isPassedThrough ? 'passed-through' : this.#status === 101 ? 'upgraded' : plain,
+      protocol: isPassedThrough ? 'passed-through' : this.#report.status === 101 ? 'upgraded' : plain,
       method,
       isRepeatable: IDEMPOTENT.has(method) && this.#body === null,
       isUploading: this.#body?.isComplete === false,
       response: this.#phase === 'responding' ? response : null,
       isOld: nowMs - this.#sentMs >= drainMs,
-      awaitsResponse: this.#tunnel?.hasOpenRequest === true && nowMs - this.#progressMs < drainMs,
-      bytes: this.#bytes + (this.#tunnel?.sentBytes ?? this.#body?.bytes ?? 0),
-      isStalled: this.#isStalled,
+      awaitsResponse: this.#response.tunnel?.hasOpenRequest === true && nowMs - this.#progressMs < drainMs,
+      bytes: this.#response.bytes + (this.#response.tunnel?.sentBytes ?? this.#body?.bytes ?? 0),
+      isStalled: this.#response.isStalled,
       progressMs: this.#progressMs,
     };
     return (this.#watch ??= new StreamWatch()).isStream(flow, nowMs);
@@ -436,7 +388,7 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
   /** Closes a stream, which is no failure. A long poll waits for the next task instead. */
   #leaveTask(nowMs: number): void {
     if (this.#phase === 'responding') {
-      this.#response.abort(failures.noTask);
+      this.#response.writer.abort(failures.noTask);
       return this.#finish();
     }
     if (this.#body !== null) return this.#fail(failures.noTask);
@@ -453,21 +405,21 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     const { timeoutMs = routeDefaults.timeoutMs, idleTimeoutMs } = this.#forward.route.record;
     const isAsked = this.#phase === 'sent' && this.#body?.isComplete !== false;
     // By default a stream may be quiet for any time; TCP's keepalive finds a peer that is gone.
-    const isTransfer = this.#phase === 'sent' ? !this.#client.isGrpc : this.#length >= 0;
+    const isTransfer = this.#phase === 'sent' ? !this.#client.isGrpc : this.#response.hasLength;
     const limitMs = isAsked
       ? timeoutMs
-      : (idleTimeoutMs ?? (isTransfer || this.#isStalled ? routeDefaults.idleTimeoutMs : 0));
+      : (idleTimeoutMs ?? (isTransfer || this.#response.isStalled ? routeDefaults.idleTimeoutMs : 0));
     this.#progressMs = nowMs;
     this.#deadlineMs = limitMs === 0 ? Infinity : nowMs + limitMs;
   }
 
   #count(status: number, nowMs: number): void {
-    this.#meter?.responded((this.#target as Target).isCanary, status, nowMs - this.#sentMs);
+    this.#report.meter?.responded((this.#target as Target).isCanary, status, nowMs - this.#sentMs);
   }
 
   #respond(status: number, nowMs: number): void {
     this.#phase = 'responding';
-    this.#status = status;
+    this.#report.status = status;
     this.#target?.onResponse();
     this.#extend(nowMs);
   }
@@ -489,10 +441,9 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
   }
 
   #answer(page: Page): void {
-    this.#status = page.status;
-    this.#failure = page;
-    this.#bytes = this.#client.isPassedThrough ? 0 : page.body.length;
-    this.#client.answer(page);
+    this.#report.status = page.status;
+    this.#report.failure = page;
+    this.#response.answer(page);
     this.#finish();
   }
 
@@ -501,8 +452,8 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     if (this.#phase === 'finished') return;
     try {
       if (this.#phase !== 'responding') return this.#answer(failureFor(this.#forward, page));
-      this.#failure = page;
-      this.#response.abort(page);
+      this.#report.failure = page;
+      this.#response.writer.abort(page);
       this.#finish();
     } catch (error) {
       this.#crash(error);
@@ -511,9 +462,9 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
 
   #crash(error: unknown): void {
     this.#context.onFault(error);
-    this.#status = 500;
-    this.#failure = { cause: 'internal' };
-    this.#response.abort(null);
+    this.#report.status = 500;
+    this.#report.failure = { cause: 'internal' };
+    this.#response.writer.abort(null);
     this.#finish();
   }
 
@@ -529,31 +480,6 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     this.#call?.cancel();
     this.#endCall();
     this.#body?.discard();
-    if (this.#decision !== null && this.#meter !== null) this.#report(this.#decision, this.#meter);
-  }
-
-  /** Counts and logs the request, once it is both decided and finished. */
-  #report(decision: Decision, meter: RouteMeter): void {
-    const { clock, traffic } = this.#context;
-    const durationMs = clock.monotonicMs() - this.#startMs;
-    meter.end(this.#status, durationMs, this.#upstream !== null);
-    const cause = this.#failure?.cause;
-    const detail = this.#failure?.detail;
-    if (cause !== undefined) traffic.fail(meter, cause, detail);
-    if (decision.route?.record.accessLog !== true) return;
-    traffic.log({
-      requestId: decision.requestId,
-      client: decision.clientAddress,
-      host: decision.kind === 'forward' ? decision.authority : decision.route.record.host,
-      method: this.#client.method,
-      target: this.#client.target,
-      status: this.#status,
-      bytes: this.#bytes,
-      durationMs,
-      service: decision.route.service.name,
-      task: this.#target?.taskId ?? '',
-      cause,
-      detail,
-    });
+    this.#report.finish(this.#response.bytes, this.#target?.taskId ?? '');
   }
 }
