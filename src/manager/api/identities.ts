@@ -19,6 +19,7 @@ import type { ApiParams, ApiResult } from '../../model/api.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { rootDigest } from '../../pki/join-token.ts';
+import { tenuresFor } from '../access/tenures.ts';
 import { widerReachWarnings } from '../admission/reach-grants.ts';
 import { commit } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
@@ -76,7 +77,8 @@ async function createToken(
       `token ${name} already exists; choose another name, or remove it`,
     );
   const expiresAt = ttlMs === undefined ? null : nowMs + ttlMs;
-  const { token, identity } = newIdentity(context, { name, kind: 'token', ...authority, expiresAt });
+  const terms = { name, ...authority, ...tenuresFor(view, authority, nowMs), expiresAt };
+  const { token, identity } = newIdentity(context, { ...terms, kind: 'token' });
   const room = earlier === undefined ? roomForIdentity(view, nowMs) : [deletionOf(earlier)];
   // The idempotency key remembers the first action's object.
   await commit(context, [{ kind: 'create', table: 'identity', object: identity }, ...room], signal);
@@ -116,6 +118,7 @@ async function issueCertificate(
     name: holderName(name),
     kind: 'certificate',
     ...authority,
+    ...tenuresFor(view, authority, context.nowMs()),
     expiresAt: validToDate.getTime(),
     rootDigest: rootDigest(rootCertificatePem),
   });
@@ -159,7 +162,7 @@ function listIdentities(context: ApiContext): IdentityView[] {
 function viewer(context: ApiContext): (identity: Identity) => IdentityView {
   const root = rootDigest(theCluster(context.view).rootCertificatePem);
   const nowMs = context.nowMs();
-  return ({ hash: _hash, rootDigest: signer = root, ...fields }) => {
+  return ({ hash: _hash, tenures: _tenures, rootDigest: signer = root, ...fields }) => {
     if (fields.kind === 'revocation') return { ...fields, status: 'revoked' };
     return { ...fields, status: isExpired(fields, nowMs) || signer !== root ? 'expired' : 'active' };
   };

@@ -31,6 +31,7 @@ import { reusingDiscovery } from '../access/oidc/discovered.ts';
 import { checkCa, countLive, SIGN_INS_LOCK } from '../access/oidc/settings.ts';
 import type { VerifyToken } from '../access/oidc/token-issuer.ts';
 import { commitRevocation } from '../access/revocation.ts';
+import { tenuresFor } from '../access/tenures.ts';
 import { commit } from '../calls/commit.ts';
 import type { ApiContext, StackContext } from '../calls/context.ts';
 import { theCluster } from '../calls/lookup.ts';
@@ -74,7 +75,8 @@ function tokensOf(view: StateView, name?: string): Identity[] {
   );
 }
 
-function viewOf({ view, nowMs }: ApiContext, { id: name, meta: _meta, ...settings }: TrustRule): TrustView {
+function viewOf({ view, nowMs }: ApiContext, rule: TrustRule): TrustView {
+  const { id: name, meta: _meta, tenures: _tenures, ...settings } = rule;
   return { name, ...settings, tokens: countLive(tokensOf(view, name), nowMs()) };
 }
 
@@ -105,7 +107,8 @@ async function setRule(
         'RESOURCE_EXHAUSTED',
         `the cluster has ${TRUST_RULES_MAX} trust rules, which is the limit`,
       );
-    const object: TrustRule = { ...settings, id: name, meta: before?.meta ?? NEW_META };
+    const tenures = tenuresFor(view, settings, context.nowMs(), before);
+    const object: TrustRule = { ...settings, ...tenures, id: name, meta: before?.meta ?? NEW_META };
     const isChanged = !deepEqual(before, object);
     const ended = isChanged ? tokensOf(view, name) : [];
     const write: Action =

@@ -347,6 +347,12 @@ export const features: readonly Feature[] = [
       (action.object.spec.logRetention ?? action.object.logDeletions) !== undefined,
   },
   {
+    name: 'the time since which access has been held',
+    level: LEVEL_0_5,
+    isUsedBy: (action) =>
+      'object' in action && ('tenures' in action.object || 'groupTenures' in action.object),
+  },
+  {
     name: 'the revision of a task',
     level: LEVEL_0_5,
     isUsedBy: (action) =>

@@ -2,6 +2,7 @@
 import type { Meta } from '../meta.ts';
 import type { SignInOrigin } from './oidc.ts';
 import type { Authority, Role } from './caller.ts';
+import type { WithTenures } from './tenure.ts';
 
 /** The most records of all kinds that a cluster keeps. */
 export const IDENTITIES_MAX = 10_000;
@@ -9,7 +10,7 @@ export const IDENTITIES_MAX = 10_000;
 export const PATTERNS_MAX = 64;
 
 /** A token, a client certificate or a sign-in. A `revocation` denies certificates that have no record of their own. */
-export interface Identity extends Authority {
+export interface Identity extends Authority, WithTenures {
   readonly id: string;
   readonly meta: Meta;
   readonly name: string;
@@ -37,7 +38,7 @@ export function stackOfIdentity(id: string): string | null {
 }
 
 /** An identity as the API returns it. */
-export interface IdentityView extends Omit<Identity, 'hash' | 'rootDigest'> {
+export interface IdentityView extends Omit<Identity, 'hash' | 'rootDigest' | 'tenures'> {
   /** A certificate also expires when its root is rotated. */
   readonly status: 'active' | 'expired' | 'revoked';
 }

@@ -1,6 +1,7 @@
 /** Sign-in by OpenID Connect: the provider's settings, the methods, and how groups map to roles (ADR 61). */
 import type { Meta } from '../meta.ts';
 import { type Authority, includesRole, type Role, roles } from './caller.ts';
+import type { Tenure } from './tenure.ts';
 
 /** How long a sign-in lasts. The provider is not asked again meanwhile. */
 export const SIGN_IN_MS = 8 * 3_600_000;
@@ -41,6 +42,8 @@ export interface OidcProvider extends OidcSettings {
   readonly meta: Meta;
   /** Encrypts the tickets of sign-ins in progress. It changes with the issuer, the client or the claim. */
   readonly ticketKey: string;
+  /** A group without an entry has always had its stacks. Since feature level 10. */
+  readonly groupTenures?: readonly { readonly group: string; readonly tenures: readonly Tenure[] }[];
 }
 
 export interface OidcView extends Omit<OidcSettings, 'clientSecret'> {

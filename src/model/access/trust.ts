@@ -1,6 +1,7 @@
 /** Trust rules: which OpenID tokens of CI jobs are exchanged for tokens of the cluster (ADR 109). */
 import type { Meta } from '../meta.ts';
 import { type Authority, matchesPattern } from './caller.ts';
+import type { WithTenures } from './tenure.ts';
 
 export const TRUST_RULES_MAX = 200;
 export const TRUST_TTL_DEFAULT_MS = 30 * 60_000;
@@ -23,7 +24,7 @@ export interface TrustSettings extends Authority {
   readonly caPem: string;
 }
 
-export interface TrustRule extends TrustSettings {
+export interface TrustRule extends TrustSettings, WithTenures {
   /** Its name. */
   readonly id: string;
   readonly meta: Meta;

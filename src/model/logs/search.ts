@@ -5,6 +5,7 @@
  * node merges its containers' logs with those that it has kept, and the leader merges the nodes.
  */
 import { isInScope } from '../access/caller.ts';
+import { heldSince, type Tenure } from '../access/tenure.ts';
 import { quotableSecretIdsOf, secretIdsOf } from '../file-references.ts';
 import type { TaskId } from '../ids.ts';
 import type { LogFilter } from '../log-filter.ts';
@@ -43,6 +44,8 @@ export interface LogSearch extends Omit<LogSelection, 'follow' | 'previous'>, Lo
   readonly owners: readonly OwnerChoice[];
   /** The caller's stack patterns. */
   readonly stacks: readonly string[] | null;
+  /** Since when the caller has had them; null if it reads logs of any age. */
+  readonly tenures: readonly Tenure[] | null;
   /** A node that has just returned may not have applied them yet. */
   readonly deletions: readonly LogDeletion[];
 }
@@ -66,6 +69,15 @@ export function isChosen(owner: LogOwner, { owners, stacks }: Pick<LogSearch, 'o
       serviceId === owner.serviceId ||
       (stack === owner.stack && hasName(owner, name) && isInScope({ stacks }, stack)),
   );
+}
+
+/** Whether the log is of a removed service, and from before the caller had its stack. It may be another team's. */
+export function predatesCaller(
+  { serviceId, stack, createdAt }: LogSource,
+  { owners, tenures }: Pick<LogSearch, 'owners' | 'tenures'>,
+): boolean {
+  if (tenures === null || owners.some((one) => one.serviceId === serviceId)) return false;
+  return createdAt < heldSince(tenures, stack);
 }
 
 /** The revision of its stack, or else the version of its service. Unknown for a stack's task from before 0.5.0. */

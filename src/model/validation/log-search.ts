@@ -35,6 +35,7 @@ const logSearch: z.ZodType<LogSearch> = z.object({
   ),
   owners: z.array(z.object({ serviceId: optionalText, stack: optionalText, name: optionalText })),
   stacks: z.array(z.string()).nullable(),
+  tenures: z.array(z.object({ pattern: z.string(), at: z.number() })).nullable(),
   deletions,
   tail: z.int().min(0).nullable(),
   sinceMs: z.number().nullable(),

@@ -16,6 +16,7 @@ import {
   type LogSource,
   logSourceOf,
   mayHaveLogs,
+  predatesCaller,
   type SearchMessage,
 } from '../../model/logs/search.ts';
 import { podContainers } from '../../model/pod.ts';
@@ -44,11 +45,14 @@ export async function* searchLogs(
     .filter((task) => container === '' || podContainers(task.spec).some(({ name }) => name === container))
     .filter(mayHaveLogs)
     .map(logSourceOf)
-    .filter((source) => listed.has(source.taskId) || isWanted(source));
+    .filter((source) => listed.has(source.taskId) || (isWanted(source) && !predatesCaller(source, search)));
   const live = latestSources([...search.tasks, ...own]);
   const containers = new Set(live.map(({ containerId }) => containerId));
-  const kept = store.logs.filter(
+  const chosen = store.logs.filter(
     (log) => log.container === container && !containers.has(log.source.containerId) && isWanted(log.source),
+  );
+  const { kept = [], withheld = [] } = Object.groupBy(chosen, ({ source }) =>
+    predatesCaller(source, search) ? 'withheld' : 'kept',
   );
   const reader = new NodeSearch(dependencies, search, signal);
   const sources: TimedSource<LogRun>[] = [
@@ -61,8 +65,8 @@ export async function* searchLogs(
   const lostMs = search.owners.length === 0 ? 0 : store.completeFromMs((owner) => isChosen(owner, search));
   yield {
     kind: 'end',
-    isFound: live.length + kept.length > 0 || store.hasLost((owner) => isChosen(owner, search)),
-    completeFromMs: Math.max(lostMs, reader.completeFromMs),
+    isFound: live.length + chosen.length > 0 || store.hasLost((owner) => isChosen(owner, search)),
+    completeFromMs: Math.max(lostMs, reader.completeFromMs, ...withheld.map(({ lastMs }) => lastMs)),
   };
 }
 

@@ -21,6 +21,7 @@ async function search(node: LoggingNode, over: Partial<LogSearch> = {}) {
     tasks: [],
     owners: [{ stack: 'shop' }],
     stacks: null,
+    tenures: null,
     deletions: [],
     tail: null,
     sinceMs: null,

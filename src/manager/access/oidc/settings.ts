@@ -25,6 +25,7 @@ import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { required } from '../../calls/required.ts';
 import { theCluster } from '../../calls/lookup.ts';
+import { groupTenuresFor } from '../tenures.ts';
 
 const PROVIDER_ID = 'oidc';
 /** About 256 bits. */
@@ -98,6 +99,7 @@ export async function setProvider(
     );
     const object: OidcProvider = {
       ...settings,
+      ...groupTenuresFor(view, settings, context.nowMs(), before),
       id: PROVIDER_ID,
       meta: before?.meta ?? NEW_META,
       ticketKey:

@@ -2,7 +2,7 @@
  * Serves `kept` of `service.logs` on the leader: asks every node, and merges the answers in the order of time (ADR 186).
  *
  * - The managers do not know where removed tasks ran, so a node that cannot be asked is reported as a gap.
- * - A log belongs to its service while that exists, and afterwards to its stack. A name alone gives nobody access.
+ * - A log belongs to its service while that exists, and afterwards to those who had its stack. A name alone gives nobody access.
  * - A node below feature level 10 is read task by task.
  */
 import { compact } from '../../../base/compact.ts';
@@ -28,6 +28,7 @@ import { selectsTask } from '../../../model/network/selection.ts';
 import { type ClusterNode, type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { originOf } from '../../../model/stack/one-off.ts';
 import { CallerScope } from '../../access/caller-scope.ts';
+import { callerTenures } from '../../access/tenures.ts';
 import { findLogSource, hasContainer, requireContainer } from '../../calls/task-lookup.ts';
 import { type LogSources, serviceLogs } from './logs.ts';
 
@@ -107,7 +108,8 @@ export async function* searchLogs(
   const { owners, tasks, absence } = select(scope, params);
   const [cluster] = view.all('cluster');
   const { ref: _ref, moreRefs: _more, stack: _stack, kept: _kept, follow: _follow, ...selection } = params;
-  const request = { ...selection, owners, stacks: caller.stacks, deletions: cluster?.logDeletions ?? [] };
+  const access = { stacks: caller.stacks, tenures: callerTenures(view, caller) };
+  const request = { ...selection, ...access, owners, deletions: cluster?.logDeletions ?? [] };
   const stop = new AbortController();
   const search = new ClusterSearch(sources, AbortSignal.any([signal, stop.signal]));
   const byNode = Map.groupBy(tasks, ({ nodeId }) => nodeId);
@@ -210,6 +212,7 @@ class ClusterSearch {
       tasks: _t,
       owners: _o,
       stacks: _s,
+      tenures: _n,
       deletions: _d,
       contains: _c,
       untilMs: _u,

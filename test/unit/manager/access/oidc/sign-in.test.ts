@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict';
 import { hash } from 'node:crypto';
 import { after, beforeEach, describe, it } from 'node:test';
+import { LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { identify } from '../../../../../src/manager/access/identity-records.ts';
+import { callerTenures } from '../../../../../src/manager/access/tenures.ts';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import { RelyingParty } from '../../../../../src/manager/access/oidc/relying-party.ts';
 import { PROVIDER_CALLS_MAX } from '../../../../../src/manager/access/oidc/discovered.ts';
@@ -14,6 +16,7 @@ import {
   SIGN_INS_MAX,
   SIGN_INS_PER_PERSON_MAX,
 } from '../../../../../src/model/access/oidc.ts';
+import { heldSince } from '../../../../../src/model/access/tenure.ts';
 import { issueApiCertificate } from '../../../../../src/pki/api-certificate.ts';
 import { createCertificateAuthority } from '../../../../../src/pki/certificate-authority.ts';
 import { aCluster } from '../../../../support/fixtures/builders.ts';
@@ -76,13 +79,13 @@ async function visit(subject: string | null, at = provider) {
 }
 const signIn = async (subject: string, at = provider) => await finish(await visit(subject, at));
 
-async function start(): Promise<void> {
+async function start(featureLevel = 4): Promise<void> {
   log = new MemoryLog();
   log.nowMs = Date.now();
   const object = {
     ...aCluster(),
     id: 'c'.repeat(25),
-    featureLevel: 4,
+    featureLevel,
     rootCertificatePem: authority.certificatePem,
   };
   log.apply([{ kind: 'create', table: 'cluster', object }]);
@@ -97,7 +100,7 @@ async function start(): Promise<void> {
     });
   await set();
 }
-beforeEach(start);
+beforeEach(() => start());
 
 it('the audit log has each change of the provider, and never its client secret', async () => {
   await set({ clientSecret: 'another-planted-secret' });
@@ -485,4 +488,19 @@ describe('a faulty provider', () => {
       response.setHeader('content-type', 'application/json').end(JSON.stringify({ issuer: second.issuer }));
     await assert.rejects(begin(), /issuer does not match/);
   });
+});
+
+it('a person has held each stack since one of their groups has, whenever they sign in', async () => {
+  await start(LEVEL_0_5);
+  const firstMs = log.nowMs;
+  log.nowMs += 1_000;
+  await set({ groups: [...groups, { group: 'blog', role: 'deployer', stacks: ['wiki'] }] });
+  log.nowMs += 1_000;
+  const scoped = await signIn('1');
+  await set({ groups: [...groups.slice(1), { group: 'blog', role: 'deployer', stacks: ['wiki'] }] });
+  const tenures = callerTenures(log.store, callerOf(scoped.token));
+  assert.deepEqual(
+    ['shop-eu', 'blog', 'wiki', 'mail'].map((stack) => heldSince(tenures, stack)),
+    [firstMs, firstMs, firstMs + 1_000, Infinity],
+  );
 });

@@ -1,9 +1,12 @@
 /** The exchange of CI jobs' tokens, with the manager's methods on a log in memory. */
 import assert from 'node:assert/strict';
 import { after, beforeEach, it } from 'node:test';
+import { LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { identify, recordOf } from '../../../../../src/manager/access/identity-records.ts';
+import { callerTenures } from '../../../../../src/manager/access/tenures.ts';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import { anonymousCaller, LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
+import { heldSince } from '../../../../../src/model/access/tenure.ts';
 import {
   CI_TOKENS_PER_RULE_MAX,
   namesAnOwner,
@@ -240,4 +243,31 @@ it('a rule at its limit is refused, and others are not', async () => {
 it('a rule needs feature level 8', async () => {
   start(7);
   await assert.rejects(set(), /a trust rule needs feature level 8/);
+});
+
+it('a job has held each stack since its rule has', async () => {
+  start(LEVEL_0_5);
+  const firstMs = log.nowMs;
+  await set();
+  log.nowMs += 1_000;
+  assert.equal('tenures' in (await set({ stacks: ['shop', 'blog'] })), false);
+  log.nowMs += 1_000;
+  const tenures = callerTenures(log.store, callerOf(await exchange()));
+  assert.deepEqual([heldSince(tenures, 'shop'), heldSince(tenures, 'blog')], [firstMs, firstMs + 1_000]);
+  assert.equal((await set({ stacks: ['shop', 'blog'] })).endedTokens, 0);
+});
+
+it('a rule from an earlier release has always held its stacks', async () => {
+  const [cluster] = log.store.all('cluster');
+  log.apply([
+    {
+      kind: 'update',
+      table: 'cluster',
+      object: { ...cluster, featureLevel: LEVEL_0_5 },
+      expect: cluster.meta.version,
+    },
+  ]);
+  const caller = callerOf(await exchange());
+  assert.equal((await set()).endedTokens, 0);
+  assert.equal(heldSince(callerTenures(log.store, caller), 'shop'), 0);
 });

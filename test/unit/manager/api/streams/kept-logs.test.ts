@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_4, LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { logRetentionOf } from '../../../../../src/cli/flags/log-retention.ts';
+import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import { TaskAccess } from '../../../../../src/manager/api/streams/task-access.ts';
 import { changedSettings } from '../../../../../src/manager/cluster/dispatcher/settings.ts';
 import { withLogDeletions } from '../../../../../src/manager/controllers/stacks/log-deletions.ts';
@@ -13,12 +14,14 @@ import { STACK_LABEL, type Task } from '../../../../../src/model/objects.ts';
 import { ONE_OFF_LABEL } from '../../../../../src/model/stack/one-off.ts';
 import type { LogRecord, LogWish } from '../../../../../src/model/task-io.ts';
 import { readLogSearch } from '../../../../../src/model/validation/log-search.ts';
+import { createCertificateAuthority } from '../../../../../src/pki/certificate-authority.ts';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 import { aCluster, aNode, aService, aServiceSpec, aTaskSpec } from '../../../../support/fixtures/builders.ts';
 import { aLoggingTask, lineAt, LoggingNode } from '../../../../support/fixtures/kept-logs.ts';
-import { MemoryLog } from '../../../../support/fixtures/manager.ts';
+import { apiContext, MemoryLog } from '../../../../support/fixtures/manager.ts';
 
 const DAY_MS = 86_400_000;
+const { certificatePem: rootCertificatePem } = await createCertificateAuthority({ clusterId: 'c', nowMs: 0 });
 const teamOf = (stack: string): Caller => ({ ...LOCAL_ADMIN, role: 'deployer', stacks: [stack] });
 
 /** A leader, and the nodes n1 and n2. */
@@ -32,7 +35,7 @@ async function aSite({ clusterLevel = LEVEL_0_5, secondLevel = LEVEL_0_5 } = {})
   ]);
   const create = (table: string, object: object): void =>
     void log.apply([{ kind: 'create', table, object } as never]);
-  create('cluster', { ...aCluster(), featureLevel: clusterLevel });
+  create('cluster', { ...aCluster(), rootCertificatePem, featureLevel: clusterLevel });
   for (const [id, featureLevel] of [
     ['n1', LEVEL_0_5],
     ['n2', secondLevel],
@@ -163,6 +166,46 @@ test("a team that takes a service's name gets none of its logs, and the former t
   await assert.rejects(site.read({ ref: '*', stack: 'shop' }, teamOf('other')), {
     code: 'PERMISSION_DENIED',
   });
+});
+
+test("a stack's former logs stay with those who had it, when another team gets its name", async () => {
+  using site = await aSite();
+  const tokenAt = async (nowMs: number, name: string): Promise<Caller> => {
+    site.log.nowMs = nowMs;
+    const context = { ...apiContext(site.log), caller: LOCAL_ADMIN };
+    const params = { name, role: 'deployer', stacks: ['sh*'] };
+    const { identity } = await runMethod(context, 'identity.create', params, new AbortController().signal);
+    assert.equal('tenures' in identity, false);
+    return { ...teamOf('sh*'), identityId: identity.id };
+  };
+  const deployAt = async (nowMs: number, serviceId: string): Promise<void> => {
+    site.log.nowMs = nowMs;
+    site.addService(serviceId, 'shop');
+    const task = aLoggingTask(`t${nowMs}`, { createdAt: nowMs }, { serviceId } as Partial<Task>);
+    await site.n1.runAndRemove(task, [lineAt(nowMs)]);
+  };
+  const down = (id: string): void =>
+    void site.log.apply([{ kind: 'delete', table: 'service', id, expect: null }]);
+  const founder = await tokenAt(500, 'founder');
+  await deployAt(1_000, 'first');
+  const colleague = await tokenAt(2_000, 'colleague');
+  site.n1.run(aLoggingTask('unsaved', { createdAt: 3_000 }, { serviceId: 'first' } as never), [
+    lineAt(3_000),
+  ]);
+  down('first');
+  const successor = await tokenAt(4_000, 'successor');
+  const gap = 'gap: the log is complete from 1970-01-01T00:00:01Z on; earlier lines may be missing';
+  for (const params of [{}, { ref: '*', stack: 'shop' }, { contains: 'at 1' }, { contains: 'a wrong guess' }])
+    assert.deepEqual(await site.read(params, successor), [gap]);
+  await deployAt(5_000, 'second');
+  const latecomer = await tokenAt(6_000, 'latecomer');
+  for (const isDeployed of [true, false]) {
+    if (!isDeployed) down('second');
+    for (const caller of [founder, colleague, LOCAL_ADMIN])
+      assert.deepEqual(await site.read({}, caller), ['at 1000', 'at 3000', 'at 5000']);
+    for (const caller of [successor, latecomer])
+      assert.deepEqual(await site.read({}, caller), ['at 5000', gap]);
+  }
 });
 
 test('logs go with a service that has moved to another stack', async () => {
