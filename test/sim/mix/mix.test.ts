@@ -15,11 +15,6 @@ import { CENTRAL_OCCASIONS } from './occasions.ts';
 const SEEDS = 70;
 /** Ordinary days are all of one kind, so the odd seeds end earlier. */
 const LAST_ORDINARY_SEED = 29;
-/**
- * This seed finds a fault that is not fixed. A job waits for the service that it shares with, although the old task of
- * that service still runs while its update cannot pull. Delete this exception with the fix.
- */
-const FAILING_SEED = 18;
 const totals = new Totals();
 
 async function keepsPromises(seed: number, stake: MutantName | null = null): Promise<void> {
@@ -30,7 +25,7 @@ async function keepsPromises(seed: number, stake: MutantName | null = null): Pro
 }
 
 for (let seed = 1; seed <= SEEDS; seed++)
-  if ((seed % 2 === 0 || seed <= LAST_ORDINARY_SEED) && seed !== FAILING_SEED)
+  if (seed % 2 === 0 || seed <= LAST_ORDINARY_SEED)
     test(`the promises hold in the mix of seed ${seed}`, () => keepsPromises(seed));
 
 // A stake is tried only for what the runs so far have missed, so a change of the draws needs no new seeds.

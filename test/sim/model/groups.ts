@@ -33,7 +33,12 @@ function currentTasks(state: State, service: Service): Task[] {
 export function providerOf(state: State, sharer: Task, name: string): Task | undefined {
   const provider = serviceNamed(state, name);
   if (provider === undefined) return undefined;
-  const tasks = currentTasks(state, provider);
+  const current = currentTasks(state, provider);
+  // A slot keeps its sharers between a task that its node has rejected and the next attempt.
+  const rejected = tasksOf(state, provider.id).filter(
+    (one) => hasEnded(one) && one.desiredState === 'ready' && !current.some(({ slot }) => slot === one.slot),
+  );
+  const tasks = [...current, ...rejected].sort((a, b) => a.slot - b.slot);
   if (isGlobal(provider) || isGlobal(serviceOf(state, sharer)))
     return tasks.find(({ nodeId }) => nodeId === sharer.nodeId);
   const position = (task: Task): number => task.slot - (isJob(serviceOf(state, task)) ? 0 : 1);
