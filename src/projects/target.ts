@@ -1,5 +1,5 @@
 /** Turns a plan into what the managers apply. */
-import { LEVEL_0_3 } from '../base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_5 } from '../base/feature-level.ts';
 import { keepRetries } from '../stacks/plan/earlier-retries.ts';
 import type { Service } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
@@ -70,8 +70,13 @@ export async function targetOf(
   };
   if (plan.manifests !== undefined)
     return { ...target, definition: null, manifests: withChoices(plan.manifests, services) };
-  const definition = toDefinition({ ...plan, services });
-  return { ...target, definition: from === undefined ? definition : { ...definition, package: from } };
+  const { passwordFields } = plan;
+  const definition = {
+    ...toDefinition({ ...plan, services }),
+    ...(from && { package: from }),
+    ...(passwordFields && (await clusterLevel(cluster.api)) >= LEVEL_0_5 && { passwordFields }),
+  };
+  return { ...target, definition };
 }
 
 /** A deployed service whose profile is not active no longer follows the files. */

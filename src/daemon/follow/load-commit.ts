@@ -160,6 +160,7 @@ function definitionOf(plan: StackPlan): StackDefinition {
   );
   return {
     ...definition,
+    ...(plan.passwordFields && { passwordFields: plan.passwordFields }),
     origins: Object.fromEntries(origins),
     formerValues: (definition.formerValues ?? []).map(inRepository),
     formerPayloads: (definition.formerPayloads ?? []).map(inRepository),

@@ -307,6 +307,11 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => 'object' in action && 'deployedFrom' in action.object,
   },
   {
+    name: "the list of a stack's settings with a password",
+    level: LEVEL_0_5,
+    isUsedBy: (action) => 'object' in action && 'passwordFields' in action.object,
+  },
+  {
     name: 'the revision of a `compose run`',
     level: LEVEL_0_5,
     isUsedBy: (action) => 'object' in action && 'isForRun' in action.object,

@@ -43,6 +43,13 @@ export interface FormerPayload {
   readonly origin: string;
 }
 
+/** A setting into which the files have put a variable that looks like a password. */
+export interface PasswordField {
+  readonly service: string;
+  /** As in a `FieldChange`. */
+  readonly path: readonly string[];
+}
+
 /** The desired objects of a stack. Network targets are names, and the ids of secrets and configs are empty. */
 export interface StackDefinition {
   readonly name: string;
@@ -67,4 +74,6 @@ export interface StackDefinition {
   /** An existing secret or config that still has one of these contents keeps it. */
   readonly formerPayloads?: readonly FormerPayload[];
   readonly package?: StackPackage;
+  /** Diffs and the audit log hide their values. Since feature level 10. */
+  readonly passwordFields?: readonly PasswordField[];
 }

@@ -13,3 +13,5 @@ export const REVISION_PAGES = 256;
 
 /** How many names of variables a stack remembers of its `.env`. */
 export const DOT_ENV_NAMES_MAX = 500;
+/** How many settings with a password a stack remembers. */
+export const PASSWORD_FIELDS_MAX = 1_000;

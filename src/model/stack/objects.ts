@@ -4,7 +4,7 @@ import type { KubernetesObject } from '../kubernetes/objects.ts';
 import type { Meta } from '../meta.ts';
 import type { SavedStack } from './backups.ts';
 import type { ConfigSpec, NetworkSpec, ServiceSpec } from '../spec.ts';
-import type { StackDefinition, StackPackage } from './definition.ts';
+import type { PasswordField, StackDefinition, StackPackage } from './definition.ts';
 
 export interface Stack {
   /** The stack's name. */
@@ -18,6 +18,8 @@ export interface Stack {
   readonly checkouts?: readonly string[];
   /** Where the last `up` had its files from. Since feature level 10. */
   readonly deployedFrom?: DeployedFrom;
+  /** The settings that have a password or once had one, the latest first. Since feature level 10. */
+  readonly passwordFields?: readonly PasswordField[];
   /** Set once it has had Kubernetes workloads, and so its default `reach`. */
   readonly isReachGiven?: true;
   /**
@@ -56,7 +58,7 @@ export interface Program {
 /** What the volumes of a removed stack remember of it. */
 export interface FormerOrigin extends DeployedFrom {
   readonly services: readonly Program[];
-  /** `NAME=MARK` for its variables that looked like passwords. */
+  /** `NAME=MARK` for its secrets, and for its variables that looked like passwords. */
   readonly credentials: readonly string[];
   /** What it followed in its repository. As in a source, an empty list means the default files. */
   readonly followed?: DeployedFrom;

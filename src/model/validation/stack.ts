@@ -6,10 +6,11 @@ import { isBuiltinNetwork } from '../network/predefined-networks.ts';
 import { STACK_LABEL } from '../objects.ts';
 import type { Annotations } from '../spec.ts';
 import {
-  STACK_NAME,
-  STACK_NAME_RULE,
   type FormerPayload,
   type FormerValue,
+  type PasswordField,
+  STACK_NAME,
+  STACK_NAME_RULE,
   type StackDefinition,
   type StackObjectKind,
   type StackPackage,
@@ -66,6 +67,7 @@ export const stackDefinitionSchema = object<StackDefinition>({
     text,
     values: record(text),
   }).optional(),
+  passwordFields: list(object<PasswordField>({ service: text, path: list(text) })).optional(),
 });
 
 /** Parses untrusted input. Objects get the stack's label if they lack it. The error is of the first invalid object. */

@@ -10,7 +10,7 @@ import { didYouMean } from '../../base/nearest-name.ts';
 import { decodeText } from '../../base/text-file.ts';
 import { composeError } from './compose-error.ts';
 import { isErrorSite, containsError, withoutErrorSites, type CollectedErrors } from './collect-errors.ts';
-import { interpolateTree } from './interpolate.ts';
+import { interpolateTree, type Interpolation } from './interpolate.ts';
 import type { ReadFile } from './load-context.ts';
 import { asMapping, mergeFiles, mergeObject } from './merge-files.ts';
 import { absolutePath } from './paths.ts';
@@ -40,7 +40,7 @@ import {
 } from './yaml/tree.ts';
 
 /** The dependencies for reading referenced files. */
-export interface FileReader extends Variables {
+export interface FileReader extends Interpolation {
   readonly readFile: ReadFile;
   readonly warnings: Warnings;
   /** Errors from earlier passes, whose nodes are skipped. */

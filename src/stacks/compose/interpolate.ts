@@ -1,17 +1,34 @@
 /** Interpolates variables in the values of a compose file. Keys, `version` and top-level `x-` fields are skipped. */
+import { type FilledPassword, isPassword } from '../plan/password-fields.ts';
 import { composeError } from './compose-error.ts';
 import { substitute } from './substitute.ts';
 import type { Variables } from './variables.ts';
 import { warn, type Warnings } from './yaml/reader.ts';
 import { mapChildren, type ScalarNode, type YamlNode } from './yaml/tree.ts';
 
+export interface Interpolation extends Variables {
+  /** Collects the values that get a password. */
+  readonly passwords?: FilledPassword[];
+}
+
 /** The tree with its variables replaced. Results are strings, which the readers also accept for numbers. */
-export function interpolateTree(root: YamlNode, variables: Variables, warnings: Warnings, at = ''): YamlNode {
+export function interpolateTree(
+  root: YamlNode,
+  variables: Interpolation,
+  warnings: Warnings,
+  at = '',
+): YamlNode {
   const warned = new Set<string>();
   const fill = (node: ScalarNode, template: string, path: string): ScalarNode => {
-    const result = substitute(template, variables.environment);
+    const passwords: string[] = [];
+    const result = substitute(template, (name) => {
+      const value = variables.environment(name);
+      if (value !== undefined && isPassword(name, value)) passwords.push(value);
+      return value;
+    });
     if (!result.ok) throw composeError(node.mark, `${path}: ${result.reason}`, { missing: result.missing });
     const { text, unset } = result.value;
+    variables.passwords?.push(...passwords.map((password) => ({ text, password })));
     for (const name of unset) {
       if (warned.has(name)) continue;
       warned.add(name);

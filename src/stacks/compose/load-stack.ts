@@ -6,7 +6,7 @@
  */
 import { BRIDGE_LABEL, keyOf } from '../../model/stack/compose-names.ts';
 import type { PlannedManifests } from '../../model/stack/manifests.ts';
-import { STACK_NAME, STACK_NAME_RULE } from '../../model/stack/definition.ts';
+import { type PasswordField, STACK_NAME, STACK_NAME_RULE } from '../../model/stack/definition.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import type {
   FormerPayload,
@@ -19,6 +19,7 @@ import { builtinNetwork } from '../../model/network/predefined-networks.ts';
 import { containersOf } from '../../model/pod.ts';
 import { parseConfigSpec, parseNetworkSpec, parseSecretSpec } from '../../model/validation/objects.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
+import { type FilledPassword, passwordFieldsOf } from '../plan/password-fields.ts';
 import { checkSpec } from './check-specs.ts';
 import { composeError } from './compose-error.ts';
 import {
@@ -127,6 +128,7 @@ export interface StackPlan
   /** Values that 0.1.0 read differently; a deployed service keeps them (compat/stacks/former-values.ts). */
   readonly formerValues: readonly FormerValue[];
   readonly formerPayloads: readonly FormerPayload[];
+  readonly passwordFields?: readonly PasswordField[];
   readonly warnings: readonly StackWarning[];
   /** See `StackTarget.checkout`. */
   readonly checkoutMarks?: readonly string[];
@@ -163,12 +165,12 @@ export function loadStack(input: LoadStackInput): StackPlan {
 }
 
 function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: Warnings): StackPlan {
-  const { root: tree, stack, environment, disabled } = readTree(input, warnings, errors);
+  const { root: tree, stack, environment, disabled, passwords } = readTree(input, warnings, errors);
   const root = tracked(tree);
   checkKeys(root, '', rootKeys, warnings);
   checkStackName(stack);
   checkVersion(root, warnings);
-  const context = contextOf(input, { root, stack, environment, disabled }, warnings);
+  const context = contextOf(input, { root, stack, environment, disabled, passwords }, warnings);
   const networks = readNetworks(root, context);
   const started = input.startsNothing === true ? new Set<string>() : context.needed;
   const secrets = readPayloads(root, 'secrets', context, unneededPayloads(tree, 'secrets', started));
@@ -193,12 +195,14 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   );
   const builds = readBuilds(root, context, services);
   warnOfUnread(root, warnings);
+  const passwordFields = passwordFieldsOf(services, passwords);
   return {
     name: stack,
     services: input.traefikLabels === true ? services.map(withTraefikMark) : services,
     builds,
     formerValues: formerValuesOf(tree, services, context),
     formerPayloads: formerPayloadsOf(tree, declared, context),
+    ...(passwordFields.length > 0 && { passwordFields }),
     disabledServices: [...disabled.keys()].map((key) => `${stack}_${key}`),
     binds,
     relativeBinds: binds.filter(({ isRelative }) => isRelative),
@@ -294,6 +298,7 @@ export interface StackTree {
   readonly environment: Lookup;
   /** The profiles of each service that was removed from `root`. */
   readonly disabled: ReadonlyMap<string, readonly string[]>;
+  readonly passwords: readonly FilledPassword[];
 }
 
 /** Parses, interpolates and merges the files, including those that they reference, and applies the profiles. */
@@ -306,10 +311,16 @@ export function readTree(input: LoadStackInput, warnings: Warnings, errors: Coll
   const environment: Lookup = (name) =>
     input.environment(name) ?? (name === 'COMPOSE_PROJECT_NAME' && stack !== '' ? stack : undefined);
   const { formerEnvironment = input.environment, isProject = false } = input;
-  const variables = { environment, formerEnvironment, isProject };
+  const passwords: FilledPassword[] = [];
+  const variables = { environment, formerEnvironment, isProject, passwords };
   const reader = { ...variables, readFile, directory, home, warnings, errors, includers: [] };
   const whole = mapping(dropUnset(resolveDocuments(files, reader)), '');
-  const tree = { ...withProfiles(whole, activeProfiles(input.profiles, environment)), stack, environment };
+  const tree = {
+    ...withProfiles(whole, activeProfiles(input.profiles, environment)),
+    stack,
+    environment,
+    passwords,
+  };
   if (input.traefikLabels !== true) return tree;
   return { ...tree, root: withTraefikRoutes(tree.root, contextOf(input, tree, warnings)) };
 }

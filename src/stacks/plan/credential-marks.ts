@@ -1,8 +1,9 @@
 /** Notices that a password has changed, after the services that had it are gone (ADR 174). */
 import { hash } from 'node:crypto';
 import { containersOf } from '../../model/pod.ts';
-import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
+import type { ContainerSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import { holdsCredential, isCredentialName } from './fields.ts';
+import { splitVersion } from './file-versions.ts';
 
 /** One in 65,536 values has the same mark, so a mark does not identify a password. */
 const MARK_LENGTH = 4;
@@ -30,19 +31,32 @@ export function commandEntries(container: ContainerSpec): string[] {
   return [...settings.filter((one) => isCredentialName(variableName(one)))];
 }
 
-/** `NAME=MARK` for each variable, and each setting of a command, that looks like a password. */
-export function credentialMarks(services: readonly ServiceSpec[]): string[] {
-  const entries = services.flatMap(({ task }) =>
-    containersOf(task).flatMap((one) => [...one.env.filter(isCredentialEntry), ...commandEntries(one)]),
-  );
+/**
+ * `NAME=MARK` for each variable, and each setting of a command, that looks like a password.
+ * So too for each of `secrets` that the services use.
+ */
+export function credentialMarks(
+  services: readonly ServiceSpec[],
+  secrets: readonly SecretSpec[] = [],
+): string[] {
+  const containers = services.flatMap(({ task }) => containersOf(task));
+  const used = new Set(containers.flatMap((one) => one.secrets.map(({ name }) => name)));
+  const entries = [
+    ...containers.flatMap((one) => [...one.env.filter(isCredentialEntry), ...commandEntries(one)]),
+    ...secrets.flatMap(({ name, data }) => (used.has(name) ? `${splitVersion(name).stem}=${data}` : [])),
+  ];
   return [...new Set(entries)].map(
     (entry) => `${variableName(entry)}=${hash('sha256', entry).slice(0, MARK_LENGTH)}`,
   );
 }
 
-/** The marked variables to which the services give another value. */
-export function changedSince(marks: readonly string[], services: readonly ServiceSpec[]): string[] {
-  const others = credentialMarks(services).filter((mark) => !marks.includes(mark));
+/** The marked variables and secrets to which the services give another value. */
+export function changedSince(
+  marks: readonly string[],
+  services: readonly ServiceSpec[],
+  secrets: readonly SecretSpec[] = [],
+): string[] {
+  const others = credentialMarks(services, secrets).filter((mark) => !marks.includes(mark));
   return [...new Set(others.map(variableName)).intersection(new Set(marks.map(variableName)))];
 }
 

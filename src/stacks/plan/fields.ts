@@ -25,6 +25,18 @@ const ASSIGNED_NAME = /(?<![\w.-])(?:--([\w.-]{1,64})|([\w.-]{1,64})(?:["']? ?=|
 /** Fields whose members are named by the user. */
 const USER_KEYED: ReadonlySet<unknown> = new Set(['env', 'labels', 'options', 'driverOptions', 'headers']);
 
+const COMMAND_FIELDS: ReadonlySet<string> = new Set(['command', 'commands', 'args', 'test', 'moreProbes']);
+
+export function isCommandField(path: readonly string[]): boolean {
+  return path.some((part) => COMMAND_FIELDS.has(part));
+}
+
+/** The texts in a value, joined by spaces. */
+export function textOf(value: unknown): string {
+  if (typeof value === 'object' && value !== null) return Object.values(value).map(textOf).join(' ');
+  return typeof value === 'string' ? value : '';
+}
+
 export function isCredentialName(name: string): boolean {
   // By convention, these hold the path of a secret.
   return CREDENTIAL_WORD.test(name) && !/_FILE$/i.test(name);
@@ -144,12 +156,12 @@ function changedLines(before: string, after: string): FieldChange[] | null {
   }
   let first = 0;
   while (first < old.length && old[first] === next[first]) first++;
-  const textOf = (lines: string[]): string | undefined => (lines.length === 0 ? undefined : lines.join('\n'));
+  const joined = (lines: string[]): string | undefined => (lines.length === 0 ? undefined : lines.join('\n'));
   // With equally many lines, each was most likely changed in place.
   const hunks: (readonly [number, string | undefined, string | undefined])[] =
     old.length === next.length
       ? old.flatMap((line, at) => (line === next[at] ? [] : [[at, line, next[at]] as const]))
-      : [[first, textOf(old.slice(first)), textOf(next.slice(first))]];
+      : [[first, joined(old.slice(first)), joined(next.slice(first))]];
   const shown = hunks.map(([, a = '', b = '']) => `${a}\n${b}`).join('');
   if (shown === '' || shown.length > CONFIG_TEXT_MAX || shown.includes('\0') || shown.includes('\uFFFD'))
     return null;

@@ -69,3 +69,16 @@ test("a service's command is hidden if it has the service's password, but its na
   const { objects } = differenceOf(view, [{ kind: 'create', table: 'service', object: created }]);
   assert.equal(objects[0]?.fields?.find(({ path }) => path.at(-1) === 'image')?.new, 'redis');
 });
+
+test('so is a setting that the files of its stack have given a password', () => {
+  const args = { args: ['login', 'nowhere-else'] };
+  const passwordFields = [{ service: 'blog_api', path: ['task', 'container', 'args'] }];
+  const stack = { id: 'blog', meta: NEW_META, revision: 1, passwordFields };
+  const recording = { kind: 'create', table: 'stack', object: stack } as const;
+  const created = { kind: 'create', table: 'service', object: service('blog_api', args) } as const;
+  assert.match(JSON.stringify(differenceOf(view, [created])), /nowhere-else/);
+  assert.doesNotMatch(JSON.stringify(differenceOf(view, [recording, created])), /nowhere-else/);
+  applyAll(view, [recording]);
+  assert.equal(recordedArguments(service('blog_api-run', args, { [ONE_OFF_LABEL]: 'blog_api' })), 'hidden');
+  assert.deepEqual(recordedArguments(service('blog_other', args)), args.args);
+});

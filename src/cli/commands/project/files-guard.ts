@@ -63,7 +63,7 @@ export async function guardFiles(cli: CliEnv, api: ApiConnection, command: Swarm
   const changed = [
     ...new Set([
       ...changedEntries(existing, plan).map(variableName),
-      ...changedOnReturn(former, existing, plan?.services ?? []),
+      ...changedOnReturn(former, existing, plan?.services ?? [], plan?.secrets ?? []),
       ...(await changedPasswords(project, plan?.services ?? [], { services: existing, former })),
     ]),
   ];

@@ -1,7 +1,7 @@
 /** Reads where the data in a stack's volumes came from, which outlasts the stack's services (ADR 174). */
 import { hasCode } from '../../../base/errors.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
-import type { ServiceSpec } from '../../../model/spec.ts';
+import type { SecretSpec, ServiceSpec } from '../../../model/spec.ts';
 import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
 import type { DeployedFrom, FormerOrigin } from '../../../model/stack/objects.ts';
 import { OVERRIDE_FILES } from '../../../projects/find.ts';
@@ -27,11 +27,12 @@ export function changedOnReturn(
   former: FormerOrigin | undefined,
   deployed: readonly ServiceSpec[],
   planned: readonly ServiceSpec[],
+  secrets: readonly SecretSpec[],
 ): string[] {
   if (former === undefined) return [];
   const returns = ({ name }: ServiceSpec): boolean =>
     former.services.some(({ service }) => service === name) && !deployed.some((one) => one.name === name);
-  return changedSince(former.credentials, deployed.length === 0 ? planned : planned.filter(returns));
+  return changedSince(former.credentials, deployed.length === 0 ? planned : planned.filter(returns), secrets);
 }
 
 /** What a stack followed until it was taken down. Its values outlast `down` too, also without a volume. */

@@ -94,7 +94,7 @@ export async function valuesAtStake(
       const passwords = [
         ...(await changedPasswords(clone, started, earlier)),
         // `up` of some services makes this directory the checkout of all.
-        ...changedOnReturn(former, specs, job === undefined ? plan.services : started),
+        ...changedOnReturn(former, specs, job === undefined ? plan.services : started, plan.secrets),
         ...started.flatMap((spec) => changedSince(marksOf(spec.name), [spec])),
         ...(hasSecrets ? changedCredentials(await preview(), plan, existing) : []),
       ];
@@ -117,8 +117,8 @@ export async function valuesAtStake(
       const passwords = [
         ...kept,
         ...[...lostVariables(deployed, next), ...lost].filter(isCredentialName),
-        ...changedOnReturn(former, specs, onlyCreates ? created : plan.services),
-        ...changedSince([...credentialMarks(specs), ...(former?.credentials ?? [])], created),
+        ...changedOnReturn(former, specs, onlyCreates ? created : plan.services, plan.secrets),
+        ...changedSince([...credentialMarks(specs), ...(former?.credentials ?? [])], created, plan.secrets),
         ...(project ? await changedPasswords(project, changing, earlier) : []),
         ...(specs.length === 0 || onlyCreates ? [] : changedCredentials(await preview(), plan, existing)),
       ];

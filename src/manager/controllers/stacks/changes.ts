@@ -8,6 +8,7 @@ import type { ObjectChange, StackTarget } from '../../../model/stack/api.ts';
 import { isLive } from '../../../model/task-state.ts';
 import { payloadFields, serviceFields } from '../../../stacks/plan/fields.ts';
 import { fileIdsOf, fileKinds, type StackFile } from '../../../stacks/plan/file-versions.ts';
+import { passwordFieldsAfter, withoutPasswords } from '../../../stacks/plan/password-fields.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { unresolveSpec } from '../../../stacks/plan/resolve.ts';
 import { restartedAfter } from '../../planning/dependencies/restarts.ts';
@@ -39,6 +40,8 @@ export function describeChanges(
     ),
     plan.definition.services,
   );
+  const { name: stack, passwordFields } = plan.definition;
+  const hidden = passwordFieldsAfter(view.get('stack', stack)?.passwordFields, passwordFields);
   const services = plan.services.map((change): ObjectChange => {
     const { name } = change.spec;
     if (change.kind === 'create') return { kind: 'service', name, action: 'create', fields: [] };
@@ -50,7 +53,11 @@ export function describeChanges(
     const [was, is] = [namedSpec(view, spec), withNamesOf(named.get(name), change.spec)];
     // The plan may keep the stored container although the files have further keys (ignored-keys.ts).
     const { container } = (change.spec.task.container === spec.task.container ? was : is).task;
-    const fields = serviceFields(was, { ...is, task: { ...is.task, container } });
+    const fields = withoutPasswords(
+      serviceFields(was, { ...is, task: { ...is.task, container } }),
+      name,
+      hidden,
+    );
     const restarts = all?.restarts ?? restartsOf(view, change.existing, nextOf(name));
     const rewritten = taskNames(view, change.existing, (task) => getsNewFiles(view, nextOf(name), task));
     const rewrites = [...new Set(rewritten).difference(new Set(restarts))];

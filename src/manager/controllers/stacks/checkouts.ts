@@ -16,6 +16,7 @@ import {
 import { isBindName } from '../../../model/volumes/directories.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { credentialMarks, variableName } from '../../../stacks/plan/credential-marks.ts';
+import { passwordFieldsAfter } from '../../../stacks/plan/password-fields.ts';
 import { stackOf } from '../../admission/patterns.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
@@ -29,11 +30,16 @@ import { put } from '../volumes/core/records.ts';
 export function checkoutsAfter(
   view: StateView,
   stack: Stack | undefined,
-  { checkout: marks = [], deployedFrom }: Pick<StackTarget, 'checkout' | 'deployedFrom'>,
-): Pick<Stack, 'checkouts' | 'deployedFrom'> {
+  { checkout: marks = [], deployedFrom, definition }: StackTarget,
+): Pick<Stack, 'checkouts' | 'deployedFrom' | 'passwordFields'> {
   if (clusterLevel(view) < LEVEL_0_5) return {};
   const checkouts = [...new Set([...marks, ...(stack?.checkouts ?? [])])].slice(0, CHECKOUT_MARKS_MAX);
-  return { ...(marks.length > 0 && { checkouts }), ...compact({ deployedFrom }) };
+  const passwordFields = passwordFieldsAfter(stack?.passwordFields, definition?.passwordFields);
+  return {
+    ...(marks.length > 0 && { checkouts }),
+    ...compact({ deployedFrom }),
+    ...(passwordFields.length > 0 && { passwordFields }),
+  };
 }
 
 function recordsOf(view: StateView, stack: string): VolumeLocation[] {
@@ -57,7 +63,12 @@ function originOf(view: StateView, stack: string, earlier?: FormerOrigin): Forme
   const source = view.get('source', stack);
   const from = source === undefined ? view.get('stack', stack)?.deployedFrom : followedOrigin(source.spec);
   if (from === undefined) return earlier;
-  const specs = objectsOf(view, stack).services.flatMap(({ spec }) => (isOneOff(spec) ? [] : spec));
+  const { services, secrets } = objectsOf(view, stack);
+  const specs = services.flatMap(({ spec }) => (isOneOff(spec) ? [] : spec));
+  const marks = credentialMarks(
+    specs,
+    secrets.map(({ spec }) => spec),
+  );
   const filled = <T>(now: readonly T[], before: readonly T[] = [], key: (one: T) => string): T[] => {
     const known = new Set(now.map(key));
     return [...now, ...before.filter((one) => !known.has(key(one)))];
@@ -66,7 +77,7 @@ function originOf(view: StateView, stack: string, earlier?: FormerOrigin): Forme
   return {
     ...from,
     services: filled(programs, earlier?.services, ({ service }) => service),
-    credentials: filled(credentialMarks(specs), earlier?.credentials, variableName),
+    credentials: filled(marks, earlier?.credentials, variableName),
   };
 }
 

@@ -254,7 +254,7 @@ function withRenewals(
   const marked = { ...stack, ...checkoutsAfter(view, stack, request) };
   const isKnown =
     new Set(marked.checkouts).isSubsetOf(new Set(stack.checkouts)) &&
-    deepEqual(marked.deployedFrom, stack.deployedFrom);
+    deepEqual([marked.deployedFrom, marked.passwordFields], [stack.deployedFrom, stack.passwordFields]);
   if (renewals.length === 0 && isKnown) return [];
   // A project's failed first commit has stayed. If its services are started again, they are watched again.
   const failed = isLenient && retries.length > 0 && stack.atomic?.state === 'rollback-failed' && stack.atomic;

@@ -11,6 +11,7 @@ import { withPins } from '../../../model/stack/project.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { withheld } from '../../../model/payloads.ts';
 import { serviceFields } from '../../../stacks/plan/fields.ts';
+import { withoutPasswords } from '../../../stacks/plan/password-fields.ts';
 import { sourceOf } from '../follow/source-view.ts';
 import type { Outcome } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -128,7 +129,12 @@ function manifestsOf(view: StateView, stack: string): Pick<StackView, 'manifests
 }
 
 /** Only the audit log tells who deployed, and from where. */
-function withoutCaller({ formerKeys: _keys, isReachGiven: _reach, ...stack }: Stack): Stack {
+function withoutCaller({
+  formerKeys: _keys,
+  isReachGiven: _reach,
+  passwordFields: _fields,
+  ...stack
+}: Stack): Stack {
   if (stack.atomic === undefined) return stack;
   const { by: _caller, ...atomic } = stack.atomic;
   return { ...stack, atomic };
@@ -190,7 +196,12 @@ export function repeatedResult(view: StateView, { objectId: stack, index }: Outc
     before.delete(spec.name);
     if (old === undefined) return change('service', spec.name, 'create');
     if (isSameService(old, spec)) return change('service', spec.name, 'keep');
-    return { ...change('service', spec.name, 'update'), fields: serviceFields(old, spec) };
+    const fields = withoutPasswords(
+      serviceFields(old, spec),
+      spec.name,
+      view.get('stack', stack)?.passwordFields,
+    );
+    return { ...change('service', spec.name, 'update'), fields };
   });
   const removed = Array.from(before.keys(), (name) => change('service', name, 'remove'));
   return { ...result, changes: [...others, ...removed, ...services] };

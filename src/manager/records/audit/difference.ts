@@ -11,9 +11,11 @@ import {
   clip,
 } from '../../../model/audit/record.ts';
 import { sourceIdentityId } from '../../../model/access/identity.ts';
-import { type Service, STACK_IMAGE_LABEL, type TableName } from '../../../model/objects.ts';
-import { isOneOff } from '../../../model/stack/one-off.ts';
-import { differences } from '../../../stacks/plan/fields.ts';
+import { type Service, STACK_IMAGE_LABEL, STACK_LABEL, type TableName } from '../../../model/objects.ts';
+import type { Stack } from '../../../model/stack/objects.ts';
+import { isOneOff, originOf } from '../../../model/stack/one-off.ts';
+import { differences, isCommandField, textOf } from '../../../stacks/plan/fields.ts';
+import { isPasswordField } from '../../../stacks/plan/password-fields.ts';
 import { passwordsIn, quotesPassword, specsOfStack } from './passwords.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -24,7 +26,6 @@ export const DIFFERENCE_LENGTH_MAX = 8_000;
 
 /** Fields of specs that hold secrets, or free-form settings of drivers that may. */
 const SECRET_FIELDS: ReadonlySet<string> = new Set(['env', 'data', 'headers', 'options', 'driverOptions']);
-const COMMAND_FIELDS: ReadonlySet<string> = new Set(['command', 'commands', 'args', 'test', 'moreProbes']);
 /** They only repeat other fields. */
 const REDUNDANT_FIELDS: ReadonlySet<unknown> = new Set(['dockerEcho', STACK_IMAGE_LABEL]);
 /** The parts of a URL that may be a token. */
@@ -68,7 +69,7 @@ export function differenceOf(view: StateView, actions: readonly Action[]): Diffe
     };
     room.objects -= JSON.stringify(head).length;
     if (room.objects < 0) break;
-    const all = head.action === 'remove' || room.fields < 0 ? [] : fieldsOf(view, write);
+    const all = head.action === 'remove' || room.fields < 0 ? [] : fieldsOf(view, writes, write);
     const fields = all.filter(
       (field) => room.fields >= 0 && (room.fields -= JSON.stringify(field).length) >= 0,
     );
@@ -142,13 +143,23 @@ function hasPassword(view: StateView, { table, before, after }: Write, value: un
   return quotesPassword(textOf(value), passwordsIn(view, [...specs.map(({ task }) => task), ...others]));
 }
 
-function textOf(value: unknown): string {
-  if (typeof value === 'object' && value !== null) return Object.values(value).map(textOf).join(' ');
-  return typeof value === 'string' ? value : '';
+/** Tests whether the stack's files have put a password at a path of the service, or of the one that a one-off copies. */
+function passwordPaths(
+  view: StateView,
+  writes: readonly Write[],
+  { table, after }: Write,
+): (path: readonly string[]) => boolean {
+  if (table !== 'service') return () => false;
+  const { spec } = after as unknown as Service;
+  const id = spec.labels[STACK_LABEL] ?? '';
+  const written = writes.find((one) => one.table === 'stack' && one.id === id)?.after as Stack | undefined;
+  const { passwordFields = [] } = written ?? view.get('stack', id) ?? {};
+  return (path) => isPasswordField(passwordFields, originOf(spec) ?? spec.name, path.slice(1));
 }
 
-function fieldsOf(view: StateView, write: Write): AuditField[] {
+function fieldsOf(view: StateView, writes: readonly Write[], write: Write): AuditField[] {
   const { rule, before, after = {} } = write;
+  const isPassword = passwordPaths(view, writes, write);
   const base = (before ?? rule.defaults ?? {}) as Fields;
   const keys =
     rule.compared ?? Object.keys({ ...base, ...after }).filter((key) => key !== 'id' && key !== 'meta');
@@ -160,9 +171,13 @@ function fieldsOf(view: StateView, write: Write): AuditField[] {
       // The keys inside a field that is not shown may be secret too.
       const known = isShown ? path : path.slice(0, key === 'spec' ? 2 : 1);
       const short = known.slice(key === 'spec' ? 1 : 0).map((part) => clip(part, AUDIT_NAME_MAX));
-      const isCommand = path.some((part) => COMMAND_FIELDS.has(part));
+      const isCommand = isCommandField(path);
       const values =
-        !isShown || masked === true || isSecret(path) || (isCommand && hasPassword(view, write, [old, next]))
+        !isShown ||
+        masked === true ||
+        isSecret(path) ||
+        isPassword(path) ||
+        (isCommand && hasPassword(view, write, [old, next]))
           ? ({ masked: true } as const)
           : { old: before === undefined ? undefined : bounded(old), new: bounded(next) };
       fields.set(known.join('\n'), { path: short, ...values });

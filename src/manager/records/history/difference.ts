@@ -5,6 +5,7 @@ import { type ClusterNode, STACK_LABEL, type Tables, type Task } from '../../../
 import type { FieldChange } from '../../../model/stack/api.ts';
 import { hasFailed, keepsRunning } from '../../../model/task-state.ts';
 import { changedFields, serviceFields } from '../../../stacks/plan/fields.ts';
+import { withoutPasswords } from '../../../stacks/plan/password-fields.ts';
 import { namedSpec } from '../stacks/snapshot.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -53,7 +54,13 @@ function fieldsOf(kind: Kind, id: string, views: readonly StateView[], isMasked:
   const unsaid = { dockerEcho: undefined, data: undefined };
   if (kind === 'service') {
     const specs = both(kind, ({ spec }, view) => namedSpec(view, isMasked ? maskServiceSpec(spec) : spec));
-    return serviceFields(...specs).filter(({ path }) => path[0] !== 'dockerEcho');
+    const { name, labels } = specs[1];
+    const hidden = views.flatMap(
+      (view) => view.get('stack', labels[STACK_LABEL] ?? '')?.passwordFields ?? [],
+    );
+    return withoutPasswords(serviceFields(...specs), name, hidden).filter(
+      ({ path }) => path[0] !== 'dockerEcho',
+    );
   }
   if (kind === 'node') return changedFields(...both(kind, (node) => ({ ...nodeSettings(node), ...unsaid })));
   if (kind === 'network' && isMasked)

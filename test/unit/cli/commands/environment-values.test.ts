@@ -55,12 +55,26 @@ for (const [use, setting, rest] of [
     checkOut('laptop/shop', { '.env': 'PASSWORD=third' });
     assert.match(await run(UP, 1), refusal);
     assert.deepEqual(store.byName('service', 'shop_db')?.spec, spec);
-    if (rest) return;
     await run(['down']);
     assert.match(await run(UP, 1), refusal);
     await run([...UP, '-p', 'shop']);
     await run(UP, 0, 'n');
   });
+
+test('after down, another clone does not replace a password that only a secret has', async (t) => {
+  const { checkOut, enter, run, setData } = await aShop(t, 'secrets: [pw]', 'secrets: {pw: {file: .env.pw}}');
+  for (const password of ['first', 'PLANTED3']) {
+    enter('shop', { '.env.pw': password });
+    await run(UP);
+  }
+  setData('shop');
+  await run(['down']);
+  checkOut('laptop/shop', { '.env.pw': 'PLANTED4' });
+  for (const command of [UP, ['compose', 'run', '--rm', 'web']])
+    assert.match(await run(command, 1), /(?:change|differ): shop_pw\n[^]*add -p shop/);
+  checkOut('desk/shop', { '.env.pw': 'PLANTED3' });
+  await run(UP, 0, 'n');
+});
 
 test('a shell need not have what the command does not replace', async (t) => {
   const { cli, checkOut, job, run, setData } = await aShop(t, IN_VARIABLE);
@@ -281,3 +295,41 @@ for (const flags of [[], ['--no-deps']])
     await run(rollback);
     assert.equal(running('shop_db'), 'PASSWORD=PLANTED1');
   });
+
+for (const [use, setting] of [
+  ['an argument', 'command: [login, "${TOKEN}"]'],
+  ['a quoted word', 'command: "sh -c \'cli -a${TOKEN} ping\'"'],
+  ['a health check', 'healthcheck: {test: [CMD, cli, -a, "${TOKEN}"]}'],
+  ['a variable with another name', 'environment: ["LOGIN=me/${TOKEN}"]'],
+  ['a label', 'labels: {login: "${TOKEN}"}'],
+])
+  test(`no diff or record has a password that a variable has put into ${use}`, async (t) => {
+    const { cli, enter, run } = await aShop(t, setting);
+    // `run` fails on any output with such a value.
+    for (const token of ['PLANTED3', 'PLANTED4']) {
+      cli.env['TOKEN'] = token;
+      await run([...UP, '--dry-run']);
+      await run(UP);
+    }
+    delete cli.env['TOKEN'];
+    enter('shop', { 'compose.yaml': `services: {db: {image: db, ${NO_TASKS}, user: visible}}` });
+    assert.match(await run([...UP, '-p', 'shop']), /visible/);
+    for (const format of ['text', 'json'])
+      await run(['stack', 'diff', 'shop', '--to', '1', '--format', format]);
+    await run(['stack', 'rollback', 'shop', '--detach']);
+  });
+
+test('a variable with a telling name hides only the settings that got its value', async (t) => {
+  const { cli, enter, run } = await aShop(t, 'user: a');
+  Object.assign(cli.env, { AUTH_ENABLED: 'true', DB_PASSWORD: 'postgres' });
+  const up = (version: number): Promise<string> => {
+    enter('shop', {
+      'compose.yaml': `services: {db: {image: "postgres:${version}", ${NO_TASKS}, command: [serve, "\${AUTH_ENABLED}", v${version}],
+  environment: {DB_PASSWORD: "\${DB_PASSWORD}", ENGINE: postgres${version}}}}`,
+    });
+    return run(UP);
+  };
+  await up(16);
+  const diff = await up(17);
+  for (const shown of ['postgres:17', 'v17', 'postgres17']) assert.ok(diff.includes(shown), diff);
+});
