@@ -54,6 +54,8 @@ export interface DeploymentPlan {
   readonly ids: IdsByName;
   readonly services: readonly ServiceChange[];
   readonly removed: readonly Service[];
+  /** Those of `removed` that are created again, because they get or lose a schedule. */
+  readonly converted: readonly Service[];
   /** The other versions of each secret and config, newest first, by `KIND/NAME`. */
   readonly otherVersions: ReadonlyMap<string, readonly StackFile[]>;
   /** The versions to prune unless a task still has them. */
@@ -139,6 +141,7 @@ export function planDeployment(
     ids,
     services: kept.changes,
     removed,
+    converted,
     otherVersions: others,
     superseded: unusedFiles([...outdated.values()], existing.services, []),
     warnings: [
@@ -202,6 +205,6 @@ function servicesToConvert(definition: StackDefinition, existing: readonly Servi
 
 function conversionText({ spec: { name, schedule } }: Service): string {
   return schedule === undefined
-    ? `${name} is removed and created again, to run on its schedule; its anonymous volumes start empty`
+    ? `${name} is removed and created again, to run on its schedule`
     : `${name} is removed and created again without its schedule, so it starts now`;
 }

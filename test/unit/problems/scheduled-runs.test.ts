@@ -5,6 +5,7 @@ import { toDefinition } from '../../../src/stacks/compose/definition.ts';
 import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
 import { changed, target } from '../../support/fixtures/stack-cluster.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
+import { reportContainer } from '../../support/fixtures/volumes.ts';
 import { ProblemRig } from './rig.ts';
 
 const NAME = 'shop_mail';
@@ -155,6 +156,21 @@ describe('adding and removing a schedule', () => {
     await rig.pass(10_000);
     assert.equal(running(rig), 0);
     assert.equal(rig.view.byName('service', NAME).spec.task.restart.condition, 'none');
+  });
+
+  it('is refused while the service has data in anonymous volumes, also after a stop', async () => {
+    const rig = new ProblemRig();
+    await deploy(rig, file('', '', 'app'));
+    const { id } = rig.view.byName('service', NAME);
+    reportContainer(rig.cluster, [...rig.view.tasksOfService(id)][0], 'running');
+    const refusal = /would lose the data in its anonymous volumes.*"swarmd service rm shop_mail"/;
+    await assert.rejects(deploy(rig, file('', YEARLY, 'app')), refusal);
+    await deploy(rig, file('', 'replicas: 0', 'app'));
+    await assert.rejects(deploy(rig, file('', YEARLY, 'app')), refusal);
+    assert.equal(rig.view.byName('service', NAME).id, id);
+    await rig.call('service.remove', { ref: NAME });
+    await rig.pass(10_000);
+    assert.deepEqual(changed(await deploy(rig, file('', YEARLY, 'app'))), [`create ${NAME}`]);
   });
 
   it("is refused where it would change the mode of a stack's service", async () => {

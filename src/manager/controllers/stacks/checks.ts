@@ -1,15 +1,19 @@
 /** Validates a deployment against the rest of the cluster. Every check takes linear time. */
 import { PAYLOADS_BYTES_MAX } from '../../../model/defaults.ts';
 import { namesOnlyProblem } from '../../../model/network/names-only.ts';
-import { type Network, type Service, STACK_LABEL } from '../../../model/objects.ts';
+import { type Network, type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
+import { isPod } from '../../../model/pod.ts';
 import { type RouteConfig, routeKey, routeUrl } from '../../../model/routes/route.ts';
 import type { PortConfig, ServiceSpec } from '../../../model/spec.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { ingressByNameText, noRoomText, portInUseText } from '../../../model/status/texts.ts';
+import { isLive } from '../../../model/task-state.ts';
+import { isAnonymousVolume } from '../../../model/volumes/mounts.ts';
 import { formatOf, pruneAdvice } from '../../../model/workload/format-advice.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { located } from '../../../stacks/plan/resolve.ts';
 import { creationRefusals } from '../../planning/allocator/network-allocation.ts';
+import { anonymousRecordsOf } from '../../state/anonymous-records.ts';
 import { payloadsLength } from '../../state/payload-length.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -24,7 +28,36 @@ export function conflictsOf(view: StateView, plan: DeploymentPlan, networks: rea
     ...portConflicts(view, plan),
     ...routesOfOrphans(view, plan),
     ...lackOfRoom(view, plan),
+    ...lostAnonymousData(view, plan),
   ];
+}
+
+/** Anonymous volumes are named after a service's id, so the service that replaces it would start empty. `up -V` asks for that. */
+function lostAnonymousData(view: StateView, { definition, converted }: DeploymentPlan): string[] {
+  return converted.flatMap((service) => {
+    const { name, task, schedule } = service.spec;
+    const next = definition.services.find((spec) => spec.name === name);
+    if (next?.task.volumeGeneration !== task.volumeGeneration || !hasAnonymousData(view, service)) return [];
+    const problem =
+      `${name} would lose the data in its anonymous volumes, because ${schedule ? 'removing' : 'adding'} x-schedule creates the service again. ` +
+      `Copy what you need into a named volume, run "swarmd service rm ${name}", and deploy again`;
+    return located(definition, 'service', name, problem);
+  });
+}
+
+function hasAnonymousData(view: StateView, { id }: Service): boolean {
+  // `up` takes over the volumes of a task that `stack deploy` has started.
+  const hasAdoptable = (task: Task): boolean =>
+    isLive(task) &&
+    !isPod(task.spec) &&
+    (task.spec.container.mounts.some(isAnonymousVolume) ||
+      (task.status.container?.imageVolumes ?? []).length > 0);
+  return (
+    anonymousRecordsOf(view, id).some(({ unused, abandoned }) => !unused && !abandoned) ||
+    [...view.tasksOfService(id)].some(
+      (task) => task.status.container?.hasLastingVolumes ?? hasAdoptable(task),
+    )
+  );
 }
 
 function namesOnlyUses(
