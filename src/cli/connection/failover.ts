@@ -9,7 +9,7 @@
 import { errorMessage, hasCode, SwarmdError } from '../../base/errors.ts';
 import { contracts } from '../../model/access/permissions.ts';
 import type { ApiMethod, ApiParams, ApiResult, ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
-import { needsSearch, notePosition } from '../../model/logs/follow.ts';
+import { needsSearch, thenFollowed } from '../../model/logs/follow.ts';
 import type { DaemonConnection, Endpoint } from '../context.ts';
 import { ANSWER_MS, type Candidate, PATIENT_ANSWER_MS } from './candidate.ts';
 import {
@@ -96,12 +96,7 @@ export class Failover {
     const found = this.#stream(signal, ({ api }, watched) =>
       api.serviceLogs({ ...params, follow: false }, { signal: watched }),
     );
-    const after: Record<string, string> = {};
-    for await (const batch of found) {
-      notePosition(after, batch);
-      yield batch;
-    }
-    if (params.follow) yield* this.#resumedLogs({ ...live, tail: null, after }, signal);
+    yield* thenFollowed(found, live, (rest) => this.#resumedLogs(rest, signal));
   }
 
   /** A watch that has begun is not continued. Its reader opens a new one, which begins with the whole summary. */

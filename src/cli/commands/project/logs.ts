@@ -1,6 +1,7 @@
 /** `compose logs`. */
 import { hasCode } from '../../../base/errors.ts';
-import { notePosition } from '../../../model/logs/follow.ts';
+import { FanIn } from '../../../base/fan-in.ts';
+import { thenFollowed } from '../../../model/logs/follow.ts';
 import type { Annotations } from '../../../model/spec.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
@@ -28,9 +29,11 @@ import type { Task } from '../../../model/objects.ts';
 import { hasEnded } from '../../../model/task-state.ts';
 import { containerTask } from './containers.ts';
 import { sleep } from '../../../base/clock.ts';
-import type { ServiceLogBatch, ServiceView, TaskOrigin } from '../../../model/api.ts';
+import type { ServiceLogBatch, ServiceLogsParams, ServiceView, TaskOrigin } from '../../../model/api.ts';
 import { currentTasks, hasComposeNames, logName } from '../../../model/stack/compose-names.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
+
+type Selection = Omit<ServiceLogsParams, 'ref'>;
 
 /** How often `--follow` looks for services that were deployed since. */
 const SERVICES_POLL_MS = 1_000;
@@ -137,11 +140,10 @@ export async function printProjectLogs(
   // A prune may have removed their containers, which Compose would not have kept at all.
   const current = new Set(currentTasks(project.tasks));
   const replaced = project.tasks.filter((task) => hasEnded(task) && !current.has(task));
-  const ended = new AbortController();
-  const signal = AbortSignal.any([cli.interrupt, ended.signal]);
+  const signal = cli.interrupt;
   let exitCode = 0;
   const services = new Map<string, ServiceView>(project.all.map((one) => [one.id, one]));
-  const showBatch = (batch: ServiceLogBatch, service?: ServiceView): void => {
+  const showBatch = (batch: ServiceLogBatch): void => {
     if (batch.kind === 'notice') {
       if (replaced.some(({ id }) => id === batch.taskId)) return;
       if (batch.gap === undefined) exitCode = 1;
@@ -149,55 +151,76 @@ export async function printProjectLogs(
     } else if (index === null || batch.slot === index) {
       // Compose prints both streams on standard output, where `| grep` finds them.
       const records = batch.records.map((one) => ({ ...one, stream: 'stdout' as const }));
-      const owner = service ?? services.get(batch.serviceId);
+      const owner = services.get(batch.serviceId);
       const label = owner ? labelOf(owner, batch) : removedLabel(stack, batch);
       print({ ...batch, records }, () => `${label.padEnd(width)} `);
     }
   };
-  const after: Record<string, string> = {};
-  if (search !== null) {
+  const searched = async function* (): AsyncGenerator<ServiceLogBatch> {
     const [ref, ...moreRefs] = searchedRefs(project, keys);
     try {
-      const params = { ...selection, ...search, follow: false, stack, ref, moreRefs };
-      for await (const batch of api.serviceLogs(params, { signal })) {
-        notePosition(after, batch);
-        showBatch(batch);
-      }
+      yield* api.serviceLogs({ ...selection, ...search, follow: false, stack, ref, moreRefs }, { signal });
     } catch (error) {
-      if (signal.aborted) return exitCode;
       if (!hasCode(error, 'NOT_FOUND')) throw error;
       // As without a search, a wrong name gets a suggestion, and a project that is not deployed has no lines.
       sourcesOf(project, keys);
     }
-    if (!selection.follow) return exitCode;
-  }
-  const rest = search === null ? selection : { ...selection, tail: null, after };
-  const show = async (ref: string, service: ServiceView): Promise<void> => {
-    for await (const batch of api.serviceLogs({ ...rest, ref }, { signal })) showBatch(batch, service);
   };
-  const errors: unknown[] = [];
-  const failed = (error: unknown): void => {
-    if (signal.aborted || hasCode(error, 'NOT_FOUND')) return;
-    ended.abort();
-    errors.push(error);
-  };
-  const readers = [...sources].map(([ref, service]) => show(ref, service).catch(failed));
-  const followLater = async (): Promise<void> => {
-    for (;;) {
-      await sleep(cli.clock, SERVICES_POLL_MS, signal);
+  const deployedLater = async function* (ended: AbortSignal): AsyncGenerator<string> {
+    while (selection.follow && keys.length === 0) {
+      await sleep(cli.clock, SERVICES_POLL_MS, ended);
       // The streams outlast a change of leader, and report a lasting failure themselves.
-      for (const service of await api.call('service.list', { stack }, { signal }).catch(() => [])) {
+      for (const service of await api.call('service.list', { stack }, { signal: ended }).catch(() => [])) {
         const { id, spec } = service;
         if (sources.has(id) || spec.selector !== undefined || isOneOff(spec)) continue;
         sources.set(id, service);
-        readers.push(show(id, service).catch(failed));
+        services.set(id, service);
+        yield id;
       }
     }
   };
-  if (selection.follow && keys.length === 0) followLater().catch(failed);
-  // The list may grow meanwhile.
-  for (const reader of readers) await reader;
-  ended.abort();
-  if (errors.length > 0) throw errors[0];
+  const live = (rest: Selection): AsyncIterable<ServiceLogBatch> =>
+    liveLogs(api, rest, { refs: [...sources.keys()], later: deployedLater }, signal);
+  const batches = search === null ? live(selection) : thenFollowed(searched(), selection, live);
+  try {
+    for await (const batch of batches) showBatch(batch);
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
   return exitCode;
+}
+
+/** Merges the logs of `refs`, and of those that `later` names while any of them lasts. One that is gone ends quietly. */
+async function* liveLogs(
+  api: ApiConnection,
+  selection: Selection,
+  { refs, later }: { readonly refs: readonly string[]; later(ended: AbortSignal): AsyncIterable<string> },
+  interrupt: AbortSignal,
+): AsyncGenerator<ServiceLogBatch> {
+  const ended = new AbortController();
+  const signal = AbortSignal.any([interrupt, ended.signal]);
+  const batches = new FanIn<ServiceLogBatch>();
+  let open = 0;
+  const read = async (ref: string): Promise<void> => {
+    open++;
+    try {
+      for await (const batch of api.serviceLogs({ ...selection, ref }, { signal }))
+        await batches.offer(batch);
+    } catch (error) {
+      if (!hasCode(error, 'NOT_FOUND')) batches.close(error);
+    }
+    if (--open === 0) batches.close();
+  };
+  const readLater = async (): Promise<void> => {
+    for await (const ref of later(signal)) void read(ref);
+  };
+  if (refs.length === 0) return;
+  for (const ref of refs) void read(ref);
+  readLater().catch((error: unknown) => batches.close(error));
+  try {
+    for (let batch = await batches.take(); batch !== undefined; batch = await batches.take()) yield batch;
+  } finally {
+    ended.abort();
+    batches.abandon();
+  }
 }

@@ -2,22 +2,22 @@
  * Serves the parameters of `service.logs` that merge and filter streams. The manager that received the request applies
  * them, and passes none on: an older leader would hand them to the workers, which reject what they do not know.
  */
-import { failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { FanIn, merge } from '../../../base/fan-in.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../model/api.ts';
-import { notePosition } from '../../../model/logs/follow.ts';
+import type { ReadLogs } from '../../../model/logs/follow.ts';
 import type { LogRecord } from '../../../model/task-io.ts';
 import { logMatcher, NO_KEPT_LOGS } from '../../../model/log-filter.ts';
 
 /** How much text may wait for a slow client, in characters. A record counts for more than its line. */
 const WAITING = { most: 256 * 1024, record: 64 };
 
-type ReadLogs = (params: ServiceLogsParams, signal: AbortSignal) => AsyncIterable<ServiceLogBatch>;
+type ReadOne = (params: ServiceLogsParams, signal: AbortSignal) => AsyncIterable<ServiceLogBatch>;
 
 /** `read` gets one ref at a time. A batch without a matching line is still sent, for its position. */
 export async function* queryLogs(
   params: ServiceLogsParams,
-  read: ReadLogs,
+  read: ReadOne,
   signal: AbortSignal,
 ): AsyncGenerator<ServiceLogBatch> {
   const { moreRefs, contains, untilMs, ...plain } = params;
@@ -98,32 +98,10 @@ async function* unlessMissing(batches: AsyncIterable<ServiceLogBatch>): AsyncGen
   }
 }
 
-type ReadLive = (params: ServiceLogsParams) => AsyncIterable<ServiceLogBatch>;
-
-/** Yields what a search has found. With `follow`, it then goes on from where each present task's log has ended. */
-export async function* thenFollowed(
-  found: AsyncIterable<ServiceLogBatch>,
-  params: ServiceLogsParams,
-  live: ReadLive,
-): AsyncGenerator<ServiceLogBatch> {
-  const after: Record<string, string> = {};
-  for await (const batch of found) {
-    notePosition(after, batch);
-    yield batch;
-  }
-  if (!params.follow) return;
-  try {
-    yield* live({ ...params, tail: null, after });
-  } catch (error) {
-    // A removed service has nothing to follow.
-    if (!hasCode(error, 'NOT_FOUND')) throw error;
-  }
-}
-
 /** Stands in for a search until all managers are upgraded. */
 export async function* withoutKept(
   params: ServiceLogsParams,
-  live: ReadLive,
+  live: ReadLogs,
 ): AsyncGenerator<ServiceLogBatch> {
   if (params.stack !== undefined) throw failedPrecondition(NO_KEPT_LOGS);
   yield { kind: 'notice', taskId: '', nodeId: '', hostname: '', message: NO_KEPT_LOGS, gap: {} };
