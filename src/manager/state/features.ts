@@ -312,6 +312,14 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => 'object' in action && 'passwordFields' in action.object,
   },
   {
+    name: "the digest of a volume's files",
+    level: LEVEL_0_5,
+    isUsedBy: (action) =>
+      'object' in action &&
+      action.table === 'managedVolume' &&
+      action.object.content?.files?.digest !== undefined,
+  },
+  {
     name: 'the revision of a `compose run`',
     level: LEVEL_0_5,
     isUsedBy: (action) => 'object' in action && 'isForRun' in action.object,

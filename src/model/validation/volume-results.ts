@@ -17,7 +17,9 @@ const results: { readonly [N in StepName]: z.ZodType<Steps[N]['result']> } = {
         sizeBytes: size,
         addedBytes: size,
         createdAt: z.string().max(64),
-        files: z.object({ count: size, oldestAt: size, newestAt: size }).exactOptional(),
+        files: z
+          .object({ count: size, oldestAt: size, newestAt: size, digest: z.string().max(64).exactOptional() })
+          .exactOptional(),
         labels: z.record(z.string(), z.string()),
       }),
     ),

@@ -83,6 +83,8 @@ export interface FileAges {
   readonly count: number;
   readonly oldestAt: number;
   readonly newestAt: number;
+  /** Of the names and contents of all files, if the volume is small. Since feature level 10. */
+  readonly digest?: string;
 }
 
 /** A volume whose files are all replaced again within this time has a program that does so. */

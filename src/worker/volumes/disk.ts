@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { lstat, opendir, realpath, statfs } from 'node:fs/promises';
 import { type Clock, sleep } from '../../base/clock.ts';
+import { compact } from '../../base/compact.ts';
 import { ignoreMissing, SwarmdError } from '../../base/errors.ts';
 import { formatBytes } from '../../model/quantities.ts';
 import type { FileAges } from '../../model/volumes/objects.ts';
@@ -82,10 +83,16 @@ export async function usedBytes(path: string, signal: AbortSignal): Promise<numb
   return await runJob('measure', path, [], signal);
 }
 
+/** Larger volumes get no digest, because every capture reads them for it. */
+const DIGEST_ENTRIES_MAX = 2_000;
+const DIGEST_BYTES_MAX = 16 * 2 ** 20;
+
 /** Of the files in the top three levels, where databases keep those that they never replace. */
 export async function fileAges(path: string, signal: AbortSignal): Promise<{ files?: FileAges }> {
   const files = await runJob('date', path, [3], signal);
-  return files.count > 0 && files.oldestAt > 0 && (await readsBirthTimes()) ? { files } : {};
+  if (files.count === 0 || files.oldestAt === 0 || !(await readsBirthTimes())) return {};
+  const digest = await runJob('digest', path, [DIGEST_ENTRIES_MAX, DIGEST_BYTES_MAX], signal);
+  return { files: { ...files, ...compact({ digest }) } };
 }
 
 /** The free bytes, less a reserve for the tasks, which is a tenth of a small file system. */

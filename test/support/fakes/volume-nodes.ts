@@ -1,6 +1,7 @@
 /** Disks and backup targets in memory, behind the real ordering and epoch checks of a node's steps. */
 import { keptName } from '../../../src/model/volumes/kept.ts';
 import { failedPrecondition, SwarmdError } from '../../../src/base/errors.ts';
+import type { FileAges } from '../../../src/model/volumes/objects.ts';
 import type {
   CaptureItem,
   RemoteRepository,
@@ -24,7 +25,7 @@ export class FakeDisk<T> {
   /** Of every volume's directory. */
   createdAt = '1';
   /** Of every volume. */
-  files = { count: 100, oldestAt: 1, newestAt: 1 };
+  files: FileAges = { count: 100, oldestAt: 1, newestAt: 1 };
   freeBytes = 1e12;
   hookFailures: string[] = [];
   preparedTasks: string[] = [];

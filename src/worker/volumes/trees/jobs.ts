@@ -1,5 +1,15 @@
 /** What the thread can do with a tree. The functions that request a job say what it is for. */
-import { closeSync, constants, openSync, rmdirSync, unlinkSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import {
+  closeSync,
+  constants,
+  openSync,
+  readlinkSync,
+  readSync,
+  rmdirSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import type { FileAges } from '../../../model/volumes/objects.ts';
 import { syncFileSystemOf, touchAccessTime } from './calls.ts';
 import { copy } from './copy.ts';
@@ -59,6 +69,26 @@ export const jobs = {
       ages.newestAt = Math.max(ages.newestAt, Number(stats.birthtimeMs));
     }
     return ages;
+  },
+
+  digest(tree: Tree, entriesMax: number, bytesMax: number): string | undefined {
+    const hash = createHash('sha256');
+    let [entries, bytes] = [0, 0];
+    try {
+      for (const { at, names, stats } of tree()) {
+        const size = stats.isFile() ? Number(stats.size) : 0;
+        if (++entries > entriesMax || (bytes += size) > bytesMax) return undefined;
+        hash.update(JSON.stringify([names, size, stats.isSymbolicLink() && readlinkSync(at)]));
+        if (size === 0) continue;
+        using file = opened(at, constants.O_RDONLY);
+        const content = Buffer.alloc(size);
+        hash.update(content.subarray(0, readSync(file.fd, content)));
+      }
+    } catch {
+      // The capture reports what cannot be read.
+      return undefined;
+    }
+    return hash.digest('hex');
   },
 
   findSubvolume(tree: Tree): string | undefined {

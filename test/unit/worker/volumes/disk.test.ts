@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileAges, NEVER } from '../../../../src/worker/volumes/disk.ts';
+import { jobs } from '../../../../src/worker/volumes/trees/jobs.ts';
 import { treeAt } from '../../../../src/worker/volumes/trees/walk.ts';
 
 test('ages are the birth times of files, and not of directories', async () => {
@@ -19,10 +20,31 @@ test('ages are the birth times of files, and not of directories', async () => {
     times.push(Number((await stat(path, { bigint: true })).birthtimeMs));
   }
   const [oldestAt, newestAt] = times;
-  assert.deepEqual(
-    await fileAges(root.path, NEVER),
-    oldestAt === 0 ? {} : { files: { count: 2, oldestAt, newestAt } },
-  );
+  const { digest: _digest, ...ages } = (await fileAges(root.path, NEVER)).files ?? {};
+  assert.deepEqual(ages, oldestAt === 0 ? {} : { count: 2, oldestAt, newestAt });
+});
+
+test('a digest covers names, contents and links at any depth, and only a small tree has one', async () => {
+  const digestOf = async (name: string, content: string, link: string, bytesMax = 5) => {
+    await using root = await mkdtempDisposable(join(tmpdir(), 'digest-'));
+    await mkdir(join(root.path, 'a/b/c/d'), { recursive: true });
+    await writeFile(join(root.path, 'a/b/c/d', name), content);
+    await symlink(link, join(root.path, 'link'));
+    return jobs.digest(
+      treeAt(root.path, () => {}),
+      10,
+      bytesMax,
+    );
+  };
+  const first = (await digestOf('page', 'hello', 'a')) ?? assert.fail();
+  assert.equal(await digestOf('page', 'hello', 'a'), first);
+  for (const other of [
+    digestOf('Page', 'hello', 'a'),
+    digestOf('page', 'jello', 'a'),
+    digestOf('page', 'hello', 'b'),
+  ])
+    assert.notEqual((await other) ?? assert.fail(), first);
+  assert.equal(await digestOf('page', 'hello', 'a', 4), undefined);
 });
 
 test('a walk follows no link that replaces a directory, before or after it has entered', async () => {

@@ -1,4 +1,5 @@
 /** Keeps a volume that was emptied, refilled, or deleted and created again, from displacing its copies and backups. */
+import { LEVEL_0_5 } from '../../../../base/feature-level.ts';
 import {
   hasBackupsAfterLoss,
   type ManagedVolume,
@@ -6,6 +7,7 @@ import {
   type VolumeBackup,
 } from '../../../../model/volumes/objects.ts';
 import type { Captured } from '../../../../model/volumes/steps.ts';
+import { clusterLevel } from '../../../state/feature-levels.ts';
 import { backupsOf, lastGoodBackup } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { isProtected } from './adoption.ts';
@@ -25,12 +27,17 @@ export function afterCapture(
 ): Pick<ManagedVolume, 'content' | 'keptBackup' | 'refill'> {
   const { id, content: known, copies, isRewritten, refill: last } = volume;
   const before = known?.files;
-  const haveLasted = files && before && files.oldestAt <= before.newestAt;
+  const digest = clusterLevel(view) >= LEVEL_0_5 ? files?.digest : undefined;
+  // A fresh clone of a bound directory has new files with the same contents.
+  const isSame = digest !== undefined && digest === before?.digest;
+  const haveLasted = files && before && (isSame || files.oldestAt <= before.newestAt);
   const found = {
     createdAt,
     // Everything that it has may be excluded.
     hasData: sizeBytes > 0 || (files !== undefined && excludedPaths(view, volume).length > 0),
-    ...(files && { files: { count: files.count, newestAt: files.newestAt, ...compact({ haveLasted }) } }),
+    ...(files && {
+      files: { count: files.count, newestAt: files.newestAt, ...compact({ haveLasted, digest }) },
+    }),
   };
   if (!known?.hasData || copies.length + backupsOf(view, id).length === 0) return { content: found };
   const isGuarded = hasOwnProtection(view, volume);
@@ -41,7 +48,7 @@ export function afterCapture(
     return { content: { ...known, hasLaterBackups: true }, ...compact({ keptBackup }) };
   }
   const lost = { ...known, ...(hasBackupsAfterLoss(volume) && ({ hasLaterBackups: true } as const)) };
-  if (isGuarded && createdAt !== '' && ![createdAt, ''].includes(known.createdAt))
+  if (isGuarded && !isSame && createdAt !== '' && ![createdAt, ''].includes(known.createdAt))
     return { content: { ...lost, loss: 'Recreated' } };
   if (isGuarded && !found.hasData) return { content: { ...lost, loss: 'Emptied' } };
   if (known.loss !== undefined) return { content: known };

@@ -1,6 +1,7 @@
 /** Volumes that were emptied, or deleted and created again, behind the cluster's back. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import type { Action, ProposeResult } from '../../../../../src/manager/state/actions.ts';
 import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 import { volumeConditions } from '../../../../../src/manager/state/volume-conditions.ts';
@@ -64,6 +65,21 @@ test('a volume that is created again just after a restore displaces nothing', as
   await rig.pass(300_000, 10_000);
   assert.deepEqual([saved(rig), reasons(rig)], ['one', ['Recreated']]);
 });
+
+for (const [digest, expected] of [
+  ['same', []],
+  ['other', ['Recreated']],
+] as const)
+  test(`a directory that is cloned again with the ${digest} contents has ${expected.length} conditions`, async () => {
+    const rig = await VolumeRig.start(POLICIES.restore);
+    rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+    const disk = rig.nodes.disk(N1);
+    disk.files = { ...disk.files, digest: 'same' };
+    await rig.pass(200_000, 10_000);
+    Object.assign(disk, { createdAt: '2', files: { count: 100, oldestAt: 2, newestAt: 2, digest } });
+    await rig.pass(200_000, 10_000);
+    assert.deepEqual([reasons(rig), rig.volume().refill], [expected, undefined]);
+  });
 
 test('a volume that never had data is backed up', async () => {
   const rig = await VolumeRig.start({ backup: { to: 'offsite' } });
