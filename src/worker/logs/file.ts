@@ -3,22 +3,18 @@
  *
  * A skippable frame at the start has the times of the first and last line, the number of lines, and a JSON description.
  * Blocks follow: a skippable frame with the block's sizes and times, and a compressed frame with its lines. A reader can
- * so skip blocks, decompress several at once, and go on after a damaged one.
- *
- * A line is `TIME o TEXT` for stdout, and `TIME e TEXT` for stderr. TEXT is what a search sees: the line without escape
- * sequences. Whatever else the record has follows as JSON, after a unit separator. A search can therefore scan a whole
- * block for its text, and parse only the lines that have it.
+ * so skip blocks, decompress several at once, and go on after a damaged one. lines.ts has the format of a line.
  */
 import { type FileHandle, open } from 'node:fs/promises';
 import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { isMarkedAsUntransferable } from 'node:worker_threads';
 import { constants, zstdCompress, zstdDecompress } from 'node:zlib';
 import { SwarmdError } from '../../base/errors.ts';
 import { rejectNewerFormat } from '../../base/stored-format.ts';
-import { plainLogText, searchPattern } from '../../model/log-filter.ts';
 import type { LogSource } from '../../model/logs/search.ts';
 import type { LogRecord } from '../../model/task-io.ts';
-import { LOG_BATCH_BYTES } from '../runtime/log-lines.ts';
+import { encodeLine, LineScanner } from './lines.ts';
 
 export const KEPT_LOG_FORMAT = 1;
 
@@ -32,9 +28,6 @@ const BLOCK_CHARACTERS = 512 * 1024;
 const SIZE_MAX = 64 * 2 ** 20;
 /** Blocks that other threads decompress while one is searched. */
 const BLOCKS_AHEAD = 2;
-/** A block is scanned for this much of a text, which bounds the time that the scan can take. */
-const SCANNED_CHARACTERS = 32;
-const SEPARATOR = '\u001f';
 
 const compress = promisify(zstdCompress);
 const decompress = promisify(zstdDecompress);
@@ -82,22 +75,6 @@ function damaged(): SwarmdError {
   return new SwarmdError('RUNTIME', 'its kept log is damaged, so lines are missing');
 }
 
-function encodeLine({ stream, atMs, line, ...rest }: LogRecord): string {
-  const text = plainLogText(line).replaceAll('\n', ' ');
-  const extra = JSON.stringify(text === line ? rest : { line, ...rest });
-  return `${atMs} ${stream === 'stderr' ? 'e' : 'o'} ${text}${extra === '{}' ? '' : SEPARATOR + extra}\n`;
-}
-
-function decodeLine(text: string): LogRecord {
-  const [space, separator] = [text.indexOf(' '), text.indexOf(SEPARATOR)];
-  const record: LogRecord = {
-    stream: text[space + 1] === 'e' ? 'stderr' : 'stdout',
-    atMs: Number(text.slice(0, space)),
-    line: text.slice(space + 3, separator < 0 ? undefined : separator),
-  };
-  return separator < 0 ? record : { ...record, ...(JSON.parse(text.slice(separator + 1)) as object) };
-}
-
 /** Writes a log to an open file, which stays the caller's. */
 export class LogWriter {
   /** Of the blocks in the file. */
@@ -139,7 +116,11 @@ export class LogWriter {
   async #flush(): Promise<void> {
     const [plain, span] = [Buffer.from(this.#text), this.#pending];
     [this.#text, this.#pending] = ['', NO_LINES];
-    const compressed = await compress(plain, { params: { [constants.ZSTD_c_checksumFlag]: 1 } });
+    const compressed = await compress(plain, {
+      params: { [constants.ZSTD_c_checksumFlag]: 1 },
+      // With its size in the frame, a block is decompressed without a second buffer.
+      pledgedSrcSize: plain.length,
+    });
     const sizes = Buffer.alloc(8);
     sizes.writeUInt32LE(compressed.length, 0);
     sizes.writeUInt32LE(plain.length, 4);
@@ -156,11 +137,18 @@ export class LogWriter {
   }
 }
 
-async function readAt(file: FileHandle, position: number, length: number): Promise<Buffer> {
+/** It also reads up to `ahead` bytes that follow. */
+async function readAt(file: FileHandle, position: number, length: number, ahead = 0): Promise<Buffer> {
   if (length < 0 || length > SIZE_MAX) throw damaged();
-  const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, position);
+  const buffer = Buffer.allocUnsafeSlow(length + ahead);
+  const { bytesRead } = await file.read(buffer, 0, buffer.length, position);
   if (bytesRead < length) throw damaged();
-  return buffer;
+  return buffer.subarray(0, bytesRead);
+}
+
+/** Frees a buffer at once. V8 would collect the whole heap after every few dozen blocks. Small buffers share a pool. */
+function release({ buffer }: Buffer): void {
+  if (buffer instanceof ArrayBuffer && !isMarkedAsUntransferable(buffer)) buffer.transfer(0);
 }
 
 /** Throws if the file is damaged, or has a newer format. */
@@ -196,18 +184,22 @@ async function* blocksOf(file: FileHandle, scan: Scan): AsyncGenerator<Block> {
   try {
     const head = await readAt(file, 0, SPAN_END);
     let position = head.readUInt32LE(4) + 8;
+    let next: Buffer | null = null;
     for (let left = spanOf(head).lines; left > 0; ) {
-      const header = await readAt(file, position, BLOCK_HEADER_BYTES);
+      const header: Buffer = next ?? (await readAt(file, position, BLOCK_HEADER_BYTES));
+      next = null;
       const { firstMs, lastMs, lines } = spanOf(header);
       const [length, size] = [header.readUInt32LE(SPAN_END), header.readUInt32LE(SPAN_END + 4)];
       const skipped = Math.max(0, left - (tail ?? left));
       if (size > SIZE_MAX) throw damaged();
       if (skipped < lines && lastMs >= (sinceMs ?? 0) && firstMs <= untilMs) {
-        const compressed = await readAt(file, position + BLOCK_HEADER_BYTES, length);
+        const read: Buffer = await readAt(file, position + BLOCK_HEADER_BYTES, length, BLOCK_HEADER_BYTES);
+        if (read.length === length + BLOCK_HEADER_BYTES) next = Buffer.from(read.subarray(length));
         // With room for the whole block, it takes one turn of another thread.
         const options = { chunkSize: size + constants.Z_MIN_CHUNK, maxOutputLength: size };
         const whole = (plain: Buffer): Buffer | null => (plain.length === size ? plain : null);
-        yield { plain: decompress(compressed, options).then(whole, () => null), skipped };
+        const plain = decompress(read.subarray(0, length), options).then(whole, () => null);
+        yield { plain: plain.finally(() => release(read)), skipped };
       }
       position += BLOCK_HEADER_BYTES + length;
       left -= lines;
@@ -217,40 +209,12 @@ async function* blocksOf(file: FileHandle, scan: Scan): AsyncGenerator<Block> {
   }
 }
 
-/** The lines of a block that have the start of `contains`, in lists of a batch's size. */
-function* linesOf(plain: Buffer, skipped: number, contains: string): Generator<LogRecord[]> {
-  const wanted = contains.slice(0, SCANNED_CHARACTERS);
-  // ASCII is found in the bytes themselves, which saves decoding them.
-  const isBytewise = /^[ -~]*$/.test(wanted);
-  const text = plain.toString(isBytewise ? 'latin1' : 'utf8');
-  const pattern = new RegExp(searchPattern(wanted), 'gi');
-  let start = 0;
-  for (let count = 0; count < skipped; count++) start = text.indexOf('\n', start) + 1;
-  let [records, size]: [LogRecord[], number] = [[], 0];
-  while (start < text.length) {
-    if (wanted !== '') {
-      pattern.lastIndex = start;
-      const found = pattern.exec(text);
-      if (found === null) break;
-      if (found.index > start) start = text.lastIndexOf('\n', found.index - 1) + 1;
-    }
-    const end = text.indexOf('\n', start);
-    if (end < 0) break;
-    records.push(decodeLine(isBytewise ? plain.toString('utf8', start, end) : text.slice(start, end)));
-    size += end - start;
-    start = end + 1;
-    if (size < LOG_BATCH_BYTES) continue;
-    yield records;
-    [records, size] = [[], 0];
-  }
-  if (records.length > 0) yield records;
-}
-
 /** Yields the lines of all intact blocks, and then throws if one was damaged. */
 export async function* readLog(path: string, scan: Scan, signal: AbortSignal): AsyncGenerator<LogRecord[]> {
   await using file = await open(path);
   const blocks = blocksOf(file, scan);
   const ahead: Block[] = [];
+  const scanner = new LineScanner(scan.contains ?? '');
   let isDamaged = false;
   for (;;) {
     signal.throwIfAborted();
@@ -260,11 +224,13 @@ export async function* readLog(path: string, scan: Scan, signal: AbortSignal): A
     if (block === undefined) break;
     const plain = await block.plain;
     isDamaged ||= plain === null;
-    for (const records of plain === null ? [] : linesOf(plain, block.skipped, scan.contains ?? '')) {
+    if (plain === null) continue;
+    for (const records of scanner.linesOf(plain, block.skipped)) {
       yield records;
       // Heartbeats must not wait for a block in which every line matches.
       await setImmediate();
     }
+    release(plain);
   }
   if (isDamaged) throw damaged();
 }

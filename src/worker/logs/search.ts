@@ -6,7 +6,7 @@
  */
 import { errorMessage, hasCode, systemErrorCode } from '../../base/errors.ts';
 import { inTimeOrder, type TimedSource } from '../../base/time-order.ts';
-import { logMatcher } from '../../model/log-filter.ts';
+import { lineFilter } from '../../model/log-filter.ts';
 import { isDeleted } from '../../model/logs/retention.ts';
 import {
   isChosen,
@@ -77,22 +77,21 @@ class NodeSearch {
   readonly #dependencies: SearchDependencies;
   readonly #search: LogSearch;
   readonly #signal: AbortSignal;
-  readonly #matches: (record: LogRecord) => boolean;
 
   constructor(dependencies: SearchDependencies, search: LogSearch, signal: AbortSignal) {
     this.#dependencies = dependencies;
     this.#search = search;
     this.#signal = signal;
-    this.#matches = logMatcher(search);
   }
 
   async *kept({ source, path, lastMs }: KeptLog): AsyncGenerator<LogRun[]> {
     const { sinceMs, streams, details } = this.#search;
     const isSelected = (record: LogRecord): boolean =>
-      record.atMs >= (sinceMs ?? 0) && streams?.includes(record.stream) !== false && this.#matches(record);
+      record.atMs >= (sinceMs ?? 0) && streams?.includes(record.stream) !== false;
+    const filter = lineFilter(this.#search);
     try {
       for await (const all of readLog(path, this.#search, this.#signal)) {
-        const records = all.filter(isSelected).map((one) => (details ? one : withoutAttributes(one)));
+        const records = filter(all.filter(isSelected)).map((one) => (details ? one : withoutAttributes(one)));
         if (records.length > 0) yield [{ source, records }];
       }
     } catch (error) {
@@ -108,6 +107,7 @@ class NodeSearch {
     const { container = '', tail, sinceMs, streams, details } = this.#search;
     const { store, runtimeOf } = this.#dependencies;
     const selection = { tail, sinceMs, ...(streams && { streams }), ...(details && { details }) };
+    const filter = lineFilter(this.#search);
     let position: string | undefined;
     try {
       const runtime = await runtimeOf(source.taskId, this.#signal);
@@ -116,7 +116,7 @@ class NodeSearch {
         { ...wholeLog(source, container), ...selection },
         this.#signal,
       )) {
-        const records = batch.records.filter(this.#matches);
+        const records = filter(batch.records);
         if (records.length > 0) yield [{ source, records }];
         position = batch.position;
       }

@@ -5,10 +5,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { inTimeOrder } from '../../../src/base/time-order.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
+import { lineFilter } from '../../../src/model/log-filter.ts';
 import { defaultLogRetention } from '../../../src/model/logs/retention.ts';
 import type { LogSearch } from '../../../src/model/logs/search.ts';
 import type { LogBatch, LogRecord } from '../../../src/model/task-io.ts';
 import { SAVE_SILENCE_MS } from '../../../src/worker/logs/keeper.ts';
+import { LOG_LINE_BYTES_MAX, logRecord, splitLines } from '../../../src/worker/runtime/log-lines.ts';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { aTaskSpec } from '../../support/fixtures/builders.ts';
 import { aLoggingTask, lineAt, LoggingNode } from '../../support/fixtures/kept-logs.ts';
@@ -53,7 +55,7 @@ test('a kept log returns every record as the runtime gave it, also after a resta
   const records: LogRecord[] = [
     lineAt(1.000123, ''),
     lineAt(2, '\u001b[31mpay\u001b[0mment \u001f{"x":1}\t\r'),
-    { stream: 'stderr', atMs: 3, line: 'Größe \uFFFD', bytes: '/w==', partial: true },
+    { stream: 'stderr', atMs: 3, line: 'Größe \uFFFD', bytes: 'R3LDtsOfZSD/', partial: true },
     { ...lineAt(4, 'two\nlines'), crlf: true, attributes: 'tag=web' },
   ];
   await node.runAndRemove(aLoggingTask('t1'), records);
@@ -82,6 +84,36 @@ test('tail, times and text select lines across the blocks of a file', async () =
     (await search(node, { contains: records[1_500]?.line.slice(9, 90) ?? '' })).times,
     [1_501],
   );
+});
+
+test('a text is found across the cuts of a long line, which comes whole, live or kept', async () => {
+  using node = await new LoggingNode(new ManualClock(NOW)).start();
+  const piecesOf = (atMs: number, text: string): LogRecord[] => {
+    const bytes = Buffer.from(`${text}\n`);
+    return splitLines(bytes, true).lines.map(({ start, end, partial }) =>
+      logRecord('stdout', atMs, bytes.subarray(start, end), partial),
+    );
+  };
+  const filler = (short: number, pieces = 1): string => 'x'.repeat(pieces * LOG_LINE_BYTES_MAX - short);
+  const lines = {
+    // It also spans two blocks of the file.
+    'order 4711': piecesOf(1, `${filler(3, 32)}order 4711${filler(0)}`),
+    größe: piecesOf(3, `${filler(3)}Größe`),
+    payment: piecesOf(4, `${filler(5)}pay\u001b[31mment`),
+  };
+  const [first, ...rest] = Object.values(lines).flat();
+  const between: LogRecord = { stream: 'stderr', atMs: 1, line: 'other' };
+  node.run(aLoggingTask('t1'), [first, between, ...rest, lineAt(5, 'next')] as LogRecord[]);
+  for (const isKept of [false, true]) {
+    if (isKept) await node.remove('t1');
+    for (const [contains, pieces] of Object.entries(lines)) {
+      const { records } = await search(node, { contains });
+      assert.deepEqual(records, pieces, contains);
+      assert.deepEqual(lineFilter({ contains })(records), pieces, 'a second filter');
+    }
+    for (const contains of ['mentnext', 'xother'])
+      assert.deepEqual((await search(node, { contains })).times, []);
+  }
 });
 
 test("a container's lines come once, wherever its log is at the moment", async () => {

@@ -2,7 +2,7 @@
 import { escapeValue } from '../../../base/control-characters.ts';
 import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../model/api.ts';
-import { LOG_SEARCH_LENGTH_MAX, logMatcher, NO_KEPT_LOGS } from '../../../model/log-filter.ts';
+import { LOG_SEARCH_LENGTH_MAX, lineFilter, NO_KEPT_LOGS } from '../../../model/log-filter.ts';
 import type { LogRecord } from '../../../model/task-io.ts';
 import { clusterLevel } from '../../../projects/level.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
@@ -134,14 +134,14 @@ export function batchPrinter(
 ): (batch: ServiceLogBatch, labelOf?: () => string) => void {
   const isBare = flags.logPrefix === false;
   // Older managers, and the streams that follow a project, send every line.
-  const matches = logMatcher({ contains: flags.grep ?? '' });
+  const filter = lineFilter({ contains: flags.grep ?? '' });
   let unfinished: { readonly taskId: string; readonly stream: LogRecord['stream'] } | null = null;
   return (batch, labelOf) => {
     if (batch.kind === 'notice') {
       printBatch(cli, batch, flags);
       return;
     }
-    const records = batch.records.filter((record) => record.atMs < untilMs && matches(record));
+    const records = filter(batch.records, batch.taskId).filter(({ atMs }) => atMs < untilMs);
     const last = records.at(-1);
     if (last === undefined) return;
     if (unfinished !== null && unfinished.taskId !== batch.taskId) printRaw(cli, '\n', unfinished.stream);

@@ -7,7 +7,7 @@ import { FanIn, merge } from '../../../base/fan-in.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../model/api.ts';
 import type { ReadLogs } from '../../../model/logs/follow.ts';
 import type { LogRecord } from '../../../model/task-io.ts';
-import { logMatcher, NO_KEPT_LOGS } from '../../../model/log-filter.ts';
+import { lineFilter, type LineFilter, NO_KEPT_LOGS } from '../../../model/log-filter.ts';
 
 /** How much text may wait for a slow client, in characters. A record counts for more than its line. */
 const WAITING = { most: 256 * 1024, record: 64 };
@@ -30,7 +30,7 @@ export async function* queryLogs(
     return refs.length === 1 ? batches : unlessMissing(batches);
   };
   try {
-    yield* joined(merge(refs.map(readOne)), logMatcher(params));
+    yield* joined(merge(refs.map(readOne)), lineFilter(params));
   } finally {
     stop.abort();
   }
@@ -42,7 +42,7 @@ export async function* queryLogs(
  */
 export async function* joined(
   source: AsyncIterable<ServiceLogBatch>,
-  matches: (record: LogRecord) => boolean,
+  filter: LineFilter = (records) => [...records],
 ): AsyncGenerator<ServiceLogBatch> {
   const waiting = new Map<string, ServiceLogBatch>();
   const ready = new FanIn<true>();
@@ -56,7 +56,7 @@ export async function* joined(
       if (batch.kind === 'lines') {
         const earlier = waiting.get(batch.taskId);
         const records = (earlier?.kind === 'lines' ? earlier.records : []) as LogRecord[];
-        for (const record of batch.records.filter(matches)) {
+        for (const record of filter(batch.records, batch.taskId)) {
           records.push(record);
           size += WAITING.record + record.line.length + (record.attributes?.length ?? 0);
         }

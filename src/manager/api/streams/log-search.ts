@@ -11,7 +11,7 @@ import { LEVEL_0_5, reportedLevel } from '../../../base/feature-level.ts';
 import { inTimeOrder, type TimedSource } from '../../../base/time-order.ts';
 import type { Caller } from '../../../model/access/caller.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../model/api.ts';
-import { logMatcher } from '../../../model/log-filter.ts';
+import { lineFilter } from '../../../model/log-filter.ts';
 import { defaultLogRetention } from '../../../model/logs/retention.ts';
 import {
   latestSources,
@@ -218,7 +218,7 @@ class ClusterSearch {
       untilMs: _u,
       ...selection
     } = search;
-    const matches = logMatcher(search);
+    const filter = lineFilter(search);
     const run = { node, source, records: [] };
     let position = '';
     try {
@@ -226,7 +226,7 @@ class ClusterSearch {
       for await (const batch of serviceLogs(this.#sources, params, this.#signal)) {
         if (batch.kind === 'notice') yield [{ ...run, error: batch.message }];
         else {
-          const records = batch.records.filter(matches);
+          const records = filter(batch.records);
           if (records.length > 0) yield [{ ...run, records }];
           position = batch.position;
         }

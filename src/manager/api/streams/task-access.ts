@@ -10,7 +10,7 @@ import { type Caller, includesRole, OWN_CALLER } from '../../../model/access/cal
 import { authorize } from '../../../model/access/permissions.ts';
 import type { ServiceLogBatch, ServiceLogsParams, TaskChannelParams } from '../../../model/api.ts';
 import type { NodeId, TaskId } from '../../../model/ids.ts';
-import { logMatcher } from '../../../model/log-filter.ts';
+import { lineFilter } from '../../../model/log-filter.ts';
 import { needsSearch, thenFollowed } from '../../../model/logs/follow.ts';
 import type { LinkRequest, TaskChannel } from '../../../model/task-io.ts';
 import type { RpcContext, RpcStream } from '../../../rpc/types.ts';
@@ -102,7 +102,7 @@ export class TaskAccess {
     if (!needsSearch({ ...query, kept: kept === true })) return live(query);
     if (clusterLevel(this.#dependencies.stateMachine.store) < LEVEL_0_5) return withoutKept(query, live);
     const found = this.#search(query, hideSecrets === true, signal, caller);
-    return thenFollowed(ordered === true ? found : joined(found, () => true), query, live);
+    return thenFollowed(ordered === true ? found : joined(found), query, live);
   }
 
   async *#search(
@@ -117,13 +117,13 @@ export class TaskAccess {
     const { contains: _contains, ...unfiltered } = params;
     const request = { ...(hidesSecrets ? unfiltered : params), kept: true, caller };
     const found: AsyncIterable<FoundBatch> = await this.#logs(request, signal);
-    const matches = logMatcher(params);
+    const filter = lineFilter(params);
     const batches = hidesSecrets
       ? withoutSecrets(found, this.#dependencies.stateMachine, caller, true)
       : found;
     for await (const { secretIds: _secretIds, ...batch } of batches)
       yield hidesSecrets && batch.kind === 'lines'
-        ? { ...batch, records: batch.records.filter(matches) }
+        ? { ...batch, records: filter(batch.records, batch.taskId) }
         : batch;
   }
 

@@ -5,7 +5,7 @@
 import { type ErrorCode, type SwarmdError, toSwarmdError } from '../../../../base/errors.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../../model/api.ts';
 import type { LogSelection } from '../../../../model/task-io.ts';
-import { LOG_REFS_MAX, type LogFilter, logMatcher, NO_KEPT_LOGS } from '../../../../model/log-filter.ts';
+import { LOG_REFS_MAX, type LogFilter, lineFilter, NO_KEPT_LOGS } from '../../../../model/log-filter.ts';
 import { LogBuffer, type LogLines } from './log-buffer.ts';
 import { shortId } from '../../../../presentation/format.ts';
 
@@ -136,7 +136,7 @@ export class LogReader {
   async #read(signal: AbortSignal, onBatch: () => void): Promise<void> {
     const stop = new AbortController();
     const either = AbortSignal.any([signal, stop.signal]);
-    const matches = logMatcher(this.#query);
+    const filter = lineFilter(this.#query);
     if (this.#readsKept) {
       this.#buffer = new LogBuffer();
       this.#tasks.clear();
@@ -147,7 +147,9 @@ export class LogReader {
         for await (const batch of this.#dependencies.open(params, either)) {
           if (either.aborted) return;
           onBatch();
-          this.#take(batch.kind === 'lines' ? { ...batch, records: batch.records.filter(matches) } : batch);
+          this.#take(
+            batch.kind === 'lines' ? { ...batch, records: filter(batch.records, batch.taskId) } : batch,
+          );
         }
       } catch (cause) {
         const error = toSwarmdError(cause);
