@@ -509,7 +509,9 @@ export class Agent {
     const task = this.#state.tasks.get(taskId)?.task ?? null;
     if (task !== null)
       this.#dependencies.outputs?.observe(task, status, this.#abort.signal, () => this.#link?.reportSoon());
-    this.#link?.reportSoon({ isUrgent: isUrgent(this.#state, taskId, status) });
+    this.#link?.reportSoon({
+      isUrgent: isUrgent(this.#state, this.#assignments.tables.endpoint, taskId, status),
+    });
   }
 
   #checked(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {

@@ -5,8 +5,8 @@
  * when that exact status is acknowledged, or when the task is forgotten.
  */
 import type { TaskId } from '../../model/ids.ts';
-import type { StatusReport } from '../../model/session/messages.ts';
-import type { TaskStatus } from '../../model/objects.ts';
+import type { EndpointRecord, StatusReport } from '../../model/session/messages.ts';
+import type { Task, TaskStatus } from '../../model/objects.ts';
 import { announcesVolumes } from '../../model/task-state.ts';
 import type { WorkerState } from './local-task.ts';
 import { updatesSafely } from '../../model/workload/safe-update.ts';
@@ -27,17 +27,33 @@ export function post(queue: StatusQueue, taskId: TaskId, status: TaskStatus): St
  * Whether a status is reported without the batching delay: an update's next step waits for it, and no operation in flight
  * could add to the batch. `running` is delayed, so that an immediate exit can still replace it.
  */
-export function isUrgent({ tasks }: WorkerState, taskId: TaskId, status: TaskStatus): boolean {
+export function isUrgent(
+  { tasks }: WorkerState,
+  endpoints: ReadonlyMap<string, EndpointRecord>,
+  taskId: TaskId,
+  status: TaskStatus,
+): boolean {
   const { state } = status;
   // Its own start waits for the response.
   if (state === 'starting' && announcesVolumes(status)) return tasks.get(taskId)?.areVolumesKnown !== true;
   const task = tasks.get(taskId)?.task;
   // Routers wait for this report, and a safe update keeps the old task even if this one exits at once.
-  if (state === 'running' && task) return updatesSafely(task.serviceAnnotations);
+  if (state === 'running' && task)
+    return updatesSafely(task.serviceAnnotations) || endsOutage(task, endpoints);
   return (
     (state === 'ready' || state === 'shutdown') &&
     state === task?.desiredState &&
     tasks.values().every(({ busy }) => busy === null)
+  );
+}
+
+/** Whether routers hold requests for the task. No other task serves then, so an immediate exit could cost none. */
+function endsOutage(
+  { serviceId, endpointSpec }: Task,
+  endpoints: ReadonlyMap<string, EndpointRecord>,
+): boolean {
+  return (
+    endpointSpec?.routedPorts !== undefined && endpoints.values().every((one) => one.serviceId !== serviceId)
   );
 }
 

@@ -325,7 +325,7 @@ test('a status is urgent if the task is ready or shut down as desired, and the n
     const tasks = new Map(worker.tasks);
     for (const [id, local] of tasks)
       tasks.set(id, { ...local, busy: isOtherBusy && id !== task.id ? 'stop' : null });
-    return isUrgent({ ...worker, tasks }, task.id, { ...task.status, state });
+    return isUrgent({ ...worker, tasks }, new Map(), task.id, { ...task.status, state });
   };
   assert.equal(urgent('ready', 'ready'), true);
   assert.equal(urgent('running', 'running', false, { [SAFE_UPDATE_LABEL]: 'true' }), true);
@@ -333,6 +333,15 @@ test('a status is urgent if the task is ready or shut down as desired, and the n
   assert.equal(urgent('shutdown', 'shutdown', true), false);
   for (const state of ['ready', 'running', 'failed'] as const)
     assert.equal(urgent('running', state), false, state);
+});
+
+test('the start of a routed task is reported at once while no other task of its service serves', () => {
+  const task = makeTask({ endpointSpec: { mode: 'vip', ports: [], routedPorts: [80] } });
+  const event = { kind: 'assignments', complete: true, put: [task], remove: [] } as const;
+  const worker = reconcile(initialWorkerState(), event, 0).state;
+  const urgentBeside = (serviceId): boolean =>
+    isUrgent(worker, new Map([['other', { serviceId }]]), task.id, { ...task.status, state: 'running' });
+  assert.deepEqual([urgentBeside('another service'), urgentBeside(task.serviceId)], [true, false]);
 });
 
 test('a task that is assigned again, as after a recovery, reports the status that the managers lack', () => {
