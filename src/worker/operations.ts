@@ -253,7 +253,9 @@ export class OperationRunner {
       const state = await this.#runtime(effect.runtime).inspect(task.id, abort.signal);
       if (state === null) return;
       if (waitsUntilIdle) await drain.idle(state, abort.signal);
-      if (draining !== null) await drain.finished(task, state, draining, network, abort.signal);
+      const isAwaited = (): boolean =>
+        assignments().routedService.get(task.serviceId)?.stopping?.includes(task.id) === true;
+      if (draining !== null) await drain.finished(task, state, draining, network, isAwaited, abort.signal);
     });
   }
 

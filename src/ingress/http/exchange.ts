@@ -15,6 +15,7 @@ import type { Decision, Forward, Page, Route } from '../routing/types.ts';
 import { affinityCookie, affinityToken } from './affinity.ts';
 import type { ClientObserver, ClientRequest } from './clients/client.ts';
 import { Compressor, type CompressorContext } from './compression/compressor.ts';
+import { valueOf } from './compression/negotiation.ts';
 import { failureFor, failures } from './failures.ts';
 import { CLIENT_SHARE, isOverShare, SERVICE_SHARE } from './limits.ts';
 import type { NodeCounts } from './node-counts.ts';
@@ -29,6 +30,7 @@ import { bodyFailure, HandshakeError } from './tasks/diagnosis.ts';
 import { serverNameOf } from './tasks/task-tls.ts';
 import type { Target } from './tasks/target.ts';
 import type { HeldRequest, Upstream } from './tasks/upstream.ts';
+import type { AwaitedStop } from './tasks/upstreams.ts';
 
 /** @see RFC 9110 §9.2.2 */
 const IDEMPOTENT = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE', 'QUERY']);
@@ -40,8 +42,8 @@ export interface ExchangeContext extends CompressorContext, ReportContext {
   readonly counts: NodeCounts;
   decide(request: ClientRequest): Decision | Promise<Decision>;
   upstreamOf(route: Route): Upstream | undefined;
-  /** Whether a withdrawn task is stopping, and the service has no other. */
-  isStopAwaited(serviceId: string, taskId: string): boolean;
+  /** Null unless a withdrawn task is stopping, and no other task of the service serves. */
+  awaitedStop(serviceId: string, taskId: string): AwaitedStop | null;
 }
 
 type Phase = 'deciding' | 'choosing' | 'held' | 'sent' | 'responding' | 'finished';
@@ -365,7 +367,8 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
 
   #delaysSuccessor(nowMs: number): boolean {
     const { service, record } = this.#forward.route;
-    if (!this.#context.isStopAwaited(service.id, (this.#target as Target).taskId)) return false;
+    const stop = this.#context.awaitedStop(service.id, (this.#target as Target).taskId);
+    if (stop === null) return false;
     const { isPassedThrough, isGrpc, method } = this.#client;
     const { drainMs = routeDefaults.drainMs } = record;
     const plain = isGrpc ? 'grpc' : 'http';
@@ -376,7 +379,10 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
       isRepeatable: IDEMPOTENT.has(method) && this.#body === null,
       isUploading: this.#body?.isComplete === false,
       response: this.#phase === 'responding' ? response : null,
-      isOld: nowMs - this.#sentMs >= drainMs,
+      accept: valueOf(this.#forward.headers, 'accept') ?? '',
+      ageMs: nowMs - this.#sentMs,
+      drainMs,
+      hasSuccessor: stop.hasSuccessor,
       awaitsResponse: this.#response.tunnel?.hasOpenRequest === true && nowMs - this.#progressMs < drainMs,
       bytes: this.#response.bytes + (this.#response.tunnel?.sentBytes ?? this.#body?.bytes ?? 0),
       isStalled: this.#response.isStalled,

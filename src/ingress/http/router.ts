@@ -122,7 +122,7 @@ export class HttpRouter {
       encoders: new Set(),
       decide: (request) => this.#table.decide(request),
       upstreamOf: ({ service, record }) => this.#upstreams.get(service.id, record.targetPort, record),
-      isStopAwaited: (serviceId, taskId) => this.#upstreams.isStopAwaited(serviceId, taskId),
+      awaitedStop: (serviceId, taskId) => this.#upstreams.awaitedStop(serviceId, taskId),
     };
     this.#balancers = new Balancers(deps);
     this.#auth = new AuthCalls(this.#context, this.#upstreams);
@@ -154,7 +154,8 @@ export class HttpRouter {
     this.#table.update(routing);
     this.#certificates = routing.certificates;
     this.#auth.update(routing);
-    this.#upstreams.update(routing, this.#auth.ports);
+    // A service is down until its streams are closed, so they do not wait for the timer.
+    if (this.#upstreams.update(routing, this.#auth.ports)) this.#check();
     const record = routing.router?.get(ROUTER_ID);
     this.#balancers.update(record);
     const wanted = { http: record?.httpPort, https: record?.httpsPort };
@@ -228,9 +229,13 @@ export class HttpRouter {
     if (this.#timer !== null || open.size === 0) return;
     this.#timer = clock.setTimer(CHECK_INTERVAL_MS, () => {
       this.#timer = null;
-      const nowMs = clock.monotonicMs();
-      for (const exchange of open.all()) exchange.check(nowMs);
+      this.#check();
       this.#scheduleCheck();
     });
+  }
+
+  #check(): void {
+    const nowMs = this.#context.clock.monotonicMs();
+    for (const exchange of this.#context.open.all()) exchange.check(nowMs);
   }
 }

@@ -6,6 +6,9 @@
 /** A request that may be a stream is one if it moves less than this within the time below. */
 const TRANSFER_BYTES_MIN = 64 * 1_024;
 export const STREAM_WATCH_MS = 3_000;
+/** A `GET` without a response may be a long poll. After this share of the drain time, the successor gets it instead. */
+const POLL_SHARE = 1 / 3;
+const EVENTS_TYPE = /^text\/event-stream/i;
 const ENDLESS_TYPE = /^(?:text\/event-stream|multipart\/x-mixed-replace|audio\/|video\/)/i;
 /** An export may have such a type too, but it does not trickle. */
 const MESSAGES_TYPE = /^application\/(?:(?:x-)?ndjson|jsonl|json-seq|stream\+json)|;\s*stream=watch/i;
@@ -19,8 +22,14 @@ export interface Flow {
   readonly isUploading: boolean;
   /** Null until the response has begun. */
   readonly response: { readonly type: string; readonly hasLength: boolean } | null;
-  /** Whether it has been open for longer than the route's drain time. */
-  readonly isOld: boolean;
+  /** The request's `Accept` header. */
+  readonly accept: string;
+  /** Since it was sent to the task. */
+  readonly ageMs: number;
+  /** The route's drain time. */
+  readonly drainMs: number;
+  /** Whether another task of the service will start. */
+  readonly hasSuccessor: boolean;
   /** Only for TLS that is passed through: whether its client seems to wait for a response. */
   readonly awaitsResponse: boolean;
   /** In both directions. */
@@ -30,13 +39,28 @@ export interface Flow {
   readonly progressMs: number;
 }
 
-/** Events in response to a POST usually end, and their client would not ask again. */
+/** Media or JSON lines in response to a POST usually end, and their client would not ask again. */
 function getsType({ method, response }: Flow, type: RegExp): boolean {
   return method === 'GET' && response?.hasLength === false && type.test(response.type);
 }
 
+/** Some servers send even a short answer to a POST as events, so that gets a moment to end. */
+function sendsEvents({ response, ageMs }: Flow): boolean {
+  return response?.hasLength === false && EVENTS_TYPE.test(response.type) && ageMs >= STREAM_WATCH_MS;
+}
+
+/**
+ * Nothing tells a long poll from a slow `GET`, unless it asks for events. Both can be sent again, so a wrong guess
+ * delays one response and loses none. That holds only if a successor comes.
+ */
+function canMove({ method, response, isRepeatable, hasSuccessor, accept, ageMs, drainMs }: Flow): boolean {
+  if (method !== 'GET' || response !== null || !isRepeatable || !hasSuccessor) return false;
+  return EVENTS_TYPE.test(accept) || ageMs >= drainMs * POLL_SHARE;
+}
+
 function mayBeStream(flow: Flow): boolean {
-  const { protocol, response, isOld, isUploading, isRepeatable } = flow;
+  const { protocol, response, isUploading, isRepeatable } = flow;
+  const isOld = flow.ageMs >= flow.drainMs;
   if (protocol === 'passed-through') return !flow.awaitsResponse;
   if (getsType(flow, MESSAGES_TYPE)) return true;
   if (protocol === 'grpc') return isOld || response !== null;
@@ -75,7 +99,8 @@ export class StreamWatch {
   #bytes = 0;
 
   isStream(flow: Flow, nowMs: number): boolean {
-    if (flow.protocol === 'upgraded' || getsType(flow, ENDLESS_TYPE)) return true;
+    if (flow.protocol === 'upgraded' || getsType(flow, ENDLESS_TYPE) || sendsEvents(flow)) return true;
+    if (flow.protocol === 'http' && canMove(flow)) return true;
     if (!mayBeStream(flow)) return false;
     if (this.#sinceMs === Infinity || flow.isStalled || flow.bytes - this.#bytes >= TRANSFER_BYTES_MIN) {
       this.#sinceMs = nowMs;

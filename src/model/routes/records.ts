@@ -57,6 +57,8 @@ export interface RoutedService {
   readonly wakes?: true;
   /** The tasks that are stopping while no other serves. Routers close their streams to these. */
   readonly stopping?: readonly string[];
+  /** Only with `stopping`: a task will start after those, and can take their long polls. */
+  readonly hasSuccessor?: true;
   /** Only for the dashboard: the managers' cluster ports, and this node's own key for them in hex. */
   readonly managers?: { readonly addresses: readonly string[]; readonly key: string };
 }

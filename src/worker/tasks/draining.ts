@@ -8,7 +8,7 @@ import { endianness } from 'node:os';
 import { backoffMs } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import type { Task } from '../../model/objects.ts';
-import type { Draining } from '../../model/routes/task-ports.ts';
+import { type Draining, isRoutedOnly } from '../../model/routes/task-ports.ts';
 import type { AssignedNetwork } from '../../model/session/messages.ts';
 import { ownPortOf } from '../../model/variables/node-ports.ts';
 import type { RuntimeTaskState } from '../types.ts';
@@ -20,6 +20,7 @@ export interface OpenConnection {
   readonly localPort: number;
   /** The peer's IPv4 address; '' if it has another family. */
   readonly peer: string;
+  readonly peerPort: number;
 }
 
 /** The connections in a process's network namespace; none if they cannot be read. */
@@ -35,9 +36,13 @@ function parseConnections(text: string): OpenConnection[] {
   return text.split('\n').flatMap((line) => {
     const [, local = '', remote = '', state = ''] = line.trim().split(/\s+/, 4);
     if (!OPEN_STATES.has(state)) return [];
-    const localPort = Number.parseInt(local.slice(local.indexOf(':') + 1), 16);
-    return [{ localPort, peer: ipv4Of(remote.slice(0, remote.indexOf(':'))) }];
+    const peer = ipv4Of(remote.slice(0, remote.indexOf(':')));
+    return [{ localPort: portOf(local), peer, peerPort: portOf(remote) }];
   });
+}
+
+function portOf(hex: string): number {
+  return Number.parseInt(hex.slice(hex.indexOf(':') + 1), 16);
 }
 
 /** The kernel prints an address as 32-bit words in the host's byte order. */
@@ -79,6 +84,25 @@ export function routerConnectionCheck(
   return ({ localPort, peer }) => sources.has(localPort) && (sources.get(localPort)?.has(peer) ?? true);
 }
 
+/**
+ * Whether the kernel has passed all these connections on from a published port. It gives clients on this node the address
+ * of the node's gateway, which the node's router has too. But only the router has a socket that is connected to the task.
+ */
+async function areMasqueraded(
+  connections: readonly OpenConnection[],
+  task: Task,
+  networks: ReadonlyMap<string, AssignedNetwork>,
+  readHost: () => Promise<readonly OpenConnection[]>,
+): Promise<boolean> {
+  const attachment = task.networks.find(({ networkId }) => networks.get(networkId)?.ingress);
+  if (attachment === undefined || task.endpointPorts.every(isRoutedOnly)) return false;
+  const [gateway] = networks.get(attachment.networkId)?.gateway.split('/') ?? [];
+  if (connections.some(({ peer }) => peer !== gateway)) return false;
+  const [address] = attachment.address.split('/');
+  const ports = new Set(connections.map(({ localPort }) => localPort));
+  return !(await readHost()).some(({ peer, peerPort }) => peer === address && ports.has(peerPort));
+}
+
 export class RequestDrain {
   readonly #read: ReadConnections;
   readonly #listeners: ReadListeners;
@@ -90,18 +114,27 @@ export class RequestDrain {
     this.#clock = clock;
   }
 
-  /** Resolves when no router is connected to the task, or after `drainMs`. */
+  /**
+   * Resolves when no router is connected to the task, or after `drainMs`.
+   * @param isAwaited whether the service is down until the task has stopped. Only then are the host's many sockets read.
+   */
   async finished(
     task: Task,
     state: RuntimeTaskState,
     { ports, drainMs }: Draining,
     networks: ReadonlyMap<string, AssignedNetwork>,
+    isAwaited: () => boolean,
     signal: AbortSignal,
   ): Promise<void> {
     const { pid } = state.container;
     if (state.phase !== 'running' || pid <= 0) return;
     const isOfRouter = routerConnectionCheck(task, state, ports, networks);
-    await this.#while(async () => (await this.#read(pid)).some(isOfRouter), drainMs, signal);
+    const isBusy = async (): Promise<boolean> => {
+      const open = (await this.#read(pid)).filter(isOfRouter);
+      if (open.length === 0) return false;
+      return !(isAwaited() && (await areMasqueraded(open, task, networks, () => this.#read(process.pid))));
+    };
+    await this.#while(isBusy, drainMs, signal);
   }
 
   /** Resolves when no client is connected to the task, or after {@link DRAIN_MS}. Its own calls do not count. */

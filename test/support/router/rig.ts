@@ -37,6 +37,7 @@ export interface Setup {
   readonly tasks?: readonly number[];
   /** The ports of the tasks whose stop the service waits for. */
   readonly stopping?: readonly number[];
+  readonly hasSuccessor?: true;
   readonly routes?: readonly Partial<RouteRecord>[];
   readonly certificates?: Readonly<Record<string, CertificateRecord>>;
   readonly httpPort?: number;
@@ -48,6 +49,7 @@ export interface Setup {
 export function routingOf({
   tasks = [],
   stopping,
+  hasSuccessor,
   routes = [{}],
   certificates = {},
   httpPort = 0,
@@ -67,7 +69,10 @@ export function routingOf({
   const records = routes.map(
     (route): RouteRecord => ({ scheme: 'http', host: HOST, path: '/', targetPort: 80, ...route }),
   );
-  const awaited = stopping && { stopping: stopping.map((port) => `task-${port}`) };
+  const awaited = stopping && {
+    stopping: stopping.map((port) => `task-${port}`),
+    ...(hasSuccessor && { hasSuccessor }),
+  };
   return {
     networks: new Map(),
     services: new Map(),

@@ -28,6 +28,11 @@ function commonPort(endpoint: EndpointRecord, port: number, routes: readonly Rou
   return own.size === 1 ? only : NO_PORT;
 }
 
+/** The stop of a task while no other task of its service serves. */
+export interface AwaitedStop {
+  readonly hasSuccessor: boolean;
+}
+
 interface PortUpstreams {
   readonly common: Upstream;
   readonly byRoute: ReadonlyMap<string, Upstream>;
@@ -64,14 +69,18 @@ export class Upstreams {
   }
 
   /** The tasks of a removed service count too, since the next deployment may need their volumes. */
-  isStopAwaited(serviceId: string, taskId: string): boolean {
+  awaitedStop(serviceId: string, taskId: string): AwaitedStop | null {
     const { routedServices, endpoints } = this.#routing;
     const routed = routedServices?.get(serviceId);
-    return routed === undefined ? !endpoints.has(taskId) : routed.stopping?.includes(taskId) === true;
+    const isAwaited = routed === undefined ? !endpoints.has(taskId) : routed.stopping?.includes(taskId);
+    return isAwaited === true ? { hasSuccessor: routed?.hasSuccessor === true } : null;
   }
 
-  /** `authPorts` has, by service, the ports that are called for forward authentication. It need not have a route. */
-  update(routing: RoutingState, authPorts: ReadonlyMap<string, readonly number[]> = NO_ENTRIES): void {
+  /**
+   * `authPorts` has, by service, the ports that are called for forward authentication. It need not have a route.
+   * Returns whether one of the changed services waits for a task's stop.
+   */
+  update(routing: RoutingState, authPorts: ReadonlyMap<string, readonly number[]> = NO_ENTRIES): boolean {
     const { networks, services, endpoints, routedServices = NO_ENTRIES } = routing;
     const before = this.#routing;
     this.#routing = routing;
@@ -91,6 +100,7 @@ export class Upstreams {
       if (routed === undefined) this.#remove(id);
       else this.#rebuild(routed, services.get(id));
     }
+    return changed.values().some((id) => routedServices.get(id)?.stopping !== undefined);
   }
 
   /** Drains every connection to a task. */

@@ -51,7 +51,6 @@ describe('the only task of a service stops', { timeout: 60_000 }, () => {
     const slow = rig.fetch();
     await until(t, () => responses.length === 1);
     rig.update({ tasks: [], stopping: [task] });
-    rig.clock.advance(CHECK_MS);
     const [, events] = await Promise.all(streams.map(({ closed }) => closed));
     assert.doesNotMatch(events, /\r\n0\r\n\r\n$/, 'the cut stream looks complete');
 
@@ -98,6 +97,21 @@ describe('the only task of a service stops', { timeout: 60_000 }, () => {
     await Promise.all(streams.map(({ closed }) => closed));
   });
 
+  test('a young long poll moves after a third of the drain time, and a request for events at once', async (t) => {
+    const { rig, task, successor, responses, wait } = await withStreams(t);
+    const poll = rig.fetch();
+    await until(t, () => responses.length === 1);
+    const events = replyTo(rig.open({ headers: { accept: 'text/event-stream' } }).end());
+    await until(t, () => responses.length === 2);
+    rig.update({ tasks: [], stopping: [task], hasSuccessor: true });
+    await wait(routeDefaults.drainMs / 3 - CHECK_MS);
+    assert.equal(rig.held, 1);
+    rig.clock.advance(2 * CHECK_MS);
+    assert.equal(rig.held, 2);
+    rig.update({ tasks: [successor], stopping: undefined });
+    assert.deepEqual([(await poll).body, (await events).body], ['new', 'new']);
+  });
+
   test('a long poll moves to the successor, but a POST is not sent twice', async (t) => {
     const { rig, task, successor, responses } = await withStreams(t);
     const poll = rig.fetch();
@@ -121,13 +135,18 @@ describe('the time after which a request counts as a stream', () => {
   const open = { type: 'application/json', hasLength: false };
   const events = { type: 'text/event-stream; charset=utf-8', hasLength: false };
   const lines = { ...open, type: 'application/x-ndjson' };
-  const cases: [string, Partial<Flow> & { bytesPerCheck?: number }, number | null][] = [
+  const cases: [string, Partial<Flow> & { bytesPerCheck?: number; isOld?: true }, number | null][] = [
     ['a camera', { response: { ...open, type: 'multipart/x-mixed-replace' }, bytesPerCheck: 1e6 }, 0],
     ['a radio', { response: { ...open, type: 'audio/mpeg' }, bytesPerCheck: 4_000 }, 0],
     ['a song', { response: { type: 'audio/mpeg', hasLength: true } }, null],
     ['a feed of JSON lines', { response: lines }, STREAM_WATCH_MS],
     ['an export of JSON lines', { response: lines, bytesPerCheck: 10_000 }, null],
-    ['events that answer a POST', { method: 'POST', response: events }, null],
+    ['events that answer a POST', { method: 'POST', response: events, bytesPerCheck: 1e6 }, STREAM_WATCH_MS],
+    ['such events that are old', { method: 'POST', response: events, isOld: true }, 0],
+    ['speech that answers a POST', { method: 'POST', response: { ...open, type: 'audio/mpeg' } }, null],
+    ['a GET without a response', { isRepeatable: true, hasSuccessor: true }, routeDefaults.drainMs / 3],
+    ['the same without a successor', { isRepeatable: true }, null],
+    ['a DELETE without a response', { method: 'DELETE', isRepeatable: true, hasSuccessor: true }, null],
     ['a young response that trickles', { response: open }, null],
     ['an old one', { response: open, isOld: true }, STREAM_WATCH_MS],
     ['an old one that has been quiet', { response: open, isOld: true, bytesPerCheck: 0 }, 0],
@@ -142,13 +161,22 @@ describe('the time after which a request counts as a stream', () => {
     ['a slow request in TLS', { protocol: 'passed-through', awaitsResponse: true, bytesPerCheck: 0 }, null],
     ['a transfer in TLS', { protocol: 'passed-through', bytesPerCheck: 10_000 }, null],
   ];
-  for (const [name, { bytesPerCheck = 10, ...facts }, expectedMs] of cases) {
+  for (const [name, { bytesPerCheck = 10, isOld, ...facts }, expectedMs] of cases) {
     test(name, () => {
       const watch = new StreamWatch();
       const checks = Array.from({ length: routeDefaults.drainMs / CHECK_MS }, (_, index) => index * CHECK_MS);
       const foundMs = checks.find((nowMs, index) => {
         const progress = { bytes: index * bytesPerCheck, progressMs: bytesPerCheck > 0 ? nowMs : -60_000 };
-        const flow = { protocol: 'http', method: 'GET', response: null, ...progress, ...facts };
+        const times = { drainMs: routeDefaults.drainMs, ageMs: nowMs + (isOld ? routeDefaults.drainMs : 0) };
+        const flow = {
+          protocol: 'http',
+          method: 'GET',
+          accept: '',
+          response: null,
+          ...times,
+          ...progress,
+          ...facts,
+        };
         return watch.isStream(flow as Flow, nowMs);
       });
       assert.equal(foundMs ?? null, expectedMs);

@@ -117,6 +117,32 @@ test('a stop waits for requests to its own task only, and for the drain time at 
   assert.deepEqual(new Set(outcomes), new Set(['done']));
 });
 
+test("a client of a published port on the task's node does not delay a stop that the service waits for", async () => {
+  const ingress = network('ingress', 4096, { ingress: true, peerList: [['192.0.2.2', '10.16.0.3/24']] });
+  const [gateway = ''] = ingress.gateway.split('/');
+  const task = makeTask({
+    spec: { runtime: 'docker' },
+    networks: [{ networkId: ingress.id, address: '10.16.0.9/24', aliases: [] }],
+    endpointPorts: [{ protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'ingress' }],
+  });
+  const state = { phase: 'running', container: { pid: process.pid + 1 }, ports: [] } as RuntimeTaskState;
+  const draining = { ports: [80], drainMs: 30_000 };
+  const stopsAtOnce = async (peer: string, dialedPort: number, isAwaited = true): Promise<boolean> => {
+    const clock = new ManualClock();
+    const ofHost = { localPort: 40_000, peer: '10.16.0.9', peerPort: dialedPort };
+    const read = async (pid) => [pid === process.pid ? ofHost : { localPort: 80, peer, peerPort: 40_000 }];
+    const { signal } = new AbortController();
+    const finished = new RequestDrain(read, async () => null, clock)
+      .finished(task, state, draining, new Map([[ingress.id, ingress]]), () => isAwaited, signal)
+      .then(() => true);
+    return await Promise.race([finished, setImmediate(false)]);
+  };
+  assert.equal(await stopsAtOnce(gateway, 22), true);
+  assert.equal(await stopsAtOnce(gateway, 80), false, "the node's router is connected");
+  assert.equal(await stopsAtOnce('10.16.0.3', 22), false, 'it may be the router of another node');
+  assert.equal(await stopsAtOnce(gateway, 22, false), false, 'another task serves');
+});
+
 test('a task is idle unless a client is connected, or its sockets cannot be read', async () => {
   const listening = new Map([[80, 0]]);
   for (const [listeners, localPort, isIdle] of [

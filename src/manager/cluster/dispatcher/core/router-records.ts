@@ -51,7 +51,6 @@ export function routedServiceOf(view: StateView, service: Service): RoutedServic
   const index = view.derived(routeIndex);
   // Admission cannot see an automatic rollback of the moment in which the dashboard gets its host.
   const reserved = routerConfigOf(view).dashboard?.host;
-  const stopping = awaitedStops(view, service);
   return {
     id,
     name: spec.name,
@@ -62,7 +61,7 @@ export function routedServiceOf(view: StateView, service: Service): RoutedServic
     ...(networkIds.length > 0 && { networkIds }),
     ...(spec.autoscale?.min === 0 ? { wakes: true } : {}),
     ...(canaryWeight === undefined ? {} : { canaryWeight }),
-    ...(stopping.length === 0 ? {} : { stopping }),
+    ...awaitedStops(view, service),
   };
 }
 
@@ -73,13 +72,18 @@ function isStopping(task: Task): boolean {
   );
 }
 
-function awaitedStops(view: StateView, { id, spec }: Service): string[] {
+function awaitedStops(
+  view: StateView,
+  { id, spec }: Service,
+): Pick<RoutedService, 'stopping' | 'hasSuccessor'> {
   const stopping: string[] = [];
+  let hasSuccessor = false;
   for (const task of spec.selector === undefined ? view.tasksOfService(id) : selectedTasks(view, spec)) {
-    if (isServing(task)) return [];
+    if (isServing(task)) return {};
     if (isStopping(task)) stopping.push(task.id);
+    hasSuccessor ||= isDesired(task);
   }
-  return stopping.sort();
+  return stopping.length === 0 ? {} : { stopping: stopping.sort(), ...(hasSuccessor && { hasSuccessor }) };
 }
 
 /** The services whose records may follow from this change of a task. */
@@ -87,7 +91,7 @@ export function servicesBehind(view: StateView, before: Task | null, after: Task
   const differs = (is: (task: Task) => boolean): boolean =>
     (before !== null && is(before)) !== (after !== null && is(after));
   const task = after ?? before;
-  if (task === null || !(differs(isServing) || differs(isStopping))) return [];
+  if (task === null || ![isServing, isStopping, isDesired].some(differs)) return [];
   return [task.serviceId, ...selectorsOfTask(view, task).map(({ id }) => id)];
 }
 

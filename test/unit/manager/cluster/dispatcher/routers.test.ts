@@ -121,18 +121,21 @@ test('only selected nodes of a version with routes get routes and keys, and only
 test('routers learn of the stopping tasks of a service only while no other task serves', () => {
   const bed = threeNodes();
   bed.put('service', routed('web', route('a.test')));
+  const record = () => bed.items('edge').find(({ kind }) => kind === 'routedService').value;
   const put = (id, desiredState, state = 'running', more = {}) => {
     bed.put(
       'task',
       makeTask(id, { service: 'web', node: 'inner', desiredState, status: { state, ...more } }),
     );
-    return bed.items('edge').find(({ kind }) => kind === 'routedService').value.stopping;
+    return record().stopping;
   };
   assert.equal(put('a', 'running'), undefined);
   assert.equal(put('b', 'running'), undefined);
   assert.equal(put('a', 'shutdown'), undefined);
   assert.deepEqual(put('b', 'shutdown'), ['a', 'b']);
+  assert.equal(record().hasSuccessor, undefined);
   assert.deepEqual(put('c', 'ready', 'ready'), ['a', 'b']);
+  assert.equal(record().hasSuccessor, true);
   assert.deepEqual(put('a', 'shutdown', 'shutdown'), ['b']);
   assert.equal(put('c', 'running'), undefined);
   const restarting = {
