@@ -39,8 +39,8 @@ function taskOn(...networks: AssignedNetwork[]): QueryClient {
   };
 }
 
-function lookUp(client: QueryClient, name: string, type: number = recordTypes.A): string {
-  const found = resolveName(table, client, { name, type }, seededRandom(1));
+function lookUp(client: QueryClient, name: string, type: number = recordTypes.A, names = table): string {
+  const found = resolveName(names, client, { name, type }, seededRandom(1));
   return found.kind === 'answer'
     ? found.records.map((one) => ('address' in one ? one.address : one.type)).join()
     : found.kind;
@@ -69,4 +69,26 @@ test('an alias leads to the gateway of its network, for the tasks on it, and hid
   assert.equal(lookUp(taskOn(shared), 'id.corp.test', TXT), 'forward');
   assert.equal(lookUp(taskOn(own), 'id.corp.test'), 'forward');
   assert.equal(lookUp({ kind: 'host' }, 'id.corp.test'), 'forward');
+});
+
+test("a stack's host name hides the alias of another stack, but not its own alias", () => {
+  const namesOn = (...networks: AssignedNetwork[]) =>
+    networks.map(({ id }) => ({ networkId: id, names: ['git.corp.test'], joinedAt: 1 }));
+  const selector = { networks: [], ports: [], isRouter: true };
+  const alias = (stack: string, networkNames) =>
+    service(`${stack}_router`, { stack, mode: 'dnsrr', selector, networkNames });
+  const git = service('app_git', { stack: 'app', networkNames: namesOn(own, shared) });
+  const on = [
+    [own, '10.0.1.7'],
+    [shared, '10.0.2.7'],
+  ];
+  const endpoints = [{ ...endpoint('app_git', 1, { on }), names: ['git.corp.test'] }];
+  const foundBeside = (...aliases): string[] => {
+    const names = new NameTable();
+    names.update(routing({ networks: [own, shared], services: [git, ...aliases], endpoints }));
+    return lookUp(taskOn(own, shared), 'git.corp.test', recordTypes.A, names).split(',').sort();
+  };
+  const ofEdge = alias('edge', namesOn(shared));
+  assert.deepEqual(foundBeside(ofEdge), ['10.0.1.7', '10.0.2.7']);
+  assert.deepEqual(foundBeside(ofEdge, alias('app', namesOn(own, shared))), ['10.0.1.2', '10.0.2.2']);
 });
