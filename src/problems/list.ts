@@ -11,6 +11,7 @@ import { CLUSTER, type Facts, nodeCommands, problem } from './facts.ts';
 import { managerProblems, problemsOfNode } from './nodes.ts';
 import {
   problemsOfDashboard,
+  problemsOfInsidePorts,
   problemsOfRoutes,
   problemsOfService,
   problemsOfStack,
@@ -43,6 +44,7 @@ export function problemsOf(facts: Facts): ClusterProblem[] {
     ...problemsOfVolumes(facts),
     ...problemsOfRoutes(facts),
     ...problemsOfDashboard(facts),
+    ...problemsOfInsidePorts(facts),
   ];
   return withCauses(all, facts, command).toSorted(worstProblemFirst);
 }

@@ -54,9 +54,14 @@ function hasBetter({ issuedBy = 'cluster', expiresAt = 0 }: RouteCertificateView
   return issuedBy !== 'cluster' && expiresAt > nowMs;
 }
 
-/** The problem of a public host for which ACME orders nothing; undefined if it has none. */
+/** The problem of a host for which ACME orders nothing; undefined if it has none. */
 export function unorderedHealth(tls: RouteCertificateView, nowMs: number): Health | undefined {
   const { notOrdered, issuedBy, expiresAt = Infinity, hadBetter = false } = tls;
+  if (tls.lostOnSharedHost === true) {
+    const why =
+      "visitors get the cluster's CA: several stacks share the host, so no stack's certificate can stand in";
+    return { code: 'CertificateUntrusted', severity: 'troubled', state: 'not trusted', why };
+  }
   if (notOrdered === undefined || issuedBy === undefined) return undefined;
   const cause =
     notOrdered === 'acme-off' ? 'ACME is off' : 'ACME orders a wildcard only with issuer=acme-dns';

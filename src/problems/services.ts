@@ -4,6 +4,7 @@ import { problemLines, shortCommit } from '../model/follow/source.ts';
 import type { ProblemCode, RouteCode } from '../model/problems/codes.ts';
 import type { ClusterProblem } from '../model/problems/problem.ts';
 import type { RouteCertificateView, RouteView } from '../model/routes/api.ts';
+import { ROUTER_HOST } from '../model/routes/settings.ts';
 import type { Problem, ServiceSummary } from '../model/summary/api.ts';
 import { PAUSED } from '../model/summary/idle-service.ts';
 import { errorsByRoute } from '../presentation/route-errors.ts';
@@ -33,6 +34,26 @@ export function problemsOfService(
       row,
       isAboutData(row) ? 'swarmd volume ls' : commandFor(EVIDENCE[evidenceOf(row)], service),
     ),
+  );
+}
+
+/** A service from before these ports were reserved keeps its port, and the nodes cannot listen there. */
+export function problemsOfInsidePorts({ services, routes, dashboard }: Facts): ClusterProblem[] {
+  if (routes.length === 0 && dashboard === undefined) return [];
+  return services.flatMap(({ id, name, stack, insidePort }) =>
+    insidePort === undefined
+      ? []
+      : problem(
+          'ReservedPort',
+          'degraded',
+          subjectOf('service', id, name, stack),
+          `publishes port ${insidePort}`,
+          {
+            why: `nodes need that port to pass their tasks' calls to ${ROUTER_HOST} and its aliases`,
+            fix: 'publish another port instead',
+            next: commandFor('service inspect', { name }),
+          },
+        ),
   );
 }
 
@@ -78,6 +99,8 @@ function routeFix(code: RouteCode, { host, service, tls }: RouteView): string {
   if (!code.startsWith('Certificate') || code === 'CertificatePending') return '';
   if (tls?.source === 'secret')
     return `deploy ${service} with a secret that has a valid certificate for ${host}`;
+  if (tls?.lostOnSharedHost === true)
+    return `give all routes of ${host} the same cert or issuer, or move the other stack's routes to another host`;
   if (tls?.notOrdered === undefined) return retryFix(host, tls);
   const remedy = host.startsWith('*.')
     ? 'give the route issuer=acme-dns, which needs a DNS provider in --acme-dns of `swarm update`'

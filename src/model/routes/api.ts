@@ -17,6 +17,8 @@ export interface RouteCertificateView {
   readonly notOrdered?: 'acme-off' | 'wildcard';
   /** With `notOrdered`: the host has had a certificate that was not from the cluster's CA. */
   readonly hadBetter?: true;
+  /** The host has had a better certificate, but several stacks share it now, so that of one stack cannot stand in. */
+  readonly lostOnSharedHost?: true;
   /** Why the last order failed, or why the certificate cannot be used. */
   readonly error?: string;
   /** When a failed order is tried again. */

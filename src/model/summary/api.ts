@@ -78,6 +78,8 @@ export interface ServiceSummary {
   readonly work: string;
   /** As `service ls` prints them. */
   readonly ports: string;
+  /** One of its published ports, at which nodes would take their tasks' calls to the router. */
+  readonly insidePort?: number;
   /** When its spec last changed. */
   readonly changedAt: number;
 }

@@ -2,6 +2,7 @@
 import type { ScaledView } from '../api.ts';
 import { type ClusterNode, type Service, STACK_LABEL, type Task } from '../objects.ts';
 import { closedNodeIds } from '../placement/closed-nodes.ts';
+import { insidePortsOf } from '../routes/inside.ts';
 import { isVolumeCondition, type VolumeCondition } from '../status/conditions.ts';
 import { isUpToDate } from '../task-currency.ts';
 import { isActive, isUnreachable } from '../task-state.ts';
@@ -58,6 +59,7 @@ export function serviceSummary(
     risk === undefined
       ? health
       : ({ severity: 'troubled', reason: risk.type, state: 'data at risk' } as const);
+  const [insidePort] = insidePortsOf(spec);
   return {
     id,
     name: spec.name,
@@ -75,6 +77,7 @@ export function serviceSummary(
     ...(skipped === 0 ? {} : { skipped }),
     work: serviceWorkOf(spec),
     ports: servicePortsText(service),
+    ...(insidePort !== undefined && { insidePort }),
     changedAt: changedAt(service),
   };
 }

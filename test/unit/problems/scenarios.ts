@@ -344,6 +344,13 @@ export const SCENARIOS = {
     level: 'degraded',
     play: (rig) => routed(rig, { taskProblem: 'it does not listen' }),
   },
+  ReservedPort: {
+    level: 'degraded',
+    async play(rig) {
+      await rig.type('swarmd service create --detach --name game --publish 7954:80 app');
+      await routed(rig);
+    },
+  },
   RouteMaintenance: { level: 'note', play: (rig) => routed(rig, { maintenance: {} }) },
   RequestsFailed: {
     level: 'degraded',

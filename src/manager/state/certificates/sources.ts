@@ -179,10 +179,17 @@ export function certificateStatusOf(view: StateView, route: Route): CertificateS
     return { source: 'acme', ...inUse, ...failed };
   }
   if (certificate?.kind === 'acme') return { source: 'acme', ...inUse, error: whyNotOrdered(view, route) };
-  if (certificate !== undefined || !isPublicName(host.replace(/^\*\./, '')))
-    return { source: 'cluster', ...inUse };
+  if (certificate !== undefined) return { source: 'cluster', ...inUse };
+  const { hadBetter, stacks = [] } = stored?.choice ?? {};
+  const isLost = hadBetter === true && inUse.issuedBy === 'cluster' && stacks.length > 1;
+  const status: CertificateStatus = {
+    source: 'cluster',
+    ...inUse,
+    ...(isLost && { lostOnSharedHost: true }),
+  };
+  if (!isPublicName(host.replace(/^\*\./, ''))) return status;
   const notOrdered = acme === undefined ? 'acme-off' : 'wildcard';
-  return { source: 'cluster', ...inUse, notOrdered, ...(stored?.choice?.hadBetter && { hadBetter: true }) };
+  return { ...status, notOrdered, ...(hadBetter && { hadBetter }) };
 }
 
 function whyNotOrdered(view: StateView, route: Route): string {

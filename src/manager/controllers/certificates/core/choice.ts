@@ -139,8 +139,10 @@ export function choose(
   const kept = own.values().find(isUsable)?.certificate ?? standIn();
 
   const validity = Array.from(own, ([id, { certificate }]) => [id, isValid(certificate, at)] as const);
+  // A stack that joins the host ends the use of a stand-in, and the stack that had it must learn of that.
   const hadBetter =
-    (kept ?? acme) !== undefined || (former?.hadBetter === true && covers(former.stacks, stacks));
+    (kept ?? acme) !== undefined ||
+    (former?.hadBetter === true && stacks.some((stack) => former.stacks.includes(stack)));
   const choice: CertificateChoice = {
     stacks,
     ...compact({ kept, own: own.size === 0 ? undefined : Object.fromEntries(validity) }),

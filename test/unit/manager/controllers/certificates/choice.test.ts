@@ -246,6 +246,17 @@ describe("the certificates of a host's stack", () => {
     assert.deepEqual(history, ['cluster']);
   });
 
+  for (const domain of ['example.com', 'corp.internal'])
+    it(`are missed with a problem while another stack shares a host under ${domain}`, async (t) => {
+      const { secret, deploy, served, health } = site(t, null);
+      const host = `wiki.${domain}`;
+      await deploy('shop_web', { [`blog.${domain}`]: await secret('own', [`*.${domain}`]), [host]: null });
+      await deploy('other_web', { [host]: null });
+      assert.deepEqual([served(host), health(host)], ['cluster', 'troubled CertificateUntrusted']);
+      await deploy('other_web', {});
+      assert.deepEqual([served(host), health(host)], ['own', 'fine']);
+    });
+
   it("do not include another stack's proof by DNS-01 when an own certificate has expired", async (t) => {
     const { secret, deploy, history } = site(t, WITH_DNS);
     await deploy('shop_web', { [HOST]: { kind: 'acme', challenge: 'dns' } });
