@@ -1,12 +1,19 @@
 /** The life of a one-off on the client: it is created, awaited, used and removed, also after Ctrl-C. */
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
-import { errorMessage, failedPrecondition, hasCode } from '../../../base/errors.ts';
+import {
+  type ErrorCode,
+  errorMessage,
+  failedPrecondition,
+  hasCode,
+  SwarmdError,
+} from '../../../base/errors.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { isOneOff, ONE_OFF_CLIENT_WAIT_MS } from '../../../model/stack/one-off.ts';
+import { isStoppedBySwarmd } from '../../../model/status/task-codes.ts';
 import { foundNoNode, hasEnded, isDesired, isLive } from '../../../model/task-state.ts';
 import { withSignal } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -23,6 +30,9 @@ const ONE_OFFS_MAX = 99;
 /** Leaves room for `-run-99` in the part of a name after its stack's. */
 const STEM_LENGTH_MAX = 56;
 const NO_NODE_WAIT_MS = 10_000;
+/** For a last question to the managers, after the connection was lost. */
+const FATE_WAIT_MS = 10_000;
+const CUT_OFF: readonly ErrorCode[] = ['UNAVAILABLE', 'NO_LEADER', 'TIMEOUT', 'CANCELLED'];
 
 /** Throws unless every node knows projects: an older one would start a one-off without its client. */
 export async function requireProjectNodes(api: ApiConnection, what = 'this command'): Promise<void> {
@@ -52,10 +62,17 @@ export async function withOneOff<T>(
   if (flags.name !== undefined) await freeName(cli, api, spec.labels[STACK_LABEL] ?? '', flags.name);
   const service = await create(cli, api, spec, flags);
   let stays = false;
+  let task: Task | undefined;
   try {
-    const result = await use(await startingTask(cli, api, service));
+    task = await startingTask(cli, api, service);
+    const result = await use(task);
     stays = flags.stays === true && !cli.interrupt.aborted;
     return result;
+  } catch (error) {
+    if (!(error instanceof SwarmdError) || !CUT_OFF.includes(error.code) || cli.interrupt.aborted)
+      throw error;
+    const message = `${error.message}\n${await fateOf(api, service, task)}`;
+    throw new SwarmdError(error.code, message, { cause: error, details: error.details });
   } finally {
     if (!stays)
       await removeOneOff(cli, api, service).catch((error: unknown) =>
@@ -65,6 +82,21 @@ export async function withOneOff<T>(
         ),
       );
   }
+}
+
+/** What is known of a one-off whose client was cut off. Without a `task`, no client has attached to start it. */
+async function fateOf(api: ApiConnection, { spec, meta }: ServiceView, task?: Task): Promise<string> {
+  if (task === undefined) return `${spec.name} has not started, and will not. You can run the command again`;
+  const signal = AbortSignal.timeout(FATE_WAIT_MS);
+  const last = await api.call('task.inspect', { ref: task.id }, { signal }).catch(() => task);
+  const exitCode = last.status.container?.exitCode;
+  const isOver = hasEnded(last) && !wasCutShort(last) && !isStoppedBySwarmd(last.status);
+  // Earlier one-offs have had the same name.
+  const logs = `swarmd service logs --since ${new Date(meta.createdAt).toISOString()} ${spec.name}`;
+  return isOver && exitCode !== undefined
+    ? `${spec.name} has ended with exit code ${exitCode}. To read all its output, run "${logs}"`
+    : `${spec.name} may have done all, some or none of its work. swarmd stops a command that has lost its client, and does not run it again. ` +
+        `Before you repeat the command, read its output with "${logs}"`;
 }
 
 /** Removes an earlier one-off of that name, if it has ended. */

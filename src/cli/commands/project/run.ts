@@ -220,7 +220,7 @@ async function runOnce(
   const when = stays
     ? `${ONE_OFF_CLIENT_WAIT_MS / 1_000} seconds after the command ends`
     : 'when the command ends, as with --rm';
-  if (flags.rm !== true) printError(cli, `note: the container and its logs are removed ${when}`);
+  if (flags.rm !== true) printError(cli, `note: the container is removed ${when}`);
   const removal = flags.rm === true ? { [AUTO_REMOVE_LABEL]: 'true' } : {};
   if (flags.detach === true)
     return await withOneOff(cli, api, withLabels(job, removal), { ...flags, stays }, async (task) => {
