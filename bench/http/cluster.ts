@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { Daemon } from '../../test/e2e/lib/daemon.ts';
 import { type Host, makeTestBed, type TestBed } from '../../test/e2e/lib/hosts.ts';
+import { swarmdCommand } from '../../test/support/swarmd-command.ts';
 import { waitFor } from '../../test/support/wait.ts';
 import { projectRoot } from '../../tools/imports/check.ts';
 
@@ -19,9 +20,10 @@ export interface HttpCluster {
 export async function withCluster(
   nodes: number,
   work: (cluster: HttpCluster) => Promise<void>,
+  command = swarmdCommand,
 ): Promise<void> {
   const bed = await makeTestBed({ hosts: nodes });
-  const daemons = bed.hosts.map((host) => new Daemon(host, 'node'));
+  const daemons = bed.hosts.map((host) => Object.assign(new Daemon(host, 'node'), { command }));
   const [host, manager] = [bed.hosts[0] as Host, daemons[0] as Daemon];
   const flagsOf = ({ address }: Host): string[] => ['--advertise-addr', address, '--engine-host', 'none'];
   try {

@@ -13,6 +13,7 @@ import { canRunEngine, endOnSignals } from '../lib/bed.ts';
 import { print, printHeading } from '../lib/results.ts';
 import { withCluster } from './cluster.ts';
 import { compareIdleConnections, measureChanges, measureLosses, measureMemory } from './operation.ts';
+import { compareWithRelease } from './release.ts';
 import { compareRouteCounts, compareRouters } from './throughput.ts';
 
 const { values, positionals } = parseArgs({
@@ -34,6 +35,7 @@ const settings = {
 const parts: Readonly<Record<string, () => Promise<void>>> = {
   routers: () => withCluster(1, (cluster) => compareRouters(cluster, settings)),
   routes: () => withCluster(1, (cluster) => compareRouteCounts(cluster, settings)),
+  release: () => compareWithRelease(settings),
   changes: () => withCluster(3, measureChanges),
   losses: () => withCluster(3, measureLosses),
   memory: () => withCluster(1, measureMemory),

@@ -17,9 +17,9 @@ type Sample = LoadResult & { readonly cpuMicroseconds: number };
 
 const ROUTES = 1_000;
 /** V8 takes this long to optimize the router on a busy machine. All routers get the same. */
-const WARM_UP_SECONDS = 10;
+export const WARM_UP_SECONDS = 10;
 
-export async function sample(pid: number, run: () => Promise<LoadResult>): Promise<Sample> {
+async function sample(pid: number, run: () => Promise<LoadResult>): Promise<Sample> {
   const before = cpuSeconds(pid);
   const result = await run();
   return { ...result, cpuMicroseconds: ((cpuSeconds(pid) - before) / result.requests) * 1e6 };

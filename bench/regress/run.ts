@@ -28,7 +28,6 @@ const SUITES: readonly string[] = [
   'images',
   'kubernetes',
   'raft',
-  'router',
 ];
 
 /** Each measurement has a process of its own, so that none inherits the heap or the timers of another. */
