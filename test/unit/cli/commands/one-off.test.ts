@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { withOneOff } from '../../../../src/cli/commands/project/one-off.ts';
 import { withAdviceFlags } from '../../../../src/cli/output/advice.ts';
-import { codedError } from '../../../../src/model/status/task-codes.ts';
+import { codedError } from '../../../../src/model/status/texts.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { aService, aServiceSpec, aTask } from '../../../support/fixtures/builders.ts';
 
