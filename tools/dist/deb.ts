@@ -71,9 +71,16 @@ async function dataEntries({ binary, version, licenses }: DebOptions): Promise<E
     entry('/usr/share/doc/swarmd/copyright', readProgramFile('packaging/deb/copyright')),
     entry('/usr/share/doc/swarmd/third-party-licenses.gz', compress(licenses)),
     entry('/usr/share/doc/swarmd/changelog.gz', compress(debianChangelog(version))),
-    entry('/usr/share/doc/swarmd/NEWS.gz', compress(readProgramFile('CHANGELOG.md'))),
+    entry('/usr/share/doc/swarmd/NEWS.gz', compress(releaseNotes())),
     entry('/usr/share/lintian/overrides/swarmd', readProgramFile('packaging/deb/lintian-overrides')),
   ];
+}
+
+/** The changelog, then the pages of the earlier releases, newest first: an upgrade may skip a release. */
+function releaseNotes(): string {
+  const changelog = readProgramFile('CHANGELOG.md');
+  const earlier = new Set(changelog.match(/docs\/releases\/[\d.]+md/g));
+  return [changelog, ...[...earlier].map((page) => readProgramFile(page))].join('\n');
 }
 
 /** One entry in Debian's format, dated SOURCE_DATE_EPOCH or now. */

@@ -129,7 +129,7 @@ describe('the documentation', () => {
 
   it('has every page in its index, under a name in lower case', () => {
     const index = pages.find(({ path }) => path === 'docs/README.md') ?? assert.fail();
-    const listed = captures(index.text, /\]\(([a-z/-]+(?:README)?\.md)\)/g).map((link) => `docs/${link}`);
+    const listed = captures(index.text, /\]\(([a-z\d./-]+(?:README)?\.md)\)/g).map((link) => `docs/${link}`);
     const manual = pages
       .map(({ path }) => path)
       .filter((path) => /^docs\/(?!README|internals\/adr)/.test(path));
