@@ -101,6 +101,8 @@ export interface MemberStatus {
   readonly delayMs?: number;
   /** The restarts that count against the restart policy. */
   readonly attempts?: number;
+  /** Their times, if the policy has a window. Only the node keeps them. */
+  readonly attemptTimes?: readonly number[];
   /** Set once the container has got another image in place. */
   readonly image?: string;
   /** The current or last run, and the one before it. */

@@ -79,8 +79,3 @@ export function isStarting(spec: TaskSpec, status: TaskStatus): boolean {
   const { state } = status;
   return state === 'starting' || (state === 'running' && wholeMember(spec, status)?.isReady === false);
 }
-
-/** The attempts of its restart policy that the task has used up on its node. */
-export function attemptsInPlace({ members }: TaskStatus): number {
-  return members?.[0]?.attempts ?? 0;
-}

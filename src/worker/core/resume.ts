@@ -16,7 +16,7 @@ import { allMounts } from '../../model/pod.ts';
 import type { EndpointRecord } from '../../model/session/messages.ts';
 import { isOneOff } from '../../model/stack/one-off.ts';
 import { taskName } from '../../model/task-template.ts';
-import { attemptsInPlace } from '../../model/status/restarts.ts';
+import { attemptsLeft, attemptsOfSlot } from '../../model/workload/restart-budget.ts';
 import { isKeptUnhealthy } from '../../model/workload/unhealthy.ts';
 import { hasSameTarget } from '../../model/variables/node-ports.ts';
 import { hasEnded } from '../../model/task-state.ts';
@@ -105,13 +105,13 @@ function hasAnonymousVolume({ observed, status }: LocalTask, { spec }: Task): bo
 /** Why an interrupted task stays down; null if it is resumed. */
 function obstacle(local: LocalTask & { readonly task: Task }): string | null {
   const { task, resumes = 0, status } = local;
-  const { condition, maxAttempts } = task.spec.restart;
+  const { restart } = task.spec;
   if (task.desiredState !== 'running' || local.isForgotten) return 'it was being stopped';
   const reason = overlapRisk(task) ?? dataRisk(local) ?? missingInput(task, mayBeginAnew(local));
   if (reason !== null || mayBeginAnew(local)) return reason;
   if (hasAnonymousVolume(local, task)) return 'it has an anonymous volume, which a new container would lose';
-  if (condition === 'none') return 'its restart policy is none';
-  if (maxAttempts > 0 && (task.restarts?.count ?? 0) + attemptsInPlace(status) + resumes >= maxAttempts)
+  if (restart.condition === 'none') return 'its restart policy is none';
+  if (attemptsLeft(restart, attemptsOfSlot(task, status), status.at) <= resumes)
     return 'its restart policy allows no further attempt';
   return resumes < RESUMES_MAX
     ? null

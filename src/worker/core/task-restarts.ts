@@ -20,6 +20,13 @@ import { hasEnded } from '../../model/task-state.ts';
 import { delayInPlaceMs, GOOD_RUN_MS, type TaskInPlace } from '../../model/workload/in-place.ts';
 import { endsOneShot } from '../../model/workload/one-shot.ts';
 import {
+  attemptsInPlace,
+  attemptsLeft,
+  attemptsOfSlot,
+  storedAttempts,
+  withAttempt,
+} from '../../model/workload/restart-budget.ts';
+import {
   type Advance,
   DRAIN_MS,
   isBefore,
@@ -88,12 +95,15 @@ function asked(
 
 function afterExit(
   local: LocalTask,
-  { spec: { restart: policy }, inPlace = {}, restarts: earlier }: TaskInPlace,
+  task: TaskInPlace,
   { exitsInRow: earlierExits = 0, ...member }: MemberStatus,
   seen: Observation,
   context: StepContext,
 ): Advance | undefined {
-  const { startedAtMs = context.nowMs, finishedAtMs = context.nowMs } = seen;
+  const { nowMs } = context;
+  const { inPlace = {} } = task;
+  const policy = task.spec.restart;
+  const { startedAtMs = nowMs, finishedAtMs = nowMs } = seen;
   const ranMs = finishedAtMs - startedAtMs;
   const exit = { code: seen.container.exitCode ?? 0, reason: seen.error };
   const isSuccess = hasSucceeded(seen);
@@ -102,11 +112,14 @@ function afterExit(
   // What has been restarted before has shown that it is a server.
   if (exit.code !== 0 && endsOneShot(inPlace.oneShot, exit, memberOf(local) ? Infinity : ranMs))
     return undefined;
-  const { maxAttempts, windowMs } = policy;
-  const used = windowMs > 0 && ranMs >= windowMs ? 0 : (member.attempts ?? 0);
-  const attempts = seen.wasInterrupted ? used : used + 1;
-  if (maxAttempts > 0 && attempts + (windowMs > 0 ? 0 : (earlier?.count ?? 0)) > maxAttempts)
+  if (!seen.wasInterrupted && attemptsLeft(policy, attemptsOfSlot(task, local.status), nowMs) <= 0)
     return undefined;
+  const made = attemptsInPlace(local.status);
+  const attempts = storedAttempts(
+    policy,
+    seen.wasInterrupted ? made : withAttempt(policy, made, nowMs),
+    nowMs,
+  );
   const { restarts, delayMs: lastMs = 0 } = member;
   const resetMs = isSuccess ? GOOD_RUN_MS : (policy.backoff?.resetAfterMs ?? RESTART_RESET_MS);
   const streak = ranMs >= resetMs || seen.wasInterrupted ? 0 : earlierExits;
@@ -120,7 +133,7 @@ function afterExit(
   const cause = seen.reason ?? exitText('the container', exit.code, exit.reason);
   // An interruption says nothing about the program, so it must not fail an update.
   const crashes = !seen.wasInterrupted && { exitsInRow };
-  const next = { ...member, ...crashes, state: 'backoff', delayMs, attempts } as const;
+  const next = { ...member, ...crashes, ...attempts, state: 'backoff', delayMs } as const;
   return down(
     local,
     next,

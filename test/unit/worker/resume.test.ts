@@ -171,6 +171,7 @@ test('without a leader the safe tasks start again, and the others are named with
   const safe = [
     ran(),
     ran({ slot: 0, spec: restart({ condition: 'on-failure' }) }),
+    ran({ spec: restart({ maxAttempts: 1, windowMs: 1_000 }), restarts: { count: 1, times: [-1_000] } }),
     ran({ container: { mounts: [{ ...volume, source: 'scratch', volume: { scope: 'task' } }] } }),
   ];
   const node = await reboot(t, [...safe, ...held.map(([task]) => task)]);

@@ -10,6 +10,8 @@ import { mayRestart } from '../../../src/manager/planning/replacement/restart-po
 import type { Observation, Operation, WorkerEvent } from '../../../src/worker/core/local-task.ts';
 import { initialWorkerState, reconcile } from '../../../src/worker/core/reconcile.ts';
 import { unstartedTasks } from '../../../src/worker/core/resume.ts';
+import { FakeCluster } from '../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../support/fixtures/planner.ts';
 import { makeTask } from '../../support/fixtures/worker.ts';
 import { advance } from '../../../src/worker/core/task-step.ts';
 
@@ -164,6 +166,74 @@ test('the node and the managers count the same attempts', () => {
     }
     assert.deepEqual([node.starts.length, node.status(task).state], [3, 'failed']);
     assert.equal(mayRestart({ ...task, status: node.status(task) }, 'ended'), false);
+  }
+});
+
+/** The task as the managers store it, whose clock is a day ahead of the node's. */
+function asStored(node: Node, task: Task): Task {
+  const { members = [], ...status } = node.status(task);
+  return {
+    ...task,
+    meta: { ...task.meta, updatedAt: node.nowMs + 86_400_000 },
+    status: { ...status, members: members.map(({ attemptTimes: _times, ...member }) => member) },
+  };
+}
+
+test('a window slides, for restarts in place as for replacements', () => {
+  for (const [everyMs, starts] of [
+    [20_000, 11],
+    [15_000, 3],
+  ] as const) {
+    const task = kept({ maxAttempts: 2, windowMs: 35_000, delayMs: 1_000 });
+    const node = new Node(task);
+    const cluster = new FakeCluster({ nodes: 1 });
+    cluster.create({ task: makeTaskSpec({ restart: task.spec.restart }) });
+    cluster.settle();
+    let tasks = 1;
+    for (let crash = 0; crash < 10; crash++) {
+      if (node.status(task).state === 'running') node.exit(task, 1);
+      if (node.status(task).state === 'failed')
+        assert.equal(mayRestart(asStored(node, task), 'ended'), false);
+      node.pass(everyMs);
+      for (const one of cluster.up()) cluster.report(one, 'failed');
+      cluster.advance(everyMs);
+      tasks += cluster.up().length;
+    }
+    assert.deepEqual([node.starts.length, tasks], [starts, starts]);
+  }
+});
+
+test('restarts in place leave the window of the managers too', () => {
+  for (const [ranMs, isReplaced] of [
+    [30_000, false],
+    [40_000, true],
+  ] as const) {
+    const task = kept({ maxAttempts: 1, windowMs: 35_000 });
+    const node = new Node(task);
+    node.exit(task, 1);
+    node.pass(ranMs);
+    node.containers.clear();
+    node.send({ kind: 'changed', taskId: task.id });
+    assert.equal(node.status(task).state, 'failed');
+    assert.equal(mayRestart(asStored(node, task), 'ended'), isReplaced);
+  }
+});
+
+test('attempts that a node stored without their times count until a run outlasts the window', () => {
+  for (const [ranMs, state] of [
+    [30_000, 'failed'],
+    [40_000, 'running'],
+  ] as const) {
+    const task = kept({ maxAttempts: 1, windowMs: 35_000 });
+    const node = new Node(task);
+    node.exit(task, 1);
+    node.pass(ranMs);
+    const { status } = asStored(node, task);
+    node.state = initialWorkerState();
+    node.send({ kind: 'restored', tasks: [{ task, status }] });
+    node.assign(task);
+    node.exit(task, 1);
+    assert.equal(node.status(task).state, state);
   }
 });
 

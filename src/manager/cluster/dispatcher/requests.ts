@@ -232,7 +232,7 @@ const memberRun = openObject<MemberRun>({
   message: ifValid(truncated(MESSAGE_BYTES_MAX)),
 }).overwrite(compact);
 
-const memberStatus = openObject<MemberStatus>({
+const memberStatus = openObject<Omit<MemberStatus, 'attemptTimes'>>({
   name: text,
   state: z.enum(['waiting', 'running', 'backoff', 'ended']),
   isReady: z.boolean(),
