@@ -1,5 +1,5 @@
 /**
- * Time of the leader's control loop in a large cluster: whole iterations of src/manager/planning/forecast/planner-chain.ts and
+ * Time of the leader's control loop in a large cluster: whole iterations of src/manager/planning/planners.ts and
  * the application of their plans, without log and network.
  *
  * `npm run bench -- control-loop [--runs 3] [--nodes 1000] [--services 100] [--replicas 100] [--scale 1000]
@@ -8,7 +8,7 @@
 import { parseArgs } from 'node:util';
 import { seededRandom } from '../test/support/fakes/seeded-random.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../src/base/feature-level.ts';
-import { planners } from '../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../src/manager/planning/planners.ts';
 import type { Action } from '../src/manager/state/actions.ts';
 import { dirtySetOf } from '../src/manager/state/dirty-set.ts';
 import type { Store } from '../src/manager/state/store.ts';

@@ -27,7 +27,7 @@ import { notLeading } from './cluster/dispatcher/responses.ts';
 import { type DispatcherDependencies, DispatcherServer } from './cluster/dispatcher/server.ts';
 import { Following } from './controllers/follow/following.ts';
 import type { Repositories } from './calls/repositories.ts';
-import { planners } from './planning/forecast/planner-chain.ts';
+import { planners } from './planning/planners.ts';
 import { FrameworkLeader } from './controllers/frameworks/leader.ts';
 import { ImageKeeper } from './controllers/images/keeper.ts';
 import { finishRotation } from './api/root-rotation.ts';

@@ -2,7 +2,7 @@
  * The means to patch a defect into the code under test. Each returns the function that undoes it. None
  * depends on the text of the source, so a mutant outlasts a restructuring.
  */
-import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../src/manager/planning/planners.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
 import { Store } from '../../src/manager/state/store.ts';
 import type { Planner } from '../../src/manager/state/planner.ts';

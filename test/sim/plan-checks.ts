@@ -9,7 +9,7 @@
  * A plan is committed some entries after the state that it was made for, when a node may have been drained
  * meanwhile. So it is judged by that state, and each committed assignment must be one that was judged.
  */
-import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../src/manager/planning/planners.ts';
 import type { Action, Change } from '../../src/manager/state/actions.ts';
 import type { PlanContext } from '../../src/manager/state/planner.ts';
 import type { StateView } from '../../src/manager/state/view.ts';

@@ -15,7 +15,7 @@ import { eventsOf } from '../../src/manager/api/events.ts';
 import { isLeaderMethod, runMethod } from '../../src/manager/api/methods.ts';
 import type { Repositories } from '../../src/manager/calls/repositories.ts';
 import { initialActions } from '../../src/manager/cluster/initial-state.ts';
-import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../src/manager/planning/planners.ts';
 import { isForOwnContainers } from '../../src/manager/api/container-attachments.ts';
 import { type Caller, LOCAL_ADMIN } from '../../src/model/access/caller.ts';
 import type { InfoView, ServiceLogBatch } from '../../src/model/api.ts';

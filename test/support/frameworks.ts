@@ -7,7 +7,7 @@ import type { SwarmdError } from '../../src/base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import { runMethod } from '../../src/manager/api/methods.ts';
 import { ControlLoop } from '../../src/manager/planning/control-loop.ts';
-import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../src/manager/planning/planners.ts';
 import { FrameworkLeader, type Subscription } from '../../src/manager/controllers/frameworks/leader.ts';
 import { subscribe } from '../../src/manager/controllers/frameworks/subscribe.ts';
 import { type Caller, LOCAL_ADMIN } from '../../src/model/access/caller.ts';

@@ -181,8 +181,8 @@ export const importRules: readonly ImportRule[] = [
   },
   // The chain of all planners, run by the control loop and on a tentative copy.
   {
-    files: ['manager/planning/{forecast,volumes}/**'],
-    mayImport: [...PLANNERS, 'manager/admission/volume-origins.ts'],
+    files: ['manager/planning/planners.ts', 'manager/planning/{forecast,volumes}/**'],
+    mayImport: [...PLANNERS, 'manager/planning/planners.ts', 'manager/admission/volume-origins.ts'],
     pure: true,
   },
   { files: PLACEMENT, mayImport: [...STATE, ...PLACEMENT], pure: true },

@@ -21,7 +21,7 @@ import {
   type TaskState,
   taskStateRank,
 } from '../../../src/model/task-state.ts';
-import { planners } from '../../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../../src/manager/planning/planners.ts';
 import { holdStart } from '../../../src/manager/planning/orchestrator/hold.ts';
 import { scheduled } from '../../../src/manager/planning/orchestrator/schedules.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';

@@ -4,7 +4,7 @@
  */
 import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { explainService } from '../../../src/manager/planning/forecast/explain.ts';
-import { planners } from '../../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../../src/manager/planning/planners.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import { startUpdate } from '../../../src/manager/planning/update/start.ts';
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';

@@ -12,7 +12,7 @@ import type { Action, Refusal } from '../../state/actions.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import { earlier } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { forecastPlanners } from './planner-chain.ts';
+import { forecastPlanners } from '../planners.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
 
 const ITERATIONS_MAX = 2_000;

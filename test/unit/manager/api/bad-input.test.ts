@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { parseReports, parseSessionRequest } from '../../../../src/manager/cluster/dispatcher/requests.ts';
-import { planners } from '../../../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../../../src/manager/planning/planners.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { dirtySetOf } from '../../../../src/manager/state/dirty-set.ts';
 import { decodeBatch, encodeBatch } from '../../../../src/manager/state/codec.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
 import { seededRandom } from '../../../support/fakes/seeded-random.ts';
-import { planners } from '../../../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../../../src/manager/planning/planners.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { dirtySetOf } from '../../../../src/manager/state/dirty-set.ts';
 import type { PlanContext } from '../../../../src/manager/state/planner.ts';

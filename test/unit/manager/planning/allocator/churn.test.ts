@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
-import { planners } from '../../../../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../../../../src/manager/planning/planners.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../../src/manager/state/store.ts';
 import { defaultRestartPolicy } from '../../../../../src/model/defaults.ts';

@@ -4,7 +4,7 @@ import test from 'node:test';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import { initialActions } from '../../../../../src/manager/cluster/initial-state.ts';
 import { sizeChecks } from '../../../../../src/manager/api/size-checks.ts';
-import { planners } from '../../../../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../../../../src/manager/planning/planners.ts';
 import { planNetworks } from '../../../../../src/manager/planning/allocator/network-allocation.ts';
 import {
   joinAddressRefusal,

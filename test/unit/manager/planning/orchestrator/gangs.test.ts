@@ -7,7 +7,7 @@ import { proposeAll } from '../../../../../src/manager/state/propose-all.ts';
 import { ControlLoop } from '../../../../../src/manager/planning/control-loop.ts';
 import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
 import { forecastChange } from '../../../../../src/manager/planning/forecast/forecast.ts';
-import { planners } from '../../../../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../../../../src/manager/planning/planners.ts';
 import { clusterUsage } from '../../../../../src/manager/planning/scheduler/usage.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
 import { defaultRestartPolicy, defaultScheduleConfig } from '../../../../../src/model/defaults.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { planners } from '../../../../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../../../../src/manager/planning/planners.ts';
 import { planReplicated } from '../../../../../src/manager/planning/orchestrator/replicated.ts';
 import { dirtyCheck } from '../../../../../src/manager/planning/update/dirty.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { planners } from '../../../../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../../../../src/manager/planning/planners.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
 import { emptyPlan } from '../../../../../src/manager/state/planner.ts';
 import type { Store } from '../../../../../src/manager/state/store.ts';

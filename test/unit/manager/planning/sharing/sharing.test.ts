@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
 import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
-import { planners } from '../../../../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../../../../src/manager/planning/planners.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
 import { dirtySetOf } from '../../../../../src/manager/state/dirty-set.ts';
 import { prepullingNode } from '../../../../../src/manager/state/prepulls.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import { deriveEvents } from '../../../../../src/manager/records/events/core/derive.ts';
-import { planners } from '../../../../../src/manager/planning/forecast/planner-chain.ts';
+import { planners } from '../../../../../src/manager/planning/planners.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../../../../../src/manager/state/codec.ts';
 import { Store, type StoreContents } from '../../../../../src/manager/state/store.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
