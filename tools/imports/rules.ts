@@ -181,7 +181,7 @@ export const importRules: readonly ImportRule[] = [
   },
   // The chain of all planners, run by the control loop and on a tentative copy.
   {
-    files: ['manager/planning/planners.ts', 'manager/planning/{forecast,volumes}/**'],
+    files: ['manager/planning/{phases,planners}.ts', 'manager/planning/{forecast,volumes}/**'],
     mayImport: [...PLANNERS, 'manager/planning/planners.ts', 'manager/admission/volume-origins.ts'],
     pure: true,
   },

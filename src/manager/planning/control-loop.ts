@@ -10,7 +10,7 @@ import { errorMessage } from '../../base/errors.ts';
 import type { LogFields, Logger } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
 import type { Proposer } from '../state/actions.ts';
-import type { NamedPlanner } from './planners.ts';
+import type { NamedPlanner } from './phases.ts';
 import { type DirtySet, dirtySetOf } from '../state/dirty-set.ts';
 import { byNode, gangsLast } from '../state/action-order.ts';
 import { hasJumped, type LogClock, withReading } from '../state/log-clock.ts';

@@ -5,7 +5,7 @@ import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { ControlLoop } from '../../../../src/manager/planning/control-loop.ts';
 import type { ServiceId } from '../../../../src/model/ids.ts';
-import type { NamedPlanner } from '../../../../src/manager/planning/planners.ts';
+import type { NamedPlanner } from '../../../../src/manager/planning/phases.ts';
 import { type Action, BATCH_ACTIONS_MAX } from '../../../../src/manager/state/actions.ts';
 import type { LogClock } from '../../../../src/manager/state/log-clock.ts';
 import { emptyPlan, type Plan, type Planner } from '../../../../src/manager/state/planner.ts';
