@@ -89,7 +89,7 @@ export const importRules: readonly ImportRule[] = [
     mayImportTypes: ['raft/types.ts'],
   },
   {
-    files: ['manager/api/methods.ts', 'compat/api/**'],
+    files: ['manager/api/{doctor,methods}.ts', 'compat/api/**'],
     mayImport: [...LEAVES, 'manager/*/**', 'compat/api/**'],
   },
   {

@@ -131,8 +131,10 @@ async function examine(
   }));
   // Loaded on demand: most clusters are never examined.
   const { sizeChecks } = await import('./size-checks.ts');
+  const { upgradeChecks } = await import('../../compat/api/upgrade-checks.ts');
   const checks = [
     ...dataChecks(context.view, context.nowMs()),
+    ...upgradeChecks(context.view),
     ...overlaps,
     ...sizeChecks(context.view),
     ...troubleChecks(nodes, context.nowMs()),

@@ -2,12 +2,18 @@
  * Routes that take the TLS of their host as other routes have set it (ADR 185). A host has one kind of TLS and one
  * certificate. A route that serves both schemes and names no certificate insists on neither.
  */
-import { differInTls, type RouteConfig } from './route.ts';
+import { ANY_HOST, isAddressHost } from './normalize.ts';
+import { CHALLENGE_PATH, differInTls, type RouteConfig } from './route.ts';
 
 type Route = Pick<RouteConfig, 'scheme' | 'alsoHttp' | 'certificate'>;
 
 export function followsHostTls({ scheme, alsoHttp, certificate }: Route): boolean {
   return scheme === 'https' && alsoHttp === true && certificate === undefined;
+}
+
+/** An HTTPS host is selected by its server name, which an address lacks. A CA asks for its challenges over plain HTTP. */
+export function canHaveHttps(host: string, path: string): boolean {
+  return !isAddressHost(host) && host !== ANY_HOST && !`${path}/`.startsWith(CHALLENGE_PATH);
 }
 
 /** Whether the routes that follow the TLS of this route's host depend on it. */

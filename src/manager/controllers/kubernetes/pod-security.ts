@@ -31,6 +31,14 @@ function verdictOn(workload: KubernetesObject, namespace: KubernetesObject, mode
   return found.length === 0 ? [] : [`PodSecurity "${standard.name}": ${found.join(', ')}`];
 }
 
+/** Whether it is a workload that runs only because it is older than its namespace's label. */
+export function violatesEnforcedStandard(view: StateView, object: KubernetesObject): boolean {
+  return (
+    workloadKinds.has(object.kind) &&
+    namespacesOver(view, object).some((namespace) => verdictOn(object, namespace, 'enforce').length > 0)
+  );
+}
+
 /**
  * Throws if `written` is refused, and otherwise returns its warnings.
  * @param objects those of its stack after the change.

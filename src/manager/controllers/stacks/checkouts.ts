@@ -4,6 +4,7 @@ import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { SourceSpec } from '../../../model/follow/source.ts';
 import type { VolumeLocation } from '../../../model/objects.ts';
 import { volumeName } from '../../../model/placement/local-volumes.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackTarget } from '../../../model/stack/api.ts';
 import { programOf } from '../../../model/stack/environment-guard.ts';
 import type { FormerOrigin, Stack } from '../../../model/stack/objects.ts';
@@ -111,6 +112,14 @@ export function formerOrigin(view: StateView, stack: string): FormerOrigin | nul
   return data.length === 0 ? null : (originOf(view, stack, leftOrigin(stack, data)) ?? null);
 }
 
+/** Whether the service belongs to a project that follows no repository, and that no `up` has marked yet. */
+export function isUnmarkedProject(view: StateView, spec: ServiceSpec): boolean {
+  if (!traitsOf(spec).isCheckedForRenames) return false;
+  const name = stackOf(spec);
+  const { checkouts, deployedFrom } = view.get('stack', name) ?? {};
+  return (checkouts ?? deployedFrom ?? view.get('source', name)) === undefined;
+}
+
 /** The projects that no `up` has marked yet. After `down`, only the key of a volume leads to one. */
 function unmarkedProjects(view: StateView, { stack, volumes }: CheckoutQuery): string[] {
   const keys = volumes.flatMap((name) => (name.startsWith(`${stack}_`) ? name.slice(stack.length) : []));
@@ -120,15 +129,9 @@ function unmarkedProjects(view: StateView, { stack, volumes }: CheckoutQuery): s
     return key === undefined ? [] : name.slice(0, -key.length);
   });
   const deployed = [...view.all('service')].flatMap(({ spec }) =>
-    traitsOf(spec).isCheckedForRenames ? stackOf(spec) : [],
+    isUnmarkedProject(view, spec) ? stackOf(spec) : [],
   );
-  return [
-    ...removed.filter((name) => view.get('stack', name) === undefined),
-    ...deployed.filter((name) => {
-      const { checkouts, deployedFrom } = view.get('stack', name) ?? {};
-      return (checkouts ?? deployedFrom ?? view.get('source', name)) === undefined;
-    }),
-  ];
+  return [...removed.filter((name) => view.get('stack', name) === undefined), ...deployed];
 }
 
 type CheckoutQuery = Required<Pick<InventoryQuery, 'stack' | 'volumes' | 'checkout'>>;

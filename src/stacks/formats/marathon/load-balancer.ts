@@ -1,6 +1,7 @@
 /** Translates service ports into published ports, and marathon-lb's `HAPROXY_*` labels into routes. */
+import { canHaveHttps } from '../../../model/routes/host-tls.ts';
 import { ANY_HOST, isAddressHost, normalizeHost, normalizePath } from '../../../model/routes/normalize.ts';
-import { CHALLENGE_PATH, type RouteConfig } from '../../../model/routes/route.ts';
+import type { RouteConfig } from '../../../model/routes/route.ts';
 import { routerDefaults } from '../../../model/routes/settings.ts';
 import type { PortConfig } from '../../../model/spec.ts';
 import type { Field } from '../field.ts';
@@ -119,8 +120,7 @@ function readRoutes(label: LabelReader, { target }: Port): RouteConfig[] {
 function schemesOf(host: string, path: string, redirects: boolean): Pick<RouteConfig, 'scheme' | 'alsoHttp'> {
   if (isAddressHost(host) || host === ANY_HOST) return { scheme: 'http' };
   if (redirects) return { scheme: 'https' };
-  // A CA asks for its challenges over plain HTTP.
-  return `${path}/`.startsWith(CHALLENGE_PATH) ? { scheme: 'http' } : { scheme: 'https', alsoHttp: true };
+  return canHaveHttps(host, path) ? { scheme: 'https', alsoHttp: true } : { scheme: 'http' };
 }
 
 /** Marathon deploys an app whatever the label says, and files often have a placeholder in it. */

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../../../../src/base/feature-level.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
 import { type ClusterExamination, DOCTOR_NODES_MAX } from '../../../../src/model/doctor.ts';
 import type { ClusterNode } from '../../../../src/model/objects.ts';
 import type { RpcConnection } from '../../../../src/rpc/types.ts';
-import { aNode } from '../../../support/fixtures/builders.ts';
+import { aCluster, aNode } from '../../../support/fixtures/builders.ts';
 import { anExamination } from '../../../support/fixtures/doctor.ts';
 import { aConnection, apiContext, MemoryLog } from '../../../support/fixtures/manager.ts';
 
@@ -95,4 +96,14 @@ test("a clock is measured against the leader's", async () => {
   );
   const result = (await run('n1')).nodes[0];
   assert.deepEqual(result?.kind === 'examined' && result.clock, { offsetMs: 1234 - log.nowMs, errorMs: 0 });
+});
+
+test('the steps of an upgrade are checked', async () => {
+  const { run, log } = await setUp(1);
+  const object = { ...aCluster(), firstLevel: LEVEL_0_4, featureLevel: LEVEL_0_5 };
+  log.apply([{ kind: 'create', table: 'cluster', object }]);
+  assert.deepEqual(
+    (await run()).checks?.map(({ id, status }) => `${id} ${status}`),
+    ['cluster.upgrade ok'],
+  );
 });

@@ -39,7 +39,7 @@ function namespaceOf({ task, selector }: ServiceSpec): string | undefined {
 }
 
 /** Whether a client has translated it from manifests, as those of 0.2.0 do. */
-function isFormer(view: StateView, { spec, pendingDelete }: Service): boolean {
+export function isFormer(view: StateView, { spec, pendingDelete }: Service): boolean {
   return (
     !pendingDelete &&
     !isOneOff(spec) &&
