@@ -142,8 +142,9 @@ describe('the documentation', () => {
   it('names only paths that exist', () => assert.deepEqual(problems(missingPaths), []));
 
   it('gives each guarantee a limit and a test', () => {
-    const page = pages.find(({ path }) => path === 'docs/concepts/guarantees.md') ?? assert.fail();
-    assert.deepEqual(incompletePromises(page), []);
+    const promises = pages.filter(({ path }) => path.includes('/guarantees'));
+    assert.ok(promises.length > 1);
+    assert.deepEqual(promises.flatMap(incompletePromises), []);
   });
 
   it('shows only command lines that parse', () => {
