@@ -5,7 +5,7 @@
  * It builds the executables first; with `--sources` it runs the sources, whose commands start more slowly.
  * The update keeps no ended task, so each old container is removed while the next one starts.
  */
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,6 +23,7 @@ import { waitFor } from '../test/support/wait.ts';
 import { buildExecutable, canRunEngine, openEngineBed, openPlainBed } from './lib/bed.ts';
 import { initReady } from './lib/footprint.ts';
 import {
+  cpuSeconds,
   mebibytes,
   memoryOf,
   msText,
@@ -141,8 +142,14 @@ async function measureSearch(command: readonly string[]): Promise<void> {
   }
 }
 
-/** The time from an update's call until all its new tasks run. */
-async function measureUpdate(command: readonly string[]): Promise<Spread> {
+interface UpdateCosts {
+  /** From an update's call until all its new tasks run. */
+  readonly update: Spread;
+  /** The daemon's CPU time while the running tasks print their logs. */
+  readonly printing: Spread;
+}
+
+async function measureUpdate(command: readonly string[], keepsLogs: boolean): Promise<UpdateCosts> {
   const bed = await openEngineBed();
   try {
     const daemon = bed.daemon('update');
@@ -150,7 +157,7 @@ async function measureUpdate(command: readonly string[]): Promise<Spread> {
     await initReady(bed, daemon);
     await daemon.run('swarm', 'update', '--task-history-limit', '0');
     // A task prints only once the update is over, so that its output does not slow the update.
-    const script = `trap 'yes ${'x'.repeat(99)} | head -c ${logBytes}; echo done' USR1; trap exit TERM; while :; do sleep 1 & wait; done`;
+    const script = `trap 'yes ${'x'.repeat(99)} | head -c ${logBytes}; touch /done' USR1; trap exit TERM; while :; do sleep 1 & wait; done`;
     const flags = [
       '--replicas',
       String(REPLICAS),
@@ -160,16 +167,17 @@ async function measureUpdate(command: readonly string[]): Promise<Spread> {
       '--detach',
     ];
     await daemon.run('service', 'create', '--name', 'web', ...flags, BUSYBOX_IMAGE, 'sh', '-c', script);
-    const samples: number[] = [];
+    const [samples, printing]: [number[], number[]] = [[], []];
     for (let run = 0; run < runs; run++) {
-      for (const { id, status } of await daemon.waitForRunning('web', REPLICAS)) {
-        await delay(1_000);
-        process.kill(status.container?.pid ?? Number.NaN, 'SIGUSR1');
-        const isDone = async (): Promise<boolean> =>
-          (await daemon.run('service', 'logs', '-n1', id)).includes('done');
-        await waitFor('the output', isDone, { timeoutMs: 300_000, everyMs: 500 });
+      const tasks = await daemon.waitForRunning('web', REPLICAS);
+      await delay(1_000);
+      const cpuBefore = cpuSeconds(daemon.pid);
+      for (const pid of tasks.map(({ status }) => status.container?.pid ?? Number.NaN)) {
+        process.kill(pid, 'SIGUSR1');
+        await waitFor('the output', () => existsSync(`/proc/${pid}/root/done`), { timeoutMs: 300_000 });
       }
-      await delay(5_000);
+      await delay(1_000);
+      printing.push(1_000 * (cpuSeconds(daemon.pid) - cpuBefore));
       const { id, meta, spec, specVersion } = await daemon.call('service.inspect', { ref: 'web' });
       const next = { ...spec, task: { ...spec.task, forceUpdate: spec.task.forceUpdate + 1 } };
       const isUpdated = async (): Promise<boolean> =>
@@ -182,8 +190,12 @@ async function measureUpdate(command: readonly string[]): Promise<Spread> {
           await waitFor('the update', isUpdated, { timeoutMs: 120_000, everyMs: 10 });
         }),
       );
+      const kept = (): string[] =>
+        readdirSync(join(daemon.dataDir, 'kept-logs')).filter((name) => name.endsWith('.zst'));
+      if (keepsLogs)
+        await waitFor('the kept logs', () => kept().length === REPLICAS * (run + 1), { timeoutMs: 120_000 });
     }
-    return spreadOf(samples);
+    return { update: spreadOf(samples), printing: spreadOf(printing) };
   } finally {
     bed.close();
   }
@@ -200,9 +212,15 @@ if (isWanted('update') && canRunEngine('updates are not measured')) {
     ? commandOf(releaseTree(last))
     : [await buildExecutable(join(built, last), releaseTree(last, { withTools: true }))];
   printHeading(`an update of ${REPLICAS} tasks with ${logBytes / 1e6} MB of logs each`);
-  const [before, after] = [await measureUpdate(release), await measureUpdate(checkout)];
+  const [before, after] = [await measureUpdate(release, false), await measureUpdate(checkout, true)];
   printTable([
     ['', last, 'checkout', 'ratio'],
-    ['until all new tasks run', msText(before), msText(after), ratioText(after, before)],
+    [
+      'until all new tasks run',
+      msText(before.update),
+      msText(after.update),
+      ratioText(after.update, before.update),
+    ],
+    ["the daemon's CPU time while the tasks print", msText(before.printing), msText(after.printing), ''],
   ]);
 }

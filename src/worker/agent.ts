@@ -118,7 +118,8 @@ export class Agent {
       log: dependencies.log,
       sockets: dependencies.sockets,
       drain: dependencies.drain,
-      beforeRemove: (taskId) => dependencies.logKeeper?.save(taskId, this.#abort.signal),
+      beforeRemove: (id) =>
+        dependencies.logKeeper?.save(id, this.#abort.signal, this.#state.tasks.get(id)?.assigned),
       nodeAddress: options.nodeAddress,
       hostname: options.hostname,
       platform: () => this.#description?.platform ?? { os: '', architecture: '' },

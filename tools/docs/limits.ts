@@ -21,7 +21,7 @@ import { POD_ENTRIES_MAX } from '../../src/stacks/formats/kubernetes/workloads/w
 import { ID_LENGTH_MAX } from '../../src/stacks/formats/marathon/definitions.ts';
 import { PORTS_MAX } from '../../src/stacks/formats/marathon/ports.ts';
 import { MANIFEST_LIMITS } from '../../src/stacks/formats/syntax.ts';
-import { SAVE_MS_MAX, SAVE_SILENCE_MS } from '../../src/worker/logs/keeper.ts';
+import { HASTY_SAVE, SAVE_DEFERRAL_MS, SAVE_MS_MAX, SAVE_SILENCE_MS } from '../../src/worker/logs/keeper.ts';
 import { UNPACKED_BYTES_MAX } from '../../src/worker/runtime/artifacts/content.ts';
 import { LOG_FILE_BYTES, LOG_FILES } from '../../src/worker/runtime/docker/log-rotation.ts';
 import { DAEMON_LOG_BYTES } from '../../src/cli/daemon/log-file.ts';
@@ -659,6 +659,16 @@ const blocks: readonly string[] = [
       'time to save the logs of a task',
       `${time(SAVE_MS_MAX)}, and ${time(SAVE_SILENCE_MS)} without a line from the log driver`,
       'the task is removed all the same',
+    ],
+    [
+      'time for which saving a long log waits for tasks that start',
+      time(SAVE_DEFERRAL_MS),
+      'it goes on beside them',
+    ],
+    [
+      'kept log of a container that its own task replaces, as after a reboot without a leader',
+      `${count(HASTY_SAVE.lines)} lines, saved within ${time(HASTY_SAVE.ms)}`,
+      'its earlier lines are dropped',
     ],
     [
       'deletions of kept logs that a node can miss while it is away',

@@ -216,9 +216,11 @@ export async function* readLog(path: string, scan: Scan, signal: AbortSignal): A
   const ahead: Block[] = [];
   const scanner = new LineScanner(scan.contains ?? '');
   let isDamaged = false;
-  for (;;) {
+  for (let reading = blocks.next(); ; ) {
     signal.throwIfAborted();
-    const next = await blocks.next();
+    const next = await reading;
+    // Another thread reads while this one scans.
+    reading = blocks.next();
     if (next.done !== true && ahead.push(next.value) <= BLOCKS_AHEAD) continue;
     const block = ahead.shift();
     if (block === undefined) break;

@@ -1,8 +1,11 @@
 /**
  * Saves a task's logs before the node removes it, and gives their space back under disk pressure (ADR 186).
  *
- * Invariant: no failure to save a log keeps its task from being removed. Only the end of the worker does, and the next
- * worker saves the log again.
+ * Invariants:
+ * - No failure to save a log keeps its task from being removed. Only the end of the worker does, and the next worker
+ *   saves the log again.
+ * - Tasks that start come first. A long log waits for them, and a container that is in its own task's way loses all but
+ *   the end of its log.
  */
 import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -17,6 +20,7 @@ import type { Task } from '../../model/objects.ts';
 import { podContainers } from '../../model/pod.ts';
 import { containerIdOf } from '../../model/slots/kept-container.ts';
 import type { LogRequest } from '../../model/task-io.ts';
+import { compareTaskStates, isDesired } from '../../model/task-state.ts';
 import type { HostMonitor } from '../host-monitor.ts';
 import type { Runtime } from '../types.ts';
 import { LogWriter } from './file.ts';
@@ -26,6 +30,13 @@ import type { LogStore } from './store.ts';
 export const SAVE_MS_MAX = 5 * 60_000;
 /** How long a log driver may send nothing. */
 export const SAVE_SILENCE_MS = 30_000;
+/** How long a log gives way to tasks that start, because reading it takes a core of the engine and one of the daemon. */
+export const SAVE_DEFERRAL_MS = 30_000;
+/** What is saved of a container whose task waits for its removal, and for how long it waits. */
+export const HASTY_SAVE = { lines: 2_000, ms: 500 } as const;
+/** So much of a log is read before each look at the other tasks. */
+const TURN_CHARACTERS = 64 * 1024;
+const DEFERRAL_POLL_MS = 250;
 const SAVES_AT_ONCE = 4;
 const TIDY_INTERVAL_MS = 60_000;
 /** Under disk pressure, the disk is read again after this much was deleted. */
@@ -46,6 +57,22 @@ export interface LogKeeperDependencies {
 /** Every line of a container. With a position, even an empty one, a pod's container has its previous run too. */
 export function wholeLog({ taskId }: LogSource, container: string): LogRequest {
   return { taskId, follow: false, tail: null, sinceMs: null, after: '', ...(container && { container }) };
+}
+
+/** The saving of one container's log. */
+interface Save {
+  readonly task: Task;
+  readonly source: LogSource;
+  readonly container: string;
+  readonly tail: number | null;
+  /** On the monotonic clock. */
+  readonly defersUntilMs: number;
+}
+
+/** Whether the task is on its way to running, or stops, as to make room for its successor. */
+function isInTransition(task: Task): boolean {
+  const order = compareTaskStates(task.status.state, 'running');
+  return isDesired(task) ? order < 0 : order === 0;
 }
 
 export class LogKeeper {
@@ -77,8 +104,11 @@ export class LogKeeper {
       log.warn('the disk is low; deleted logs of removed tasks', { bytes: bytes - store.bytes });
   }
 
-  /** Call it before the task's containers are removed. It rejects only if `signal` aborts. */
-  async save(taskId: string, signal: AbortSignal): Promise<void> {
+  /**
+   * Call it before the task's containers are removed. It rejects only if `signal` aborts.
+   * @param isAwaited whether the task goes on after the removal, as with a new container.
+   */
+  async save(taskId: string, signal: AbortSignal, isAwaited = false): Promise<void> {
     const { store, clock, log, tasks } = this.dependencies;
     const task = tasks().find(({ id }) => id === taskId);
     if (task === undefined || (!mayHaveLogs(task) && containerIdOf(task) === '')) return;
@@ -89,12 +119,17 @@ export class LogKeeper {
       (other) => containerIdOf(other) === source.containerId && other.meta.createdAt > source.createdAt,
     );
     if (isPassedOn) return;
-    using limit = timeLimit(clock, SAVE_MS_MAX, () => new SwarmdError('TIMEOUT', 'it took too long'), signal);
+    const pace = isAwaited
+      ? { tail: HASTY_SAVE.lines, defersUntilMs: 0 }
+      : { tail: null, defersUntilMs: clock.monotonicMs() + SAVE_DEFERRAL_MS };
+    const limitMs = isAwaited ? HASTY_SAVE.ms : SAVE_MS_MAX;
+    using limit = timeLimit(clock, limitMs, () => new SwarmdError('TIMEOUT', 'it took too long'), signal);
     for (const container of ['', ...podContainers(task.spec).map(({ name }) => name)]) {
       try {
-        await abortable(limit.signal, (inner) =>
-          this.#saves.run(inner, () => this.#saveContainer(task, source, container, inner)),
-        );
+        await abortable(limit.signal, (inner) => {
+          const work = (): Promise<void> => this.#saveContainer({ task, source, container, ...pace }, inner);
+          return isAwaited ? work() : this.#saves.run(inner, work);
+        });
       } catch (error) {
         signal.throwIfAborted();
         // A pod may have ended before this container was created.
@@ -119,7 +154,8 @@ export class LogKeeper {
     return false;
   }
 
-  async #saveContainer(task: Task, source: LogSource, container: string, signal: AbortSignal): Promise<void> {
+  async #saveContainer(save: Save, signal: AbortSignal): Promise<void> {
+    const { task, source, container } = save;
     const { store, clock, runtimes } = this.dependencies;
     const runtime = runtimes.find(({ kind }) => kind === task.spec.runtime);
     await store.settled;
@@ -134,7 +170,7 @@ export class LogKeeper {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
       await using file = await open(temporary, 'w', 0o600);
       const writer = new LogWriter(file, description);
-      const outcome = await this.#copy(runtime, source, container, writer, signal).catch((error: unknown) =>
+      const outcome = await this.#copy(runtime, save, writer, signal).catch((error: unknown) =>
         toSwarmdError(error, 'RUNTIME'),
       );
       signal.throwIfAborted();
@@ -151,11 +187,11 @@ export class LogKeeper {
 
   async #copy(
     runtime: LogRuntime,
-    source: LogSource,
-    container: string,
+    save: Save,
     writer: LogWriter,
     signal: AbortSignal,
   ): Promise<'unwanted' | null> {
+    const { source, container, tail } = save;
     const { store, clock } = this.dependencies;
     const stop = new AbortController();
     const either = AbortSignal.any([signal, stop.signal]);
@@ -164,27 +200,42 @@ export class LogKeeper {
       using limit = timeLimit(clock, SAVE_SILENCE_MS, silent, signal);
       return await abortable(limit.signal, work);
     };
-    const request = { ...wholeLog(source, container), details: true };
+    const request = { ...wholeLog(source, container), tail, details: true };
     const batches = runtime.logs(request, either)[Symbol.asyncIterator]();
     try {
-      let isTrimmed = await promptly(async () => await runtime.isLogTrimmed?.(request, either));
+      const isTrimmed = await promptly(async () => await runtime.isLogTrimmed?.(request, either));
+      let [firstMs, lines, characters] = [0, 0, 0];
       for (;;) {
         const next = await promptly(() => batches.next());
-        if (next.done === true) return null;
+        if (next.done === true) break;
         if (!this.#isWanted(source)) return 'unwanted';
         const { records } = next.value;
-        if (isTrimmed === true) void store.lose(source, records[0]?.atMs ?? 0);
-        isTrimmed = false;
+        if (lines === 0) firstMs = records[0]?.atMs ?? 0;
+        if (lines === 0 && isTrimmed === true) void store.lose(source, firstMs);
+        lines += records.length;
         // One log must not take the whole budget, and its last lines are worth more than its first.
         if (writer.bytes > (store.policy?.maxBytes ?? 0) / 2) {
           void store.lose(source, writer.span.lastMs);
           await writer.discard();
         }
         await writer.add(records);
+        characters += records.reduce((sum, { line }) => sum + line.length + 1, 0);
+        if (characters < TURN_CHARACTERS) continue;
+        characters = 0;
+        await this.#giveWay(save, signal);
       }
+      if (lines >= (tail ?? Infinity)) void store.lose(source, firstMs);
+      return null;
     } finally {
       stop.abort();
       batches.return?.().catch(() => {});
     }
+  }
+
+  /** A log that nobody reads costs the engine nothing. */
+  async #giveWay({ source, defersUntilMs }: Save, signal: AbortSignal): Promise<void> {
+    const { clock, tasks } = this.dependencies;
+    while (clock.monotonicMs() < defersUntilMs && tasks().some(isInTransition) && this.#isWanted(source))
+      await sleep(clock, DEFERRAL_POLL_MS, signal);
   }
 }

@@ -3,17 +3,20 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { inTimeOrder } from '../../../src/base/time-order.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { lineFilter } from '../../../src/model/log-filter.ts';
 import { defaultLogRetention } from '../../../src/model/logs/retention.ts';
 import type { LogSearch } from '../../../src/model/logs/search.ts';
 import type { LogBatch, LogRecord } from '../../../src/model/task-io.ts';
-import { SAVE_SILENCE_MS } from '../../../src/worker/logs/keeper.ts';
+import type { TaskState } from '../../../src/model/task-state.ts';
+import { HASTY_SAVE, SAVE_DEFERRAL_MS, SAVE_SILENCE_MS } from '../../../src/worker/logs/keeper.ts';
 import { LOG_LINE_BYTES_MAX, logRecord, splitLines } from '../../../src/worker/runtime/log-lines.ts';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
-import { aTaskSpec } from '../../support/fixtures/builders.ts';
+import { aTask, aTaskSpec } from '../../support/fixtures/builders.ts';
 import { aLoggingTask, lineAt, LoggingNode } from '../../support/fixtures/kept-logs.ts';
+import { waitFor } from '../../support/wait.ts';
 
 const NOW = 1_000_000;
 const MIB = 2 ** 20;
@@ -242,6 +245,49 @@ test('a driver that fails or hangs blocks no removal, and what it has sent is ke
     const { times, completeFromMs } = await search(node);
     assert.deepEqual([times, completeFromMs], [[1], clock.nowMs()]);
   }
+});
+
+test('a long log waits for a task that starts, though not for ever, and a short one does not', async () => {
+  for (const starts of [true, false]) {
+    const clock = new ManualClock(NOW);
+    using node = await new LoggingNode(clock).start();
+    const successor = (state: TaskState): void =>
+      void node.tasks.set('next', aTask('next', 'other', state, { desiredState: 'running' }));
+    successor('starting');
+    await node.runAndRemove(aLoggingTask('short'), [lineAt(1)]);
+    let batches = 0;
+    node.run(aLoggingTask('long'), async function* (): AsyncGenerator<LogBatch> {
+      while (batches < 3) yield await Promise.resolve({ records: noise(100 * ++batches, 100), position: '' });
+    });
+    const removed = node.remove('long');
+    await waitFor('the first batch', () => batches > 0);
+    // Nothing but promises lies between a batch and the next.
+    await setImmediate();
+    assert.equal(batches, 1);
+    if (starts) successor('running');
+    clock.advance(starts ? 1_000 : SAVE_DEFERRAL_MS);
+    await removed;
+    node.tasks.clear();
+    assert.equal((await search(node)).times.length, 301);
+  }
+});
+
+test('a task that needs its container removed waits only for the end of the log, and briefly', async () => {
+  const clock = new ManualClock(NOW);
+  using node = await new LoggingNode(clock).start();
+  const { signal } = new AbortController();
+  node.tasks.set('next', aTask('next', 'other', 'starting', { desiredState: 'running' }));
+  node.run(aLoggingTask('t1'), noise(1, HASTY_SAVE.lines + 500));
+  await node.remove('t1', signal, true);
+  node.tasks.clear();
+  const { times, completeFromMs } = await search(node);
+  assert.deepEqual([times.length, times[0], completeFromMs], [HASTY_SAVE.lines, 501, 501]);
+  node.run(aLoggingTask('t2'), async function* (): AsyncGenerator<LogBatch> {
+    clock.advance(HASTY_SAVE.ms);
+    yield await new Promise<never>(() => {});
+  });
+  await node.remove('t2', signal, true);
+  assert.equal((await search(node)).completeFromMs, clock.nowMs());
 });
 
 test('a worker that stops does not remove the task, and the next one saves the whole log', async () => {
