@@ -1,9 +1,10 @@
 /** Generates the OpenAPI document of swarmd's own API from the schemas that validate its parameters. */
 import { errorCodes } from '../base/errors.ts';
 import { paramsSchema } from '../model/validation/api-params.ts';
-import { methodShapes, type MethodShape, specSchemas } from '../model/validation/api-schema.ts';
+import { methodShapes } from '../model/validation/api-schema.ts';
 import { type Operation, contracts } from '../model/access/permissions.ts';
 import type { ApiMethod } from '../model/api.ts';
+import { type MethodShape, specSchemas } from '../model/validation/methods/shape.ts';
 import { type JsonSchema, jsonSchemaOf } from '../model/validation/schema.ts';
 import { watchParamsSchema } from '../model/validation/methods/summary.ts';
 import { taskIoSchemas } from '../model/validation/task-io-schema.ts';

@@ -1,5 +1,6 @@
 /** The parameters of the methods that manage identities. The methods validate the values. */
 import * as z from 'zod';
+import { once } from './methods/parameters.ts';
 
 const role = z.string().describe('`viewer`, `deployer`, `operator` or `admin`.');
 const stacks = z
@@ -12,8 +13,7 @@ const force = z.boolean().describe('Proceed even if no admin identity remains.')
 /** The optional parameters of a client's certificate. */
 export const certificateTerms = { role: role.optional(), stacks, ttlMs };
 
-/** @param once the schema of an idempotency key. */
-export const identityShapes = (once: z.ZodType<string | null>) => ({
+export const identityShapes = {
   whoami: { summary: "Returns the caller's name, role and scope.", parameters: {} },
   'identity.create': {
     summary: 'Creates an API token, and returns it this one time.',
@@ -32,4 +32,4 @@ export const identityShapes = (once: z.ZodType<string | null>) => ({
     summary: 'Revokes client certificates that were issued before the cluster recorded them.',
     parameters: { serial: z.string().describe('A serial number in hex, or `all`.'), force },
   },
-});
+};

@@ -1,6 +1,7 @@
 /** The parameters of the methods that manage backup targets. The methods validate the values. */
 import * as z from 'zod';
 import { retentionSchema } from '../workload/volume-policies.ts';
+import { once } from './parameters.ts';
 
 const optional = (about: string): z.ZodType<string | undefined> => z.string().describe(about).optional();
 const name = z.string().describe('The name of the backup target.');
@@ -21,8 +22,7 @@ export const recoveryParameters = {
   labels: texts.describe("The node's labels; absent for those that the daemon was started with.").optional(),
 };
 
-/** @param once the schema of an idempotency key. */
-export const backupTargetShapes = (once: z.ZodType<string | null>) => ({
+export const backupTargetShapes = {
   'backup-target.create': {
     summary:
       'Creates a backup target, if the leader reaches it and the key fits what is there. Earlier backups there are listed.',
@@ -64,4 +64,4 @@ export const backupTargetShapes = (once: z.ZodType<string | null>) => ({
       once,
     },
   },
-});
+};

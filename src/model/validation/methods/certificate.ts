@@ -1,8 +1,8 @@
 /** The parameters of the methods for the certificates of routes. */
 import * as z from 'zod';
+import { once } from './parameters.ts';
 
-/** @param once the schema of an idempotency key. */
-export const certificateShapes = (once: z.ZodType<string | null>) => ({
+export const certificateShapes = {
   'certificate.root': {
     summary: "Returns the root certificate of the cluster's CA for routes.",
     parameters: {},
@@ -11,4 +11,4 @@ export const certificateShapes = (once: z.ZodType<string | null>) => ({
     summary: 'Repeats a failed ACME order now.',
     parameters: { host: z.string().describe('The host name of a route.'), once },
   },
-});
+};

@@ -1,5 +1,6 @@
 /** The parameters of the methods of frameworks. The methods validate the values. */
 import * as z from 'zod';
+import { once, ref } from './parameters.ts';
 
 const list = (about: string): z.ZodType<unknown[]> => z.array(z.unknown()).describe(about);
 const stream = {
@@ -11,7 +12,6 @@ const answer = {
   offerIds: list('The IDs of offers.'),
   refuseMs: z.number().describe('How long unused resources are not offered again; default 5000.').optional(),
 };
-const ref = z.string().describe('ID, ID prefix or name.');
 
 export const subscribeParamsSchema = z.strictObject({
   name: z.string().describe('The stack of its tasks. An existing framework of this name is resumed.'),
@@ -20,8 +20,7 @@ export const subscribeParamsSchema = z.strictObject({
   failoverTimeoutMs: z.number().describe('How long its tasks run on without a stream; default 0.').optional(),
 });
 
-/** @param once the schema of an idempotency key. */
-export const frameworkShapes = (once: z.ZodType<string | null>) => ({
+export const frameworkShapes = {
   'framework.accept': {
     summary: 'Launches tasks on offers of one node. The results are statuses on the stream.',
     parameters: {
@@ -59,4 +58,4 @@ export const frameworkShapes = (once: z.ZodType<string | null>) => ({
       weight: z.number().describe('Its share relative to other roles, which have 1 by default.'),
     },
   },
-});
+};

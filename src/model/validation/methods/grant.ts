@@ -1,11 +1,11 @@
 /** The parameters of the methods that manage grants. The methods validate the values. */
 import * as z from 'zod';
+import { once } from './parameters.ts';
 
 const stack = z.string().describe('A pattern of stack names; `*` matches any text.');
 const allows = z.array(z.unknown()).describe('Grants, each as `KIND` or `KIND=VALUE`.');
 
-/** @param once the schema of an idempotency key. */
-export const grantShapes = (once: z.ZodType<string | null>) => ({
+export const grantShapes = {
   'grant.add': {
     summary: 'Lets non-admins use settings in the matching stacks that reach a node or another stack.',
     parameters: { stack, allows },
@@ -15,4 +15,4 @@ export const grantShapes = (once: z.ZodType<string | null>) => ({
     summary: 'Removes grants of a pattern; all of them if the list is empty. Running tasks stay.',
     parameters: { stack, allows, once },
   },
-});
+};

@@ -1,11 +1,11 @@
 /** The parameters of the methods behind Kubernetes' API. */
 import * as z from 'zod';
 import { isObject } from '../../../base/is-object.ts';
+import { once } from './parameters.ts';
 
 const labelChanges = z.record(z.string(), z.string().nullable());
 
-/** @param once the schema of an idempotency key. */
-export const kubernetesShapes = (once: z.ZodType<string | null>) => ({
+export const kubernetesShapes = {
   'kubernetes.write': {
     summary:
       'Creates, replaces or deletes an object of Kubernetes, and changes the services that are derived from it.',
@@ -50,4 +50,4 @@ export const kubernetesShapes = (once: z.ZodType<string | null>) => ({
       dryRun: z.boolean().default(false).describe('Only checks the budget.'),
     },
   },
-});
+};

@@ -19,14 +19,11 @@ import {
   resultOf,
   text,
 } from '../schema.ts';
+import { string, stringOrNull } from './parameters.ts';
 
 const TEXT_MAX = 1_024;
 const CLAIMS_LENGTH_MAX = 8_192;
 const CA_LENGTH_MAX = 256 * 1_024;
-
-const string = (about: string): z.ZodString => z.string().describe(about);
-const stringOrNull = (about: string): z.ZodType<string | null> =>
-  z.string().nullable().default(null).describe(about);
 
 export const oidcShapes = {
   'oidc.set': {

@@ -1,12 +1,12 @@
 /** The parameters of the methods that manage quotas. The methods validate the values. */
 import * as z from 'zod';
+import { once } from './parameters.ts';
 
 const pattern = z.string().describe('A pattern of stack names; `*` matches any text.');
 const limit = (about: string): z.ZodOptional<z.ZodNumber> =>
   z.number().describe(`${about}; absent for no limit.`).optional();
 
-/** @param once the schema of an idempotency key. */
-export const quotaShapes = (once: z.ZodType<string | null>) => ({
+export const quotaShapes = {
   'quota.set': {
     summary: 'Creates a quota on the sum over all matching stacks, or replaces its limits.',
     parameters: {
@@ -21,4 +21,4 @@ export const quotaShapes = (once: z.ZodType<string | null>) => ({
     parameters: {},
   },
   'quota.remove': { summary: 'Removes a quota.', parameters: { pattern, once } },
-});
+};

@@ -4,6 +4,7 @@ import { STACK_NAME } from '../../stack/definition.ts';
 import { DOT_ENV_NAMES_MAX } from '../../stack/limits.ts';
 import { CHECKOUT_MARKS_MAX, INVENTORY_NAMES_MAX, TREE_NAMES_MAX, TREES_MAX } from '../../stack/project.ts';
 import { SAFE_VOLUME_NAME } from '../../workload/volumes.ts';
+import { once } from './parameters.ts';
 import { at } from './past.ts';
 import { directorySchema } from '../workload/directories.ts';
 
@@ -143,8 +144,7 @@ export const checkout = z
   .describe('Opaque marks of the checkout that has the files, by which `up` notices a renamed project.')
   .exactOptional();
 
-/** @param once the schema of an idempotency key. */
-export const resourceShapes = (once: z.ZodType<string | null>) => ({
+export const resourceShapes = {
   'reference.list': {
     summary: 'Lists the services that use each network, secret or config.',
     parameters: {
@@ -224,4 +224,4 @@ export const resourceShapes = (once: z.ZodType<string | null>) => ({
       once,
     },
   },
-});
+};

@@ -1,13 +1,13 @@
 /** The parameters of the methods that manage webhooks. The methods validate the values. */
 import * as z from 'zod';
 import { alertKinds, webhookFormats } from '../../history/webhook.ts';
+import { once } from './parameters.ts';
 
 const name = z.string().describe('The name of the webhook.');
 const optionalList = (about: string): z.ZodType<unknown[] | undefined> =>
   z.array(z.unknown()).describe(about).optional();
 
-/** @param once the schema of an idempotency key. */
-export const webhookShapes = (once: z.ZodType<string | null>) => ({
+export const webhookShapes = {
   'webhook.create': {
     summary: 'Creates a webhook, and returns its signing secret this one time.',
     parameters: {
@@ -28,4 +28,4 @@ export const webhookShapes = (once: z.ZodType<string | null>) => ({
     parameters: { name, once },
   },
   'webhook.test': { summary: 'Sends a test message once, and returns the outcome.', parameters: { name } },
-});
+};
