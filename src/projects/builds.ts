@@ -12,7 +12,7 @@ import { traitsOf } from '../model/workload/traits.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
 import type { ServiceBuild } from '../stacks/compose/service/build.ts';
 import { hasBuildGrant, mayCall } from './permitted.ts';
-import type { ApiCaller, Cluster, Planner } from './ports.ts';
+import type { ApiCaller, Cluster, ProjectPorts } from './ports.ts';
 import { listPushed } from './pushed.ts';
 
 /** Throws FAILED_PRECONDITION if the cluster cannot store images yet. */
@@ -26,14 +26,14 @@ export async function requireClusterImages(api: ApiCaller): Promise<void> {
 }
 
 /** Builds every image of `plan.builds`, and returns the plan with their exact references. */
-export async function buildImages(planner: Planner, plan: StackPlan, dryRun = false): Promise<StackPlan> {
-  const { api, build } = planner;
+export async function buildImages(ports: ProjectPorts, plan: StackPlan, dryRun = false): Promise<StackPlan> {
+  const { api, build } = ports;
   if (plan.builds.length === 0 || build === undefined) return await keepBuiltImages(api, plan);
   // Throws for an invalid section or a cycle.
   const builds = [...inBuildOrder(dependenciesFirst(plan)).keys()];
   await requireClusterImages(api);
   return dryRun
-    ? await previewBuilds(planner, plan)
+    ? await previewBuilds(ports, plan)
     : await withBuilt(api, plan, await build({ ...plan, builds }));
 }
 

@@ -10,7 +10,7 @@ import { isOfProject } from '../model/stack/project.ts';
 import { pinServices } from '../registry/pin-images.ts';
 import type { ResolvedImage } from '../registry/resolve-image.ts';
 import { mayCall } from './permitted.ts';
-import type { ApiCaller, Cluster, Planner, Registries } from './ports.ts';
+import type { ApiCaller, Cluster, ProjectPorts, Registries } from './ports.ts';
 import { listPushed } from './pushed.ts';
 
 /** `spec` with the image and its platforms. Platforms that came with the pinned image of `before` do not carry over to another. */
@@ -33,7 +33,7 @@ export function withImage(spec: ServiceSpec, resolved: ResolvedImage, before?: S
 
 /** {@link pinServices}, with a warning for each lookup that fails. */
 export async function pinStack(
-  cluster: Cluster & Pick<Planner, 'registries'>,
+  cluster: Cluster & Pick<ProjectPorts, 'registries'>,
   mode: ResolveMode,
   services: readonly ServiceSpec[],
   existing: readonly Service[],

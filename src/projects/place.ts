@@ -34,7 +34,7 @@ import { clusterLevel } from './level.ts';
 import { partOf, type ProjectPlan } from './load.ts';
 import { shareImages, withOrigins } from './local-images.ts';
 import { mayCall } from './permitted.ts';
-import type { ApiCaller, Planner, ProjectFiles } from './ports.ts';
+import type { ApiCaller, ProjectFiles, ProjectPorts } from './ports.ts';
 import { listPushed } from './pushed.ts';
 import { reportLines, warnOf } from './report.ts';
 
@@ -60,12 +60,12 @@ interface PlaceOptions {
  * binds become copies and volumes.
  */
 export async function keepWithData(
-  planner: Planner,
+  ports: ProjectPorts,
   loaded: ProjectPlan,
   { dryRun, readOnly, builds }: PlaceOptions,
 ): Promise<PlacedPlan> {
-  const { api, files, registries = registriesThrough(api) } = planner;
-  const isRemote = planner.onNode === undefined;
+  const { api, files, registries = registriesThrough(api) } = ports;
+  const isRemote = ports.onNode === undefined;
   // Only a preview describes the decisions that ask nothing of the user.
   const explains = dryRun || readOnly;
   const { name: stack, inactive } = loaded;
@@ -73,7 +73,7 @@ export async function keepWithData(
   const { checkout, namingFile } = loaded;
   const checkoutMarks =
     level >= LEVEL_0_5 && checkout && namingFile
-      ? planner.checkoutMarks?.(checkout.directory, namingFile)
+      ? ports.checkoutMarks?.(checkout.directory, namingFile)
       : undefined;
   const marked = compact({ checkoutMarks });
   const [connected, nodes, deployed, tasks, networks, pushed, taken] = await Promise.all([
@@ -98,7 +98,7 @@ export async function keepWithData(
     files,
     deployed: specs,
     level,
-    commit: planner.commit,
+    commit: ports.commit,
     explains,
   });
   const { plan: replaced, lines, roots, inventory: found } = resolved;
@@ -114,13 +114,13 @@ export async function keepWithData(
   const isFull =
     found.isShortOfRoom === true && copied.plan !== replaced && !(await hasRoomForFiles(api, copied.plan));
   const plan = isFull ? replaced : copied.plan;
-  if (isFull || explains) reportLines(planner, isFull ? [NO_ROOM] : copied.lines);
+  if (isFull || explains) reportLines(ports, isFull ? [NO_ROOM] : copied.lines);
   const refuse = (error: SwarmdError): never => {
     // A bind without a copy may be the cause.
-    if (!isFull && !explains) reportLines(planner, copied.lines);
+    if (!isFull && !explains) reportLines(ports, copied.lines);
     throw error;
   };
-  if (!isRemote) warnOf(planner, outdatedPathWarnings(files, plan.services));
+  if (!isRemote) warnOf(ports, outdatedPathWarnings(files, plan.services));
   const { relativeBinds } = plan;
   const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));
   if (conflicts.length > 0) refuse(new SwarmdError('COMPOSE', conflicts.join('\n')));
@@ -132,18 +132,13 @@ export async function keepWithData(
   const isInRegistry = (image: string): Promise<boolean> => registries.has(image);
   const held = await withOrigins(known, isInRegistry);
   const sharing = { isDryRun: dryRun, readOnly, isInRegistry };
-  const shared = await shareImages(planner, plan.services, { ...known, inventory: held }, sharing);
+  const shared = await shareImages(ports, plan.services, { ...known, inventory: held }, sharing);
   const inventory = withoutImages(held, [...built, ...shared.names, ...pushed.flatMap(({ names }) => names)]);
   const bound = new Set(relativeBinds.map(({ service }) => service));
   const facts = { nodes, inventory, deployed, tasks, here, bound, inactive: inactive?.services ?? [] };
   const { services, errors, warnings, notes } = stayWithData(stack, plan.services, facts);
   const hasAnswered = found.nodes.some(({ nodeId, isCurrent }) => nodeId === here && isCurrent);
-  if (
-    !dryRun &&
-    !hasAnswered &&
-    (await mayCall(api, 'engine.read')) &&
-    (await planner.isRunByCompose?.(stack))
-  )
+  if (!dryRun && !hasAnswered && (await mayCall(api, 'engine.read')) && (await ports.isRunByCompose?.(stack)))
     throw failedPrecondition(composeRunsText(stack, 'this node'));
   const data = {
     stack,
@@ -156,14 +151,14 @@ export async function keepWithData(
   const risks = dataRisks(data);
   const refusals = [...errors, ...risks.errors];
   if (!dryRun && refusals.length > 0) refuse(failedPrecondition(refusals.map(escapeValue).join('\n')));
-  warnOf(planner, [...refusals.map((text) => `would be refused: ${text}`), ...warnings, ...risks.warnings]);
-  reportLines(planner, [...lines, ...newVolumeLines(roots, services, found, explains)]);
-  if (explains) for (const note of [...bindNotes(plan), ...notes]) planner.report('note', note);
-  await forgetDeleted(planner, found, dryRun, readOnly);
+  warnOf(ports, [...refusals.map((text) => `would be refused: ${text}`), ...warnings, ...risks.warnings]);
+  reportLines(ports, [...lines, ...newVolumeLines(roots, services, found, explains)]);
+  if (explains) for (const note of [...bindNotes(plan), ...notes]) ports.report('note', note);
+  await forgetDeleted(ports, found, dryRun, readOnly);
   const all = plan.external.networks.length > 0 ? await api.call('network.list', { stack: null }) : networks;
   const reachable = fitReachability({ ...plan, services }, facts, all);
   const fitted = fitEarlierVersions({ ...plan, services: reachable.services }, { ...facts, networks, level });
-  warnOf(planner, [...reachable.warnings, ...fitted.warnings]);
+  warnOf(ports, [...reachable.warnings, ...fitted.warnings]);
   const exact = withNewDefaults(fitted.plan.services, { ...facts, inventory: held }, level).map((spec) => {
     const images = shared.byService.get(spec.name) ?? [];
     return withExactImages(withExactMounts(spec, images), images);

@@ -80,7 +80,7 @@ export interface CommitFacts {
   readonly followsCommit: boolean;
 }
 
-export interface Planner extends Cluster {
+export interface ProjectPorts extends Cluster {
   readonly files: ProjectFiles;
   /** Present only if `files` are those of a commit. */
   readonly commit?: CommitFacts;

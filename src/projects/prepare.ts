@@ -12,7 +12,7 @@ import { isOn } from './find.ts';
 import { type ProjectPlan, partOf } from './load.ts';
 import { withoutAbsentDependencies } from './no-deps.ts';
 import { type PlacedPlan, keepWithData } from './place.ts';
-import type { Cluster, Planner } from './ports.ts';
+import type { Cluster, ProjectPorts } from './ports.ts';
 
 export interface PrepareOptions {
   /** The full names of the services to deploy. By default, all. */
@@ -37,33 +37,33 @@ export interface PreparedProject {
 }
 
 export async function prepareProject(
-  planner: Planner,
+  ports: ProjectPorts,
   loaded: ProjectPlan,
   options: PrepareOptions = {},
 ): Promise<PreparedProject> {
-  const { api } = planner;
+  const { api } = ports;
   const {
     names = loaded.services.map(({ name }) => name),
     deps = true,
     dryRun = false,
     readOnly = false,
   } = options;
-  const builds = readOnly || planner.build === undefined ? 'none' : (options.builds ?? 'all');
+  const builds = readOnly || ports.build === undefined ? 'none' : (options.builds ?? 'all');
   const whole: PlacedPlan =
     loaded.manifests === undefined
-      ? await keepWithData(planner, loaded, { dryRun, readOnly, builds: builds === 'all' })
+      ? await keepWithData(ports, loaded, { dryRun, readOnly, builds: builds === 'all' })
       : loaded;
   let plan = deps
     ? partOf(whole, withPrerequisites(whole.services, names))
     : await withoutAbsentDependencies(api, partOf(whole, names));
-  await warnOfUnshared(planner, whole, plan);
+  await warnOfUnshared(ports, whole, plan);
   if (builds === 'none') plan = await keepBuiltImages(api, plan);
   else if (builds === 'all' || (await missingBuilds(api, plan)).length > 0)
-    plan = await buildImages(planner, plan, dryRun);
-  await prepareBinds(planner, plan, dryRun || readOnly);
+    plan = await buildImages(ports, plan, dryRun);
+  await prepareBinds(ports, plan, dryRun || readOnly);
   if (options.backup !== true) return { plan, whole };
   const { findUpcoming } = await import('./upcoming-data.ts');
-  return { plan, whole, backup: await findUpcoming(planner, plan, whole) };
+  return { plan, whole, backup: await findUpcoming(ports, plan, whole) };
 }
 
 /** What becomes of services that are no longer in the files. `flag` is `--remove-orphans`. */

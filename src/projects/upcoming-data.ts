@@ -15,7 +15,7 @@ import type { PlannedBackup } from './backup.ts';
 import { realPath } from './files.ts';
 import { takeInventory } from './inventory.ts';
 import { clusterLevel } from './level.ts';
-import type { Planner, ProjectFiles } from './ports.ts';
+import type { ProjectFiles, ProjectPorts } from './ports.ts';
 
 export interface Upcoming {
   readonly data: UpcomingData[];
@@ -94,7 +94,7 @@ function isVacantHere(files: ProjectFiles, path: string): boolean {
 
 /** The backup also takes the data of services that the command does not name, so `whole` has the opt-outs. */
 export async function findUpcoming(
-  { api, files, onNode }: Planner,
+  { api, files, onNode }: ProjectPorts,
   { name: stack, services }: StackPlan,
   whole: StackPlan,
 ): Promise<PlannedBackup> {

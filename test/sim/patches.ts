@@ -6,7 +6,7 @@ import { planners } from '../../src/manager/planning/planners.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
 import { Store } from '../../src/manager/state/store.ts';
 import type { Planner } from '../../src/manager/state/planner.ts';
-import type { Follower, StateView } from '../../src/manager/state/view.ts';
+import type { DerivedState, StateView } from '../../src/manager/state/view.ts';
 import type { Service, TableName, Tables } from '../../src/model/objects.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 
@@ -85,7 +85,7 @@ export function rewriteActions(change: (action: Action) => Action | readonly Act
 export function distorted(view: StateView, distortion: Distortion): StateView {
   // Planners compare objects by identity, so each object is distorted once.
   const objects = new Map<object, unknown>();
-  const followers = new Map<unknown, Follower>();
+  const derivedStates = new Map<unknown, DerivedState>();
   const seen = <T extends TableName>(table: T, object: Tables[T]): Tables[T] =>
     objects.getOrInsertComputed(object, () => distortion[table]?.(object, view) ?? object) as Tables[T];
   const changed: StateView = {
@@ -104,7 +104,7 @@ export function distorted(view: StateView, distortion: Distortion): StateView {
     tasksOfNode: (id) => [...view.tasksOfNode(id)].map((task) => seen('task', task)),
     outcome: (key) => view.outcome(key),
     derived: (create) =>
-      followers.getOrInsertComputed(create, () => create(changed)) as ReturnType<typeof create>,
+      derivedStates.getOrInsertComputed(create, () => create(changed)) as ReturnType<typeof create>,
   };
   return changed;
 }

@@ -18,7 +18,7 @@ import { pinStack } from '../../projects/images.ts';
 import type { Selection } from '../../projects/load.ts';
 import { watchingTags } from '../../projects/moved-tags.ts';
 import { skippingOthers, sparingOthers } from '../../projects/no-deps.ts';
-import type { ApiCaller, Planner, Reporter } from '../../projects/ports.ts';
+import type { ApiCaller, ProjectPorts, Reporter } from '../../projects/ports.ts';
 import { orphanPolicy, prepareProject, warnOfOrphans } from '../../projects/prepare.ts';
 import { finalServices, type TargetOptions, warnOfDisabled } from '../../projects/target.ts';
 import type { ResolvedImage } from '../../registry/resolve-image.ts';
@@ -41,7 +41,7 @@ export async function planCommit(
   if (written.builds.length === 0 && unbuilt === appliedDigest) return { plan: written, digest: unbuilt };
   const api = { call: (method, params) => ports.request({ kind: 'call', method, params }) } as ApiCaller;
   let images: readonly NamedImage[] = [];
-  const planner: Planner = {
+  const projectPorts: ProjectPorts = {
     files: ports.files,
     commit: { followsCommit },
     report: (kind, text) => ports.report(kind, text),
@@ -59,8 +59,8 @@ export async function planCommit(
     },
     build: async (plan) => (images = await build(plan, values, ports)),
   };
-  if (job !== undefined) return { plan: await planJob(planner, written, names, spec.resolveImage) };
-  const { plan, whole, backup } = await prepareProject(planner, written, {
+  if (job !== undefined) return { plan: await planJob(projectPorts, written, names, spec.resolveImage) };
+  const { plan, whole, backup } = await prepareProject(projectPorts, written, {
     names,
     dryRun,
     backup: spec.project?.backup === true,
@@ -68,8 +68,8 @@ export async function planCommit(
   const digest = digestOf(written, ports.files, images);
   if (spec.project === undefined) return { plan, digest };
   const orphans = orphanPolicy(input, spec.prune || undefined);
-  if (orphans === 'warn') await warnOfOrphans(planner, whole);
-  await warnOfDisabled(planner, plan);
+  if (orphans === 'warn') await warnOfOrphans(projectPorts, whole);
+  await warnOfDisabled(projectPorts, plan);
   const target = {
     prune: orphans === 'remove',
     ...(await skippingOthers(api, plan.services)),
@@ -77,7 +77,7 @@ export async function planCommit(
   };
   const { monitorMs } = spec.project;
   const existing = await api.call('service.list', { stack: plan.name });
-  const pinned = await finalServices(planner, plan, existing, pinning(planner, spec.resolveImage));
+  const pinned = await finalServices(projectPorts, plan, existing, pinning(projectPorts, spec.resolveImage));
   const services = pinned.map((one) =>
     monitorMs === undefined || isJob(one) ? one : { ...one, update: { ...one.update, monitorMs } },
   );
@@ -93,31 +93,33 @@ export async function planCommit(
 
 /** Builds and places only the named services. They keep their dependencies, which `run` starts. */
 async function planJob(
-  planner: Planner,
+  projectPorts: ProjectPorts,
   written: Selection['plan'],
   names: readonly string[],
   mode: ResolveMode,
 ): Promise<StackPlan> {
-  const { plan } = await prepareProject(planner, written, { names, deps: false });
-  const existing = await planner.api.call('service.list', { stack: plan.name });
-  const services = (await finalServices(planner, plan, existing, pinning(planner, mode))).map((one) => {
-    const dependsOn = written.services.find(({ name }) => name === one.name)?.dependsOn;
-    return { ...one, ...(dependsOn && { dependsOn }) };
-  });
+  const { plan } = await prepareProject(projectPorts, written, { names, deps: false });
+  const existing = await projectPorts.api.call('service.list', { stack: plan.name });
+  const services = (await finalServices(projectPorts, plan, existing, pinning(projectPorts, mode))).map(
+    (one) => {
+      const dependsOn = written.services.find(({ name }) => name === one.name)?.dependsOn;
+      return { ...one, ...(dependsOn && { dependsOn }) };
+    },
+  );
   return { ...plan, services };
 }
 
 /** With `changed`, a push upgrades `postgres:latest` only if its service has `pull_policy: always`. */
-function pinning(planner: Planner, mode: ResolveMode): TargetOptions['withImages'] {
+function pinning(projectPorts: ProjectPorts, mode: ResolveMode): TargetOptions['withImages'] {
   const modeOf = ({ task }: ServiceSpec): ResolveMode =>
     mode === 'changed' && task.container.pullPolicy === 'always' ? 'always' : mode;
   const pin: TargetOptions['withImages'] = async (_api, services, existing) => {
     const pinned = new Map<string, ServiceSpec>();
     for (const [own, group] of Map.groupBy(services, modeOf))
-      for (const spec of await pinStack(planner, own, group, existing)) pinned.set(spec.name, spec);
+      for (const spec of await pinStack(projectPorts, own, group, existing)) pinned.set(spec.name, spec);
     return services.map((spec) => pinned.get(spec.name) ?? spec);
   };
-  return mode === 'never' ? pin : watchingTags(planner, pin, mode === 'changed');
+  return mode === 'never' ? pin : watchingTags(projectPorts, pin, mode === 'changed');
 }
 
 /** `${PWD}/conf` counts too. */

@@ -1,7 +1,7 @@
 /** The pod templates that a workload has or had. */
 import { type KubernetesDocument, type Members, podTemplateOf } from '../../model/kubernetes/document.ts';
 import type { KubernetesObject, TemplateRevision } from '../../model/kubernetes/objects.ts';
-import { digestOf } from '../../stacks/formats/kubernetes/names.ts';
+import { nameHash } from '../../stacks/formats/kubernetes/names.ts';
 import { normalize } from '../schema/normalize.ts';
 import { servedDocument } from './view.ts';
 
@@ -29,7 +29,7 @@ export function templatesOf(object: KubernetesObject): readonly Template[] {
       normalize({ apiVersion, kind, metadata, spec: { template: JSON.parse(json) as unknown } });
     return revisions.map(({ json, ...revision }, index) => ({
       ...revision,
-      hash: digestOf(`${revision.firstRevision ?? revision.revision}/${object.uid}`),
+      hash: nameHash(`${revision.firstRevision ?? revision.revision}/${object.uid}`),
       template: podTemplateOf(index === revisions.length - 1 ? document : former(json)),
     }));
   });

@@ -3,7 +3,7 @@ import { providerNames } from '../../model/placement/sharing.ts';
 import type { Service } from '../../model/objects.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import type { Change } from '../state/actions.ts';
-import type { Follower, StateView } from '../state/view.ts';
+import type { DerivedState, StateView } from '../state/view.ts';
 import { stackOf } from './patterns.ts';
 
 const LABELLED = ['service', 'network', 'secret', 'config'] as const;
@@ -14,7 +14,7 @@ export function providersOf(service: Service): string[] {
 }
 
 /** Obtain with `view.derived(stackIndex)`. */
-export class StackIndex implements Follower {
+export class StackIndex implements DerivedState {
   /** The names of all stacks, by their lower case, which is how DNS compares them. */
   readonly stacks = new Map<string, string[]>();
   /** The ids of the services that have providers. */

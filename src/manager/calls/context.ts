@@ -49,7 +49,7 @@ export type CallAs = (
 ) => Promise<unknown>;
 
 /** What only the leader knows of followed repositories. */
-export interface Follower {
+export interface FollowedSources {
   /** Polls the stack's repository at once, or after the poll that is running. */
   pollNow(stack: string): void;
   /** The log of an attempt that is running, which is ahead of its record. */
@@ -65,7 +65,7 @@ export interface FollowContext extends StackContext {
   /** Absent in the simulator. */
   readonly repositories?: Repositories | undefined;
   /** Absent unless this manager leads. */
-  readonly following?: Follower | undefined;
+  readonly following?: FollowedSources | undefined;
   /** Runs an API method on this manager, with the caller's rights. Absent in tests of one method. */
   readonly callAs?: CallAs | undefined;
 }

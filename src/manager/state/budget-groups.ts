@@ -3,7 +3,7 @@ import { SetMap } from '../../base/set-map.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import { type Service, STACK_LABEL } from '../../model/objects.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 /** Identifies the service's group; undefined if it is in none. A group never reaches beyond its stack. */
 export function budgetGroupOf({ spec, pendingDelete }: Service): string | undefined {
@@ -12,7 +12,7 @@ export function budgetGroupOf({ spec, pendingDelete }: Service): string | undefi
 }
 
 /** Obtain with `view.derived(budgetGroups)`. */
-export class BudgetGroups implements Follower {
+export class BudgetGroups implements DerivedState {
   readonly #members = new SetMap<ServiceId>();
 
   constructor(view: StateView) {

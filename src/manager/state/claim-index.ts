@@ -6,7 +6,7 @@ import { writtenVolumes } from '../../model/placement/local-volumes.ts';
 import { holdsPlace, isDesired, mayHaveStarted } from '../../model/task-state.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 /** Whether the task is fenced or may have a stable identity. A task of a job's first run is numbered alike. */
 export function mayBeExclusive({ spec, firstOrdinal, jobIteration }: Task): boolean {
@@ -34,7 +34,7 @@ function isStopping(task: Task): boolean {
 const NOBODY: ReadonlyMap<ServiceId, ReadonlyMap<TaskId, Task>> = new Map();
 
 /** Obtain with `view.derived(claimIndex)`. */
-export class ClaimIndex implements Follower {
+export class ClaimIndex implements DerivedState {
   readonly #holders = new Map<string, Map<ServiceId, Map<TaskId, Task>>>();
   readonly #removed = new SetMap<ServiceId>();
   /** The number of stopping tasks, exclusive or not, by service name and id. On a lost node they outlast their service. */

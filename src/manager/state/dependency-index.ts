@@ -6,11 +6,11 @@ import { prerequisitesOf } from '../../model/stack/dependencies.ts';
 import { awaitsDependency } from '../../model/status/task-codes.ts';
 import { isDesired } from '../../model/task-state.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 import { selectorsOfSpec } from './selector-index.ts';
 
 /** Obtain with `view.derived(dependencyIndex)`. The keys are service names unless stated otherwise. */
-export class DependencyIndex implements Follower {
+export class DependencyIndex implements DerivedState {
   /** The services that wait for this one, or restart after its updates. */
   readonly watchers = new SetMap<ServiceId>();
   /** The services that need this one to complete. */

@@ -23,7 +23,7 @@ import { containerIdOf } from '../../model/slots/kept-container.ts';
 import { taskPhase } from '../../model/slots/task-phase.ts';
 import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';
 import { type Plan, type Scope, serviceIds } from './planner.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 import { type BudgetGroups, budgetGroups } from './budget-groups.ts';
 import { waitingTasks } from './waiting-tasks.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
@@ -117,7 +117,7 @@ function firstTurn<T>(ids: Iterable<T>, tasksOf: (id: T) => Iterable<Task>, task
 }
 
 /** Obtain with `view.derived(dirtySetOf)`. */
-export class DirtySet implements Follower, Scope {
+export class DirtySet implements DerivedState, Scope {
   readonly services = new Set<ServiceId>();
   /** Dirty services that go first in the next iteration. Those that they affect are marked already. */
   readonly deferred = new Set<ServiceId>();

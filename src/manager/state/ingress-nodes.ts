@@ -6,7 +6,7 @@ import { insidePortsOf } from '../../model/routes/inside.ts';
 import type { RouterConfig } from '../../model/routes/settings.ts';
 import { hasRoutes } from '../../model/routes/task-ports.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 const parsed = new WeakMap<readonly string[], ReturnType<typeof parseConstraints>>();
 
@@ -36,7 +36,7 @@ export function servesRoutes(view: StateView, node: ClusterNode): boolean {
 }
 
 /** Counts the services with routes, and with ports in ingress mode. One that is being removed still drains. */
-class Fronts implements Follower {
+class Fronts implements DerivedState {
   routed = 0;
   published = 0;
   /** Those that have a port at which nodes take their tasks' calls to the router. */

@@ -3,14 +3,14 @@ import { type Authority, isInScope } from '../../model/access/caller.ts';
 import { type KubernetesObject, type ObjectName, isPartOfStack } from '../../model/kubernetes/objects.ts';
 import { compareHolders, type NameHolder } from '../../model/network/reach.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 type Groups = Map<string, Map<string, KubernetesObject>>;
 
 const nameKey = ({ namespace, kind, name }: ObjectName): string => `${namespace}/${kind}/${name}`;
 
 /** Obtain with `view.derived(kubernetesIndex)`. */
-export class KubernetesIndex implements Follower {
+export class KubernetesIndex implements DerivedState {
   readonly #byStack: Groups = new Map();
   readonly #byNamespace: Groups = new Map();
   /** By namespace, and then by stack. */

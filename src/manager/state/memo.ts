@@ -1,7 +1,7 @@
 /** Results that many objects share, kept until the state changes. */
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
-class Memo<T> implements Follower {
+class Memo<T> implements DerivedState {
   readonly results = new Map<string, T>();
 
   changed(): void {

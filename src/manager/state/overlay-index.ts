@@ -2,7 +2,7 @@
 import type { ClusterNode } from '../../model/objects.ts';
 import { isOverlayDead } from '../../model/status/node-conditions.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 /**
  * Whether the node must have peers although it may have no task: to find out that it has to dial out, to have a relay, and
@@ -12,7 +12,7 @@ export function needsPeers({ status, description: { overlay } }: ClusterNode): b
   return status.state !== 'down' && (overlay?.isBehindNat === true || overlay?.isolated !== undefined);
 }
 
-export class OverlayIndex implements Follower {
+export class OverlayIndex implements DerivedState {
   #needingPeers = 0;
   #dead = 0;
 

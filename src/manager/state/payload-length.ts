@@ -2,7 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import { PAYLOADS_BYTES_MAX } from '../../model/defaults.ts';
 import { noRoomText } from '../../model/status/texts.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 import type { TableName } from '../../model/objects.ts';
 
 /** The payload length of a secret or config, which is nearly its whole size, or the size of a chunk; 0 for other objects. */
@@ -22,7 +22,7 @@ export function payloadLength(object: object): number {
 
 const COUNTED: readonly TableName[] = ['secret', 'config', 'part', 'kubernetesObject'];
 
-function payloadTotal(view: StateView): Follower & { characters: number } {
+function payloadTotal(view: StateView): DerivedState & { characters: number } {
   let characters = 0;
   for (const table of COUNTED) for (const object of view.all(table)) characters += payloadLength(object);
   return {

@@ -5,7 +5,7 @@ import type { Task, TaskStatus } from '../../model/objects.ts';
 import { containersOf } from '../../model/pod.ts';
 import { compareTaskStates, isDesired, hasEnded } from '../../model/task-state.ts';
 import type { Change, TaskPatch } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 /** The node that is to pull for the task now, if any. */
 export function prepullingNode(task: Task | null): NodeId | undefined {
@@ -41,7 +41,7 @@ export function prepullPatch(
   return { prepull: { nodeId, at: nowMs, isDone: state === 'ready' } };
 }
 
-class PrepullIndex implements Follower {
+class PrepullIndex implements DerivedState {
   readonly byNode = new Map<NodeId, Map<string, Task>>();
 
   constructor(view: StateView) {

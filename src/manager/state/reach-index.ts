@@ -19,7 +19,7 @@ import {
 import { type ClusterNode, STACK_LABEL } from '../../model/objects.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 export const REACH_PREFIX = 'reach=';
 
@@ -55,7 +55,7 @@ export function offerOf({
 }
 
 /** Obtain with `view.derived(reachIndex)`. */
-export class ReachIndex implements Follower {
+export class ReachIndex implements DerivedState {
   readonly #view: StateView;
   /** How many services are derived in each stack. */
   readonly #services = new Map<string, number>();

@@ -2,9 +2,9 @@
 import { SetMap } from '../../base/set-map.ts';
 import type { TableName, Tables } from '../../model/objects.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
-export interface ReverseIndex<T extends TableName> extends Follower {
+export interface ReverseIndex<T extends TableName> extends DerivedState {
   readonly ids: SetMap<Tables[T]['id']>;
 }
 

@@ -8,7 +8,7 @@ import { type Service, STACK_LABEL } from '../../model/objects.ts';
 import { followsHostTls, servedBeside, setsHostTls } from '../../model/routes/host-tls.ts';
 import { type RouteConfig, routeKey, type RoutePlace } from '../../model/routes/route.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 /** A service's claim of a host and path. */
 export interface RouteClaim {
@@ -42,7 +42,7 @@ function oldestFirst(a: RouteClaim, b: RouteClaim): number {
 }
 
 /** Obtain with `view.derived(routeIndex)`. */
-export class RouteIndex implements Follower {
+export class RouteIndex implements DerivedState {
   /** By host and key, oldest service first. */
   readonly #claims = new Map<string, Map<string, RouteClaim[]>>();
   readonly #services = new Set<ServiceId>();

@@ -7,7 +7,7 @@ import { routerDefaults } from '../../model/routes/settings.ts';
 import type { NetworkRecord } from '../../model/session/messages.ts';
 import type { Change } from './actions.ts';
 import { passesCalls, routerConfigOf, servesPorts, servesRoutes } from './ingress-nodes.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 /** Every network of every other node has the list, so it is short. */
 const NODES_MAX = 8;
@@ -55,7 +55,7 @@ function offerOf(view: StateView): Offer {
   };
 }
 
-class OfferCache implements Follower {
+class OfferCache implements DerivedState {
   offer: Offer | undefined;
 
   changed({ table, before, after }: Change): void {

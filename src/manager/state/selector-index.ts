@@ -13,7 +13,7 @@ import {
   stackOf,
 } from '../../model/network/selection.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 /** Selectors whose sorted labels begin alike: those that have no more labels, and the others by their next one. */
 interface Branch {
@@ -27,7 +27,7 @@ const labelKeys = (stack: string, labels: Labels): string[] =>
   Object.entries(labels).map((label) => JSON.stringify([stack, ...label]));
 
 /** The selector services by their labels. One that is being removed selects nothing. */
-class SelectorIndex implements Follower {
+class SelectorIndex implements DerivedState {
   /** A trie, so that a lookup follows only the labels that the subject has. */
   readonly #root = newBranch();
   /** How many selector services a stack has on a network, by both. */
@@ -103,7 +103,7 @@ export function selectorsOfSpec(view: StateView, other: ServiceSpec): Service[] 
 }
 
 /** The services that have a container label, in their spec or in one of their tasks. Built for the first selector. */
-class LabelIndex implements Follower {
+class LabelIndex implements DerivedState {
   /** By stack and label: how many specs and tasks of each service have it. */
   readonly #counts = new Map<string, Map<ServiceId, number>>();
 

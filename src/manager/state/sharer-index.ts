@@ -6,7 +6,7 @@ import { providerNames } from '../../model/placement/sharing.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 /** The spec that decides a service's group: the one that its new tasks get, so a held update has no effect yet. */
 export function groupSpec(service: Service): TaskSpec {
@@ -14,7 +14,7 @@ export function groupSpec(service: Service): TaskSpec {
 }
 
 /** Obtain with `view.derived(sharerIndex)`. */
-export class SharerIndex implements Follower {
+export class SharerIndex implements DerivedState {
   readonly #view: StateView;
   readonly #byProvider = new SetMap<ServiceId>();
 

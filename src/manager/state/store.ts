@@ -28,7 +28,7 @@ import {
 import { coalesceActions, type PatchAction, patchedTask } from './coalesce-actions.ts';
 import { Outcomes } from './idempotency-keys.ts';
 import { type AnyObject, IndexedTables, nameOf, type Row } from './tables.ts';
-import type { Follower, NamedTable, StateView } from './view.ts';
+import type { DerivedState, NamedTable, StateView } from './view.ts';
 import { prepullPatch } from './prepulls.ts';
 
 /** Everything a checkpoint holds, in insertion order. */
@@ -51,7 +51,7 @@ export class Store implements StateView {
   #checked: StateCheck | null = null;
   /** Memoizes whether an incoming task spec equals its service's. */
   readonly #compared = new WeakMap<object, { readonly with: object; readonly isSame: boolean }>();
-  readonly #derived = new Map<(view: StateView) => Follower, Follower>();
+  readonly #derived = new Map<(view: StateView) => DerivedState, DerivedState>();
   #tentative = false;
   readonly #features: FeatureTable;
 
@@ -94,7 +94,7 @@ export class Store implements StateView {
     return this.#outcomes.get(key);
   }
 
-  derived<T extends Follower>(create: (view: StateView) => T): T {
+  derived<T extends DerivedState>(create: (view: StateView) => T): T {
     const known = this.#derived.get(create) as T | undefined;
     if (known !== undefined) return known;
     const created = create(this);
@@ -220,7 +220,7 @@ export class Store implements StateView {
 
   #emptyTables(): IndexedTables {
     return new IndexedTables((change, isUndone) => {
-      for (const follower of this.#derived.values()) follower.changed(change, isUndone);
+      for (const derived of this.#derived.values()) derived.changed(change, isUndone);
     });
   }
 

@@ -3,9 +3,9 @@ import { tally } from '../../base/tally.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import { type Taint, taintText } from '../../model/placement/taints.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
-export class TaintIndex implements Follower {
+export class TaintIndex implements DerivedState {
   readonly #byText = new Map<string, Taint>();
   readonly #nodeCounts = new Map<string, number>();
 

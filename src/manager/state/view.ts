@@ -6,7 +6,7 @@ import type { Change, Outcome } from './actions.ts';
 export type NamedTable = 'service' | 'network' | 'secret' | 'config';
 
 /** Data derived from the state and maintained incrementally. */
-export interface Follower {
+export interface DerivedState {
   /** @param isUndone whether this rolls back a change of a tentative plan. */
   changed(change: Change, isUndone: boolean): void;
 }
@@ -25,5 +25,5 @@ export interface StateView {
   /** The outcome of a recently applied batch with this idempotency key. */
   outcome(key: string): Outcome | undefined;
   /** The data that `create` derives from the state. It is built on the first call, and maintained from then on. */
-  derived<T extends Follower>(create: (view: StateView) => T): T;
+  derived<T extends DerivedState>(create: (view: StateView) => T): T;
 }

@@ -14,7 +14,7 @@ import {
 import { type ClusterNode, isNodeUp, type Task, type VolumeLocation } from '../../model/objects.ts';
 import { parseAnonymous, serviceOfPrefix } from '../../model/stack/project.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 import { compareJoins, joinedSince, type Loss, nodeLoss } from './join-order.ts';
 import { compact } from '../../base/compact.ts';
 import { isHome } from '../../model/volumes/directories.ts';
@@ -47,7 +47,7 @@ class ByName<K, V> {
 }
 
 /** Get it by `view.derived(volumeIndex)`. */
-export class VolumeIndex implements Follower {
+export class VolumeIndex implements DerivedState {
   /** Records by id, grouped so that the records of a group imply the same location. */
   readonly #groups = new ByName<string, Map<string, VolumeLocation>>();
   /** Records of required data by id, under `NAME NODE`. */

@@ -3,10 +3,10 @@ import type { Task } from '../../model/objects.ts';
 import { awaitsDependency } from '../../model/status/task-codes.ts';
 import { isDesired } from '../../model/task-state.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 /** Obtain with `view.derived(waitingTasks)`. */
-export class WaitingTasks implements Follower {
+export class WaitingTasks implements DerivedState {
   /** Tasks in NEW, which wait for addresses and ports. */
   readonly new = new Map<string, Task>();
   /** Tasks in PENDING, which wait for a node. */

@@ -4,7 +4,7 @@ import type { Task } from '../../model/objects.ts';
 import { mayHaveStarted } from '../../model/task-state.ts';
 import { writtenData } from '../../model/volumes/written-data.ts';
 import type { Change } from './actions.ts';
-import type { Follower, StateView } from './view.ts';
+import type { DerivedState, StateView } from './view.ts';
 
 /** Templates that differ only in their placeholders may expand to one name, as those of a slot and an ordinal do. */
 export function patternOf(data: string): string {
@@ -12,7 +12,7 @@ export function patternOf(data: string): string {
 }
 
 /** Obtain with `view.derived(writerIndex)`. */
-export class WriterIndex implements Follower {
+export class WriterIndex implements DerivedState {
   /** The number of tasks, by pattern of data and service. */
   readonly #counts = new Map<string, Map<ServiceId, number>>();
 

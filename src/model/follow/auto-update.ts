@@ -24,7 +24,7 @@ export interface PinnedImage {
 }
 
 /** The digest of a reference; '' if it has none. */
-export function digestOf(image: string): string {
+export function pinnedDigestOf(image: string): string {
   return image.slice(withoutDigest(image).length + 1);
 }
 
@@ -60,8 +60,9 @@ export function keepAutoUpdatedImage(spec: ServiceSpec, current: Service): Servi
   const { image } = spec.task.container;
   if (spec.autoUpdate === undefined || withoutDigest(image) !== withoutDigest(running.image)) return spec;
   const kept = withPinnedImage(spec, running);
-  const isRejected = current.autoUpdateStatus?.rejected.includes(digestOf(image)) === true;
-  if (digestOf(image) !== '') return isRejected && deepEqual(kept.task, current.spec.task) ? kept : spec;
+  const isRejected = current.autoUpdateStatus?.rejected.includes(pinnedDigestOf(image)) === true;
+  if (pinnedDigestOf(image) !== '')
+    return isRejected && deepEqual(kept.task, current.spec.task) ? kept : spec;
   // Without a digest, any platforms are the user's own.
   const { platforms } = spec.task.placement;
   return platforms.length === 0 ? kept : withPinnedImage(spec, { ...running, platforms });
@@ -71,10 +72,10 @@ export function keepAutoUpdatedImage(spec: ServiceSpec, current: Service): Servi
 export function withRejectedDigest(before: Service, after: Service): Service {
   const left = before.spec.task.container.image;
   const restored = after.spec.task.container.image;
-  if (after.spec.autoUpdate === undefined || digestOf(left) === '' || left === restored) return after;
+  if (after.spec.autoUpdate === undefined || pinnedDigestOf(left) === '' || left === restored) return after;
   const earlier = (after.autoUpdateStatus?.rejected ?? []).filter(
-    (digest) => digest !== digestOf(left) && digest !== digestOf(restored),
+    (digest) => digest !== pinnedDigestOf(left) && digest !== pinnedDigestOf(restored),
   );
-  const rejected = [...earlier, digestOf(left)].slice(-REJECTED_DIGESTS_MAX);
+  const rejected = [...earlier, pinnedDigestOf(left)].slice(-REJECTED_DIGESTS_MAX);
   return { ...after, autoUpdateStatus: { problem: '', ...after.autoUpdateStatus, rejected } };
 }

@@ -36,7 +36,7 @@ function taskMemberText(name: string, value: unknown): string {
     : canonicalText(value);
 }
 
-export function digestOf({ kind, id, value }: AssignmentItem): number {
+export function itemDigest({ kind, id, value }: AssignmentItem): number {
   if (kind === 'task' || kind === 'prepull')
     return digestOfText(`${kind}/${id}${membersText(value, taskMemberText)}`);
   let digest = known.get(value);
@@ -63,7 +63,7 @@ export class Inventory {
   constructor(items: readonly AssignmentItem[]) {
     const sums = Array<number>(BUCKETS).fill(0);
     for (const item of items) {
-      const digest = digestOf(item);
+      const digest = itemDigest(item);
       const bucket = bucketOf(digest);
       this.#digests.push(digest);
       sums[bucket] = added(sums[bucket] ?? 0, digest);

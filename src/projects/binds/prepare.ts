@@ -17,26 +17,26 @@ import type { StackBind } from '../../stacks/compose/load-context.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { statTarget } from '../files.ts';
 import { clusterLevel } from '../level.ts';
-import type { Planner, ProjectFiles } from '../ports.ts';
+import type { ProjectFiles, ProjectPorts } from '../ports.ts';
 
 /**
  * Creates missing directories on this machine: relative ones, and all of a project's services that stay here. Other
  * nodes create those of new binds. Warns about sources that a task may not find.
  */
 export async function prepareBinds(
-  planner: Planner,
+  ports: ProjectPorts,
   { name: stack, binds, services }: Pick<StackPlan, 'name' | 'binds' | 'services'>,
   isDryRun: boolean,
 ): Promise<void> {
-  const { api, files, onNode } = planner;
+  const { api, files, onNode } = ports;
   const checked = binds.filter(({ source }) => !isTemplate(source));
   if (checked.length === 0) return;
-  const warn = ({ origin }: StackBind, text: string): void => planner.report('warning', `${origin}: ${text}`);
+  const warn = ({ origin }: StackBind, text: string): void => ports.report('warning', `${origin}: ${text}`);
   const ofProject = services.filter(isOfProject);
   const here = onNode === undefined || ofProject.length === 0 ? '' : (await api.call('info', {})).nodeId;
   if (!isDryRun)
     await createOnNodes(
-      planner,
+      ports,
       stack,
       checked,
       ofProject.filter((spec) => pinsOf(spec)[0] !== here),
@@ -66,7 +66,7 @@ export async function prepareBinds(
     if (!isMissing(files, source)) continue;
     const isHere = isRelative || (staying.has(bind.service) && !isSocket(source));
     if (isHere && isCreated) {
-      const problem = isDryRun ? null : createDirectory(planner, source);
+      const problem = isDryRun ? null : createDirectory(ports, source);
       if (problem !== null) warn(bind, problem);
     } else if ((isHere || nodes === 1) && !bind.isCreatedByNode)
       warn(
@@ -81,12 +81,12 @@ export async function prepareBinds(
  * left alone: if it is missing, its data is.
  */
 async function createOnNodes(
-  planner: Planner,
+  ports: ProjectPorts,
   stack: string,
   binds: readonly StackBind[],
   services: readonly ServiceSpec[],
 ): Promise<void> {
-  const { api } = planner;
+  const { api } = ports;
   const wanted = binds.flatMap(({ service, source, origin, isCreated, isRelative }) => {
     const spec = services.find(({ name }) => name === service);
     if (spec === undefined || !isCreated || isRelative || isSocket(source)) return [];
@@ -101,12 +101,12 @@ async function createOnNodes(
   for (const { node, path, origin } of new Map(added.map((one) => [one.node + one.path, one])).values()) {
     try {
       const { isCreated } = await api.call('volume.create-directory', { stack, node, path });
-      if (isCreated) planner.report('progress', `Created directory ${path}`);
+      if (isCreated) ports.report('progress', `Created directory ${path}`);
     } catch (error) {
-      planner.interrupt.throwIfAborted();
+      ports.interrupt.throwIfAborted();
       // The deployment is refused next, with all the grants that it lacks.
       if (hasCode(error, 'PERMISSION_DENIED')) continue;
-      planner.report('warning', `${origin}: ${path} must exist on the node: ${errorMessage(error)}`);
+      ports.report('warning', `${origin}: ${path} must exist on the node: ${errorMessage(error)}`);
     }
   }
 }
@@ -119,13 +119,13 @@ function isSocket(path: string): boolean {
 const ONE_NODE = /^\s*node\.(?:id|hostname)\s*==/;
 
 /** Returns why it failed, or null. */
-function createDirectory(planner: Planner, path: string): string | null {
+function createDirectory(ports: ProjectPorts, path: string): string | null {
   try {
-    planner.onNode?.createDirectory(path);
+    ports.onNode?.createDirectory(path);
   } catch (error) {
     return `cannot create ${path}: ${errorMessage(error)}`;
   }
-  planner.report('progress', `Created directory ${path}`);
+  ports.report('progress', `Created directory ${path}`);
   return null;
 }
 

@@ -19,7 +19,7 @@ interface StoredManifest {
   readonly blobs: readonly Descriptor[];
 }
 
-export const digestOf = (bytes: Buffer): string => `sha256:${hash('sha256', bytes)}`;
+export const blobDigest = (bytes: Buffer): string => `sha256:${hash('sha256', bytes)}`;
 
 export async function manifestOf(store: ImageStore, image: string): Promise<StoredManifest> {
   const describe = async (mediaType: string, digest: string): Promise<Descriptor> => ({
@@ -32,6 +32,6 @@ export async function manifestOf(store: ImageStore, image: string): Promise<Stor
     (store.config(image)?.layers ?? []).map((one) => describe(LAYER_TYPE, one)),
   );
   const bytes = Buffer.from(JSON.stringify({ schemaVersion: 2, mediaType: MANIFEST_TYPE, config, layers }));
-  const descriptor = { mediaType: MANIFEST_TYPE, digest: digestOf(bytes), size: bytes.length };
+  const descriptor = { mediaType: MANIFEST_TYPE, digest: blobDigest(bytes), size: bytes.length };
   return { bytes, descriptor, blobs: [config, ...layers] };
 }

@@ -7,7 +7,7 @@ import { countTransferred } from '../../system/trim-memory.ts';
 import { identify, type IncomingLayer, uncompressed } from './compression.ts';
 import type { RegistryHandler, RegistryReply, RegistryRequest } from './endpoint.ts';
 import type { EngineImage } from './engine.ts';
-import { digestOf, manifestOf } from './manifest.ts';
+import { blobDigest, manifestOf } from './manifest.ts';
 import { CONFIG_BYTES_MAX, type ImageStore } from './store.ts';
 
 const NOT_FOUND: RegistryReply = { status: 404 };
@@ -78,7 +78,7 @@ export class PushReceiver implements AsyncDisposable {
     const bytes = await readBounded(body, CONFIG_BYTES_MAX);
     if (bytes === null) throw new SwarmdError('RUNTIME', 'the engine pushed a manifest that is too large');
     this.#manifests.push(JSON.parse(bytes.toString()) as Manifest);
-    return { status: 201, headers: { 'docker-content-digest': digestOf(bytes) } };
+    return { status: 201, headers: { 'docker-content-digest': blobDigest(bytes) } };
   };
 
   /** Engines send a file in one request: a PATCH, or the closing PUT. */

@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { busyboxEntries, importImage, rootEntries } from '../../../examples/voting/lib/node-image.ts';
-import { digestOf } from '../../../src/model/follow/auto-update.ts';
+import { pinnedDigestOf } from '../../../src/model/follow/auto-update.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import { TestRepository } from '../../support/git-repository.ts';
 import { waitFor } from '../../support/wait.ts';
@@ -86,7 +86,7 @@ async function runs(digest: string): Promise<string | undefined> {
   await serviceWhere(
     digest,
     ({ spec, updateStatus }) =>
-      digestOf(spec.task.container.image) === digest && updateStatus?.completedAt !== undefined,
+      pinnedDigestOf(spec.task.container.image) === digest && updateStatus?.completedAt !== undefined,
   );
   const [task] = await manager.waitForTasks(
     'shop_web',

@@ -23,7 +23,7 @@ import { requireProjectNodes, withOneOff } from './one-off.ts';
 import { loadSelection } from './selection.ts';
 import { partOf } from '../../../projects/load.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
-import { plannerOf } from '../../planner.ts';
+import { projectPortsOf } from '../../project-ports.ts';
 
 interface BuildFlags {
   readonly buildArg: readonly string[];
@@ -66,7 +66,7 @@ export function registerProjectBuild(compose: SwarmdCommand, run: Run): void {
             },
     }));
     if (builds.length === 0) printError(cli, 'warning: no service to build');
-    await buildImages(plannerOf(cli, command, api, 'later'), { ...part, builds });
+    await buildImages(projectPortsOf(cli, command, api, 'later'), { ...part, builds });
   });
 }
 

@@ -1,7 +1,7 @@
 /** Builds the image of a `compose run` where the stack's last build would be other code than the job's files (ADR 173). */
 import { buildImages, mayBuild } from '../../../projects/builds.ts';
 import { partOf, type ProjectPlan, type Selection } from '../../../projects/load.ts';
-import type { Planner } from '../../../projects/ports.ts';
+import type { ProjectPorts } from '../../../projects/ports.ts';
 import { planIfLoadable } from './declared.ts';
 
 /**
@@ -9,7 +9,7 @@ import { planIfLoadable } from './declared.ts';
  * @param isCheckout there, `up` has built every service but those of profiles.
  */
 export async function withJobImage(
-  planner: Planner,
+  ports: ProjectPorts,
   { plan, names, input, files }: Selection,
   isCheckout: boolean,
 ): Promise<ProjectPlan> {
@@ -20,11 +20,11 @@ export async function withJobImage(
     const plain = await planIfLoadable({ files, input: { ...input, profiles: [] } });
     if (plain?.disabledServices.includes(name) !== true) return plan;
   }
-  if (!(await mayBuild(planner.api, plan.name))) {
-    planner.report('warning', `you may not build, so ${name} does not run the code of your files`);
+  if (!(await mayBuild(ports.api, plan.name))) {
+    ports.report('warning', `you may not build, so ${name} does not run the code of your files`);
     return plan;
   }
-  const { services } = await buildImages(planner, part);
+  const { services } = await buildImages(ports, part);
   return {
     ...plan,
     services: plan.services.map((spec) => services.find((one) => one.name === spec.name) ?? spec),

@@ -44,7 +44,7 @@ import { overridesOf, type RunFlags, variablesOf, withRunFlags } from './run-fla
 import { loadSelection } from './selection.ts';
 import { partOf, type ProjectPlan, type Selection } from '../../../projects/load.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
-import { plannerOf } from '../../planner.ts';
+import { projectPortsOf } from '../../project-ports.ts';
 import { prepareProject } from '../../../projects/prepare.ts';
 
 export function registerProjectRun(compose: SwarmdCommand, run: Run): void {
@@ -108,7 +108,7 @@ async function fromFiles(
       const built =
         command.opts<RunFlags>().build === true || skipsBuild
           ? plan
-          : await withJobImage(plannerOf(aside, command, api, 'one-off'), selection, !sparesDeployed);
+          : await withJobImage(projectPortsOf(aside, command, api, 'one-off'), selection, !sparesDeployed);
       return await prepare(aside, api, command, built, { name, sparesDeployed });
     },
   };
@@ -142,8 +142,8 @@ async function guardLikeUp(
       job: names[0] ?? '',
       onlyCreates: sparesDeployed,
       spares: (service) => !(sparesDeployed ? creates : needed).includes(service),
-      planner: plannerOf(cli, command, api),
-      prepare: async (planner) => (await prepareProject(planner, plan, choice)).plan,
+      ports: projectPortsOf(cli, command, api),
+      prepare: async (one) => (await prepareProject(one, plan, choice)).plan,
     },
     { ...projectOptionsOf(cli, command), quiet: true },
   );
@@ -271,8 +271,8 @@ async function prepare(
   const flags = command.opts<RunFlags>();
   const options = projectOptionsOf(cli, command);
   const needed = flags.deps ? withPrerequisites(whole.services, [name]) : [name];
-  const planner = plannerOf(cli, command, api, sparesDeployed ? 'one-off' : 'deployment');
-  const { plan } = await prepareProject(planner, whole, {
+  const projectPorts = projectPortsOf(cli, command, api, sparesDeployed ? 'one-off' : 'deployment');
+  const { plan } = await prepareProject(projectPorts, whole, {
     names: [name],
     deps: flags.deps,
     builds: flags.build === true ? 'all' : 'missing',

@@ -19,7 +19,7 @@ import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
 import { projectOptionsOf } from './options.ts';
 import { INTERRUPTED } from './one-off.ts';
 import { loadSelection } from './selection.ts';
-import type { Planner } from '../../../projects/ports.ts';
+import type { ProjectPorts } from '../../../projects/ports.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { ProjectPlan } from '../../../projects/load.ts';
 import { withRecreationNotes } from './outdated.ts';
@@ -29,7 +29,7 @@ import { awaitScaleDown } from './replicas.ts';
 import { parseScale, withReplicas } from './scaling.ts';
 import { orphanPolicy, prepareProject, warnOfOrphans } from '../../../projects/prepare.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
-import { plannerOf } from '../../planner.ts';
+import { projectPortsOf } from '../../project-ports.ts';
 import { projectIntent } from '../stack/guard.ts';
 
 interface UpFlags extends ProjectFlags {
@@ -169,24 +169,24 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   hintAtTraefikLabels(reporterOf(cli), loaded, flags);
   return await withApi(command, cli, async (api) => {
     const timeout = await timeoutLabels(api, loaded.name, flags.t);
-    const planner = plannerOf(cli, command, api);
+    const ports = projectPortsOf(cli, command, api);
     const choice = { names, deps: flags.deps, builds: flags.build ? 'all' : 'none' } as const;
-    const prepare = async (one: Planner): Promise<StackPlan> =>
+    const prepare = async (one: ProjectPorts): Promise<StackPlan> =>
       (await prepareProject(one, loaded, { ...choice, dryRun: true })).plan;
-    const byHand = { ...projectIntent(cli, command), plan: loaded, project: selection, planner, prepare };
+    const byHand = { ...projectIntent(cli, command), plan: loaded, project: selection, ports, prepare };
     const { guardByHand } = await import('../stack/guard-by-hand.ts');
     const chosen = flags.deps ? withPrerequisites(loaded.services, names) : names;
     const spares = (service: string, isDeployed: boolean): boolean =>
       (isDeployed && !flags.recreate) ||
       (!chosen.includes(service) && loaded.services.some(({ name }) => name === service));
     const remembered = await guardByHand(cli, api, { ...byHand, spares }, options);
-    const prepared = await prepareProject(planner, loaded, {
+    const prepared = await prepareProject(ports, loaded, {
       ...choice,
       dryRun: options.dryRun,
       backup: flags.backup === true,
     });
     const { plan: built, whole, backup } = prepared;
-    if (orphans === 'warn' && loaded.manifests === undefined) await warnOfOrphans(planner, whole);
+    if (orphans === 'warn' && loaded.manifests === undefined) await warnOfOrphans(ports, whole);
     const renewed = flags.renewAnonVolumes === true && built.manifests === undefined ? names : [];
     const plan = await renewVolumes(cli, api, await withSingleRun(api, built, attachment), renewed);
     using _undo =

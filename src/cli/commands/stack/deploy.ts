@@ -4,7 +4,7 @@ import { withApi } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
 import { buildImages, keepBuiltImages, withSkippedBuilds } from '../../../projects/builds.ts';
 import { ENV_FILE, FILES_FLAG, PROFILE, TRAEFIK_FLAG } from './compose-files.ts';
-import type { Planner } from '../../../projects/ports.ts';
+import type { ProjectPorts } from '../../../projects/ports.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { StackFiles } from '../../../projects/sources.ts';
 import { readStack } from './manifests.ts';
@@ -57,20 +57,20 @@ async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null):
   reportWarnings(reporterOf(cli), builds ? plan : withSkippedBuilds(plan), options.strict);
   hintAtTraefikLabels(reporterOf(cli), plan, command.opts());
   return await withApi(command, cli, async (api) => {
-    const planner = (await import('../../planner.ts')).plannerOf(cli, command, api);
+    const ports = (await import('../../project-ports.ts')).projectPortsOf(cli, command, api);
     const { prepareBinds } = await import('../../../projects/binds/prepare.ts');
-    const withImages = (one: Planner, dryRun: boolean): Promise<StackPlan> =>
+    const withImages = (one: ProjectPorts, dryRun: boolean): Promise<StackPlan> =>
       builds ? buildImages(one, plan, dryRun) : keepBuiltImages(api, plan);
     const { guardByHand } = await import('./guard-by-hand.ts');
     const intent = { isNamed: name !== null, isConfirmed: options.digest !== undefined };
     await guardByHand(
       cli,
       api,
-      { ...intent, nameFlag: 'the argument ', plan, planner, prepare: (one) => withImages(one, true) },
+      { ...intent, nameFlag: 'the argument ', plan, ports, prepare: (one) => withImages(one, true) },
       options,
     );
-    const built = await withImages(planner, options.dryRun);
-    await prepareBinds(planner, plan, options.dryRun);
+    const built = await withImages(ports, options.dryRun);
+    await prepareBinds(ports, plan, options.dryRun);
     return await deployStack(cli, api, built, { ...options, pullsAhead: !options.detach });
   });
 }

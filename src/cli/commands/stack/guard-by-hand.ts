@@ -12,7 +12,7 @@ import {
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { clusterLevel } from '../../../projects/level.ts';
-import type { Planner } from '../../../projects/ports.ts';
+import type { ProjectPorts } from '../../../projects/ports.ts';
 import { targetOf } from '../../../projects/target.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -25,9 +25,9 @@ import { findStack, guardDeployment, type Intent } from './guard.ts';
 import { type Deploying, type Replaced, type Stakes, valuesAtStake } from './values-at-stake.ts';
 
 interface ByHand extends Intent, Deploying {
-  readonly planner: Planner;
+  readonly ports: ProjectPorts;
   /** The plan as a dry run prepares it. */
-  readonly prepare: (planner: Planner) => Promise<StackPlan>;
+  readonly prepare: (ports: ProjectPorts) => Promise<StackPlan>;
 }
 
 /** How a deployment by hand differs from the stack. */
@@ -65,7 +65,7 @@ export async function guardByHand(
       ? { deployedFrom: await withVariables(cli, from, project, ofDotEnv) }
       : {};
   if (contrast === undefined) return remembered;
-  const planner = { ...byHand.planner, report: () => {} };
+  const ports = { ...byHand.ports, report: () => {} };
   await guardDeployment(
     cli,
     {
@@ -74,7 +74,7 @@ export async function guardByHand(
       stack: plan.name,
       showsDiff: options.showDiff === true,
       preview: async () =>
-        api.call('stack.plan', await targetOf(planner, await byHand.prepare(planner), existing, options)),
+        api.call('stack.plan', await targetOf(ports, await byHand.prepare(ports), existing, options)),
     },
     options,
   );

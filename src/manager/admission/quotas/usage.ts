@@ -13,7 +13,7 @@ import {
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import type { Change } from '../../state/actions.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 import { containersWithoutLimit, type Demand, demandOf, limitedResources, NO_DEMAND } from './demand.ts';
 
 /** A service, and what it adds to which quotas. */
@@ -29,7 +29,7 @@ const NO_CHARGE: Charge = { service: null, quotas: [], demand: NO_DEMAND };
 type Total = Record<QuotaResource, bigint> & { servicesWithoutLimits: number };
 
 /** Obtain with `view.derived(quotaUsage)`. */
-export class QuotaUsage implements Follower {
+export class QuotaUsage implements DerivedState {
   /** The services of admitted proposals that have no outcome yet. */
   readonly inFlight = new Set<Charge>();
   readonly #view: StateView;

@@ -1,7 +1,7 @@
 /** Looks up one tag, and updates the services that follow it. */
 import type { Result } from '../../../base/result.ts';
 import {
-  digestOf,
+  pinnedDigestOf,
   type PinnedImage,
   pinnedImageOf,
   shortDigest,
@@ -82,7 +82,7 @@ function actionsOf(
     const problem = step.kind === 'update' ? automaticRefusal(view, service, next, accepted) : step.problem;
     let object: Service;
     if (problem === null) {
-      const last = { at: context.nowMs(), digest: digestOf(next.spec.task.container.image) };
+      const last = { at: context.nowMs(), digest: pinnedDigestOf(next.spec.task.container.image) };
       object = { ...next, autoUpdateStatus: { ...status, last, problem: '' } };
       updated.push(object);
       accepted.push({ table: 'service', id: service.id, before: service, after: object });
@@ -132,7 +132,7 @@ function revisionActions(
   };
   const { name: _name, ...content } = snapshot;
   const number = current.number + 1;
-  const note = `${withoutDigest(pinned.image)} moved to ${shortDigest(digestOf(pinned.image))}`;
+  const note = `${withoutDigest(pinned.image)} moved to ${shortDigest(pinnedDigestOf(pinned.image))}`;
   return [
     stackAction(stack, { ...stack, revision: number }),
     ...addRevisions(view, name, [{ number, cause: 'auto-update', note, snapshot: content }], [], () =>

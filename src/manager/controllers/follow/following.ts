@@ -5,13 +5,13 @@
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
-import { digestOf } from '../../../model/follow/auto-update.ts';
+import { pinnedDigestOf } from '../../../model/follow/auto-update.ts';
 import { problemText } from '../../../model/follow/source.ts';
 import { withoutDigest } from '../../../model/image-reference.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { AttemptLog } from '../../../model/follow/attempt.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
-import type { FollowContext, Follower } from '../../calls/context.ts';
+import type { FollowContext, FollowedSources } from '../../calls/context.ts';
 import type { Change } from '../../state/actions.ts';
 import { AttemptRunner } from './attempt-runner.ts';
 import { updateImage } from './auto-updates.ts';
@@ -25,7 +25,7 @@ import { withAdmission } from '../../admission/admission.ts';
 /** A new leader's first lookups wait for the nodes, which serve them, to connect to it. */
 const RECONNECT_MS = 15_000;
 
-export class Following implements Follower {
+export class Following implements FollowedSources {
   readonly #context: FollowContext;
   readonly #log: Logger;
   readonly #sources: Poller;
@@ -164,7 +164,7 @@ export class Following implements Follower {
     if (status.last?.at !== before?.autoUpdateStatus?.last?.at)
       this.#log.info('updating a service to the new digest of its tag', {
         service,
-        digest: digestOf(after.spec.task.container.image),
+        digest: pinnedDigestOf(after.spec.task.container.image),
       });
     if (status.problem !== '' && status.problem !== before?.autoUpdateStatus?.problem)
       this.#log.warn('a service is not updated automatically', { service, reason: status.problem });

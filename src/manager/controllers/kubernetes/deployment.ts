@@ -39,7 +39,7 @@ import { namedSpec, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 import { type Deployment, prepareDeployment } from '../stacks/deployment.ts';
 import type { DeploymentContext, DeploymentRequest } from '../stacks/request.ts';
 import { formerKeysAfter, type ObjectChanges, objectsAfter, writtenObjects } from './drafts.ts';
@@ -140,7 +140,7 @@ export function upkeepActions(context: DeploymentContext, stack: string): readon
 }
 
 /** By stack, the objects that have changed, or whose services have, since they were last seen with them. */
-function possibleOrphans(view: StateView): Follower & { readonly ids: SetMap<string> } {
+function possibleOrphans(view: StateView): DerivedState & { readonly ids: SetMap<string> } {
   const [ids, index] = [new SetMap<string>(), view.derived(kubernetesIndex)];
   for (const { stack, id } of view.all('kubernetesObject')) ids.set(stack, id, true);
   return {

@@ -9,7 +9,7 @@ import { workloadKinds } from '../../../stacks/formats/kubernetes/kinds.ts';
 import type { Change } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import { lookup } from '../../state/reverse-index.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 import { type Links, linksOf, type Query, WORKLOAD } from './links.ts';
 
 type Direction = 'reads' | 'changes';
@@ -93,7 +93,7 @@ class Graph {
 }
 
 /** Reads a changed object only when its stack's graph is needed. */
-class Graphs implements Follower {
+class Graphs implements DerivedState {
   readonly #view: StateView;
   readonly #stacks = new Map<string, { readonly graph: Graph; readonly dirty: Set<string> }>();
 

@@ -6,7 +6,7 @@
 import { SetMap } from '../../../base/set-map.ts';
 import type { Network, Service } from '../../../model/objects.ts';
 import type { Change } from '../../state/actions.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 import { isRouted, usesIngressNetwork } from '../../../model/network/ingress-use.ts';
 
 function isConnected({ spec, endpoint }: Service): boolean {
@@ -15,7 +15,7 @@ function isConnected({ spec, endpoint }: Service): boolean {
 }
 
 /** Obtain with `view.derived(connectedServices)`. */
-export class ConnectedServices implements Follower {
+export class ConnectedServices implements DerivedState {
   /** Services with allocated or requested ports. */
   readonly withPorts = new Map<string, Service>();
   /** Services that changed, or whose networks may have. The allocator removes those that it finds fully allocated. */

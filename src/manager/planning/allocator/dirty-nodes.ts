@@ -11,7 +11,7 @@ import type { Change } from '../../state/actions.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
 import { ingressChoiceOf } from '../../state/ingress-nodes.ts';
 import { type PodNetworks, reachIndex } from '../../state/reach-index.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 
 /**
  * Whether the task requires its node to be attached to networks. A kept container has the node's gateways as
@@ -22,7 +22,7 @@ function needsGateways(task: Task | null): task is Task {
 }
 
 /** Obtain with `view.derived(dirtyNodes)`. */
-export class DirtyNodes implements Follower {
+export class DirtyNodes implements DerivedState {
   readonly #view: StateView;
   readonly #ids = new Set<string>();
   /** By node and network, the tasks that need a gateway. */

@@ -10,7 +10,7 @@ import { tally, tallyIn } from '../../../base/tally.ts';
 import type { ClusterNode, Network, NetworkAttachment, Service, Task } from '../../../model/objects.ts';
 import { hasEnded, isTerminalState } from '../../../model/task-state.ts';
 import type { Change } from '../../state/actions.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 import { parseAttachmentAddress } from './ipv4.ts';
 
 /** An inclusive range of addresses. */
@@ -143,7 +143,7 @@ function sharedStart(a: readonly NetworkAttachment[], b: readonly NetworkAttachm
 }
 
 /** The leases of all networks. Obtain with `view.derived(leasesOf)`. */
-export class Leases implements Follower {
+export class Leases implements DerivedState {
   readonly #networks = new Map<string, NetworkLeases>();
   /** By network, the tasks that were on it when this index was built. They are counted before its first use or change. */
   readonly #uncounted = new Map<string, Task[]>();

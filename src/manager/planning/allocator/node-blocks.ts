@@ -4,7 +4,7 @@
  */
 import type { ClusterNode } from '../../../model/objects.ts';
 import type { Change } from '../../state/actions.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 import { type Ipv4Block, parseBlock, parseIpv4 } from './ipv4.ts';
 
 export interface NodeBlock {
@@ -12,7 +12,7 @@ export interface NodeBlock {
   readonly name: string;
 }
 
-class NodeBlockCache implements Follower {
+class NodeBlockCache implements DerivedState {
   blocks: readonly NodeBlock[] | null = null;
 
   changed({ table, before, after }: Change): void {

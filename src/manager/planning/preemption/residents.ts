@@ -10,7 +10,7 @@ import { hostPortKeys } from '../scheduler/node-info.ts';
 import { effectivePriority } from '../scheduler/queue.ts';
 import type { Change } from '../../state/actions.ts';
 import { groupSpec, type SharerIndex, sharerIndex } from '../../state/sharer-index.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 
 /** The priority of a task that is stopping already: its room costs nothing. */
 export const STOPPING = -Infinity;
@@ -25,7 +25,7 @@ const shares = (service: Service | null): boolean =>
   service !== null && groupSpec(service).shares !== undefined;
 
 /** Obtain with `view.derived(residentIndex)`. */
-export class ResidentIndex implements Follower {
+export class ResidentIndex implements DerivedState {
   readonly #view: StateView;
   readonly #sharers: SharerIndex;
   readonly #byNode = new Map<string, readonly Resident[]>();

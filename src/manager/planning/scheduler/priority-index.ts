@@ -2,10 +2,10 @@
 import { tally } from '../../../base/tally.ts';
 import { priorityOf } from '../../../model/placement/priority.ts';
 import type { Change } from '../../state/actions.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 
 /** Obtain with `view.derived(priorityIndex)`. */
-export class PriorityIndex implements Follower {
+export class PriorityIndex implements DerivedState {
   readonly #serviceCounts = new Map<number, number>();
 
   constructor(view: StateView) {

@@ -15,7 +15,7 @@ import { isNewerTemplate } from '../../../model/settings/levels.ts';
 import { isRequired } from '../../../model/network/network-policy.ts';
 import type { Taint } from '../../../model/placement/taints.ts';
 import type { Change } from '../../state/actions.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 import {
   compareIds,
   countTask,
@@ -98,7 +98,7 @@ interface TentativeChange {
 }
 
 /** The usage of all nodes. Get it by `view.derived(clusterUsage)`. */
-export class ClusterUsage implements Follower {
+export class ClusterUsage implements DerivedState {
   /** Services with a required anti-affinity. */
   readonly repellers = new Map<ServiceId, Service>();
   /** Cached results for unschedulable groups, by {@link versionKey}. */

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import type { AuditBudget, AuditEntry, AuditRecord, StoredAuditRecord } from '../../../model/audit/record.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import type { Action, Change } from '../../state/actions.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 
 /** The memory of a record besides its entry: its row, id, version and digest. */
 const RECORD_OVERHEAD_BYTES = 400;
@@ -60,7 +60,7 @@ export function compare(a: Position, b: Position): number {
 }
 
 /** The records in order, and the size of each budget. */
-export class AuditIndex implements Follower {
+export class AuditIndex implements DerivedState {
   readonly bytes: Record<AuditBudget, number> = {
     change: 0,
     reveal: 0,

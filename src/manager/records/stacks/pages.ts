@@ -10,7 +10,7 @@ import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { REVISION_PAGES } from '../../../model/stack/limits.ts';
 import type { StoredRevision } from '../../../model/stack/objects.ts';
 import type { Action, Change } from '../../state/actions.ts';
-import type { Follower, StateView } from '../../state/view.ts';
+import type { DerivedState, StateView } from '../../state/view.ts';
 import { objectPart } from './kubernetes-objects.ts';
 import { isDerivedFile } from './revisions.ts';
 import { deployedServices, noObjects, takeSnapshot, type TakeSnapshot } from './snapshot.ts';
@@ -25,7 +25,7 @@ function pageOf(one: Member): number {
   return hash('sha256', name, 'buffer').readUInt16BE() % REVISION_PAGES;
 }
 
-class PageIndex implements Follower {
+class PageIndex implements DerivedState {
   /** The ids of services and objects, by `STACK/PAGE`. */
   readonly members = new SetMap<string>();
   readonly #view: StateView;

@@ -2,7 +2,7 @@
 import { NAME_LENGTH_MAX } from '../../../model/validation/names.ts';
 
 /** FNV-1a. It only keeps shortened names apart, and the stack builder refuses a collision. */
-export function digestOf(text: string): string {
+export function nameHash(text: string): string {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
   return (hash >>> 0).toString(36).padStart(7, '0');
@@ -16,7 +16,7 @@ export function fitName(name: string, lengthMax: number, identity = name): strin
     .replace(/[^\w.-]/g, '-')
     .slice(0, Math.max(0, lengthMax - 8))
     .replace(/^[_.-]+|[_.-]+$/g, '');
-  return stem === '' ? digestOf(identity) : `${stem}-${digestOf(identity)}`;
+  return stem === '' ? nameHash(identity) : `${stem}-${nameHash(identity)}`;
 }
 
 /** The name of a workload's pod, up to its ordinal or its task's ID. The whole must be a host name. */

@@ -11,7 +11,7 @@ import type { Field } from '../field.ts';
 import type { Report } from '../report.ts';
 import type { StackBuilder } from '../stack-builder.ts';
 import { idOf } from './manifests.ts';
-import { digestOf, fitName } from './names.ts';
+import { fitName, nameHash } from './names.ts';
 import type { Manifest } from './objects.ts';
 
 export type PayloadKind = 'Secret' | 'ConfigMap';
@@ -58,7 +58,7 @@ export function payloadKey(owner: string, key: string, stack: StackBuilder): str
 
 /** `ConfigMap app (1x2y3z4)`: the objects that a container reads, and a digest of how it reads them. */
 export function sourceText(names: readonly string[], settings: unknown): string {
-  return `${[...new Set(names)].join(', ')} (${digestOf(JSON.stringify(settings))})`;
+  return `${[...new Set(names)].join(', ')} (${nameHash(JSON.stringify(settings))})`;
 }
 
 export class Payloads {

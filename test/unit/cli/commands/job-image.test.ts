@@ -6,7 +6,7 @@ import { CLUSTER_IMAGES_LEVEL } from '../../../../src/base/feature-level.ts';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { clusterDigest, imageName } from '../../../../src/model/images/reference.ts';
 import type { Selection } from '../../../../src/projects/load.ts';
-import type { Planner } from '../../../../src/projects/ports.ts';
+import type { ProjectPorts } from '../../../../src/projects/ports.ts';
 import { type LoadStackInput, loadStack, type StackPlan } from '../../../../src/stacks/compose/load-stack.ts';
 
 const FILE = `services:
@@ -14,7 +14,7 @@ const FILE = `services:
   web: {image: app, build: ., depends_on: [db]}
   migrate: {image: app, build: ., profiles: [tools], depends_on: [web]}`;
 const id = `sha256:${'a'.repeat(64)}`;
-const planner = {
+const ports = {
   api: {
     call: async (method: string) =>
       method === 'whoami' ? LOCAL_ADMIN : { featureLevel: CLUSTER_IMAGES_LEVEL },
@@ -25,7 +25,7 @@ const planner = {
       names: [imageName(image)],
       platform: { os: 'linux', architecture: 'amd64' },
     })),
-} as unknown as Planner;
+} as unknown as ProjectPorts;
 
 for (const [key, isCheckout, built] of [
   ['web', false, ['shop_web']],
@@ -44,7 +44,7 @@ for (const [key, isCheckout, built] of [
     } as unknown as LoadStackInput;
     const files = { composeFile: ['compose.yaml'] };
     const selection: Selection = { input, files, plan: loadStack(input), names: [`shop_${key}`] };
-    const { services } = await withJobImage(planner, selection, isCheckout);
+    const { services } = await withJobImage(ports, selection, isCheckout);
     assert.deepEqual(
       services.filter(({ task }) => clusterDigest(task.container.image) === id).map(({ name }) => name),
       built,

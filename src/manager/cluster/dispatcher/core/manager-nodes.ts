@@ -1,9 +1,9 @@
 /** The nodes that are members of the Raft cluster. They are asked for at every node change, and are few among many. */
 import type { ClusterNode } from '../../../../model/objects.ts';
 import type { Change } from '../../../state/actions.ts';
-import type { Follower, StateView } from '../../../state/view.ts';
+import type { DerivedState, StateView } from '../../../state/view.ts';
 
-class ManagerIndex implements Follower {
+class ManagerIndex implements DerivedState {
   readonly nodes = new Map<string, ClusterNode>();
 
   constructor(view: StateView) {

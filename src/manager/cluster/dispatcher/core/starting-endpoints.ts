@@ -5,7 +5,7 @@
 import { tally } from '../../../../base/tally.ts';
 import type { Task } from '../../../../model/objects.ts';
 import type { Change } from '../../../state/actions.ts';
-import type { Follower, StateView } from '../../../state/view.ts';
+import type { DerivedState, StateView } from '../../../state/view.ts';
 import { isServing } from '../../../../model/task-state.ts';
 import { reverseIndex } from '../../../state/reverse-index.ts';
 import { isBetweenRuns, isStarting } from '../../../../model/status/restarts.ts';
@@ -28,7 +28,7 @@ function isCandidate(task: Task): boolean {
 }
 
 /** Counts each service's ready tasks, so that a starting task need not scan its siblings. */
-class ReadyTasks implements Follower {
+class ReadyTasks implements DerivedState {
   readonly #counts = new Map<Task['serviceId'], number>();
 
   constructor(view: StateView) {

@@ -11,7 +11,7 @@
 import { binarySearch } from '../../../../base/order.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import type { NodeId } from '../../../../model/ids.ts';
-import { digestOf, Inventory } from '../../../../model/session/inventory.ts';
+import { Inventory, itemDigest } from '../../../../model/session/inventory.ts';
 import type { AssignmentItem, AssignmentKind } from '../../../../model/session/messages.ts';
 import { type Part, partsOf } from './parts.ts';
 import type { ComposedSet } from './resume.ts';
@@ -161,7 +161,7 @@ export class Topics {
     const [own, hidden]: [AssignmentItem[], AssignmentItem[]] = [[], []];
     for (const entry of new Set(narrow)) {
       const [item, general] = [variantOf(entry, topics), variantOf(entry, wide)];
-      if (item === null || (general !== null && digestOf(general) === digestOf(item))) continue;
+      if (item === null || (general !== null && itemDigest(general) === itemDigest(item))) continue;
       own.push(item);
       if (general !== null) hidden.push(general);
     }

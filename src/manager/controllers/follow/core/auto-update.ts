@@ -2,9 +2,9 @@
 import { LOOKUP_LEVEL, reportedLevel } from '../../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../../base/result.ts';
 import {
-  digestOf,
-  shortDigest,
+  pinnedDigestOf,
   type PinnedImage,
+  shortDigest,
   withPinnedImage,
 } from '../../../../model/follow/auto-update.ts';
 import type { NodeId, ServiceId } from '../../../../model/ids.ts';
@@ -45,7 +45,7 @@ export function lookupNodes(
 
 /** The image that was last pushed to the cluster under the name in `reference`. No registry knows such a name. */
 export function pushedImage(view: StateView, reference: string): Result<PinnedImage> {
-  if (digestOf(reference) !== '') return ok({ image: reference, platforms: [] });
+  if (pinnedDigestOf(reference) !== '') return ok({ image: reference, platforms: [] });
   for (const { id, names, platform } of view.all('image')) {
     const image = names
       .map((name) => clusterReference(name, id))
@@ -86,7 +86,8 @@ export function waitingDependants(
   for (const { spec } of services)
     for (const { service } of spec.dependsOn ?? []) dependants.getOrInsert(service, []).push(spec.name);
   const isBehind = (service: Service): boolean =>
-    digestOf(service.spec.task.container.image) !== digestOf(found.value.image) && isChanging(view, service);
+    pinnedDigestOf(service.spec.task.container.image) !== pinnedDigestOf(found.value.image) &&
+    isChanging(view, service);
   const waiting = new Set(services.filter(isBehind).flatMap(({ spec }) => dependants.get(spec.name) ?? []));
   for (const name of waiting) for (const next of dependants.get(name) ?? []) waiting.add(next);
   return waiting;
@@ -105,8 +106,8 @@ export function decideAutoUpdate(
   const stay = (problem: string): AutoUpdateStep => ({ kind: 'stay', problem });
   if (!found.ok) return stay(`the lookup of its tag failed: ${found.reason}`);
   const { spec, autoUpdateStatus } = service;
-  const digest = digestOf(found.value.image);
-  if (digest === digestOf(spec.task.container.image)) return stay('');
+  const digest = pinnedDigestOf(found.value.image);
+  if (digest === pinnedDigestOf(spec.task.container.image)) return stay('');
   if (autoUpdateStatus?.rejected.includes(digest) === true)
     return stay(`its tag is at ${shortDigest(digest)}, which was rolled back`);
   if (isChanging(view, service) || waiting.has(spec.name))

@@ -60,7 +60,7 @@ function partName(name: string, key: string): string {
 
 const below = (path: string, key: string): string => (path === '' ? key : `${path}.${key}`);
 
-export function digestOf(value: unknown): string {
+export function fieldDigest(value: unknown): string {
   const sorted = (_key: string, one: unknown): unknown =>
     isObject(one) ? Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1))) : one;
   return hash('sha256', JSON.stringify(value, sorted), 'base64url').slice(0, 12);
@@ -75,7 +75,7 @@ export function fieldsOf(
   const visit = (value: unknown, name: string, path: string): void => {
     if (value === undefined || value === false || EXEMPT.has(path)) return;
     const parts = partsOf(value, name);
-    if (parts === null) fields[path] = digestOf(value);
+    if (parts === null) fields[path] = fieldDigest(value);
     else for (const [key, part] of parts) visit(part, partName(name, key), below(path, key));
   };
   const filled = mapServiceFiles(spec, (kind, { name }) => ({ id: '', name: contentOf(kind, name) ?? name }));

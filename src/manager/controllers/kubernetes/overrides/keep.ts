@@ -27,7 +27,7 @@ import { namedSpec } from '../../../records/stacks/snapshot.ts';
 import type { StateView } from '../../../state/view.ts';
 import { lastFiles } from '../drafts.ts';
 import { templateOf } from '../surroundings.ts';
-import { differingPaths, digestOf, digestsAt, fieldsOf, withDigests, withFields } from './fields.ts';
+import { differingPaths, digestsAt, fieldDigest, fieldsOf, withDigests, withFields } from './fields.ts';
 
 const ANNOTATIONS = ['metadata', 'annotations'];
 const NONE = 'none';
@@ -69,7 +69,7 @@ export function runningFields(view: StateView, { spec }: Service): FieldDigests 
 
 /** The baseline of an object that shows all overrides of the `running` fields. */
 export function baselineOf(fields: FieldDigests, running: FieldDigests): Baseline {
-  return { fields, shown: digestOf(differingPaths(fields, running).map((path) => [path, running[path]])) };
+  return { fields, shown: fieldDigest(differingPaths(fields, running).map((path) => [path, running[path]])) };
 }
 
 export function showsAll({ fields, shown }: Baseline, running: FieldDigests): boolean {

@@ -8,7 +8,7 @@ import type { Field } from '../../field.ts';
 import type { StackBuilder } from '../../stack-builder.ts';
 import { matchesLabels, readLabelSelector, selectorText, type WorkloadIndex } from '../label-selector.ts';
 import { idOf } from '../manifests.ts';
-import { digestOf } from '../names.ts';
+import { nameHash } from '../names.ts';
 import type { Manifest } from '../objects.ts';
 import type { Claim } from '../storage/claims.ts';
 import type { PodWorkload } from '../workloads/workload.ts';
@@ -29,7 +29,7 @@ function targetOf(
   stack: StackBuilder,
 ): Target | undefined {
   if (members.length <= 1) return members[0] && { service: members[0].spec.name };
-  const key = `swarmd.affinity.${digestOf(identity)}`;
+  const key = `swarmd.affinity.${nameHash(identity)}`;
   for (const member of members)
     member.spec = { ...member.spec, labels: { ...member.spec.labels, [key]: stack.name } };
   return { label: `${key}=${stack.name}` };

@@ -3,7 +3,7 @@ import type { ConfigId, SecretId } from '../../../../model/ids.ts';
 import type { ContainerSpec, FileReference, Mount } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import { NO_API } from '../kinds.ts';
-import { digestOf } from '../names.ts';
+import { nameHash } from '../names.ts';
 import type { PayloadKind } from '../payloads.ts';
 import type { Storage } from '../storage/volume-source.ts';
 import { absolutePath, parentOf } from './paths.ts';
@@ -61,7 +61,7 @@ export function readMounts(
     if (subpath !== '' && all.size > 0 && !all.has(subpath))
       field.warn(`the volume has no file "${subpath}", so ${target} is an empty directory`);
     mounts.push({
-      ...emptyVolume(`${name.text()}-${digestOf(target)}`),
+      ...emptyVolume(`${name.text()}-${nameHash(target)}`),
       target: template([target]),
       readOnly: true,
     });

@@ -2,7 +2,7 @@
 import type { Mount } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import type { StackBuilder } from '../../stack-builder.ts';
-import { digestOf } from '../names.ts';
+import { nameHash } from '../names.ts';
 
 /** A mount without its target. `readOnly` holds for every mount of it. */
 export type Storage = Omit<Mount, 'target'>;
@@ -78,7 +78,7 @@ function nfsVolume(
   return {
     type: 'volume',
     // An engine keeps the options with which a volume was created, so other options need another name.
-    source: stack.fullName(`nfs-${digestOf(JSON.stringify(driverOptions))}`),
+    source: stack.fullName(`nfs-${nameHash(JSON.stringify(driverOptions))}`),
     readOnly: field.get('readOnly')?.boolean() ?? false,
     volume: { noCopy: true, labels: stack.labels, driver: 'local', driverOptions },
   };

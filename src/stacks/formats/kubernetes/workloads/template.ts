@@ -3,7 +3,7 @@ import type { TaskSpec } from '../../../../model/spec.ts';
 import { ANNOTATIONS_LABEL } from '../../../../model/workload/rollout.ts';
 import type { YamlNode } from '../../../compose/yaml/tree.ts';
 import type { Field } from '../../field.ts';
-import { digestOf } from '../names.ts';
+import { nameHash } from '../names.ts';
 import type { PodContext } from '../pod/context.ts';
 import { readSeconds } from '../quantities.ts';
 
@@ -14,7 +14,7 @@ const sorted = <T>(entries: Iterable<[string, T]>): [string, T][] =>
 export function withAnnotations(task: TaskSpec, { annotations, manifest }: PodContext): TaskSpec {
   const entries = sorted(Object.entries(annotations));
   if (entries.length === 0 || manifest.kind === 'Pod') return task;
-  const labels = { ...task.container.labels, [ANNOTATIONS_LABEL]: digestOf(JSON.stringify(entries)) };
+  const labels = { ...task.container.labels, [ANNOTATIONS_LABEL]: nameHash(JSON.stringify(entries)) };
   return { ...task, container: { ...task.container, labels } };
 }
 
@@ -25,7 +25,7 @@ export function contentDigest({ node }: Field): string {
     if (one.kind === 'sequence') return one.items.map(plain);
     return sorted(one.entries).map(([key, { value }]) => [key, plain(value)]);
   };
-  return digestOf(JSON.stringify(plain(node)));
+  return nameHash(JSON.stringify(plain(node)));
 }
 
 export function readPodDeadline(spec: Field, mayEnd: boolean): number | undefined {

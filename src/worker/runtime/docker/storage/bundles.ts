@@ -55,12 +55,12 @@ export async function readBundle(parts: readonly Uint8Array[]): Promise<BundleEn
   }
 }
 
-export function digestOf({ type, content }: StoredFile): string {
+export function storedFileDigest({ type, content }: StoredFile): string {
   return type === 'directory' ? DIRECTORY : `${type}:${hash('sha256', content, 'base64')}`;
 }
 
 function sentFile({ type, data, mode }: BundleEntry): SentFile {
-  return { digest: digestOf({ type, content: Buffer.from(data, 'latin1') }), mode };
+  return { digest: storedFileDigest({ type, content: Buffer.from(data, 'latin1') }), mode };
 }
 
 function fileContent(bytes: Buffer): NonNullable<Entry['content']> {
@@ -121,7 +121,7 @@ export async function unpackBundle(
       const parent = parentsOf(name).at(-1);
       const isBelowNothing = parent !== undefined && (await digestAt(parent)) !== DIRECTORY;
       const file = isBelowNothing ? null : await volume.read(join(BUNDLE_ROOT, name));
-      found.set(name, file && digestOf(file));
+      found.set(name, file && storedFileDigest(file));
     }
     return found.get(name) ?? null;
   };

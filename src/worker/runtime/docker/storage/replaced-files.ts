@@ -15,7 +15,14 @@ import { BUNDLE_ROOT, parentsOf, SENT_BYTES_MAX } from '../../../../model/stack/
 import { writersSchema } from '../../../../model/validation/bundle.ts';
 import type { Entry } from '../../artifacts/entries.ts';
 import { flatPath } from './bundle-layout.ts';
-import { type BundleVolume, digestOf, DIRECTORY, RECORD, recordEntry, type StoredFile } from './bundles.ts';
+import {
+  type BundleVolume,
+  DIRECTORY,
+  RECORD,
+  recordEntry,
+  type StoredFile,
+  storedFileDigest,
+} from './bundles.ts';
 import { atPath, O_PATH, openBeneath, removeBeneath } from './host-mounts.ts';
 
 /** Holds `UPDATE-INDEX-DIGEST-NAME` for each file. */
@@ -96,7 +103,7 @@ export async function lateWrites(root: string, isFlat = false): Promise<string[]
 
 async function isChanged(directory: VolumeDirectory, name: string): Promise<boolean> {
   const file = await readBeneath(directory, join(REPLACED, name));
-  return file !== null && shortDigest(digestOf(file)) !== name.split('-')[2];
+  return file !== null && shortDigest(storedFileDigest(file)) !== name.split('-')[2];
 }
 
 async function namesIn(directory: VolumeDirectory, subpath: string): Promise<string[]> {
@@ -135,7 +142,7 @@ class KeepingVolume implements BundleVolume {
 
   async read(path: string): Promise<StoredFile | null> {
     const file = await this.#volume.read(path);
-    if (file !== null) this.#compared.set(path, digestOf(file));
+    if (file !== null) this.#compared.set(path, storedFileDigest(file));
     return file;
   }
 

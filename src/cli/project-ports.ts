@@ -2,7 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { UNOWNED_MODE } from '../model/volumes/whereabouts.ts';
-import type { Planner } from '../projects/ports.ts';
+import type { ProjectPorts } from '../projects/ports.ts';
 import { checkoutMarks } from './checkout-marks.ts';
 import type { SwarmdCommand } from './command.ts';
 import { diskFiles } from './commands/stack/compose-files.ts';
@@ -12,12 +12,12 @@ import { registriesOf } from './image-digest.ts';
 import { clusterOf } from './output/format.ts';
 
 /** @param use what the command's builds are for. The images of a `one-off` do not become the stack's. */
-export function plannerOf(
+export function projectPortsOf(
   cli: CliEnv,
   command: SwarmdCommand,
   api: ApiConnection,
   use: 'deployment' | 'later' | 'one-off' = 'deployment',
-): Planner {
+): ProjectPorts {
   const endpoint = endpointOf(command, cli);
   const { quiet = false, quietBuild = false } = command.opts<{ quiet?: boolean; quietBuild?: boolean }>();
   return {
