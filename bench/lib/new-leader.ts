@@ -11,7 +11,7 @@ import {
   encodeSnapshotFile,
   readSnapshotFile,
   writeSnapshotFile,
-} from '../../src/daemon/recovery/snapshot-file.ts';
+} from '../../src/membership/recovery/snapshot-file.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../../src/manager/state/codec.ts';
 import { Store } from '../../src/manager/state/store.ts';
 import { defaultTaskSpec } from '../../src/model/defaults.ts';

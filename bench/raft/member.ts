@@ -6,8 +6,8 @@
 import { join } from 'node:path';
 import { systemClock } from '../../src/base/clock.ts';
 import { createLogger } from '../../src/base/log.ts';
-import { ConsensusThread } from '../../src/daemon/consensus/thread.ts';
-import { ENDPOINT_METHOD, RAFT_METHOD } from '../../src/daemon/consensus/peer-links.ts';
+import { ConsensusThread } from '../../src/raft/thread/thread.ts';
+import { ENDPOINT_METHOD, RAFT_METHOD } from '../../src/raft/thread/peer-links.ts';
 import type { RaftMember } from '../../src/raft/types.ts';
 import { RpcServer } from '../../src/rpc/server.ts';
 import type { RpcHandlers } from '../../src/rpc/types.ts';

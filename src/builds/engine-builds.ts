@@ -22,7 +22,7 @@ import { BuilderReport } from './context-use.ts';
 import { readDockerfile, usedImages } from './dockerfile.ts';
 import { privateTag, untagImage } from './engine-tags.ts';
 import { contextKey, digestInputs, type FinishedBuild } from './inputs.ts';
-import { buildError, inBuildOrder } from './order.ts';
+import { buildError, inBuildOrder } from '../projects/build-order.ts';
 
 const CLEANUP_TIMEOUT_MS = 10_000;
 

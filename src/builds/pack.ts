@@ -19,7 +19,7 @@ import { type Entry, tarOf } from '../worker/runtime/artifacts/entries.ts';
 import { digestsOf, indexArchive } from './archive-index.ts';
 import { contextPaths, type Listing, withParents } from './context.ts';
 import { usedImages } from './dockerfile.ts';
-import { buildError, buildLabel, inBuildOrder } from './order.ts';
+import { buildError, buildLabel, inBuildOrder } from '../projects/build-order.ts';
 
 const WRITE_BYTES = 2 ** 20;
 

@@ -3,7 +3,7 @@ import type { Duplex, Readable, Writable } from 'node:stream';
 import type { Clock } from '../base/clock.ts';
 import type { ApiClient, ApiMethod, ApiParams, ApiResult } from '../model/api.ts';
 import type { TerminalSize } from '../model/task-io.ts';
-import type { NodeOptions, RunningNode, StartMode } from '../daemon/types.ts';
+import type { NodeOptions, RunningNode, StartMode } from '../membership/options.ts';
 import type { SshSettings } from '../host/remote/ssh.ts';
 
 /** Where a command prints. Control characters in text are escaped (`withEscapedOutput`); bytes pass unchanged. */

@@ -5,7 +5,7 @@ import type { InstallContext } from '../host/install/host.ts';
 import { install } from '../host/install/install.ts';
 import { CONFIG_FILE } from '../host/install/paths.ts';
 import { uninstall } from '../host/install/uninstall.ts';
-import { liveOwner, lockDataDir } from '../daemon/data-dir/lock.ts';
+import { liveOwner, lockDataDir } from '../membership/data-dir/lock.ts';
 import { fullName, type SwarmdCommand, UsageError } from './command.ts';
 import { withLocalApi } from './connection/host.ts';
 import type { CliEnv } from './context.ts';

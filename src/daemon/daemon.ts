@@ -20,39 +20,44 @@ import type { Caller } from '../model/access/caller.ts';
 import type { ApiParams, InfoView } from '../model/api.ts';
 import { parseParams } from '../model/validation/api-params.ts';
 import { countBuffersInHeapLimit, releaseRegularly } from '../system/trim-memory.ts';
-import { askHelper } from './credential-helpers.ts';
-import { abandonMembership } from './recovery/abandon.ts';
-import { DashboardListener } from './dashboard-listener.ts';
-import { DUPLICATE_EXIT_CODE } from './identity/duplicates.ts';
+import { askHelper } from '../registry/credential-helpers.ts';
+import { abandonMembership } from './abandon.ts';
+import { DashboardListener } from './listeners/dashboard-listener.ts';
+import { DUPLICATE_EXIT_CODE } from '../membership/identity/duplicates.ts';
 import { formatAddress } from '../rpc/address.ts';
-import { initRequest, joinRequest, type MembershipRequest, recoverRequest } from './join-options.ts';
-import { dataDirError } from './data-dir/errors.ts';
-import { removeIdentity, readIdentity, isLocked } from './identity/identity.ts';
-import { type DataDirLock, lockDataDir } from './data-dir/lock.ts';
+import {
+  initRequest,
+  joinRequest,
+  type MembershipRequest,
+  recoverRequest,
+} from '../membership/join-options.ts';
+import { dataDirError } from '../membership/data-dir/errors.ts';
+import { removeIdentity, readIdentity, isLocked } from '../membership/identity/identity.ts';
+import { type DataDirLock, lockDataDir } from '../membership/data-dir/lock.ts';
 import { examineDaemonHost } from './member-doctor.ts';
 import { Member } from './member.ts';
-import { MetricsListener } from './metrics/listener.ts';
-import { becomeMember, type Membership } from './membership.ts';
-import { ScrapeCache } from './metrics/scrape-cache.ts';
-import { loadSteadyClock, steadyClock } from './steady-clock.ts';
-import { TaskApiSocket } from './task-api-socket.ts';
-import { TcpListeners } from './tcp-listeners.ts';
-import type { NodeOptions, RunningNode, StartMode, StopOptions } from './types.ts';
+import { MetricsListener } from './listeners/metrics-listener.ts';
+import { becomeMember, type Membership } from '../membership/become-member.ts';
+import { ScrapeCache } from '../http/metrics/scrape-cache.ts';
+import { loadSteadyClock, steadyClock } from '../system/steady-clock.ts';
+import { TaskApiSocket } from './listeners/task-api-socket.ts';
+import { TcpListeners } from './listeners/tcp-listeners.ts';
+import type { NodeOptions, RunningNode, StartMode, StopOptions } from '../membership/options.ts';
 import { version } from '../system/program.ts';
-import { Auditor } from './audit/auditor.ts';
-import { LOCKED_SINK } from './audit/sinks.ts';
+import { Auditor } from '../audit/auditor.ts';
+import { LOCKED_SINK } from '../audit/sinks.ts';
 import { withReserve } from '../system/disk-reserve.ts';
 import { readableBackup } from '../manager/api/volumes/files.ts';
 import type { ChannelParams } from '../model/api.ts';
 import type { TaskChannel } from '../model/task-io.ts';
 import { readsBackup } from '../model/volumes/files.ts';
 import { BackupFiles } from './backup-files.ts';
-import { resticOf } from './restic.ts';
+import { resticOf } from '../membership/recovery/restic.ts';
 import { WebFiles } from '../http/web/files.ts';
 import { PushHooks } from '../http/web/push-hooks.ts';
 import type { StateView } from '../manager/state/view.ts';
 import { loadDashboardBundle } from '../system/dashboard-bundle.ts';
-import { RoutedDashboard } from './routed-dashboard.ts';
+import { RoutedDashboard } from './listeners/routed-dashboard.ts';
 import type { SourceHook } from '../model/follow/hook.ts';
 
 const clock = systemClock();
@@ -230,6 +235,7 @@ class Daemon implements RunningNode {
       log: this.#log,
       unlockKey,
       clock: steady,
+      abandon: () => abandonMembership(options, this.#log),
     });
     await this.#runMember(options, membership);
   }

@@ -2,12 +2,12 @@
 import type { RpcHandlers } from '../rpc/types.ts';
 import type { NodeImages } from '../worker/images/node-images.ts';
 import { withInventoryCalls } from './inventory-calls.ts';
-import { withImageLookup } from './follow/engine-lookup.ts';
-import { withIdentityCalls } from './identity/duplicates.ts';
+import { withImageLookup } from './engine-lookup.ts';
+import { withIdentityCalls } from '../membership/identity/duplicates.ts';
 import { type DoctorParts, withDoctorCalls } from './member-doctor.ts';
 import { withImageCalls } from './member-images.ts';
 import type { MemberVolumes } from './member-volumes.ts';
-import type { NodeOptions } from './types.ts';
+import type { NodeOptions } from '../membership/options.ts';
 
 interface CallParts {
   readonly nodeId: string;

@@ -27,12 +27,12 @@ import { redirectsDns } from '../network/task-resolvers.ts';
 import { type HostPort, parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
 import type { RpcHandlers } from '../rpc/types.ts';
-import { hostAddresses } from './host-addresses.ts';
-import { lostAddresses } from './identity/address-change.ts';
-import { NO_HANDLERS } from './manager-client.ts';
+import { hostAddresses } from '../membership/addresses/host-addresses.ts';
+import { lostAddresses } from '../membership/identity/address-change.ts';
+import { NO_HANDLERS } from '../membership/manager-client.ts';
 import type { MemberParts } from './member-view.ts';
-import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
-import type { NodeOptions } from './types.ts';
+import { ENDPOINT_METHOD } from '../raft/thread/peer-links.ts';
+import type { NodeOptions } from '../membership/options.ts';
 import type { WorkerAssembly } from './worker-assembly.ts';
 import { isTunnelled, obstacleBetween } from '../model/network/overlay-report.ts';
 

@@ -4,9 +4,9 @@ import type { AccessObserver } from '../http/access/gate.ts';
 import { READ_METHOD } from '../model/images/messages.ts';
 import { MIRROR_METHOD } from '../model/volumes/steps.ts';
 import type { RpcContext, RpcHandlers } from '../rpc/types.ts';
-import { withFailedJoins } from './audit/failed-joins.ts';
-import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
-import { MANAGER_MOVED_METHOD, MANAGERS_METHOD, OBSERVED_METHOD } from './manager-finder.ts';
+import { withFailedJoins } from '../audit/failed-joins.ts';
+import { ENDPOINT_METHOD } from '../raft/thread/peer-links.ts';
+import { MANAGER_MOVED_METHOD, MANAGERS_METHOD, OBSERVED_METHOD } from '../membership/manager-finder.ts';
 
 /** What a worker serves too. */
 const NODE_METHODS: readonly string[] = [

@@ -1,9 +1,7 @@
 /** Connects a member's cluster images to its engine, the managers and the other nodes. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Clock } from '../base/clock.ts';
 import { failedPrecondition, invalidArgument } from '../base/errors.ts';
-import type { Logger } from '../base/log.ts';
 import type { NodeBuilder } from '../builds/node/builder.ts';
 import type { BuildOrder } from '../model/images/builds.ts';
 import { LEVEL_0_4 } from '../base/feature-level.ts';
@@ -12,30 +10,21 @@ import type { StateView } from '../manager/state/view.ts';
 import { BUILD_METHOD, OFFER_METHOD, SYNC_METHOD } from '../model/images/messages.ts';
 import { parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
-import type { RpcConnection, RpcHandlers, ServerCredentials } from '../rpc/types.ts';
+import type { RpcConnection, RpcHandlers } from '../rpc/types.ts';
 import { imageEngine } from '../worker/images/engine.ts';
 import { NodeImages } from '../worker/images/node-images.ts';
 import { ImageStore } from '../worker/images/store.ts';
-import { askHelper } from './credential-helpers.ts';
-import { callManagers, NO_HANDLERS } from './manager-client.ts';
-import type { NodeOptions } from './types.ts';
+import { askHelper } from '../registry/credential-helpers.ts';
+import { callManagers, type MemberLinks, NO_HANDLERS } from '../membership/manager-client.ts';
+import type { NodeOptions } from '../membership/options.ts';
 
 /** Both ends hash and write at full speed, so a late ping is no sign of a lost node. */
 const TRANSFER_PING_TIMEOUT_MS = 10_000;
 
-export interface MemberImagesDependencies {
-  readonly nodeId: string;
-  readonly clock: Clock;
-  readonly log: Logger;
-  credentials(): ServerCredentials;
-  managers(): readonly string[];
-  readonly connectToManager: (address: string, signal: AbortSignal) => Promise<RpcConnection>;
-}
-
 /** @param state undefined on a worker. */
 export function memberImages(
   options: NodeOptions,
-  member: MemberImagesDependencies,
+  member: MemberLinks,
   state: () => StateView | undefined,
 ): NodeImages {
   const { nodeId, clock, log } = member;
@@ -60,7 +49,7 @@ export function memberImages(
 export function buildStreams(
   { dataDir, engineHost }: NodeOptions,
   images: NodeImages,
-  { clock, log }: Pick<MemberImagesDependencies, 'clock' | 'log'>,
+  { clock, log }: Pick<MemberLinks, 'clock' | 'log'>,
 ): RpcHandlers['streams'] {
   const directory = join(dataDir, 'builds');
   const open = async (): Promise<NodeBuilder | null> => {
@@ -84,7 +73,7 @@ export function buildStreams(
 
 /** Connects to another node, to read an image or a volume's repository. */
 export async function connectForTransfer(
-  member: MemberImagesDependencies,
+  member: MemberLinks,
   source: { readonly nodeId: string; readonly address: string },
   signal: AbortSignal,
 ): Promise<RpcConnection> {

@@ -8,7 +8,7 @@ import type { ManagerPeer } from '../model/session/messages.ts';
 import { isDataDirectoryFull } from '../model/status/node-conditions.ts';
 import { certificateExpiryMs, signingRootOf } from '../pki/node-certificate.ts';
 import type { RpcCounters } from '../rpc/counters.ts';
-import type { Credentials, Identity } from './identity/identity.ts';
+import type { Credentials, Identity } from '../membership/identity/identity.ts';
 import type { WorkerAssembly } from './worker-assembly.ts';
 
 /** A member's components; null for those that are not running. */

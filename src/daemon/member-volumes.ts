@@ -12,17 +12,17 @@ import { seesProcessesOf } from '../worker/runtime/docker/liveness.ts';
 import { killHook } from '../worker/volumes/capture/hook-processes.ts';
 import { OwedHooks, type OwedHooksDependencies } from '../worker/volumes/capture/owed-hooks.ts';
 import type { NodeVolumes, NodeVolumesDependencies } from '../worker/volumes/node-volumes.ts';
-import { callManagers } from './manager-client.ts';
-import { connectForTransfer, type MemberImagesDependencies } from './member-images.ts';
-import type { NodeOptions } from './types.ts';
+import { callManagers, type MemberLinks } from '../membership/manager-client.ts';
+import { connectForTransfer } from './member-images.ts';
+import type { NodeOptions } from '../membership/options.ts';
 import { KnownDirectories } from '../worker/volumes/paths/known.ts';
 import { Sightings } from '../worker/volumes/paths/sightings.ts';
-import type { DirectoryReport } from './describe.ts';
+import type { DirectoryReport } from '../membership/describe.ts';
 
 /** How long a stopping daemon waits for aborted steps and their hooks. */
 const STOP_STEPS_MS = 10_000;
 
-type Dependencies = MemberImagesDependencies &
+type Dependencies = MemberLinks &
   Omit<OwedHooksDependencies, 'killHook' | 'hasVolume'> &
   Pick<NodeVolumesDependencies, 'onChange'>;
 

@@ -7,7 +7,7 @@ import type { NodeWarning } from '../model/status/codes.ts';
 import type { Queueing, RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
 import type { NodeImages } from '../worker/images/node-images.ts';
 import type { TaskApi } from '../worker/runtime/api-socket.ts';
-import type { DirectoryReport } from './describe.ts';
+import type { DirectoryReport } from '../membership/describe.ts';
 import type { ReadSyncs } from '../worker/slowness-monitor.ts';
 import type { Sightings } from '../worker/volumes/paths/sightings.ts';
 

@@ -48,7 +48,7 @@ import type { PlanTime } from './state/planner.ts';
 import { TrafficSampler } from './controllers/traffic/sampler.ts';
 import { NodeNoter } from './controllers/nodes/noter.ts';
 import { reportedLevel } from '../base/feature-level.ts';
-import { HostnameReader } from './controllers/nodes/hostname-reader.ts';
+import { HostnameReader } from '../compat/controllers/hostname-reader.ts';
 import { ProblemKeeper } from './controllers/problems/keeper.ts';
 import { Heartbeats } from './controllers/webhooks/heartbeats.ts';
 

@@ -8,7 +8,7 @@ import { toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
 import { ContainerResolver } from './container-resolver.ts';
-import type { EngineEndpoint, EngineNetworks } from './engine-networks.ts';
+import type { EngineEndpoint, EngineNetworks } from '../model/network/engine-networks.ts';
 import { engineNetworkName } from './plan/networks.ts';
 import { bareAddress, taskMac } from './plan/family.ts';
 

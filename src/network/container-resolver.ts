@@ -21,7 +21,7 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { ENGINE_RESOLVER, editEngineResolvConf } from '../model/network/resolv-conf.ts';
-import type { ContainerDns } from './engine-networks.ts';
+import type { ContainerDns } from '../model/network/engine-networks.ts';
 import { namespaceLink } from './plan/resolvers.ts';
 
 /** The container can write to the file. A larger one is left alone. */

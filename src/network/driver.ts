@@ -16,7 +16,7 @@ import type { AssignedNetwork } from '../model/session/messages.ts';
 import { isRequired, type NetworkPolicy } from '../model/network/network-policy.ts';
 import type { RoutingState, StartedTask, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import { AttachedContainers } from './attached-containers.ts';
-import type { EngineNetwork } from './engine-networks.ts';
+import type { EngineNetwork } from '../model/network/engine-networks.ts';
 import { HostFirewall } from './host-firewall.ts';
 import type { KernelEvent, KernelMonitor } from './kernel/monitor.ts';
 import { DriftRepair } from './drift.ts';

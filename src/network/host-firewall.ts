@@ -9,7 +9,7 @@ import { deepEqual } from '../base/deep-equal.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { CommandRunner } from './kernel/commands.ts';
-import type { EngineNetworks } from './engine-networks.ts';
+import type { EngineNetworks } from '../model/network/engine-networks.ts';
 import type { KernelView } from './kernel/view.ts';
 import { engineRules, restoreEngineRules, translatedBridges } from './plan/engine-rules.ts';
 import {

@@ -2,7 +2,7 @@
 import { onAbort } from '../base/abort.ts';
 import type { Clock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
-import type { EngineNetwork } from './engine-networks.ts';
+import type { EngineNetwork } from '../model/network/engine-networks.ts';
 import type { KernelView } from './kernel/view.ts';
 import type { DesiredNetworks, ObservedNetworks } from './plan/types.ts';
 

@@ -3,7 +3,7 @@ import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import type { CommandRunner } from './kernel/commands.ts';
 import type { KernelExecutor } from './kernel/executor.ts';
-import type { EngineNetworks } from './engine-networks.ts';
+import type { EngineNetworks } from '../model/network/engine-networks.ts';
 import type { KernelView } from './kernel/view.ts';
 import type { KernelEvent, KernelMonitor } from './kernel/monitor.ts';
 import type { NftSession } from './kernel/nft/session.ts';

@@ -3,7 +3,7 @@ import { errorMessage, failedPrecondition, hasCode, SwarmdError, toSwarmdError }
 import type { Logger } from '../base/log.ts';
 import type { CommandRunner } from './kernel/commands.ts';
 import { type KernelExecutor, throwIfFailed } from './kernel/executor.ts';
-import type { EngineNetworks } from './engine-networks.ts';
+import type { EngineNetworks } from '../model/network/engine-networks.ts';
 import { ENGINE_CHAINS } from './plan/engine-rules.ts';
 import type { NetworkStep } from './plan/types.ts';
 

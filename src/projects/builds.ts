@@ -1,7 +1,7 @@
 /** Gives the services of a plan the images of their builds. */
 import { SwarmdError } from '../base/errors.ts';
 import { CLUSTER_IMAGES_LEVEL } from '../base/feature-level.ts';
-import { buildError, dependenciesFirst, inBuildOrder } from '../builds/order.ts';
+import { buildError, dependenciesFirst, inBuildOrder } from './build-order.ts';
 import type { ImageView } from '../model/images/objects.ts';
 import { clusterDigest, imageName, UNKNOWN_DIGEST } from '../model/images/reference.ts';
 import { mountedImages, type NamedImage, withExactImages, withExactMounts } from '../model/images/resolve.ts';

@@ -15,7 +15,7 @@ import type { StackPlan } from '../stacks/compose/load-stack.ts';
 import { composeRunsText, inventoryQuery } from '../stacks/plan/project/data-checks.ts';
 import { withNewDefaults } from '../stacks/plan/project/defaults.ts';
 import { volumesAbove } from '../stacks/plan/project/directory-volumes.ts';
-import { fitEarlierVersions } from '../stacks/plan/project/earlier-versions.ts';
+import { fitEarlierVersions } from '../compat/stacks/earlier-versions.ts';
 import { outdatedServices, withoutBuilds, withoutImages } from '../stacks/plan/project/local-images.ts';
 import { fitReachability } from '../stacks/plan/project/reachability.ts';
 import { stayWithData } from '../stacks/plan/project/stay-with-data.ts';

@@ -1,6 +1,6 @@
 /** Turns a plan into what the managers apply. */
 import { LEVEL_0_3, LEVEL_0_5 } from '../base/feature-level.ts';
-import { keepRetries } from '../stacks/plan/earlier-retries.ts';
+import { keepRetries } from '../compat/stacks/earlier-retries.ts';
 import type { Service } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { StackTarget } from '../model/stack/api.ts';

@@ -62,8 +62,8 @@ export function installedBuild(): string {
 
 /** Modules that run as threads, relative to `src/` and without extension. Each is an entry point of the bundle. */
 export const threadModules = [
-  'daemon/consensus/worker',
-  'daemon/follow/load-thread',
+  'raft/thread/worker',
+  'manager/controllers/follow/loader/load-thread',
   'data-plane/routers/thread',
   'ingress/routing/bcrypt-thread',
   'system/remount-thread',

@@ -8,8 +8,8 @@ import { mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } f
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { systemClock } from '../../src/base/clock.ts';
-import { clusterArchive, fetchBackup, findMissingBackups } from '../../src/daemon/recovery/archive.ts';
-import { writerTag } from '../../src/daemon/recovery/saved-states.ts';
+import { clusterArchive, fetchBackup, findMissingBackups } from '../../src/membership/recovery/archive.ts';
+import { writerTag } from '../../src/membership/recovery/saved-states.ts';
 import { CLUSTER_PATH, repositoryOf } from '../../src/model/volumes/target.ts';
 import { Restic } from '../../src/worker/volumes/restic/restic.ts';
 import type { Daemon } from '../e2e/lib/daemon.ts';

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { decodeCheckpoint } from '../../src/manager/state/codec.ts';
-import { readSnapshotFile } from '../../src/daemon/recovery/snapshot-file.ts';
+import { readSnapshotFile } from '../../src/membership/recovery/snapshot-file.ts';
 import { issueNodeCertificate } from '../../src/pki/certificate-authority.ts';
 import { createSigningRequest } from '../../src/pki/signing-request.ts';
 import type { Daemon } from '../e2e/lib/daemon.ts';

@@ -57,7 +57,7 @@ for (const command of ['service ls', 'node ls', 'stack ls', 'network ls', 'secre
 }
 
 const HEAVY_FOR_MANAGERS =
-  /^(ajv|pino|light-my-request|@peculiar\/.*|acme-client|undici|openid-client|jose|protobufjs|re2js|dockerode|js-yaml|tar-stream|yauzl)$|^src\/(kubernetes\/(server|schema|views)|ingress\/http|cli\/commands\/(service|stack|project))\//;
+  /^(ajv|pino|light-my-request|@peculiar\/.*|acme-client|undici|openid-client|jose|protobufjs|re2js|dockerode|js-yaml|tar-stream|yauzl)$|^src\/(kubernetes\/server|manager\/controllers\/kubernetes\/(schema|views)|ingress\/http|cli\/commands\/(service|stack|project))\//;
 
 it('an idle manager loads no feature that it does not use', () => {
   const loaded = loadedBy('manager');

@@ -43,7 +43,7 @@ export const SLOW: readonly string[] = [
   'test/unit/compatibility/flags.test.ts',
   'test/unit/compose/export.test.ts',
   'test/unit/compose/project-networks.test.ts',
-  'test/unit/daemon/consensus-thread.test.ts',
+  'test/unit/raft/consensus-thread.test.ts',
   'test/unit/dashboard/server.test.ts',
   'test/unit/data-plane/supervisor.test.ts',
   'test/unit/formats/bad-input.test.ts',

@@ -18,7 +18,7 @@ import { EPOCH_MS } from './world/virtual-time.ts';
 import { WorkerHost } from './world/worker-host.ts';
 import type { Identity } from '../../src/model/access/identity.ts';
 import type { BackupTarget } from '../../src/model/volumes/objects.ts';
-import { restoredState, writeLog } from '../../src/daemon/recovery/restore.ts';
+import { restoredState, writeLog } from '../../src/membership/recovery/restore.ts';
 import { type Origin, withoutFormerMachines } from '../../src/manager/controllers/backup-targets/recovery.ts';
 import type { StoreContents } from '../../src/manager/state/store.ts';
 import { MemoryStorage } from '../support/fakes/memory-storage.ts';

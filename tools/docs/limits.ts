@@ -32,13 +32,13 @@ import {
   OUTPUT_WINDOW_MS,
   OUTPUTS_PER_WINDOW,
 } from '../../src/model/history/failure-output.ts';
-import { FLUSH_INTERVAL_MS } from '../../src/daemon/audit/denials.ts';
-import { QUEUED_ENTRIES_MAX } from '../../src/daemon/audit/outbox.ts';
-import { KEYS_MAX } from '../../src/daemon/audit/tally.ts';
+import { FLUSH_INTERVAL_MS } from '../../src/audit/denials.ts';
+import { QUEUED_ENTRIES_MAX } from '../../src/audit/outbox.ts';
+import { KEYS_MAX } from '../../src/audit/tally.ts';
 import { REFUSALS_PER_SECOND } from '../../src/http/access/pacer.ts';
 import { AUDIT_PAGE_MAX } from '../../src/model/audit/api.ts';
 import { AUDIT_AGE_MS, AUDIT_BYTES, AUDIT_TEXT_MAX } from '../../src/model/audit/record.ts';
-import { ENGINE_AWAITED_MS, RUNTIME_GRACE_MS } from '../../src/daemon/describe.ts';
+import { ENGINE_AWAITED_MS, RUNTIME_GRACE_MS } from '../../src/membership/describe.ts';
 import { WAITING_CLIENTS_MAX } from '../../src/dns/forwarder.ts';
 import {
   ANONYMOUS_MS,
@@ -54,8 +54,8 @@ import { TILES_MAX } from '../../src/dashboard/browser/pages/nodes/map-layout.ts
 import { EVENTS_SHOWN_MAX } from '../../src/dashboard/browser/pages/history/feeds.ts';
 import { PING_MS } from '../../src/http/streams/socket.ts';
 import { QUEUE_MAX as WATCH_QUEUE_MAX } from '../../src/manager/records/summary/broadcast.ts';
-import { HISTORY_CHANGES_MAX, HISTORY_MS } from '../../src/kubernetes/views/catalog.ts';
-import { KUBERNETES_WATCHES_MAX } from '../../src/kubernetes/views/reader.ts';
+import { HISTORY_CHANGES_MAX, HISTORY_MS } from '../../src/manager/controllers/kubernetes/views/catalog.ts';
+import { KUBERNETES_WATCHES_MAX } from '../../src/manager/controllers/kubernetes/views/reader.ts';
 import { WATCHES_MAX } from '../../src/model/summary/api.ts';
 import { REQUEST_BYTES_MAX } from '../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../src/manager/admission/refusal.ts';
@@ -104,10 +104,13 @@ import {
 } from '../../src/model/settings/limits.ts';
 import { MEASURED_SERVICES_MAX } from '../../src/manager/api/cluster-metrics.ts';
 import { buildLimits as builds } from '../../src/model/images/builds.ts';
-import { REQUESTS_MAX as PLAN_REQUESTS_MAX } from '../../src/daemon/follow/bridge.ts';
-import { ENTRIES_MAX as COMMIT_ENTRIES_MAX, FILE_BYTES_MAX } from '../../src/daemon/follow/commit-files.ts';
-import { ANCESTOR_DEPTHS } from '../../src/daemon/follow/git.ts';
-import { repositoryLimits as git } from '../../src/daemon/follow/repositories.ts';
+import { REQUESTS_MAX as PLAN_REQUESTS_MAX } from '../../src/manager/controllers/follow/loader/bridge.ts';
+import {
+  ENTRIES_MAX as COMMIT_ENTRIES_MAX,
+  FILE_BYTES_MAX,
+} from '../../src/manager/controllers/follow/git/commit-files.ts';
+import { ANCESTOR_DEPTHS } from '../../src/manager/controllers/follow/git/git.ts';
+import { repositoryLimits as git } from '../../src/manager/controllers/follow/git/repositories.ts';
 import { VALUES_BYTES_MAX, VALUES_MAX } from '../../src/model/follow/values.ts';
 import { CONCURRENT_POLLS_MAX, POLL_BACKOFF_MS_MAX } from '../../src/manager/controllers/follow/poller.ts';
 import {

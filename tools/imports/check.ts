@@ -7,7 +7,14 @@
 import { readFileSync, globSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { matchesGlob, posix } from 'node:path';
-import { type ImportRule, importRules, managerGroups, packageAdapters, pureBuiltins } from './rules.ts';
+import {
+  type ImportRule,
+  importRules,
+  managerGroups,
+  packageAdapters,
+  pureBuiltins,
+  topFolders,
+} from './rules.ts';
 
 /** The project's root directory, without a trailing slash. */
 export const projectRoot = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/, '');
@@ -127,6 +134,8 @@ function fileViolation(path: string, rule: ImportRule, imported: Import): string
   const allowed = isOwn || inPart || matchesAny(inside, rule.mayImport);
   const asTypes = imported.typesOnly && matchesAny(inside, rule.mayImportTypes ?? []);
   if (!allowed && !asTypes) return `it may not import ${target}`;
+  const [lower = -1, upper = -1] = [path, inside].map((one) => topFolders.indexOf(one.split('/')[0] ?? ''));
+  if (lower >= 0 && upper > lower) return `it may not import upward: ${target} is above ${topFolders[lower]}`;
   if (rule.pure && !imported.typesOnly && !ownerRule?.pure && !inside.startsWith('base/')) {
     return `it is pure and ${target} is not`;
   }

@@ -19,7 +19,42 @@ export interface ImportRule {
 }
 
 /**
- * The folders of src/manager, lowest first. None imports from a later one, not even types, whatever its rule allows.
+ * The folders of src, lowest first. None imports from a later one, not even types, whatever its rule allows.
+ * compat/ has no place here, because each of its folders serves another part.
+ */
+export const topFolders: readonly string[] = [
+  'base',
+  'model',
+  'system',
+  'outgoing',
+  'pki',
+  'rpc',
+  'raft',
+  'registry',
+  'stacks',
+  'presentation',
+  'problems',
+  'projects',
+  'http',
+  'client',
+  'worker',
+  'dns',
+  'network',
+  'ingress',
+  'data-plane',
+  'builds',
+  'manager',
+  'audit',
+  'membership',
+  'kubernetes',
+  'host',
+  'dashboard',
+  'daemon',
+  'cli',
+];
+
+/**
+ * The folders of src/manager, lowest first. The same holds among them.
  * The files directly in src/manager wire them together and come last (ADR 93).
  */
 export const managerGroups: readonly string[] = [
@@ -39,11 +74,13 @@ const STATE = [...LEAVES, 'manager/state/**'];
 const ORCHESTRATION = [...STATE, 'manager/planning/{orchestrator,replacement}/**'];
 /** The scheduler, and the files that tell it where a task's data is and record where it goes. */
 const PLACEMENT = ['manager/planning/scheduler/**', 'manager/planning/volumes/{binding,records}.ts'];
-const PLANNERS = [...STATE, 'manager/planning/*/**'];
+const PLANNERS = [...STATE, 'manager/planning/*/**', 'compat/planning/**'];
 /** The components of a node depend only on each other's types; src/daemon wires them together. */
 const NODE_PARTS = ['worker/**', 'network/**', 'dns/**', 'ingress/**'];
 // Each folder of compat/ has the rule of the part that it serves.
 const DISPATCHER_CORE = ['manager/cluster/dispatcher/core/**', 'compat/dispatcher/**'];
+const KUBERNETES_SCHEMA = 'manager/controllers/kubernetes/schema/**';
+const KUBERNETES_VIEWS = 'manager/controllers/kubernetes/views/**';
 const STACK_PLANS = ['stacks/plan/**', 'compat/stacks/**'];
 const COMPOSE = ['stacks/compose/**', 'compat/compose/**'];
 const CLI = ['cli/**', 'compat/cli/**'];
@@ -70,15 +107,19 @@ export const importRules: readonly ImportRule[] = [
   { files: ['outgoing/**'], mayImport: LEAVES },
   { files: ['registry/**'], mayImport: LEAVES },
   { files: ['registry/client.ts'], mayImport: [...LEAVES, 'outgoing/request.ts'] },
+  { files: ['registry/credential-helpers.ts'], mayImport: [...LEAVES, 'system/limited-process.ts'] },
   { files: ['pki/**'], mayImport: ['base/**', 'model/network/ip-address.ts'] },
   { files: ['rpc/**'], mayImport: [...LEAVES, 'pki/**', 'system/libc.ts', 'system/open-files.ts'] },
   { files: ['raft/**'], mayImport: ['base/**'] },
   { files: ['raft/core/**'], mayImport: ['base/**'], pure: true },
+  // Runs the driver in a thread, with its own connections to the peers.
+  { files: ['raft/thread/**'], mayImport: [...LEAVES, 'raft/**', 'rpc/**', 'system/**'] },
   {
-    files: ['manager/*.ts', ...managerGroups.map((group) => `manager/${group}/**`)],
+    files: ['manager/*.ts', ...managerGroups.map((group) => `manager/${group}/**`), 'compat/controllers/**'],
     mayImport: [
       ...LEAVES,
       'manager/*/**',
+      'compat/{controllers,planning}/**',
       'outgoing/**',
       'registry/**',
       'stacks/plan/**',
@@ -97,13 +138,19 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', ...STACK_PLANS],
   },
   {
-    files: ['manager/controllers/kubernetes/overrides/**'],
-    mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', 'kubernetes/schema/**'],
+    files: [KUBERNETES_SCHEMA],
+    mayImport: [...LEAVES, 'stacks/compose/yaml/tree.ts', 'stacks/formats/kubernetes/apply/merge.ts'],
   },
-  // Exports and budgets are read with the API's schemas, which load.ts loads on demand.
+  { files: ['manager/controllers/kubernetes/schema/published.ts'], mayImport: ['system/program.ts'] },
+  // The leader reads commits in child processes.
   {
-    files: ['manager/controllers/kubernetes/{load,files/apply}.ts'],
-    mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', 'kubernetes/views/{exported,budgets}.ts'],
+    files: ['manager/controllers/follow/{git,loader}/**'],
+    mayImport: [
+      ...LEAVES,
+      'manager/calls/repositories.ts',
+      'manager/controllers/follow/{git,loader,core}/**',
+      '{builds,outgoing,projects,registry,stacks,system}/**',
+    ],
   },
   {
     files: ['manager/controllers/follow/attempt-run.ts'],
@@ -148,7 +195,17 @@ export const importRules: readonly ImportRule[] = [
   // Updates and dependencies change specs by themselves, which must pass the checks of any new spec.
   {
     files: ['manager/planning/update/**', 'manager/planning/dependencies/**'],
-    mayImport: [...ORCHESTRATION, 'manager/planning/update/**', 'manager/admission/spec-checks.ts'],
+    mayImport: [
+      ...ORCHESTRATION,
+      'manager/planning/update/**',
+      'manager/admission/spec-checks.ts',
+      'compat/stacks/key-adoption.ts',
+    ],
+    pure: true,
+  },
+  {
+    files: ['compat/planning/**'],
+    mayImport: [...ORCHESTRATION, 'compat/stacks/key-adoption.ts'],
     pure: true,
   },
   // A task is recalled only if it is up to date and still has its address.
@@ -205,8 +262,13 @@ export const importRules: readonly ImportRule[] = [
     pure: true,
   },
   {
-    files: ['manager/controllers/stacks/{adopted-keys,atomic,changes,checks}.ts'],
-    mayImport: [...PLANNERS, 'manager/records/stacks/**', 'stacks/plan/**'],
+    files: ['manager/controllers/stacks/{atomic,changes,checks}.ts', 'compat/controllers/adopted-keys.ts'],
+    mayImport: [
+      ...PLANNERS,
+      'manager/records/stacks/**',
+      ...STACK_PLANS,
+      'compat/controllers/adopted-keys.ts',
+    ],
     pure: true,
   },
   {
@@ -263,32 +325,33 @@ export const importRules: readonly ImportRule[] = [
       ...LEAVES,
       'projects/**',
       'stacks/**',
-      'builds/order.ts',
+      'compat/stacks/earlier-{retries,versions}.ts',
       'registry/{pin-images,resolve-image}.ts',
     ],
   },
   {
     files: ['http/**'],
     mayImport: [...LEAVES, 'registry/lookup-cache.ts'],
-    mayImportTypes: ['manager/api/**'],
   },
+  { files: ['http/metrics/process.ts'], mayImport: [...LEAVES, 'system/{open-files,program}.ts'] },
   { files: ['http/client-pinning.ts'], mayImport: [...LEAVES, 'pki/join-token.ts'] },
   // The front end of Kubernetes' API. The daemon loads it only when it is on.
-  { files: ['kubernetes/**'], mayImport: [...LEAVES, 'kubernetes/schema/**'] },
   {
-    files: ['kubernetes/schema/**'],
-    mayImport: [...LEAVES, 'stacks/compose/yaml/tree.ts', 'stacks/formats/kubernetes/apply/merge.ts'],
-  },
-  { files: ['kubernetes/schema/published.ts'], mayImport: ['system/program.ts'] },
-  {
-    files: ['kubernetes/{views,tables}/**'],
-    mayImport: [...LEAVES, 'kubernetes/{schema,views,tables}/**', 'manager/*/**', 'stacks/**'],
+    files: ['kubernetes/**'],
+    mayImport: [
+      ...LEAVES,
+      KUBERNETES_SCHEMA,
+      KUBERNETES_VIEWS,
+      'stacks/formats/kubernetes/label-selector.ts',
+    ],
   },
   {
     files: ['kubernetes/server/**'],
     mayImport: [
       ...LEAVES,
       'kubernetes/**',
+      KUBERNETES_SCHEMA,
+      KUBERNETES_VIEWS,
       'http/**',
       'system/program.ts',
       'stacks/formats/kubernetes/kinds.ts',
@@ -296,7 +359,14 @@ export const importRules: readonly ImportRule[] = [
   },
   {
     files: ['builds/**'],
-    mayImport: [...LEAVES, 'builds/**', 'stacks/compose/**', 'registry/**', 'system/**'],
+    mayImport: [
+      ...LEAVES,
+      'builds/**',
+      'projects/build-order.ts',
+      'stacks/compose/**',
+      'registry/**',
+      'system/**',
+    ],
   },
   {
     files: ['builds/{archive-index,pack}.ts', 'builds/node/**'],
@@ -305,7 +375,7 @@ export const importRules: readonly ImportRule[] = [
       'builds/**',
       'stacks/compose/**',
       'registry/**',
-      'projects/{files,ports}.ts',
+      'projects/{build-order,files,ports}.ts',
       'system/archive-program.ts',
       'http/client.ts',
       'worker/images/**',
@@ -326,9 +396,19 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'network/plan/**', 'problems/nodes.ts'],
     pure: true,
   },
+  {
+    files: ['audit/**'],
+    mayImport: [...LEAVES, 'manager/**', 'rpc/**', 'stacks/plan/fields.ts'],
+    mayImportTypes: ['http/access/gate.ts'],
+  },
+  {
+    files: ['membership/**'],
+    mayImport: [...LEAVES, '{manager,network,pki,raft,rpc,system,worker}/**'],
+  },
   { files: ['daemon/**'], mayImport: ['!(cli|compat|dashboard|presentation)/**'] },
   // What the CLI and the dashboard share. It knows neither a terminal nor a page.
   { files: ['problems/**'], mayImport: [...LEAVES, 'presentation/{route-errors,service-state,volumes}.ts'] },
+  { files: ['problems/report/**'], mayImport: [...LEAVES, 'problems/**', 'presentation/format.ts'] },
   { files: ['problems/{facts,nodes}.ts'], mayImport: LEAVES, pure: true },
   {
     files: ['manager/controllers/problems/keeper.ts'],
@@ -347,6 +427,8 @@ export const importRules: readonly ImportRule[] = [
       'projects/**',
       'builds/**',
       'daemon/**',
+      'membership/**',
+      'manager/controllers/follow/git/{git,repositories}.ts',
       'host/install/**',
       'outgoing/**',
       'registry/**',
@@ -375,7 +457,7 @@ export const importRules: readonly ImportRule[] = [
       'system/dashboard-bundle.ts',
     ],
   },
-  { files: ['dashboard/shared/last-output.ts'], mayImport: [...LEAVES, 'stacks/plan/spec-credentials.ts'] },
+  { files: ['problems/report/last-output.ts'], mayImport: [...LEAVES, 'stacks/plan/spec-credentials.ts'] },
   // This code runs in a browser. Its bundle fails if what it uses needs a module of Node.
   {
     files: ['dashboard/browser/**'],
@@ -443,7 +525,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
     'stacks/compose/traefik/patterns.ts',
     'dashboard/browser/pages/deploy/loader/node/module.ts',
   ],
-  protobufjs: ['kubernetes/schema/protobuf.ts'],
+  protobufjs: ['manager/controllers/kubernetes/schema/protobuf.ts'],
   'js-yaml': ['stacks/compose/**'],
   msgpackr: ['model/**', 'rpc/**', 'raft/**', 'manager/**'],
 };

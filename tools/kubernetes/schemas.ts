@@ -18,8 +18,13 @@ import {
   type KindName,
   type Presence,
   type Published,
-} from '../../src/kubernetes/schema/published.ts';
-import { apiVersionOf, otherVersions, resources, reviews } from '../../src/kubernetes/schema/resources.ts';
+} from '../../src/manager/controllers/kubernetes/schema/published.ts';
+import {
+  apiVersionOf,
+  otherVersions,
+  resources,
+  reviews,
+} from '../../src/manager/controllers/kubernetes/schema/resources.ts';
 
 const [openApiDirectory, sources] = process.argv.slice(2);
 if (openApiDirectory === undefined || sources === undefined)

@@ -6,7 +6,7 @@ import { managerCountWarnings } from '../../model/status/manager-count.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { CLUSTER_PORT, parseAddress, withClusterFlags, withDaemonFlags } from '../flags/daemon.ts';
-import type { StartMode } from '../../daemon/types.ts';
+import type { StartMode } from '../../membership/options.ts';
 import { backupSourceOf, printRecovery, withBackupFlags } from '../daemon/from-backup.ts';
 import { runDaemon } from '../daemon/run.ts';
 import { configEntriesOf } from '../daemon/data-dir.ts';
@@ -53,7 +53,7 @@ export function registerInit(program: SwarmdCommand, run: Run): void {
 }
 
 async function warnOfPoolOverlap(cli: CliEnv, api: ApiConnection): Promise<void> {
-  const { poolOverlaps } = await import('../../daemon/address-pool.ts');
+  const { poolOverlaps } = await import('../../membership/addresses/address-pool.ts');
   const [{ spec }, nodes] = await Promise.all([api.call('cluster.inspect', {}), api.call('node.list', {})]);
   printWarnings(cli, poolOverlaps(spec, nodes));
 }

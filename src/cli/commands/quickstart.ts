@@ -9,7 +9,7 @@ import { basename, delimiter, dirname, join, relative, resolve } from 'node:path
 import { sleep } from '../../base/clock.ts';
 import type { ServiceView } from '../../model/api.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
-import type { NodeOptions, RunningNode } from '../../daemon/types.ts';
+import type { NodeOptions, RunningNode } from '../../membership/options.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { readProgramFile } from '../../system/program.ts';
 import type { Run, SwarmdCommand } from '../command.ts';

@@ -1,7 +1,7 @@
 /** `snapshot save|inspect|restore` for backups, and `log inspect` for offline diagnosis of the Raft log. */
 import { resolve } from 'node:path';
 import { systemRandom } from '../../base/random.ts';
-import type { LogReport, SnapshotReport } from '../../daemon/recovery/inspect.ts';
+import type { LogReport, SnapshotReport } from '../../membership/recovery/inspect.ts';
 import { recoveryWarnings } from '../../model/workload/fence-warnings.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
@@ -29,7 +29,9 @@ function registerSave(group: SwarmdCommand, run: Run): void {
     const state = Buffer.from(taken.state, 'base64');
     const { clusterId, index, term, members } = taken;
     const takenAt = cli.clock.nowMs();
-    const { encodeSnapshotFile, writeSnapshotFile } = await import('../../daemon/recovery/snapshot-file.ts');
+    const { encodeSnapshotFile, writeSnapshotFile } = await import(
+      '../../membership/recovery/snapshot-file.ts'
+    );
     const bytes = encodeSnapshotFile(
       { format: 1, clusterId, index, term, takenAt, version: cli.version, members },
       state,
@@ -49,7 +51,7 @@ function registerInspect(group: SwarmdCommand, run: Run): void {
     .sub('inspect', 'summarize a backup and verify its checksum')
     .argument('<file>', 'a file written by `snapshot save`') as SwarmdCommand;
   command.value('-f, --format <format>', FORMAT).run(run, async (args, self) => {
-    const { inspectSnapshot } = await import('../../daemon/recovery/inspect.ts');
+    const { inspectSnapshot } = await import('../../membership/recovery/inspect.ts');
     const report = await inspectSnapshot(resolve(cli.cwd, args[0] ?? ''));
     const { format } = self.opts<{ format?: string }>();
     if (format === undefined) cli.terminal.stdout.write(snapshotText(report));
@@ -93,9 +95,9 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
     .oneOf('--availability <state>', 'availability of the manager', ['active', 'pause', 'drain']);
   placed.run(run, async (args, self) => {
     const options = nodeOptionsOf(self, cli);
-    const { readSnapshotFile } = await import('../../daemon/recovery/snapshot-file.ts');
+    const { readSnapshotFile } = await import('../../membership/recovery/snapshot-file.ts');
     const file = await readSnapshotFile(resolve(cli.cwd, args[0] ?? ''));
-    const { restoreSnapshot } = await import('../../daemon/recovery/restore.ts');
+    const { restoreSnapshot } = await import('../../membership/recovery/restore.ts');
     const restored = await restoreSnapshot(file, options, systemRandom());
     printLine(
       cli,
@@ -124,7 +126,7 @@ export function registerLog(program: SwarmdCommand, run: Run): void {
     .run(run, async (_args, self) => {
       const { entries, format } = self.opts<{ entries?: string; format?: string }>();
       const range = entries === undefined ? null : rangeOf(self, entries);
-      const { inspectDataDir } = await import('../../daemon/recovery/inspect.ts');
+      const { inspectDataDir } = await import('../../membership/recovery/inspect.ts');
       const report = await inspectDataDir(dataDirOf(self, cli), range);
       if (format === undefined) printLog(cli, report);
       else printInspect(cli, [report], format);

@@ -1,7 +1,7 @@
 /** The flags with which a manager serves the dashboard. */
 import { resolve } from 'node:path';
-import { everyAddress } from '../../daemon/host-addresses.ts';
-import type { DashboardAddress } from '../../daemon/types.ts';
+import { everyAddress } from '../../membership/addresses/host-addresses.ts';
+import type { DashboardAddress } from '../../membership/options.ts';
 import { parseEndpoint } from '../../rpc/address.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
 import type { FlagReader } from '../flags/values.ts';

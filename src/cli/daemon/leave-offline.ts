@@ -19,7 +19,7 @@ export async function leaveOffline(command: SwarmdCommand, cli: CliEnv, error: u
   const dataDir = isUnreachable ? directoryOf(command, cli) : null;
   if (dataDir === null || !existsSync(join(dataDir, 'identity.json'))) throw error;
   const there = { ...cli, env: { ...cli.env, SWARMD_DATA_DIR: dataDir } };
-  const { leaveWithoutDaemon } = await import('../../daemon/recovery/abandon.ts');
+  const { leaveWithoutDaemon } = await import('../../daemon/abandon.ts');
   await leaveWithoutDaemon(nodeOptionsOf(command, there), (line) => printError(cli, line));
   printLine(cli, 'This node left the cluster.');
   printError(

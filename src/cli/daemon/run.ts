@@ -2,8 +2,8 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
-import { isExposed, EXPOSED_METRICS_WARNING } from '../../daemon/metrics/exposure-warning.ts';
-import type { NodeOptions, RunningNode, StartMode, StopOptions } from '../../daemon/types.ts';
+import { isExposed, EXPOSED_METRICS_WARNING } from '../../daemon/listeners/metrics-warning.ts';
+import type { NodeOptions, RunningNode, StartMode, StopOptions } from '../../membership/options.ts';
 import { fullName, type SwarmdCommand } from '../command.ts';
 import { namedConfigPath } from './config-file.ts';
 import { withLocalApi } from '../connection/host.ts';

@@ -8,7 +8,7 @@
 import { accessSync, constants, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { rejectNewerFormat } from '../../base/stored-format.ts';
-import type { DashboardAddress, NodeOptions } from '../../daemon/types.ts';
+import type { DashboardAddress, NodeOptions } from '../../membership/options.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 
 const FILE = 'daemon.json';

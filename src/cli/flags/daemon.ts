@@ -7,7 +7,7 @@ import type { LogLevel } from '../../base/log.ts';
 import { DATA_PATH_PORT } from '../../model/defaults.ts';
 import { parseGenericResources } from '../../model/placement/generic-resources.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
-import type { NodeOptions } from '../../daemon/types.ts';
+import type { NodeOptions } from '../../membership/options.ts';
 import { formatAddress, parseEndpoint } from '../../rpc/address.ts';
 import { UsageError, fullName, SwarmdCommand } from '../command.ts';
 import { withConfigFlag } from '../daemon/config-file.ts';
@@ -17,7 +17,7 @@ import { FlagReader, keyValues, unwrap } from './values.ts';
 import { configEntriesOf, dataDirOf } from '../daemon/data-dir.ts';
 import { dashboardAddressOf, isKnownDashboard, withDashboardFlags } from '../daemon/dashboard-flags.ts';
 import { readSavedOptions, type SavedOptions, savedDefaults } from '../daemon/saved-options.ts';
-import { everyAddress } from '../../daemon/host-addresses.ts';
+import { everyAddress } from '../../membership/addresses/host-addresses.ts';
 import { compact } from '../../base/compact.ts';
 
 /** Default port for node-to-node traffic. */

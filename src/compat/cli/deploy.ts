@@ -19,7 +19,7 @@ import {
   undeployable,
 } from '../../stacks/plan/diff.ts';
 import { serviceFields } from '../../stacks/plan/fields.ts';
-import { keepRetries } from '../../stacks/plan/earlier-retries.ts';
+import { keepRetries } from '../stacks/earlier-retries.ts';
 import { omitNewerSettings } from '../stacks/older-clusters.ts';
 import type { IdsByName } from '../../stacks/plan/resolve.ts';
 import { CONFLICT_RETRIES_MAX } from '../../presentation/conflict-retry.ts';

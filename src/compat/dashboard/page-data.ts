@@ -6,7 +6,7 @@ import type { ApiClient } from '../../model/api.ts';
 import { withAutoscaling } from '../../presentation/autoscale.ts';
 import { ClusterCache } from './cluster-cache.ts';
 import { nodePageOf, overviewOf, servicePageOf } from './pages.ts';
-import { Reasons, withReasons } from '../../dashboard/shared/reasons.ts';
+import { Reasons, withReasons } from '../../problems/report/reasons.ts';
 
 export class PageData {
   readonly #api: ApiClient;

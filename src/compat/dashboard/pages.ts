@@ -31,8 +31,8 @@ import { changedAt, servicePortsText } from '../../model/summary/service.ts';
 import type { ServiceHealth } from '../../model/summary/service-health.ts';
 import { compareSeverities } from '../../model/summary/severity.ts';
 import { isListed, taskReason, taskSeverity } from '../../model/summary/task.ts';
-import { placementHelp } from '../../dashboard/shared/placement-help.ts';
-import type { Subject } from '../../dashboard/views.ts';
+import { placementHelp } from '../../problems/report/placement-help.ts';
+import type { Subject } from '../../problems/report/finding.ts';
 import { countsAsRunning } from '../../model/slots/task-phase.ts';
 import { formatBytes } from '../../model/quantities.ts';
 

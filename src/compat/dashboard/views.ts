@@ -1,5 +1,6 @@
 /** The data of the routes below `/api/`, from which the dashboard of 0.1.0 drew its pages. */
-import type { Subject, Finding, ActionKind } from '../../dashboard/views.ts';
+import type { ActionKind } from '../../dashboard/views.ts';
+import type { Subject, Finding } from '../../problems/report/finding.ts';
 import type { Severity } from '../../model/summary/api.ts';
 
 export interface NodeRow {

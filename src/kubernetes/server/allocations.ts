@@ -4,7 +4,7 @@
  */
 import { timeLimit } from '../../base/abort.ts';
 import { systemClock } from '../../base/clock.ts';
-import { awaitsAllocation } from '../views/services.ts';
+import { awaitsAllocation } from '../../manager/controllers/kubernetes/views/services.ts';
 import { type Call, objectQueryOf } from './call.ts';
 
 /** A subnet or the range of ports may be exhausted. */

@@ -7,11 +7,11 @@ import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import type { ObjectList, ObjectQuery } from '../../model/kubernetes/api.ts';
 import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
 import { KUBERNETES_OBJECT_BYTES_MAX } from '../../model/kubernetes/objects.ts';
-import { groupedEvents, type Resource } from '../schema/resources.ts';
-import { notFound, tooLarge } from '../schema/status.ts';
+import { groupedEvents, type Resource } from '../../manager/controllers/kubernetes/schema/resources.ts';
+import { notFound, tooLarge } from '../../manager/controllers/kubernetes/schema/status.ts';
 import type { Upgrade } from '../streams/upgrade.ts';
-import { ungroupedSelector } from '../views/events.ts';
-import type { Reader } from '../views/reader.ts';
+import { ungroupedSelector } from '../../manager/controllers/kubernetes/views/events.ts';
+import type { Reader } from '../../manager/controllers/kubernetes/views/reader.ts';
 import type { Target } from './target.ts';
 
 export interface Call {

@@ -2,8 +2,13 @@
 import { utcText } from '../../model/cron.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
 import { workloadKinds } from '../../stacks/formats/kubernetes/kinds.ts';
-import { decodeBody } from '../schema/decode.ts';
-import { badRequest, conflict, forbidden, invalid } from '../schema/status.ts';
+import { decodeBody } from '../../manager/controllers/kubernetes/schema/decode.ts';
+import {
+  badRequest,
+  conflict,
+  forbidden,
+  invalid,
+} from '../../manager/controllers/kubernetes/schema/status.ts';
 import {
   type Call,
   contentTypeOf,

@@ -1,7 +1,7 @@
 /** The paths that name no resource: the version, discovery and OpenAPI. */
 import { version } from '../../system/program.ts';
-import { discovery, openApi } from '../schema/resources.ts';
-import { methodNotAllowed, pathNotFound } from '../schema/status.ts';
+import { discovery, openApi } from '../../manager/controllers/kubernetes/schema/resources.ts';
+import { methodNotAllowed, pathNotFound } from '../../manager/controllers/kubernetes/schema/status.ts';
 import { jsonReply, type Reply } from './replies.ts';
 import { unknownPath } from './routes.ts';
 

@@ -1,9 +1,14 @@
 /** A pod's subresource `eviction`: a deletion that its disruption budget must allow (ADR 151). */
 import { toSwarmdError } from '../../base/errors.ts';
 import { membersAt } from '../../model/kubernetes/document.ts';
-import { decodeBody } from '../schema/decode.ts';
-import { badRequest, conflict, notFound, StatusError } from '../schema/status.ts';
-import { textAt } from '../views/fields.ts';
+import { decodeBody } from '../../manager/controllers/kubernetes/schema/decode.ts';
+import {
+  badRequest,
+  conflict,
+  notFound,
+  StatusError,
+} from '../../manager/controllers/kubernetes/schema/status.ts';
+import { textAt } from '../../manager/controllers/kubernetes/views/fields.ts';
 import { type Call, callMethod, contentTypeOf, QUESTION_BYTES_MAX, readBody } from './call.ts';
 import { deleteOptionsOf } from './deletions.ts';
 import { writeStatusOf } from './failures.ts';

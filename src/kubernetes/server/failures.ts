@@ -13,7 +13,7 @@ import {
   type Subject,
   tooLarge,
   unauthorized,
-} from '../schema/status.ts';
+} from '../../manager/controllers/kubernetes/schema/status.ts';
 import { jsonReply, type WholeReply } from './replies.ts';
 
 /** Clients repeat a request up to ten times, which must outlast an election. */

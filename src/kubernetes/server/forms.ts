@@ -1,10 +1,15 @@
 /** The form in which a client accepts objects: whole, as a table, or only their metadata. Each is JSON. */
 import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
-import { autoscalerInV1 } from '../schema/autoscaler-v1.ts';
-import { apiVersionOf, autoscalersV1, groupedEvents, type Resource } from '../schema/resources.ts';
-import { badRequest, notAcceptable } from '../schema/status.ts';
+import { autoscalerInV1 } from '../../manager/controllers/kubernetes/schema/autoscaler-v1.ts';
+import {
+  apiVersionOf,
+  autoscalersV1,
+  groupedEvents,
+  type Resource,
+} from '../../manager/controllers/kubernetes/schema/resources.ts';
+import { badRequest, notAcceptable } from '../../manager/controllers/kubernetes/schema/status.ts';
 import { META, partialObject, toTable } from '../tables/table.ts';
-import { groupedEvent } from '../views/events.ts';
+import { groupedEvent } from '../../manager/controllers/kubernetes/views/events.ts';
 import type { Call } from './call.ts';
 import type { List } from './replies.ts';
 

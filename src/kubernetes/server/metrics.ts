@@ -5,9 +5,9 @@ import type { TaskStatsView } from '../../model/api.ts';
 import { utcText } from '../../model/cron.ts';
 import { type KubernetesDocument, listAt } from '../../model/kubernetes/document.ts';
 import type { TaskSpec } from '../../model/spec.ts';
-import { apiVersionOf } from '../schema/resources.ts';
-import { notFound } from '../schema/status.ts';
-import { textAt } from '../views/fields.ts';
+import { apiVersionOf } from '../../manager/controllers/kubernetes/schema/resources.ts';
+import { notFound } from '../../manager/controllers/kubernetes/schema/status.ts';
+import { textAt } from '../../manager/controllers/kubernetes/views/fields.ts';
 import { type Call, callMethod, objectQueryOf } from './call.ts';
 import { jsonReply, listReply, type Reply } from './replies.ts';
 

@@ -1,6 +1,6 @@
 /** The parameters `limit` and `continue` of a list. A token gives no rights: it names a place in the list. */
 import type { ObjectList, Page } from '../../model/kubernetes/api.ts';
-import { badRequest } from '../schema/status.ts';
+import { badRequest } from '../../manager/controllers/kubernetes/schema/status.ts';
 import { countOf } from './target.ts';
 
 export function pageOf(query: URLSearchParams): Page {

@@ -8,8 +8,8 @@ import {
 } from '../../model/kubernetes/document.ts';
 import type { LabelChanges } from '../../model/meta.ts';
 import type { PodMetadata } from '../../model/kubernetes/pod-metadata.ts';
-import { without } from '../schema/json.ts';
-import { normalize } from '../schema/normalize.ts';
+import { without } from '../../manager/controllers/kubernetes/schema/json.ts';
+import { normalize } from '../../manager/controllers/kubernetes/schema/normalize.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Call } from './call.ts';
 

@@ -4,7 +4,7 @@ import type { ServiceLogsParams } from '../../model/api.ts';
 import { type KubernetesDocument, listAt, valueAt } from '../../model/kubernetes/document.ts';
 import type { ChannelPurpose, TaskChannel } from '../../model/task-io.ts';
 import { readChannelParams } from '../../model/validation/task-io-schema.ts';
-import { badRequest, notFound } from '../schema/status.ts';
+import { badRequest, notFound } from '../../manager/controllers/kubernetes/schema/status.ts';
 import { LOG_PROTOCOLS, logText, serveLog } from '../streams/logs.ts';
 import {
   FORWARD_PROTOCOLS,
@@ -15,8 +15,8 @@ import {
 } from '../streams/port-forward.ts';
 import { COMMAND_PROTOCOLS, serveCommand } from '../streams/remote-command.ts';
 import { accept, negotiate } from '../streams/upgrade.ts';
-import { textAt } from '../views/fields.ts';
-import type { FoundPod } from '../views/pods.ts';
+import { textAt } from '../../manager/controllers/kubernetes/views/fields.ts';
+import type { FoundPod } from '../../manager/controllers/kubernetes/views/pods.ts';
 import type { Call } from './call.ts';
 import { type Reply, textReply } from './replies.ts';
 import { countOf, isSet } from './target.ts';

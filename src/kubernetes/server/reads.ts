@@ -6,7 +6,7 @@ import { jsonOnce } from '../../http/json-once.ts';
 import type { ApiResult } from '../../model/api.ts';
 import type { ObjectList } from '../../model/kubernetes/api.ts';
 import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
-import { scaleView, withCurrentMetrics } from '../views/policies.ts';
+import { scaleView, withCurrentMetrics } from '../../manager/controllers/kubernetes/views/policies.ts';
 import { type Call, objectQueryOf, requireObject } from './call.ts';
 import { statusOf } from './failures.ts';
 import { type Form, formOf } from './forms.ts';

@@ -2,10 +2,10 @@
 import { isInScope } from '../../model/access/caller.ts';
 import { contracts, denialOf, type Operation } from '../../model/access/permissions.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
-import { decodeBody } from '../schema/decode.ts';
-import { apiVersionOf, type Resource } from '../schema/resources.ts';
-import { badRequest } from '../schema/status.ts';
-import { textAt } from '../views/fields.ts';
+import { decodeBody } from '../../manager/controllers/kubernetes/schema/decode.ts';
+import { apiVersionOf, type Resource } from '../../manager/controllers/kubernetes/schema/resources.ts';
+import { badRequest } from '../../manager/controllers/kubernetes/schema/status.ts';
+import { textAt } from '../../manager/controllers/kubernetes/views/fields.ts';
 import { type Call, contentTypeOf, QUESTION_BYTES_MAX, readBody } from './call.ts';
 import { jsonReply, type Reply } from './replies.ts';
 

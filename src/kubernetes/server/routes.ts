@@ -7,9 +7,14 @@ import {
   type Resource,
   resources,
   reviews,
-} from '../schema/resources.ts';
-import { forbidden, methodNotAllowed, notFound, pathNotFound } from '../schema/status.ts';
-import { readOperation } from '../views/reader.ts';
+} from '../../manager/controllers/kubernetes/schema/resources.ts';
+import {
+  forbidden,
+  methodNotAllowed,
+  notFound,
+  pathNotFound,
+} from '../../manager/controllers/kubernetes/schema/status.ts';
+import { readOperation } from '../../manager/controllers/kubernetes/views/reader.ts';
 import { absentKinds, absentSubresources, NO_CUSTOM_RESOURCES } from './boundary.ts';
 import type { Call } from './call.ts';
 import { remove, removeAll } from './deletions.ts';

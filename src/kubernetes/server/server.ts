@@ -27,9 +27,13 @@ import {
 } from '../../http/server.ts';
 import { CALLER_STREAMS_MAX } from '../../http/streams/server.ts';
 import { admitPipelined, foreignError } from '../../http/web/front.ts';
-import { forbidden, serviceUnavailable, StatusError } from '../schema/status.ts';
+import {
+  forbidden,
+  serviceUnavailable,
+  StatusError,
+} from '../../manager/controllers/kubernetes/schema/status.ts';
 import type { Upgrade } from '../streams/upgrade.ts';
-import { countOpen, type Reader } from '../views/reader.ts';
+import { countOpen, type Reader } from '../../manager/controllers/kubernetes/views/reader.ts';
 import { documentAt } from './documents.ts';
 import { failureReply, statusOf } from './failures.ts';
 import { type Reply, sendStream, sendWhole, textReply, type WholeReply } from './replies.ts';

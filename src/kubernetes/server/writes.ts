@@ -3,9 +3,14 @@ import { randomInt } from 'node:crypto';
 import { isObject } from '../../base/is-object.ts';
 import type { ObjectWrite, WriteResult } from '../../model/kubernetes/api.ts';
 import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
-import { decodeBody } from '../schema/decode.ts';
-import { isApply, type PreparedWrite, prepareWrite, type WriteInput as Input } from '../schema/prepare.ts';
-import type { Resource } from '../schema/resources.ts';
+import { decodeBody } from '../../manager/controllers/kubernetes/schema/decode.ts';
+import {
+  isApply,
+  type PreparedWrite,
+  prepareWrite,
+  type WriteInput as Input,
+} from '../../manager/controllers/kubernetes/schema/prepare.ts';
+import type { Resource } from '../../manager/controllers/kubernetes/schema/resources.ts';
 import {
   alreadyExists,
   badRequest,
@@ -13,9 +18,9 @@ import {
   methodNotAllowed,
   notFound,
   type StatusError,
-} from '../schema/status.ts';
-import { scaleView } from '../views/policies.ts';
-import { withFormerRevision } from '../views/revisions.ts';
+} from '../../manager/controllers/kubernetes/schema/status.ts';
+import { scaleView } from '../../manager/controllers/kubernetes/views/policies.ts';
+import { withFormerRevision } from '../../manager/controllers/kubernetes/views/revisions.ts';
 import { untilAllocated } from './allocations.ts';
 import { derivedAdvice } from './boundary.ts';
 import { type Call, contentTypeOf, findObject, type Found, readBody } from './call.ts';

@@ -1,8 +1,8 @@
 /** Columns, and the texts that the cells of several kinds share. */
 import { type KubernetesDocument, listAt } from '../../model/kubernetes/document.ts';
 import { selectorText } from '../../stacks/formats/kubernetes/label-selector.ts';
-import { numberAt, textAt } from '../views/fields.ts';
-import { selectorAt } from '../views/policies.ts';
+import { numberAt, textAt } from '../../manager/controllers/kubernetes/views/fields.ts';
+import { selectorAt } from '../../manager/controllers/kubernetes/views/policies.ts';
 
 export type Cell = (object: KubernetesDocument, nowMs: number) => string | number | boolean;
 

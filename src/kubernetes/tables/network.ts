@@ -1,6 +1,6 @@
 /** The columns of Services, their endpoints, and routes. */
 import { type KubernetesDocument, listAt, membersAt } from '../../model/kubernetes/document.ts';
-import { textAt } from '../views/fields.ts';
+import { textAt } from '../../manager/controllers/kubernetes/views/fields.ts';
 import {
   abridged,
   AGE,

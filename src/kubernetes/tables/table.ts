@@ -1,6 +1,6 @@
 /** Objects as the Table that `kubectl get` prints, with Kubernetes' columns. */
 import { type KubernetesDocument, listAt, membersAt, valueAt } from '../../model/kubernetes/document.ts';
-import { textAt } from '../views/fields.ts';
+import { textAt } from '../../manager/controllers/kubernetes/views/fields.ts';
 import { AGE, age, type Column, column, count, each, hasCondition, NAME, NONE, text, wide } from './cells.ts';
 import { networkColumns } from './network.ts';
 import { workloadColumns } from './workloads.ts';

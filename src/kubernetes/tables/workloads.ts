@@ -1,6 +1,6 @@
 /** The columns of pods, and of what runs and scales them. */
 import { type KubernetesDocument, listAt, membersAt, valueAt } from '../../model/kubernetes/document.ts';
-import { numberAt, textAt } from '../views/fields.ts';
+import { numberAt, textAt } from '../../manager/controllers/kubernetes/views/fields.ts';
 import {
   AGE,
   age,

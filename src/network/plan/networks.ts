@@ -7,7 +7,7 @@
  */
 import { parseIpPrefix, prefixesOverlap } from '../../model/network/ip-address.ts';
 import type { AssignedNetwork, EndpointRecord } from '../../model/session/messages.ts';
-import type { EngineNetwork, EngineNetworkSpec } from '../engine-networks.ts';
+import type { EngineNetwork, EngineNetworkSpec } from '../../model/network/engine-networks.ts';
 import { MTU_OPTION } from '../../model/defaults.ts';
 import { bareAddress, gatewayMac, tunnelAddress } from './family.ts';
 import { diffDevice, forwardingChanges, forwardingEntries, hasForwarding } from './vxlan.ts';

@@ -6,7 +6,7 @@ import {
   prefixContains,
   prefixesOverlap,
 } from '../../model/network/ip-address.ts';
-import type { EngineNetwork, EngineNetworkSpec } from '../engine-networks.ts';
+import type { EngineNetwork, EngineNetworkSpec } from '../../model/network/engine-networks.ts';
 import type { ObservedRoute } from './types.ts';
 
 /** Why `spec` must not be created on this host, or null. Routes on `ownBridges` are swarmd's and are ignored. */

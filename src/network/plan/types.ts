@@ -1,5 +1,5 @@
 /** The plain data of the network plan: desired state, observed state and steps. Sizes are in bytes. */
-import type { EngineNetwork, EngineNetworkSpec } from '../engine-networks.ts';
+import type { EngineNetwork, EngineNetworkSpec } from '../../model/network/engine-networks.ts';
 import type { KernelOperation } from './operations.ts';
 
 /** Facts of the node that the plan depends on. */

@@ -22,7 +22,7 @@ import { keepVolumeLabels, labelWarnings, volumeLabelWarnings } from './fixed-la
 import { keepEquivalent } from './equivalent.ts';
 import { type IdsByName, located, resolveSpec } from './resolve.ts';
 import { ordinalProblem } from '../../model/workload/identity.ts';
-import { keepIgnoredKeys } from './ignored-keys.ts';
+import { keepIgnoredKeys } from '../../compat/stacks/ignored-keys.ts';
 
 /** The problems that one error lists. Looking for more would cost a search for a similar name each. */
 const PROBLEMS_MAX = 20;

@@ -1,6 +1,6 @@
 /** Plans a whole deployment: which objects to create, update, keep and remove. */
 import { ok, type Result, refuse } from '../../base/result.ts';
-import { keepRetries } from './earlier-retries.ts';
+import { keepRetries } from '../../compat/stacks/earlier-retries.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';

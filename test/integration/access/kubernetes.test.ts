@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
-import { apiVersionOf } from '../../../src/kubernetes/schema/resources.ts';
+import { apiVersionOf } from '../../../src/manager/controllers/kubernetes/schema/resources.ts';
 import { type Route, routes } from '../../../src/kubernetes/server/routes.ts';
 import { includesRole, type Role } from '../../../src/model/access/caller.ts';
 import type { Daemon } from '../../e2e/lib/daemon.ts';

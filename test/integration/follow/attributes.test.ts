@@ -7,9 +7,13 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { CommitFiles, FILE_BYTES_MAX, ROOT } from '../../../src/daemon/follow/commit-files.ts';
-import { openObjects } from '../../../src/daemon/follow/git-objects.ts';
-import { localGitEnvironment } from '../../../src/daemon/follow/git.ts';
+import {
+  CommitFiles,
+  FILE_BYTES_MAX,
+  ROOT,
+} from '../../../src/manager/controllers/follow/git/commit-files.ts';
+import { openObjects } from '../../../src/manager/controllers/follow/git/git-objects.ts';
+import { localGitEnvironment } from '../../../src/manager/controllers/follow/git/git.ts';
 import { TestRepository } from '../../support/git-repository.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'swarmd-attributes-'));

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { type ProcessRequest, runLimited } from '../../../src/daemon/follow/limited-process.ts';
+import { type ProcessRequest, runLimited } from '../../../src/system/limited-process.ts';
 
 const limits = { timeoutMs: 60_000, outputBytes: 100, fileBytes: 0 };
 

@@ -13,12 +13,12 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { Result } from '../../../src/base/result.ts';
 import { diskFiles } from '../../../src/cli/commands/stack/compose-files.ts';
-import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
+import { FILE_BYTES_MAX } from '../../../src/manager/controllers/follow/git/commit-files.ts';
 import {
   GitRepositories,
   type RepositoryLimits,
   repositoryLimits,
-} from '../../../src/daemon/follow/repositories.ts';
+} from '../../../src/manager/controllers/follow/git/repositories.ts';
 import type { Remote } from '../../../src/manager/calls/repositories.ts';
 import { parseGitCredentials } from '../../../src/model/follow/git-names.ts';
 import type { SourceProblem, SourceSpec } from '../../../src/model/follow/source.ts';

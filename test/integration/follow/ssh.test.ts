@@ -8,7 +8,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { GitRepositories } from '../../../src/daemon/follow/repositories.ts';
+import { GitRepositories } from '../../../src/manager/controllers/follow/git/repositories.ts';
 import type { Remote } from '../../../src/manager/calls/repositories.ts';
 import { parseGitCredentials } from '../../../src/model/follow/git-names.ts';
 import { parseSourceSpec } from '../../../src/model/validation/source.ts';

@@ -14,7 +14,7 @@ import {
   GitRepositories,
   type RepositoryLimits,
   repositoryLimits,
-} from '../../../src/daemon/follow/repositories.ts';
+} from '../../../src/manager/controllers/follow/git/repositories.ts';
 import type { SourceValues } from '../../../src/model/follow/values.ts';
 import { parseSourceSpec } from '../../../src/model/validation/source.ts';
 import { type GitServer, TestRepository } from '../../support/git-repository.ts';

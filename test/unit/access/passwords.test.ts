@@ -1,7 +1,7 @@
 /** A password that swarmd hides in the output of a task does not stay in the audit log. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { channelSubject } from '../../../src/daemon/audit/entries.ts';
+import { channelSubject } from '../../../src/audit/entries.ts';
 import { differenceOf } from '../../../src/manager/records/audit/difference.ts';
 import { passwordsOfTask } from '../../../src/manager/records/audit/task-passwords.ts';
 import { NEW_META, STACK_LABEL } from '../../../src/model/meta.ts';

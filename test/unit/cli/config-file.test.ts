@@ -8,8 +8,8 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { COMMAND_LINE_ONLY } from '../../../src/cli/daemon/config-file-values.ts';
 import { configKeys } from '../../../src/cli/flags/daemon.ts';
 import { loadProgram } from '../../../src/cli/program.ts';
-import { lockDataDir } from '../../../src/daemon/data-dir/lock.ts';
-import type { NodeOptions } from '../../../src/daemon/types.ts';
+import { lockDataDir } from '../../../src/membership/data-dir/lock.ts';
+import type { NodeOptions } from '../../../src/membership/options.ts';
 import { readProgramFile } from '../../../src/system/program.ts';
 import { TestCli } from '../../support/cli.ts';
 

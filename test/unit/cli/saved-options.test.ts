@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, it } from 'node:test';
 import { readSavedOptions, saveOptions } from '../../../src/cli/daemon/saved-options.ts';
-import type { NodeOptions } from '../../../src/daemon/types.ts';
+import type { NodeOptions } from '../../../src/membership/options.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'swarmd-saved-'));
 after(() => rmSync(directory, { recursive: true }));

@@ -27,7 +27,7 @@ import { containerCreateOptions } from '../../../src/worker/runtime/docker/conta
 import { features } from '../../../src/manager/state/features.ts';
 import { bridgeConflict } from '../../../src/network/plan/subnet.ts';
 import { hasOneAddress } from '../../../src/model/network/lasting-addresses.ts';
-import { fitEarlierVersions } from '../../../src/stacks/plan/project/earlier-versions.ts';
+import { fitEarlierVersions } from '../../../src/compat/stacks/earlier-versions.ts';
 
 const labels = { [PROJECT_LABEL]: 'true', [STACK_LABEL]: 'shop' };
 

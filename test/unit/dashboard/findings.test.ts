@@ -5,8 +5,8 @@ import { findingsOf, assessServices } from '../../../src/compat/dashboard/findin
 import { serviceHealth } from '../../../src/model/summary/service-health.ts';
 import { FAILURE_WINDOW_MS, GRACE_PERIOD_MS } from '../../../src/model/status/service-evidence.ts';
 import { overviewOf } from '../../../src/compat/dashboard/pages.ts';
-import { placementHelp } from '../../../src/dashboard/shared/placement-help.ts';
-import type { Finding } from '../../../src/dashboard/views.ts';
+import { placementHelp } from '../../../src/problems/report/placement-help.ts';
+import type { Finding } from '../../../src/problems/report/finding.ts';
 import type { NodeView, ScaledView, ServiceView } from '../../../src/model/api.ts';
 import { defaultAutoscaleConfig } from '../../../src/model/defaults.ts';
 import type { NodeExplanation } from '../../../src/model/forecast.ts';

@@ -1,7 +1,7 @@
 /** The line that `status` and the dashboard quote hides what `up` hides. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { lastOutputOf } from '../../../src/dashboard/shared/last-output.ts';
+import { lastOutputOf } from '../../../src/problems/report/last-output.ts';
 import { withoutSecrets } from '../../../src/manager/api/streams/log-secrets.ts';
 import { maskTaskSpec } from '../../../src/model/access/masks.ts';
 import { StackCluster, target } from '../../support/fixtures/stack-cluster.ts';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { explainOverview } from '../../../src/compat/dashboard/page-data.ts';
 import { overviewOf } from '../../../src/compat/dashboard/pages.ts';
-import { Reasons } from '../../../src/dashboard/shared/reasons.ts';
+import { Reasons } from '../../../src/problems/report/reasons.ts';
 import type { ApiClient } from '../../../src/model/api.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import { aServiceSpec } from '../../support/fixtures/builders.ts';

@@ -9,7 +9,7 @@ import {
   METRICS_CONNECTION_MS,
   METRICS_CONNECTIONS_MAX,
   MetricsServer,
-} from '../../../src/http/metrics-server.ts';
+} from '../../../src/http/metrics/server.ts';
 import { freePort } from '../../support/free-port.ts';
 import { waitFor } from '../../support/wait.ts';
 

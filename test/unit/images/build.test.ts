@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
-import { inBuildOrder } from '../../../src/builds/order.ts';
+import { inBuildOrder } from '../../../src/projects/build-order.ts';
 import { withSkippedBuilds } from '../../../src/projects/builds.ts';
 import { buildxCommand } from '../../../src/builds/builders.ts';
 import { contextPaths } from '../../../src/builds/context.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { dependenciesFirst, inBuildOrder } from '../../../src/builds/order.ts';
+import { dependenciesFirst, inBuildOrder } from '../../../src/projects/build-order.ts';
 import { baseImages } from '../../../src/builds/base-images.ts';
 import { withPlatformArgs } from '../../../src/builds/dockerfile.ts';
 import { load } from '../../support/fixtures/stack-files.ts';

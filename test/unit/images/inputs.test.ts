@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { BuilderReport, readPrefixes } from '../../../src/builds/context-use.ts';
 import { contextKey, digestInputs } from '../../../src/builds/inputs.ts';
-import { inBuildOrder } from '../../../src/builds/order.ts';
+import { inBuildOrder } from '../../../src/projects/build-order.ts';
 import { keptImage, naming } from '../../../src/manager/controllers/images/names.ts';
 import { listImages, registration } from '../../../src/manager/controllers/images/records.ts';
 import { clusterReference } from '../../../src/model/images/reference.ts';

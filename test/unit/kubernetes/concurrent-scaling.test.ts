@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { resources } from '../../../src/kubernetes/schema/resources.ts';
+import { resources } from '../../../src/manager/controllers/kubernetes/schema/resources.ts';
 import type { Call } from '../../../src/kubernetes/server/call.ts';
 import { hasReason } from '../../../src/kubernetes/server/failures.ts';
 import { patch } from '../../../src/kubernetes/server/writes.ts';

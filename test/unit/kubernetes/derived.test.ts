@@ -1,7 +1,7 @@
 /** The objects and values that follow from others. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { textAt } from '../../../src/kubernetes/views/fields.ts';
+import { textAt } from '../../../src/manager/controllers/kubernetes/views/fields.ts';
 import { listAt } from '../../../src/model/kubernetes/document.ts';
 import { object, podSpec, workload } from '../../support/fixtures/kubernetes.ts';
 import { ApiCluster } from '../../support/fixtures/kubernetes-api.ts';

@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { deepEqual } from '../../../src/base/deep-equal.ts';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../src/base/feature-level.ts';
-import { withValue } from '../../../src/kubernetes/schema/json.ts';
+import { withValue } from '../../../src/manager/controllers/kubernetes/schema/json.ts';
 import { patch } from '../../../src/kubernetes/server/writes.ts';
 import { reflectionActions } from '../../../src/manager/controllers/kubernetes/overrides/reflect.ts';
 import { failureAction } from '../../../src/manager/planning/update/failure-action.ts';

@@ -1,8 +1,8 @@
 /** Lists with `limit` and `continue`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HISTORY_MS, Catalog } from '../../../src/kubernetes/views/catalog.ts';
-import { textAt } from '../../../src/kubernetes/views/fields.ts';
+import { HISTORY_MS, Catalog } from '../../../src/manager/controllers/kubernetes/views/catalog.ts';
+import { textAt } from '../../../src/manager/controllers/kubernetes/views/fields.ts';
 import { listAt } from '../../../src/model/kubernetes/document.ts';
 import { object } from '../../support/fixtures/kubernetes.ts';
 import { ApiCluster } from '../../support/fixtures/kubernetes-api.ts';

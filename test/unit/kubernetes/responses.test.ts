@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { load } from 'js-yaml';
 import { absentKinds } from '../../../src/kubernetes/server/boundary.ts';
-import { textAt } from '../../../src/kubernetes/views/fields.ts';
+import { textAt } from '../../../src/manager/controllers/kubernetes/views/fields.ts';
 import { type KubernetesDocument, listAt } from '../../../src/model/kubernetes/document.ts';
 import { storedKinds } from '../../../src/model/kubernetes/kinds.ts';
 import { ApiCluster } from '../../support/fixtures/kubernetes-api.ts';

@@ -14,7 +14,7 @@ import type {
   EngineNetwork,
   EngineNetworks,
   EngineNetworkSpec,
-} from '../../../src/network/engine-networks.ts';
+} from '../../../src/model/network/engine-networks.ts';
 import { ENGINE_WAIT_POLL_MS } from '../../../src/network/observe.ts';
 import { detectCapabilities, type NetworkCapabilities } from '../../../src/network/capabilities.ts';
 import { iprouteExecutor } from '../../../src/network/kernel/iproute/executor.ts';

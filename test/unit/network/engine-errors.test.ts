@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { CommandRunner } from '../../../src/network/kernel/commands.ts';
-import type { EngineNetworkSpec } from '../../../src/network/engine-networks.ts';
+import type { EngineNetworkSpec } from '../../../src/model/network/engine-networks.ts';
 import { iprouteExecutor } from '../../../src/network/kernel/iproute/executor.ts';
 import { applySteps } from '../../../src/network/steps.ts';
 import { dockerEngineNetworks } from '../../../src/worker/runtime/docker/networks.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
 import { OverlayNetworks } from '../../../src/network/driver.ts';
-import type { EngineNetwork, EngineNetworks } from '../../../src/network/engine-networks.ts';
+import type { EngineNetwork, EngineNetworks } from '../../../src/model/network/engine-networks.ts';
 import type { CommandRunner } from '../../../src/network/kernel/commands.ts';
 import { iprouteExecutor } from '../../../src/network/kernel/iproute/executor.ts';
 import { iprouteView } from '../../../src/network/kernel/iproute/view.ts';

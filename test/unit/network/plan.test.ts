@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { toolCommands } from '../../../src/network/kernel/iproute/executor.ts';
-import type { EngineNetwork } from '../../../src/network/engine-networks.ts';
+import type { EngineNetwork } from '../../../src/model/network/engine-networks.ts';
 import {
   desiredNetworks,
   engineNetworkName,

@@ -11,7 +11,7 @@ import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { brotliCompressSync, gzipSync } from 'node:zlib';
 import { systemClock } from '../../../src/base/clock.ts';
-import { Git } from '../../../src/daemon/follow/git.ts';
+import { Git } from '../../../src/manager/controllers/follow/git/git.ts';
 import { providerFetch } from '../../../src/manager/access/oidc/provider-fetch.ts';
 import { AcmeOrders } from '../../../src/manager/controllers/certificates/acme.ts';
 import { post } from '../../../src/manager/controllers/webhooks/post.ts';

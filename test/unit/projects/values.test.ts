@@ -1,9 +1,9 @@
 /** How the loader of a commit uses the values that its stack keeps, and names those that are missing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { buildFilesOf } from '../../../src/daemon/follow/build-files.ts';
-import { CommitFiles, ROOT } from '../../../src/daemon/follow/commit-files.ts';
-import { watchValues } from '../../../src/daemon/follow/value-use.ts';
+import { buildFilesOf } from '../../../src/manager/controllers/follow/loader/build-files.ts';
+import { CommitFiles, ROOT } from '../../../src/manager/controllers/follow/git/commit-files.ts';
+import { watchValues } from '../../../src/manager/controllers/follow/loader/value-use.ts';
 import { SENT_LABEL } from '../../../src/model/stack/sent-files.ts';
 import { parseSourceSpec } from '../../../src/model/validation/source.ts';
 import { exists } from '../../../src/projects/files.ts';

@@ -1,7 +1,16 @@
 /** The import table holds in src, and each of its rules fires on a source that breaks it. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
@@ -13,6 +22,7 @@ import {
   readSources,
   ruleFor,
 } from '../../../tools/imports/check.ts';
+import { topFolders } from '../../../tools/imports/rules.ts';
 
 function judge(path: string, text: string): string[] {
   return importViolations({ path, text });
@@ -22,6 +32,10 @@ test('every import of src keeps the table', () => {
   const sources = readSources('src/**/*.{ts,tsx}');
   assert.ok(sources.length > 0);
   assert.deepEqual(sources.flatMap(importViolations), []);
+});
+
+test('every folder of src but compat has a place in their order', () => {
+  assert.deepEqual(readdirSync(join(projectRoot, 'src')).toSorted(), [...topFolders, 'compat'].toSorted());
 });
 
 test('no files of src import each other in a cycle, not even for types', () => {
@@ -108,6 +122,7 @@ const refused: Readonly<Record<string, readonly (readonly [path: string, source:
     ['src/manager/state/state-machine.ts', "import { x } from '../../rpc/types.ts';"],
   ],
   'it may not import upward': [
+    ['src/worker/agent.ts', "import type { X } from '../network/driver.ts';"],
     ['src/manager/state/store.ts', "import { x } from '../api/services.ts';"],
     ['src/manager/planning/control-loop.ts', "import { x } from '../manager.ts';"],
     ['src/manager/calls/context.ts', "import type { X } from '../records/history/history.ts';"],
@@ -167,10 +182,9 @@ const accepted: readonly (readonly [path: string, source: string])[] = [
   ['src/manager/manager.ts', "import { RaftDriver } from '../raft/driver.ts';"],
   ['src/manager/manager.ts', "import { plan } from './planning/orchestrator/global.ts';"],
   ['src/worker/core/step.ts', "import type { Task } from '../../model/objects.ts';"],
-  ['src/worker/agent.ts', "import type { X } from '../network/types.ts';"],
+  ['src/network/driver.ts', "import type { X } from '../worker/types.ts';"],
   ['src/worker/runtime/docker/runtime.ts', "import Docker from 'dockerode';"],
   ['src/network/plan/networks.ts', "import { isIPv4 } from 'node:net';"],
-  ['src/http/server.ts', "import type { Api } from '../manager/api/services.ts';"],
   ['src/daemon/node.ts', "import { Manager } from '../manager/manager.ts';"],
   ['src/cli/main.ts', "import { Client } from '../http/client.ts';"],
   ['src/worker/agent.ts', "import { readFile } from 'node:fs/promises';"],

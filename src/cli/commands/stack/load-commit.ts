@@ -13,7 +13,10 @@ export function registerLoadCommit(program: SwarmdCommand, run: Run): void {
     .run(run, async ([heap]) => {
       const workerData: unknown = JSON.parse(Buffer.from(await run.cli.readStdin()).toString('utf8'));
       const resourceLimits = { maxOldGenerationSizeMb: Number(heap) };
-      const thread = startThread('daemon/follow/load-thread', { workerData, resourceLimits });
+      const thread = startThread('manager/controllers/follow/loader/load-thread', {
+        workerData,
+        resourceLimits,
+      });
       const [result] = (await once(thread, 'message').catch((error: unknown) => {
         if (error instanceof RangeError || systemErrorCode(error) === 'ERR_WORKER_OUT_OF_MEMORY')
           return ['null'];

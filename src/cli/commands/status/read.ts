@@ -1,7 +1,7 @@
 /** Reads what `status` reports on. Whatever cannot be read becomes a part of the report. */
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import { withSummaries } from '../../../compat/dashboard/summary-fallback.ts';
-import { Reasons } from '../../../dashboard/shared/reasons.ts';
+import { Reasons } from '../../../problems/report/reasons.ts';
 import { isAuthenticationError } from '../../../model/access/token.ts';
 import type { InfoView } from '../../../model/api.ts';
 import type { FullDiskDetails } from '../../../model/status/disk-space.ts';

@@ -1,9 +1,9 @@
 /** Turns the managers' list of problems into the report of `status`. */
 import { compact } from '../../../base/compact.ts';
-import { byCause } from '../../../dashboard/shared/effects.ts';
-import { headline } from '../../../dashboard/shared/headline.ts';
-import { type Found, withReasons } from '../../../dashboard/shared/reasons.ts';
-import type { Finding } from '../../../dashboard/views.ts';
+import { byCause } from '../../../problems/report/effects.ts';
+import { headline } from '../../../problems/report/headline.ts';
+import { type Found, withReasons } from '../../../problems/report/reasons.ts';
+import type { Finding } from '../../../problems/report/finding.ts';
 import type { ProblemList } from '../../../model/problems/problem.ts';
 import { READ_OUTPUT_HINT } from '../../../model/status/texts.ts';
 import { worstProblemFirst } from '../../../problems/list.ts';

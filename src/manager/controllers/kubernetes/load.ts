@@ -1,6 +1,6 @@
 /** Loads the translator at its first use, so that a cluster without Kubernetes objects does not pay for it. */
-import type * as budgets from '../../../kubernetes/views/budgets.ts';
-import type * as exported from '../../../kubernetes/views/exported.ts';
+import type * as budgets from './views/budgets.ts';
+import type * as exported from './views/exported.ts';
 import { valueAt } from '../../../model/kubernetes/document.ts';
 import type { StackManifests } from '../../../model/stack/manifests.ts';
 import type * as claims from './claims/upkeep.ts';
@@ -26,7 +26,7 @@ export async function loadDerivation(): Promise<Derivation> {
 let loadedBudgets: typeof budgets | undefined;
 
 export async function loadBudgets(): Promise<typeof budgets> {
-  return (loadedBudgets ??= await import('../../../kubernetes/views/budgets.ts'));
+  return (loadedBudgets ??= await import('./views/budgets.ts'));
 }
 
 function isExport(document: unknown): boolean {
@@ -37,5 +37,5 @@ function isExport(document: unknown): boolean {
 /** Only files with the output of `kubectl get` need the schemas of the API. */
 export async function loadExports({ documents }: StackManifests): Promise<typeof exported | undefined> {
   if (!documents.some(({ document }) => isExport(document))) return undefined;
-  return await import('../../../kubernetes/views/exported.ts');
+  return await import('./views/exported.ts');
 }

@@ -33,7 +33,7 @@ import { runsOnce } from '../../state/dependency-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { revisionOf, servicesOf } from '../../records/stacks/revisions.ts';
-import { servicesWithKeys } from './adopted-keys.ts';
+import { servicesWithKeys } from '../../../compat/controllers/adopted-keys.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isLate, isOverdue, SLOW_START_MS } from '../../../model/workload/slow-start.ts';

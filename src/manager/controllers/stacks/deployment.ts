@@ -52,7 +52,7 @@ import { secretWarnings } from './volume-secrets.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
 import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.ts';
 import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy-warnings.ts';
-import { adoptionWarnings, withKeysAdopted } from './adopted-keys.ts';
+import { adoptionWarnings, withKeysAdopted } from '../../../compat/controllers/adopted-keys.ts';
 import { restoredSecurityWarnings } from '../../state/pod-security.ts';
 import { checkoutsAfter } from './checkouts.ts';
 import { leftVolumeWarnings } from './left-volumes.ts';

@@ -14,7 +14,7 @@ import { ownerAfter } from '../../planning/orchestrator/rejoined.ts';
 import { keptFileWarnings } from '../../planning/update/undone-files.ts';
 import { definitionOf, revisionsOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
-import { servicesWithKeys } from './adopted-keys.ts';
+import { servicesWithKeys } from '../../../compat/controllers/adopted-keys.ts';
 import { keepMovedData } from '../../planning/volumes/directories.ts';
 import { movedDirectories } from '../../state/directories.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';

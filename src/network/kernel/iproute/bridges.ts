@@ -6,7 +6,11 @@
  */
 import { SwarmdError } from '../../../base/errors.ts';
 import type { CommandRunner } from '../commands.ts';
-import type { EngineNetwork, EngineNetworks, EngineNetworkSpec } from '../../engine-networks.ts';
+import type {
+  EngineNetwork,
+  EngineNetworks,
+  EngineNetworkSpec,
+} from '../../../model/network/engine-networks.ts';
 import { type KernelExecutor, throwIfFailed } from '../executor.ts';
 import { gatewayAddresses } from '../../plan/networks.ts';
 import type { KernelOperation } from '../../plan/operations.ts';

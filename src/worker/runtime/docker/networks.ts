@@ -5,7 +5,11 @@
 import type Docker from 'dockerode';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../../base/errors.ts';
 import { NDOTS_LABEL } from '../../../model/attached-container.ts';
-import type { EngineNetwork, EngineNetworks, EngineNetworkSpec } from '../../../network/engine-networks.ts';
+import type {
+  EngineNetwork,
+  EngineNetworks,
+  EngineNetworkSpec,
+} from '../../../model/network/engine-networks.ts';
 import { engineText } from './errors.ts';
 import { engineClient } from './dockerode.ts';
 import { NETWORK_LABEL } from '../../../model/network/engine-names.ts';

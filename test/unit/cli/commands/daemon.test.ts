@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import type { NodeOptions, RunningNode, StartMode } from '../../../../src/daemon/types.ts';
+import type { NodeOptions, RunningNode, StartMode } from '../../../../src/membership/options.ts';
 import { TestCli } from '../../../support/cli.ts';
 
 interface Started {

@@ -1,12 +1,12 @@
 /** What the overview says of a cluster, from summaries alone. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { headline as headlineOf } from '../../../../src/dashboard/shared/headline.ts';
+import { headline as headlineOf } from '../../../../src/problems/report/headline.ts';
 import { nextSteps, totalsOf } from '../../../../src/dashboard/browser/pages/overview/summary.ts';
 import { findRow } from '../../../../src/dashboard/browser/pages/services/find.ts';
 import { sentence } from '../../../../src/dashboard/browser/ui/format.ts';
-import { findingsOf } from '../../../../src/dashboard/shared/findings.ts';
-import { withReasons } from '../../../../src/dashboard/shared/reasons.ts';
+import { findingsOf } from '../../../../src/problems/report/findings.ts';
+import { withReasons } from '../../../../src/problems/report/reasons.ts';
 import { plainErrorOf } from '../../../../src/model/status/task-codes.ts';
 import type { NodeSummary, Problem, ServiceSummary } from '../../../../src/model/summary/api.ts';
 import { nodeSummary } from '../../../../src/model/summary/node.ts';

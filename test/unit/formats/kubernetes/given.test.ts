@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import { type Shape, shapeOfKind } from '../../../../src/kubernetes/schema/shapes.ts';
+import { type Shape, shapeOfKind } from '../../../../src/manager/controllers/kubernetes/schema/shapes.ts';
 import type { KubernetesDocument } from '../../../../src/model/kubernetes/document.ts';
 import type { GivenDocument } from '../../../../src/model/stack/manifests.ts';
 import type { StackSource } from '../../../../src/stacks/compose/load-stack.ts';

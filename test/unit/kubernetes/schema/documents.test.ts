@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { canonicalQuantity } from '../../../../src/model/kubernetes/quantity.ts';
-import { decodeBody } from '../../../../src/kubernetes/schema/decode.ts';
-import { normalize } from '../../../../src/kubernetes/schema/normalize.ts';
-import { resources } from '../../../../src/kubernetes/schema/resources.ts';
+import { decodeBody } from '../../../../src/manager/controllers/kubernetes/schema/decode.ts';
+import { normalize } from '../../../../src/manager/controllers/kubernetes/schema/normalize.ts';
+import { resources } from '../../../../src/manager/controllers/kubernetes/schema/resources.ts';
 import type { KubernetesDocument } from '../../../../src/model/kubernetes/document.ts';
 import { nodeOf } from '../../../../src/stacks/formats/kubernetes/given.ts';
 import { loadManifests } from '../../../../src/stacks/formats/load.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { inServedVersion } from '../../../../src/kubernetes/schema/normalize.ts';
+import { inServedVersion } from '../../../../src/manager/controllers/kubernetes/schema/normalize.ts';
 import type { KubernetesDocument } from '../../../../src/model/kubernetes/document.ts';
 import { deploy, object, podSpec, workload } from '../../../support/fixtures/kubernetes.ts';
 

@@ -1,15 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decodeBody } from '../../../../src/kubernetes/schema/decode.ts';
-import { encodeProtobuf, type Fields } from '../../../../src/kubernetes/schema/protobuf.ts';
-import { definitionOf, type Published } from '../../../../src/kubernetes/schema/published.ts';
+import { decodeBody } from '../../../../src/manager/controllers/kubernetes/schema/decode.ts';
+import {
+  encodeProtobuf,
+  type Fields,
+} from '../../../../src/manager/controllers/kubernetes/schema/protobuf.ts';
+import {
+  definitionOf,
+  type Published,
+} from '../../../../src/manager/controllers/kubernetes/schema/published.ts';
 import {
   apiVersionOf,
   discovery,
   openApi,
   resources,
   resourcesByPath,
-} from '../../../../src/kubernetes/schema/resources.ts';
+} from '../../../../src/manager/controllers/kubernetes/schema/resources.ts';
 import { at, refusalText } from '../../../support/fixtures/kubernetes-writes.ts';
 
 const PROTOBUF = 'application/vnd.kubernetes.protobuf';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
-import { normalize } from '../../../../src/kubernetes/schema/normalize.ts';
+import { normalize } from '../../../../src/manager/controllers/kubernetes/schema/normalize.ts';
 import { KeptOutputs } from '../../../../src/manager/cluster/dispatcher/kept-outputs.ts';
 import { parseReports, statusAtLevel } from '../../../../src/manager/cluster/dispatcher/requests.ts';
 import { MASK } from '../../../../src/model/access/masks.ts';
@@ -14,7 +14,7 @@ import type { MemberStatus } from '../../../../src/model/pod.ts';
 import { messagesLength, withPreviousMessages } from '../../../../src/model/status/termination-messages.ts';
 import { object, podSpec } from '../../../support/fixtures/kubernetes.ts';
 import { at, ReadCluster, running, viewerOf } from '../../../support/fixtures/kubernetes-reader.ts';
-import { updatedForm } from '../../../../src/kubernetes/schema/stored-form.ts';
+import { updatedForm } from '../../../../src/manager/controllers/kubernetes/schema/stored-form.ts';
 import { atomicVerdict } from '../../../../src/manager/controllers/stacks/atomic.ts';
 import { progressView } from '../../../../src/cli/output/progress.ts';
 import { ProgressDeadline, UNSCHEDULABLE_MS } from '../../../../src/cli/progress-deadline.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import { resources } from '../../../../src/kubernetes/schema/resources.ts';
+import { resources } from '../../../../src/manager/controllers/kubernetes/schema/resources.ts';
 import type { Call } from '../../../../src/kubernetes/server/call.ts';
 import { podMetrics } from '../../../../src/kubernetes/server/metrics.ts';
 import { list } from '../../../../src/kubernetes/server/reads.ts';

@@ -1,8 +1,11 @@
 /** Lists with selectors, and watches. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HISTORY_MS, withVersion } from '../../../../src/kubernetes/views/catalog.ts';
-import { BOOKMARK_MS, KUBERNETES_WATCHES_MAX } from '../../../../src/kubernetes/views/reader.ts';
+import { HISTORY_MS, withVersion } from '../../../../src/manager/controllers/kubernetes/views/catalog.ts';
+import {
+  BOOKMARK_MS,
+  KUBERNETES_WATCHES_MAX,
+} from '../../../../src/manager/controllers/kubernetes/views/reader.ts';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import type { ObjectEvent } from '../../../../src/model/kubernetes/api.ts';
 import type { KubernetesDocument } from '../../../../src/model/kubernetes/document.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_4, LEVEL_0_5 } from '../../../../src/base/feature-level.ts';
-import { nodeView as kubernetesNode } from '../../../../src/kubernetes/views/nodes.ts';
+import { nodeView as kubernetesNode } from '../../../../src/manager/controllers/kubernetes/views/nodes.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
 import { nodeView } from '../../../../src/manager/calls/views/nodes.ts';
 import { nextDescription } from '../../../../src/manager/cluster/dispatcher/core/description.ts';

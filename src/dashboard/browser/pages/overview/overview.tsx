@@ -20,7 +20,7 @@ import { useHostUsages } from '../nodes/host-usage.tsx';
 import { Updates } from '../services/updates.tsx';
 import { type StackRow, stackRows } from '../stacks/stack-rows.ts';
 import { FindingList } from './findings.tsx';
-import { headline } from '../../../shared/headline.ts';
+import { headline } from '../../../../problems/report/headline.ts';
 import { type Totals, totalsOf } from './summary.ts';
 import { useProblems } from './use-problems.ts';
 

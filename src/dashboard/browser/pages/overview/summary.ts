@@ -2,7 +2,7 @@
 import type { NodeSummary, ServiceSummary } from '../../../../model/summary/api.ts';
 import { evidenceOf } from '../../../../problems/services.ts';
 import { taskCounts } from '../../../../presentation/service-state.ts';
-import type { Finding } from '../../../views.ts';
+import type { Finding } from '../../../../problems/report/finding.ts';
 
 export interface Totals {
   readonly readyNodes: number;

@@ -5,7 +5,7 @@
  */
 import { createHmac } from 'node:crypto';
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import type * as exported from '../../../../kubernetes/views/exported.ts';
+import type * as exported from '../views/exported.ts';
 import { type KubernetesDocument, valueAt } from '../../../../model/kubernetes/document.ts';
 import { scalableKinds } from '../../../../model/kubernetes/kinds.ts';
 import { type KubernetesObject, objectId, type ObjectName } from '../../../../model/kubernetes/objects.ts';

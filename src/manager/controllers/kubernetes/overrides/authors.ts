@@ -1,17 +1,11 @@
 /** Records whose fields the edits of a document are. That decides which of them the next apply removes. */
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import { childOf, difference, isEmpty, union } from '../../../../kubernetes/schema/field-set.ts';
-import { withValue } from '../../../../kubernetes/schema/json.ts';
-import { LAST_APPLIED_PATH, lastApplied } from '../../../../kubernetes/schema/apply.ts';
-import {
-  afterUpdate,
-  managersOf,
-  objectChanges,
-  OWN_MANAGER,
-  withManagers,
-} from '../../../../kubernetes/schema/managers.ts';
-import { normalize } from '../../../../kubernetes/schema/normalize.ts';
-import { shapeOfKind } from '../../../../kubernetes/schema/shapes.ts';
+import { childOf, difference, isEmpty, union } from '../schema/field-set.ts';
+import { withValue } from '../schema/json.ts';
+import { LAST_APPLIED_PATH, lastApplied } from '../schema/apply.ts';
+import { afterUpdate, managersOf, objectChanges, OWN_MANAGER, withManagers } from '../schema/managers.ts';
+import { normalize } from '../schema/normalize.ts';
+import { shapeOfKind } from '../schema/shapes.ts';
 import { utcText } from '../../../../model/cron.ts';
 import type { KubernetesDocument, Members } from '../../../../model/kubernetes/document.ts';
 import { applyDocument } from '../../../../stacks/formats/kubernetes/apply/merge.ts';

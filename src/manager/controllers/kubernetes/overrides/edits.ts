@@ -3,7 +3,7 @@
  * An edit is only a proposal: reflect.ts takes it if the translator then derives another value for that field.
  */
 import { compact, omitEmptyList } from '../../../../base/compact.ts';
-import { withValue } from '../../../../kubernetes/schema/json.ts';
+import { withValue } from '../schema/json.ts';
 import { listAt, type Members, membersAt, valueAt } from '../../../../model/kubernetes/document.ts';
 import { canonicalQuantity, parseQuantity } from '../../../../model/kubernetes/quantity.ts';
 import { podContainers } from '../../../../model/pod.ts';

@@ -6,7 +6,7 @@
 import { compact } from '../../../../base/compact.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import { invalidArgument } from '../../../../base/errors.ts';
-import { withValue } from '../../../../kubernetes/schema/json.ts';
+import { withValue } from '../schema/json.ts';
 import { OWN_CALLER } from '../../../../model/access/caller.ts';
 import { type Members, membersAt, valueAt } from '../../../../model/kubernetes/document.ts';
 import {

@@ -6,7 +6,7 @@
  */
 import { compact } from '../../../../base/compact.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import { withValue } from '../../../../kubernetes/schema/json.ts';
+import { withValue } from '../schema/json.ts';
 import { utcText } from '../../../../model/cron.ts';
 import { type KubernetesDocument, type Members, valueAt } from '../../../../model/kubernetes/document.ts';
 import { scalableKinds } from '../../../../model/kubernetes/kinds.ts';

@@ -7,7 +7,7 @@ import { ClusterSaver, LAST_LIST_MS } from '../../../../../src/manager/controlle
 import { COALESCE_MS, RETRY_MS } from '../../../../../src/manager/controllers/backup-targets/schedule.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
 import { LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
-import { chooseBackup } from '../../../../../src/daemon/recovery/saved-states.ts';
+import { chooseBackup } from '../../../../../src/membership/recovery/saved-states.ts';
 import { FakeCluster } from '../../../../support/fakes/cluster.ts';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 import { recordingLogger } from '../../../../support/fixtures/manager.ts';

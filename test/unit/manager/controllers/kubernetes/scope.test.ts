@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { SwarmdError } from '../../../../../src/base/errors.ts';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { randomBelow } from '../../../../../src/base/random.ts';
-import { withValue } from '../../../../../src/kubernetes/schema/json.ts';
+import { withValue } from '../../../../../src/manager/controllers/kubernetes/schema/json.ts';
 import {
   prepareObjects,
   upkeepActions,

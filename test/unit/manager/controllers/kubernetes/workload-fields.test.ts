@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
-import { type Definition, published } from '../../../../../src/kubernetes/schema/published.ts';
+import {
+  type Definition,
+  published,
+} from '../../../../../src/manager/controllers/kubernetes/schema/published.ts';
 import { deploy, object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
 import { KubernetesCluster } from '../../../../support/fixtures/kubernetes-cluster.ts';
 

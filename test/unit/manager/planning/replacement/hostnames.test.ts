@@ -7,9 +7,9 @@ import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { FakeCluster } from '../../../../support/fakes/cluster.ts';
 import { makeNetwork, makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
-import { planFormerHostnames } from '../../../../../src/manager/planning/replacement/former-hostnames.ts';
+import { planFormerHostnames } from '../../../../../src/compat/planning/former-hostnames.ts';
 import { splitPod } from '../../../../../src/worker/core/pod.ts';
-import { HostnameReader } from '../../../../../src/manager/controllers/nodes/hostname-reader.ts';
+import { HostnameReader } from '../../../../../src/compat/controllers/hostname-reader.ts';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 import { dirtySetOf } from '../../../../../src/manager/state/dirty-set.ts';
 

@@ -2,7 +2,7 @@
 import { cpSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { steadyClock } from '../../../../../src/daemon/steady-clock.ts';
+import { steadyClock } from '../../../../../src/system/steady-clock.ts';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 import type { Logger } from '../../../../../src/base/log.ts';
 import { deriveEvents } from '../../../../../src/manager/records/events/core/derive.ts';
