@@ -46,6 +46,87 @@ export const LEVEL_0_5: number = 10;
 /** The highest level that this program can apply. Raise it by one in a release that adds to the replicated state. */
 export const SUPPORTED_FEATURE_LEVEL: number = 10;
 
+/** The level that brought each feature. Code asks for a feature with {@link supports}, and compares no levels. */
+const FEATURE_LEVELS = {
+  hostIps: HOST_IPS_LEVEL,
+  dockerEcho: ECHO_FEATURE_LEVEL,
+  stacks: STACKS_LEVEL,
+  sharing: SHARING_LEVEL,
+  clusterImages: CLUSTER_IMAGES_LEVEL,
+  imageLookups: LOOKUP_LEVEL,
+  access: ACCESS_LEVEL,
+  taskOrigins: TASK_ORIGIN_LEVEL,
+  routes: ROUTES_LEVEL,
+  workloads: WORKLOADS_LEVEL,
+  scheduling: SCHEDULING_LEVEL,
+  evictionCauses: LEVEL_0_3,
+  failureOutputs: LEVEL_0_3,
+  joinOrder: LEVEL_0_3,
+  kubernetesObjects: LEVEL_0_3,
+  managedVolumes: LEVEL_0_3,
+  nodeTransitions: LEVEL_0_3,
+  packedRecords: LEVEL_0_3,
+  peerRecords: LEVEL_0_3,
+  prepulls: LEVEL_0_3,
+  projects: LEVEL_0_3,
+  readmission: LEVEL_0_3,
+  siteRoutes: LEVEL_0_3,
+  stackRetry: LEVEL_0_3,
+  anonymousVolumes: LEVEL_0_4,
+  attachOptions: LEVEL_0_4,
+  backupChecks: LEVEL_0_4,
+  backupOptions: LEVEL_0_4,
+  claims: LEVEL_0_4,
+  clusterBuilds: LEVEL_0_4,
+  composeKeys: LEVEL_0_4,
+  electionNotes: LEVEL_0_4,
+  engineAccess: LEVEL_0_4,
+  followedProjects: LEVEL_0_4,
+  hostnames: LEVEL_0_4,
+  inPlaceRestarts: LEVEL_0_4,
+  keptContainers: LEVEL_0_4,
+  kubernetesWrites: LEVEL_0_4,
+  lastingAddresses: LEVEL_0_4,
+  networkPruning: LEVEL_0_4,
+  nodeReports: LEVEL_0_4,
+  outageGrace: LEVEL_0_4,
+  problemSummary: LEVEL_0_4,
+  projectDirectories: LEVEL_0_4,
+  recoveryOrigins: LEVEL_0_4,
+  repeatedUpdates: LEVEL_0_4,
+  routerSettings: LEVEL_0_4,
+  safeUpdates: LEVEL_0_4,
+  scaledHeartbeats: LEVEL_0_4,
+  skippedDependencies: LEVEL_0_4,
+  stackBackups: LEVEL_0_4,
+  subnetGrowth: LEVEL_0_4,
+  wideTaskRows: LEVEL_0_4,
+  certificateChoice: LEVEL_0_5,
+  checkouts: LEVEL_0_5,
+  deployerBuilds: LEVEL_0_5,
+  diskUsers: LEVEL_0_5,
+  fileDigests: LEVEL_0_5,
+  followedValues: LEVEL_0_5,
+  keptLogs: LEVEL_0_5,
+  lostDirectories: LEVEL_0_5,
+  marathonHttps: LEVEL_0_5,
+  passwordFields: LEVEL_0_5,
+  problemAlerts: LEVEL_0_5,
+  pullsAhead: LEVEL_0_5,
+  routerInside: LEVEL_0_5,
+  runRevisions: LEVEL_0_5,
+  stackImages: LEVEL_0_5,
+  stackOrigins: LEVEL_0_5,
+  statusCodes: LEVEL_0_5,
+  takeovers: LEVEL_0_5,
+} as const;
+
+export type FeatureName = keyof typeof FEATURE_LEVELS;
+
+export function supports(level: number, feature: FeatureName): boolean {
+  return level >= FEATURE_LEVELS[feature];
+}
+
 /** A level read from a peer; undefined unless it is a valid one. */
 export function parseFeatureLevel(value: unknown): number | undefined {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= BASE_FEATURE_LEVEL
@@ -56,4 +137,8 @@ export function parseFeatureLevel(value: unknown): number | undefined {
 /** The highest level that the node last reported. */
 export function reportedLevel(node: { readonly description: { readonly featureLevel?: number } }): number {
   return node.description.featureLevel ?? BASE_FEATURE_LEVEL;
+}
+
+export function nodeSupports(node: Parameters<typeof reportedLevel>[0], feature: FeatureName): boolean {
+  return supports(reportedLevel(node), feature);
 }

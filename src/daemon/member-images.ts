@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { failedPrecondition, invalidArgument } from '../base/errors.ts';
 import type { NodeBuilder } from '../builds/node/builder.ts';
 import type { BuildOrder } from '../model/images/builds.ts';
-import { LEVEL_0_4 } from '../base/feature-level.ts';
-import { clusterLevel } from '../manager/state/feature-levels.ts';
+import { clusterSupports } from '../manager/state/feature-levels.ts';
 import type { StateView } from '../manager/state/view.ts';
 import { BUILD_METHOD, OFFER_METHOD, SYNC_METHOD } from '../model/images/messages.ts';
 import { parseAddress } from '../rpc/address.ts';
@@ -37,7 +36,7 @@ export function memberImages(
     engine: engineHost === null ? null : imageEngine(engineHost),
     keepsGzip() {
       const view = state();
-      return view !== undefined && clusterLevel(view) >= LEVEL_0_4;
+      return view !== undefined && clusterSupports(view, 'clusterBuilds');
     },
     callLeader: (method, params, signal) =>
       callManagers(member.managers(), member.connectToManager, method, { params }, signal),

@@ -7,7 +7,6 @@
 import { join } from 'node:path';
 import { sleep } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
-import { STACKS_LEVEL } from '../base/feature-level.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
 import { type Caller, clusterCaller, OWN_CALLER } from '../model/access/caller.ts';
 import type { SnapshotInPieces } from '../model/api.ts';
@@ -43,7 +42,7 @@ import { KeyedLock } from './calls/keyed-lock.ts';
 import { Leadership } from './leadership.ts';
 import { levelChecked, logProposer } from './state/proposer.ts';
 import type { Proposer } from './state/actions.ts';
-import { clusterLevel } from './state/feature-levels.ts';
+import { clusterLevel, clusterSupports } from './state/feature-levels.ts';
 import { PUSHED_METHOD, RAFT_METHOD, nodeRpcHandlers } from './rpc-handlers.ts';
 import { openSamples, type Samples } from './records/samples/samples.ts';
 import { SessionRelay } from './cluster/dispatcher/session-relay.ts';
@@ -285,7 +284,7 @@ export class Manager {
     const local = (): Promise<unknown> => this.#callLocal(caller, method, keyed, signal);
     const { servedBy, isLarge = false } = methodContracts[method];
     // Below that level the leader may be too old for large calls.
-    const inPieces = isLarge && clusterLevel(this.stateMachine.store) >= STACKS_LEVEL;
+    const inPieces = isLarge && clusterSupports(this.stateMachine.store, 'stacks');
     const remote = (connection: RpcConnection): Promise<unknown> =>
       (inPieces
         ? callLarge(connection, { method, caller }, keyed, signal)

@@ -1,6 +1,6 @@
 /** Gives the services of a plan the images of their builds. */
 import { SwarmdError } from '../base/errors.ts';
-import { CLUSTER_IMAGES_LEVEL } from '../base/feature-level.ts';
+import { CLUSTER_IMAGES_LEVEL, supports } from '../base/feature-level.ts';
 import { buildError, dependenciesFirst, inBuildOrder } from './build-order.ts';
 import type { ImageView } from '../model/images/objects.ts';
 import { clusterDigest, imageName, UNKNOWN_DIGEST } from '../model/images/reference.ts';
@@ -18,7 +18,7 @@ import { listPushed } from './pushed.ts';
 /** Throws FAILED_PRECONDITION if the cluster cannot store images yet. */
 export async function requireClusterImages(api: ApiCaller): Promise<void> {
   const { featureLevel = 1 } = await api.call('cluster.inspect', {});
-  if (featureLevel >= CLUSTER_IMAGES_LEVEL) return;
+  if (supports(featureLevel, 'clusterImages')) return;
   throw new SwarmdError(
     'FAILED_PRECONDITION',
     `images without a registry need feature level ${CLUSTER_IMAGES_LEVEL}, and the cluster is at level ${featureLevel}; upgrade all managers first`,

@@ -1,6 +1,6 @@
 /** Learns what the nodes hold of a project, and brings the scheduler's knowledge up to date with it. */
 import { sleep } from '../base/clock.ts';
-import { LEVEL_0_3 } from '../base/feature-level.ts';
+import { supports } from '../base/feature-level.ts';
 import { abandonAdvice, fallbackAdvice, REPORTED_VOLUMES_MAX } from '../model/placement/local-volumes.ts';
 import { type InventoryQuery, reportedInventory, type StackInventory } from '../model/stack/project.ts';
 import { staleRecords } from '../stacks/plan/project/data-checks.ts';
@@ -21,7 +21,7 @@ export async function takeInventory(
   query: InventoryQuery,
   level: number,
 ): Promise<StackInventory> {
-  if (level >= LEVEL_0_3) return await api.call('volume.inventory', query);
+  if (supports(level, 'managedVolumes')) return await api.call('volume.inventory', query);
   const nodes = await api.call('node.list', {});
   const isComplete =
     (await mayCall(api, 'engine.read')) &&

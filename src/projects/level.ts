@@ -1,10 +1,12 @@
-/** Whether the managers store stacks. Until all of them are upgraded, stack commands fall back to older-clusters/. */
+/** Asks the managers what the cluster's feature level supports. */
 import { SwarmdError } from '../base/errors.ts';
 import {
   BASE_FEATURE_LEVEL,
+  type FeatureName,
+  reportedLevel,
   STACKS_LEVEL,
   SUPPORTED_FEATURE_LEVEL,
-  reportedLevel,
+  supports,
 } from '../base/feature-level.ts';
 import type { ApiCaller } from './ports.ts';
 
@@ -20,8 +22,8 @@ export async function clusterLevel(api: ApiCaller): Promise<number> {
   return featureLevel;
 }
 
-export async function storesStacks(api: ApiCaller): Promise<boolean> {
-  return (await clusterLevel(api)) >= STACKS_LEVEL;
+export async function clusterSupports(api: ApiCaller, feature: FeatureName): Promise<boolean> {
+  return supports(await clusterLevel(api), feature);
 }
 
 export function requireStacks(api: ApiCaller, what: string): Promise<void> {

@@ -1,10 +1,9 @@
 /** Keeps a command to its services: they wait only for one another, and restart only one another. */
-import { LEVEL_0_4 } from '../base/feature-level.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { StackTarget } from '../model/stack/api.ts';
 import { STOPPED_LABEL } from '../model/stack/stopped.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
-import { clusterLevel } from './level.ts';
+import { clusterSupports } from './level.ts';
 import type { ApiCaller } from './ports.ts';
 
 /** The option that skips the dependencies outside `specs`. Older managers would refuse it. */
@@ -14,7 +13,9 @@ export async function skippingOthers(
 ): Promise<Pick<StackTarget, 'skipDependencies'>> {
   const needed = new Set(specs.flatMap(({ dependsOn = [] }) => dependsOn.map(({ service }) => service)));
   const others = needed.difference(new Set(specs.map(({ name }) => name)));
-  return others.size > 0 && (await clusterLevel(api)) >= LEVEL_0_4 ? { skipDependencies: [...others] } : {};
+  return others.size > 0 && (await clusterSupports(api, 'skippedDependencies'))
+    ? { skipDependencies: [...others] }
+    : {};
 }
 
 /** The option that leaves the stack's dependants outside `specs` running. Older managers would refuse it. */
@@ -27,7 +28,9 @@ export async function sparingOthers(
   const others = (await api.call('service.list', { stack })).flatMap(({ spec: { name, dependsOn = [] } }) =>
     !own.has(name) && dependsOn.some(({ service, restart }) => restart && own.has(service)) ? name : [],
   );
-  return others.length > 0 && (await clusterLevel(api)) >= LEVEL_0_4 ? { skipDependants: others } : {};
+  return others.length > 0 && (await clusterSupports(api, 'skippedDependencies'))
+    ? { skipDependants: others }
+    : {};
 }
 
 /** Later changes of a service must not wait either for a dependency that nothing starts. */

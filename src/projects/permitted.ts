@@ -1,9 +1,8 @@
 /** Tells what the daemon lets this client do, so that a command makes no optional call that would be denied and recorded. */
-import { LEVEL_0_5 } from '../base/feature-level.ts';
 import { type Caller, isInScope, LOCAL_ADMIN, matchesPattern } from '../model/access/caller.ts';
 import { isPermitted, type Operation } from '../model/access/permissions.ts';
 import { unsupportedPart } from '../model/unsupported.ts';
-import { clusterLevel } from './level.ts';
+import { clusterSupports } from './level.ts';
 import type { ApiCaller } from './ports.ts';
 
 const callers = new WeakMap<ApiCaller, Promise<Caller>>();
@@ -28,7 +27,7 @@ export async function mayReach(api: ApiCaller, stack: string): Promise<boolean> 
 
 /** Whether the managers build the stack's images for this client, although it is no admin. */
 export async function hasBuildGrant(api: ApiCaller, stack: string): Promise<boolean> {
-  if (!(await mayCall(api, 'image.build')) || (await clusterLevel(api)) < LEVEL_0_5) return false;
+  if (!(await mayCall(api, 'image.build')) || !(await clusterSupports(api, 'deployerBuilds'))) return false;
   return (await api.call('grant.list', {})).some(
     (one) => matchesPattern(one.id, stack) && one.allows.includes('build'),
   );

@@ -2,7 +2,7 @@
 import { compact } from '../base/compact.ts';
 import { escapeValue } from '../base/control-characters.ts';
 import { failedPrecondition, SwarmdError, hasCode } from '../base/errors.ts';
-import { LEVEL_0_4, LEVEL_0_5, reportedLevel } from '../base/feature-level.ts';
+import { reportedLevel, supports } from '../base/feature-level.ts';
 import type { NodeView } from '../model/api.ts';
 import { imagesOfServices, withExactImages, withExactMounts } from '../model/images/resolve.ts';
 import { isNodeUp } from '../model/objects.ts';
@@ -72,7 +72,7 @@ export async function keepWithData(
   const level = await clusterLevel(api);
   const { checkout, namingFile } = loaded;
   const checkoutMarks =
-    level >= LEVEL_0_5 && checkout && namingFile
+    supports(level, 'checkouts') && checkout && namingFile
       ? ports.checkoutMarks?.(checkout.directory, namingFile)
       : undefined;
   const marked = compact({ checkoutMarks });
@@ -103,7 +103,7 @@ export async function keepWithData(
   });
   const { plan: replaced, lines, roots, inventory: found } = resolved;
   const own = nodes.find(
-    (node) => node.id === paths.local && Math.min(level, reportedLevel(node)) >= LEVEL_0_4,
+    (node) => node.id === paths.local && supports(Math.min(level, reportedLevel(node)), 'projectDirectories'),
   );
   const copied = withCopies(replaced, {
     files,
@@ -142,7 +142,9 @@ export async function keepWithData(
     throw failedPrecondition(composeRunsText(stack, 'this node'));
   const data = {
     stack,
-    services: level < LEVEL_0_4 ? services : withDirectories({ ...plan, services }, paths),
+    services: supports(level, 'projectDirectories')
+      ? withDirectories({ ...plan, services }, paths)
+      : services,
     inactive: facts.inactive,
     deployed: specs,
     inventory: found,
@@ -163,7 +165,9 @@ export async function keepWithData(
     const images = shared.byService.get(spec.name) ?? [];
     return withExactImages(withExactMounts(spec, images), images);
   });
-  const described = level < LEVEL_0_4 ? exact : withDirectories({ ...plan, services: exact }, paths);
+  const described = supports(level, 'projectDirectories')
+    ? withDirectories({ ...plan, services: exact }, paths)
+    : exact;
   // An empty directory would be in the way of the data's return.
   const moved = movedData(data);
   const binds = fitted.plan.binds.filter(({ source }) =>

@@ -1,12 +1,11 @@
 /** Has the managers look up an image with the login that its stack keeps (ADR 176). */
 import { escapeValue } from '../base/control-characters.ts';
 import { failedPrecondition } from '../base/errors.ts';
-import { LEVEL_0_5 } from '../base/feature-level.ts';
 import { STACK_LABEL } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { isOfProject } from '../model/stack/project.ts';
 import type { ResolvedImage } from '../registry/resolve-image.ts';
-import { clusterLevel } from './level.ts';
+import { clusterSupports } from './level.ts';
 import type { Cluster } from './ports.ts';
 
 export interface StackLookup {
@@ -26,7 +25,7 @@ export async function resolveForStack(
   login: { readonly registryAuth?: string } = {},
 ): Promise<ResolvedImage | null> {
   const stack = services[0]?.labels[STACK_LABEL];
-  if (stack === undefined || (await clusterLevel(api)) < LEVEL_0_5) return null;
+  if (stack === undefined || !(await clusterSupports(api, 'stackImages'))) return null;
   const { problem, isLacking, ...found } = await api.call('image.lookup', { image, stack, ...login });
   if (problem === undefined) return found;
   if (isLacking !== true) return null;

@@ -1,5 +1,5 @@
 /** Turns a plan into what the managers apply. */
-import { LEVEL_0_3, LEVEL_0_5 } from '../base/feature-level.ts';
+import { supports } from '../base/feature-level.ts';
 import { keepRetries } from '../compat/stacks/earlier-retries.ts';
 import type { Service } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
@@ -9,7 +9,7 @@ import { withChoices } from '../model/stack/manifests.ts';
 import type { DeployedFrom } from '../model/stack/objects.ts';
 import { toDefinition } from '../stacks/compose/definition.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
-import { clusterLevel } from './level.ts';
+import { clusterLevel, clusterSupports } from './level.ts';
 import type { ApiCaller, Cluster } from './ports.ts';
 import { warnOfLocalVolumes, warnOfRootProcesses } from './spec-warnings.ts';
 
@@ -74,7 +74,7 @@ export async function targetOf(
   const definition = {
     ...toDefinition({ ...plan, services }),
     ...(from && { package: from }),
-    ...(passwordFields && (await clusterLevel(cluster.api)) >= LEVEL_0_5 && { passwordFields }),
+    ...(passwordFields && (await clusterSupports(cluster.api, 'passwordFields')) && { passwordFields }),
   };
   return { ...target, definition };
 }
@@ -99,10 +99,10 @@ export async function warnOfDisabled(cluster: Cluster, plan: StackPlan): Promise
 /** Whether the managers can retry a stack. Warns if they cannot. */
 async function canRetry(cluster: Cluster, existing: readonly Service[]): Promise<boolean> {
   const level = await clusterLevel(cluster.api);
-  if (level < LEVEL_0_3 && existing.length > 0)
+  if (!supports(level, 'stackRetry') && existing.length > 0)
     cluster.report(
       'warning',
       'until all managers are upgraded, "up" does not restart an unchanged service that has ended or is paused. To restart it, run "swarmd service update --force SERVICE"',
     );
-  return level >= LEVEL_0_3;
+  return supports(level, 'stackRetry');
 }

@@ -9,7 +9,7 @@ import type { ApiConnection, CliEnv } from '../context.ts';
 import { endpointOf, withSignal } from '../connection/host.ts';
 import { listConfigs } from '../connection/lookup.ts';
 import { printLine } from '../output/format.ts';
-import { storesStacks } from '../../projects/level.ts';
+import { clusterSupports } from '../../projects/level.ts';
 
 const shells = ['bash', 'zsh', 'fish'] as const;
 
@@ -137,7 +137,7 @@ async function listNames(api: ApiConnection, kind: ClusterKind): Promise<string[
     case 'framework':
       return (await api.call('framework.list', {})).map(({ name }) => name);
     case 'stack':
-      if (await storesStacks(api)) return (await api.call('stack.list', {})).map(({ id }) => id);
+      if (await clusterSupports(api, 'stacks')) return (await api.call('stack.list', {})).map(({ id }) => id);
       return (await api.call('service.list', all)).flatMap(({ spec }) => spec.labels[STACK_LABEL] ?? []);
   }
 }

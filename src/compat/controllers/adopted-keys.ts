@@ -1,5 +1,5 @@
 /** What a deployment writes for the keys that 0.3.0 ignored. See model/workload/ignored-keys.ts. */
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
+import { supports } from '../../base/feature-level.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { isUpgradedTo } from '../../model/stack/project.ts';
@@ -21,8 +21,8 @@ export function withKeysAdopted(
   isRevision: boolean,
 ): ReadonlyMap<string, Service> {
   const level = clusterLevel(view);
-  if (level < LEVEL_0_4) return changed;
-  const isComplete = !isRevision && isUpgradedTo(LEVEL_0_4, level, [...view.all('node')]);
+  if (!supports(level, 'composeKeys')) return changed;
+  const isComplete = !isRevision && isUpgradedTo('composeKeys', level, [...view.all('node')]);
   const afterRevision = view.get('stack', plan.definition.name)?.revision ?? 0;
   const all = new Map(changed);
   for (const stated of plan.definition.services) {

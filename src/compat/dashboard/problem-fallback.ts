@@ -1,5 +1,5 @@
 /** Derives `problem.list` from the other methods of a manager before 0.5.0. */
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
+import { supports } from '../../base/feature-level.ts';
 import type { ApiResult } from '../../model/api.ts';
 import type { ProblemCode } from '../../model/problems/codes.ts';
 import type { ProblemList } from '../../model/problems/problem.ts';
@@ -69,6 +69,6 @@ export async function listOfOlderManager(read: Read, nowMs: () => number): Promi
     caller,
     nowMs,
   );
-  if (!hasVolumes || (info.featureLevel?.supported ?? 0) >= LEVEL_0_4) return list;
+  if (!hasVolumes || supports(info.featureLevel?.supported ?? 0, 'problemSummary')) return list;
   return { ...list, problems: [...list.problems, notChecked('whether every volume has a backup', TOO_OLD)] };
 }

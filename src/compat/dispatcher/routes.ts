@@ -1,5 +1,5 @@
 /** The routes for a node below feature level 9. None is served without a guard or an option that it has. */
-import { LEVEL_0_3, WORKLOADS_LEVEL } from '../../base/feature-level.ts';
+import { supports } from '../../base/feature-level.ts';
 import type { RouteRecord } from '../../model/routes/records.ts';
 import { guardsOtherRoutes, hasNewerMatching, hasNewerOptions } from '../../model/routes/route.ts';
 import type { AssignmentItem, AssignmentMessage } from '../../model/session/messages.ts';
@@ -16,7 +16,7 @@ export function withOlderRoutes(message: AssignmentMessage, level: number): Assi
         value: { ...value, routes: value.routes.map((one) => ({ ...one, maintenance: {} })) },
       };
     }
-    if (level >= LEVEL_0_3) return item;
+    if (supports(level, 'siteRoutes')) return item;
     const routes = olderRoutes(item.value.routes, level);
     return routes === item.value.routes ? item : { ...item, value: { ...item.value, routes } };
   });
@@ -27,7 +27,7 @@ export function withOlderRoutes(message: AssignmentMessage, level: number): Assi
 /** A route is never merely left out: a shorter one would admit the requests that its guards keep out. */
 function olderRoutes(routes: readonly RouteRecord[], level: number): readonly RouteRecord[] {
   // Such a router would take an exact path as a prefix.
-  if (level < WORKLOADS_LEVEL && routes.some(hasNewerMatching)) return [];
+  if (!supports(level, 'workloads') && routes.some(hasNewerMatching)) return [];
   if (!routes.some(hasNewerOptions)) return routes;
   const closesAll = routes.some(guardsOtherRoutes);
   return routes.map((route) => {

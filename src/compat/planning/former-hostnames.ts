@@ -1,5 +1,5 @@
 /** Passes on the host names of tasks from before feature level 9 to their slots (ADR 141). */
-import { LEVEL_0_4, reportedLevel } from '../../base/feature-level.ts';
+import { nodeSupports } from '../../base/feature-level.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { earlyHostname, HOSTNAME_LENGTH } from '../../model/network/endpoint-names.ts';
 import { usesNodeKernel } from '../../model/network/engine-runtimes.ts';
@@ -40,7 +40,7 @@ function nameOf(view: StateView, service: Service, task: Task): string | undefin
   if (recorded === undefined) return likelyName(view, task);
   const node = view.get('node', nodeId);
   const isOfTask = id.startsWith(recorded) || containerId.startsWith(recorded);
-  return isOfTask || node === undefined || reportedLevel(node) >= LEVEL_0_4
+  return isOfTask || node === undefined || nodeSupports(node, 'hostnames')
     ? undefined
     : likelyName(view, task);
 }
@@ -112,7 +112,7 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
 
 /** The tasks whose names their slots are to keep, on nodes that are too old to report them. */
 export function tasksWithUnknownName(view: StateView): Task[] {
-  const old = [...view.all('node')].filter((node) => isNodeUp(node) && reportedLevel(node) < LEVEL_0_4);
+  const old = [...view.all('node')].filter((node) => isNodeUp(node) && !nodeSupports(node, 'hostnames'));
   const unknown = new Set(
     old
       .flatMap(({ id }) => [...view.tasksOfNode(id)])

@@ -1,6 +1,6 @@
 /** Fits a project to the nodes and deployments of earlier versions, and says what differs meanwhile. */
 import { deepEqual } from '../../base/deep-equal.ts';
-import { LEVEL_0_3, LEVEL_0_4 } from '../../base/feature-level.ts';
+import { supports } from '../../base/feature-level.ts';
 import { EXPOSE_LABEL } from '../../model/network/expose.ts';
 import { containersOf, mapContainers } from '../../model/pod.ts';
 import { hasShortOptions, withoutShortOptions } from '../../model/workload/mount-options.ts';
@@ -38,7 +38,7 @@ function fitBeforeProjects<T extends Pick<StackDefinition, 'services' | 'network
   facts: VersionFacts,
 ): { readonly plan: T; readonly warnings: readonly string[] } {
   const { level, nodes, tasks, deployed, inventory } = facts;
-  const hasOlderManagers = level < LEVEL_0_3;
+  const hasOlderManagers = !supports(level, 'projects');
   const older = new Set<string>(
     nodes.filter((node) => node.status.state === 'ready' && predatesProjects(node)).map(({ id }) => id),
   );
@@ -123,7 +123,7 @@ function fitHookCommands(
   services: readonly ServiceSpec[],
   { level, nodes, deployed }: VersionFacts,
 ): { readonly services: readonly ServiceSpec[]; readonly warnings: readonly string[] } {
-  const hasOlder = !isUpgradedTo(LEVEL_0_4, level, nodes);
+  const hasOlder = !isUpgradedTo('composeKeys', level, nodes);
   const hasHooks = ({ task }: ServiceSpec): boolean => containersOf(task).some(hasHookCommands);
   const known = new Set(deployed.flatMap(({ spec }) => (hasHooks(spec) ? spec.name : [])));
   const omitted = services.filter((spec) => hasOlder && hasHooks(spec) && !known.has(spec.name));
@@ -140,7 +140,7 @@ function fitHookCommands(
 /** An older leader would replace the tasks for a domain name, before their host names are recorded. */
 function fitDomainname(spec: ServiceSpec, { level, deployed }: VersionFacts): ServiceSpec {
   const { domainname, ...container } = spec.task.container;
-  if (level >= LEVEL_0_4 || domainname === undefined) return spec;
+  if (supports(level, 'composeKeys') || domainname === undefined) return spec;
   const before = deployed.find((one) => one.spec.name === spec.name)?.spec.task.container;
   if (before === undefined || before.domainname !== undefined) return spec;
   return { ...spec, task: { ...spec.task, container } };

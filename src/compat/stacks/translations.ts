@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { compact } from '../../base/compact.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
-import { LEVEL_0_3 } from '../../base/feature-level.ts';
+import { supports } from '../../base/feature-level.ts';
 import type { FormerTranslation } from '../../model/kubernetes/objects.ts';
 import { mapContainers } from '../../model/pod.ts';
 import {
@@ -26,7 +26,7 @@ import { withoutRunLabels } from '../../model/workload/run-labels.ts';
 
 /** A spec that lacks something must never run without it. */
 const isAdded = ({ since, path }: Entry): boolean =>
-  (since?.level ?? 0) >= LEVEL_0_3 && path.at(-1) !== 'waitsFor';
+  supports(since?.level ?? 0, 'kubernetesObjects') && path.at(-1) !== 'waitsFor';
 
 function withoutSettings<T extends object>(subject: T, entries: readonly Entry[]): T {
   return entries.filter(isAdded).reduce((rest, entry) => withSetting(rest, entry, undefined), subject);
@@ -49,7 +49,7 @@ function formerContainer(container: ContainerSpec): ContainerSpec {
   };
 }
 
-/** The service as 0.2.0 translated it. A cluster below {@link LEVEL_0_3} can store nothing else. */
+/** The service as 0.2.0 translated it. A cluster of that release can store nothing else. */
 export function withoutAdditions(spec: ServiceSpec): ServiceSpec {
   const { mode, identity, rollout, job } = spec;
   // These two were expressed by older settings.

@@ -1,4 +1,5 @@
 /** Requests and responses of the Docker API, independent of the HTTP framework. */
+import { type FeatureName, supports } from '../../base/feature-level.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult, InfoView } from '../../model/api.ts';
 import type { Decoder } from './go-json.ts';
@@ -77,8 +78,12 @@ export function readBody<T extends object>(request: DockerRequest, decoder: Deco
 }
 
 /** Whether all managers know what came with this feature level. A worker cannot tell. */
-export async function hasLevel(swarm: SwarmCalls, level: number, signal: AbortSignal): Promise<boolean> {
+export async function hasFeature(
+  swarm: SwarmCalls,
+  feature: FeatureName,
+  signal: AbortSignal,
+): Promise<boolean> {
   const { role, featureLevel } = await swarm.info(signal);
   // A new cluster starts at the level of its first manager.
-  return role === 'none' || (featureLevel?.cluster ?? 0) >= level;
+  return role === 'none' || supports(featureLevel?.cluster ?? 0, feature);
 }

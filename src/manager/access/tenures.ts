@@ -4,12 +4,11 @@
  * Invariant: new access reaches back to the oldest service of each stack that is deployed, and no further. So it covers
  * no log of a team that had the name before.
  */
-import { LEVEL_0_5 } from '../../base/feature-level.ts';
 import { type Authority, type Caller, isInScope } from '../../model/access/caller.ts';
 import { authorityOfGroups, type OidcProvider, type OidcSettings } from '../../model/access/oidc.ts';
 import { heldSince, type Tenure, type WithTenures } from '../../model/access/tenure.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
-import { clusterLevel } from '../state/feature-levels.ts';
+import { clusterSupports } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
 
 type Holder = Pick<Authority, 'stacks'> & WithTenures;
@@ -26,7 +25,7 @@ export function tenuresFor(
   nowMs: number,
   before?: Holder,
 ): WithTenures {
-  if (stacks === null || clusterLevel(view) < LEVEL_0_5) return {};
+  if (stacks === null || !clusterSupports(view, 'keptLogs')) return {};
   const earlier = tenuresOf(before);
   const tenures = stacks.map((pattern) => ({ pattern, at: Math.min(nowMs, heldSince(earlier, pattern)) }));
   const deployed = [...view.all('service')]

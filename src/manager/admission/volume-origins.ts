@@ -3,13 +3,12 @@
  * name that two stacks could claim, and which volumes were created with host access. Records are never deleted.
  */
 import { createHash } from 'node:crypto';
-import { ACCESS_LEVEL } from '../../base/feature-level.ts';
 import { grantText, type VolumeOrigin } from '../../model/access/grant.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { Action } from '../state/actions.ts';
-import { clusterLevel } from '../state/feature-levels.ts';
+import { clusterSupports } from '../state/feature-levels.ts';
 import { emptyPlan, type Plan, type PlanContext, servicesOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { volumeNeeds } from './mounts.ts';
@@ -36,7 +35,7 @@ export function originsOf(spec: ServiceSpec): Origin[] {
 }
 
 export function planVolumeOrigins(view: StateView, context: PlanContext): Plan {
-  if (clusterLevel(view) < ACCESS_LEVEL) return emptyPlan;
+  if (!clusterSupports(view, 'access')) return emptyPlan;
   const actions = new Map<string, Action>();
   for (const { spec } of servicesOf(view, context)) {
     for (const origin of originsOf(spec)) {

@@ -3,8 +3,7 @@
  * and would get into that service once a stack `shop_eu` creates it. This check holds for every caller.
  */
 import { SwarmdError } from '../../base/errors.ts';
-import { ACCESS_LEVEL } from '../../base/feature-level.ts';
-import { clusterLevel } from '../state/feature-levels.ts';
+import { clusterSupports } from '../state/feature-levels.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import { stackOf } from './patterns.ts';
 import type { Proposal } from './proposal.ts';
@@ -18,7 +17,7 @@ export function refuseWaitingSharers({ view, changes }: Proposal): SwarmdError |
       const stack = stackOf(sharer.spec);
       if (stack === stackOf(spec) || !spec.name.startsWith(`${stack}_`)) continue;
       const isGranted = new ProposedState(view).isGranted(stack, { kind: 'service', value: spec.name });
-      if (isGranted || clusterLevel(view) < ACCESS_LEVEL) continue;
+      if (isGranted || !clusterSupports(view, 'access')) continue;
       return new SwarmdError(
         'PERMISSION_DENIED',
         `service ${sharer.spec.name} of another stack would get the namespaces or volumes of ${spec.name}; choose another name, or have an admin remove that service or grant its stack service=${spec.name}`,

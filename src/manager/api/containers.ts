@@ -11,8 +11,7 @@ import { findNetwork, findNode } from '../calls/lookup.ts';
 import type { Handlers } from './handler.ts';
 import { buildPools } from '../planning/allocator/network-pools.ts';
 import { attachRefusal } from '../../model/attached-container.ts';
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
-import { clusterLevel } from '../state/feature-levels.ts';
+import { clusterSupports } from '../state/feature-levels.ts';
 
 /** Limit on manual attachments per node. */
 const CONTAINERS_MAX = 1_000;
@@ -91,7 +90,7 @@ function connection(
     address: '',
     ...asked,
     ...dnsSettings(names, nameservers),
-    ...(options && clusterLevel(context.view) >= LEVEL_0_4 && { options }),
+    ...(options && clusterSupports(context.view, 'attachOptions') && { options }),
   };
   return withContainers(node, [...containers, added]);
 }

@@ -24,7 +24,7 @@ import { widerReachWarnings } from '../admission/reach-grants.ts';
 import { commit } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import type { Outcome } from '../state/actions.ts';
-import { clusterLevel, requireLevel } from '../state/feature-levels.ts';
+import { clusterSupports, requireLevel } from '../state/feature-levels.ts';
 import {
   ALL_SERIALS,
   checkedAuthority,
@@ -105,7 +105,7 @@ async function issueCertificate(
   const { name, hosts, role, stacks, ttlMs } = params;
   checkCertificateRequest(context, params);
   const authority = checkedAuthority({ role: role ?? 'admin', stacks: stacks ?? [] });
-  const isRecorded = hosts === null && clusterLevel(view) >= ACCESS_LEVEL;
+  const isRecorded = hosts === null && clusterSupports(view, 'access');
   const clientUnit = isRecorded ? CLIENT_UNIT : LEGACY_CLIENT_UNIT;
   const { rootCertificatePem, rootKeyPem } = theCluster(view);
   const issued = await issueApiCertificate(

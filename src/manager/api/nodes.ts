@@ -1,7 +1,6 @@
 /** API methods of nodes and of the cluster. They run on the leader. */
 import { isDeepStrictEqual } from 'node:util';
 import { failedPrecondition, invalidArgument } from '../../base/errors.ts';
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import { authorize } from '../../model/access/permissions.ts';
 import type { ApiParams, ApiResult, ClusterView, NodeView, RemovedNode } from '../../model/api.ts';
 import { type ClusterNode, isNodeUp } from '../../model/objects.ts';
@@ -19,7 +18,7 @@ import { nodeStopWarnings } from '../planning/forecast/stop-warnings.ts';
 import { removeNodeVolumes } from '../planning/volumes/records.ts';
 import { summarizeCluster } from '../records/summary/summarize.ts';
 import type { Action } from '../state/actions.ts';
-import { clusterLevel, levelOf } from '../state/feature-levels.ts';
+import { clusterSupports, levelOf } from '../state/feature-levels.ts';
 import { nodesToRenew } from '../cluster/membership/root-trust.ts';
 import { nodeReference } from '../state/node-reference.ts';
 import type { StateView } from '../state/view.ts';
@@ -99,7 +98,7 @@ function withTaintTime(
 ): ClusterNode {
   const evicting = (spec.taints ?? []).filter(({ effect }) => effect === 'no-execute');
   const hasNew = evicting.some((one) => !node.spec.taints?.some((old) => isDeepStrictEqual(old, one)));
-  const isTimed = taintedAt !== undefined || (hasNew && clusterLevel(context.view) >= LEVEL_0_4);
+  const isTimed = taintedAt !== undefined || (hasNew && clusterSupports(context.view, 'kubernetesWrites'));
   const times = evicting.map(taintText).map((text) => [text, taintedAt?.[text] ?? context.nowMs()] as const);
   return isTimed && times.length > 0 ? { ...node, taintedAt: Object.fromEntries(times) } : node;
 }

@@ -17,9 +17,8 @@ import { startRollback, startUpdate } from '../planning/update/start.ts';
 import { stoppedAtGoodVersion } from '../planning/update/stopped-trial.ts';
 import { keptFileWarnings } from '../planning/update/undone-files.ts';
 import type { Action } from '../state/actions.ts';
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import { laterThan } from '../state/deadline.ts';
-import { clusterLevel } from '../state/feature-levels.ts';
+import { clusterSupports } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
@@ -125,7 +124,7 @@ export async function updateService(
 /** Records an update that changes nothing, which Docker's clients expect to see. */
 function withRepetition({ view, nowMs }: ReadContext, current: Service, next: Service): Service {
   const { specVersion, repeatedUpdate } = current;
-  if (next.specVersion !== specVersion || clusterLevel(view) < LEVEL_0_4) return next;
+  if (next.specVersion !== specVersion || !clusterSupports(view, 'repeatedUpdates')) return next;
   return { ...next, repeatedUpdate: { specVersion, at: laterThan(repeatedUpdate?.at, nowMs()) } };
 }
 

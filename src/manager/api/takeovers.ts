@@ -2,7 +2,6 @@
  * Notices a renamed service under `docker stack deploy`, which sends no file but creates or updates each service
  * of it. A new service waits for one that has its data and its program, until a deployment has both (ADR 169).
  */
-import { LEVEL_0_5 } from '../../base/feature-level.ts';
 import type { Service } from '../../model/objects.ts';
 import { writtenData } from '../../model/volumes/written-data.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
@@ -10,13 +9,13 @@ import { heirOf } from '../../stacks/plan/renames.ts';
 import { stackOf } from '../admission/patterns.ts';
 import { put } from '../controllers/volumes/core/records.ts';
 import type { Action } from '../state/actions.ts';
-import { clusterLevel } from '../state/feature-levels.ts';
+import { clusterSupports } from '../state/feature-levels.ts';
 import { sharingWith } from '../state/former-writers.ts';
 import type { StateView } from '../state/view.ts';
 import { writerIndex } from '../state/writer-index.ts';
 
 export function withTakeovers(view: StateView, created: Service, deployedWith?: readonly string[]): Service {
-  if (deployedWith === undefined || clusterLevel(view) < LEVEL_0_5) return created;
+  if (deployedWith === undefined || !clusterSupports(view, 'takeovers')) return created;
   const writers = writtenData(created.spec.task)
     .keys()
     .flatMap((data) => view.derived(writerIndex).writersOf(data));

@@ -1,6 +1,6 @@
 /** The methods that the leader passes on to the node of a task: signals, pauses, processes and the image. */
 import { failedPrecondition, invalidArgument } from '../../base/errors.ts';
-import { LEVEL_0_4, reportedLevel } from '../../base/feature-level.ts';
+import { nodeSupports } from '../../base/feature-level.ts';
 import type { ApiParams } from '../../model/api.ts';
 import type { NamedTask } from '../../model/api/services.ts';
 import type { Task } from '../../model/objects.ts';
@@ -23,7 +23,7 @@ async function callNode<T>(
   signal: AbortSignal,
 ): Promise<T> {
   const node = context.view.get('node', task.nodeId);
-  if (node !== undefined && reportedLevel(node) < LEVEL_0_4)
+  if (node !== undefined && !nodeSupports(node, 'inPlaceRestarts'))
     throw failedPrecondition(
       `task ${task.id} is on node ${node.description.hostname}, whose version cannot do this; upgrade the node`,
     );

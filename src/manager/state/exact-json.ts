@@ -4,7 +4,7 @@
  * Invariant: a value is written as JSON only if MessagePack, which snapshots use, would give the same value back.
  */
 import { Buffer } from 'node:buffer';
-import { LEVEL_0_3 } from '../../base/feature-level.ts';
+import { supports } from '../../base/feature-level.ts';
 
 /** Deeper than any object of the state nests. */
 const DEPTH_MAX = 32;
@@ -13,7 +13,7 @@ const CHANGED_BY_MESSAGE_PACK = /\\ud|"__proto__"|"\uFEFF/;
 
 /** The value as JSON; null if that would not be exact, or if a manager at the feature level `level` may not read it. */
 export function exactJson(value: object, level: number): Uint8Array | null {
-  if (level < LEVEL_0_3 || !isPlain(value, DEPTH_MAX)) return null;
+  if (!supports(level, 'packedRecords') || !isPlain(value, DEPTH_MAX)) return null;
   const text = JSON.stringify(value);
   return CHANGED_BY_MESSAGE_PACK.test(text) ? null : Buffer.from(text);
 }

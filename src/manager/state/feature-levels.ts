@@ -11,11 +11,13 @@
 import { SwarmdError } from '../../base/errors.ts';
 import {
   BASE_FEATURE_LEVEL,
+  type FeatureName,
   LEVEL_0_3,
   LEVEL_0_4,
   LEVEL_0_5,
-  SUPPORTED_FEATURE_LEVEL,
   reportedLevel,
+  SUPPORTED_FEATURE_LEVEL,
+  supports,
 } from '../../base/feature-level.ts';
 import { newerDataError } from '../../base/stored-format.ts';
 import type { Cluster, ClusterNode, TableName } from '../../model/objects.ts';
@@ -88,6 +90,10 @@ export function levelOf(cluster: Cluster | undefined): number {
 export function clusterLevel(view: View): number {
   const [cluster] = view.all('cluster');
   return levelOf(cluster);
+}
+
+export function clusterSupports(view: View, feature: FeatureName): boolean {
+  return supports(clusterLevel(view), feature);
 }
 
 /** Every node that is, or may still become, a member of the Raft cluster: down ones and learners too. */

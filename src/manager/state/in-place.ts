@@ -1,18 +1,18 @@
 /** Which tasks their nodes restart in place (ADR 139). */
-import { LEVEL_0_4, reportedLevel } from '../../base/feature-level.ts';
+import { nodeSupports } from '../../base/feature-level.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { type InPlace, keepsItsContainer } from '../../model/workload/in-place.ts';
 import { hasDefaultRestart, mayBeOneShot, oneShotOf } from '../../model/workload/one-shot.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import type { Change } from './actions.ts';
 import { runsOnce } from './dependency-index.ts';
-import { clusterLevel, levelOf } from './feature-levels.ts';
+import { clusterSupports, levelOf } from './feature-levels.ts';
 import type { StateView } from './view.ts';
 
 /** What the task is sent with. An older node ignores it. */
 export function inPlaceOf(view: StateView, task: Task): InPlace | undefined {
   const service = view.get('service', task.serviceId);
-  if (service === undefined || !keepsItsContainer(service, task) || clusterLevel(view) < LEVEL_0_4)
+  if (service === undefined || !keepsItsContainer(service, task) || !clusterSupports(view, 'inPlaceRestarts'))
     return undefined;
   const isAwaited = runsOnce(view, service);
   const oneShot = oneShotOf(service.spec, task, isAwaited);
@@ -20,7 +20,7 @@ export function inPlaceOf(view: StateView, task: Task): InPlace | undefined {
 }
 
 export function restartsInPlace(view: StateView, node: ClusterNode, task: Task): boolean {
-  return reportedLevel(node) >= LEVEL_0_4 && inPlaceOf(view, task) !== undefined;
+  return nodeSupports(node, 'inPlaceRestarts') && inPlaceOf(view, task) !== undefined;
 }
 
 const isKept = ({ spec }: Service): boolean => traitsOf(spec).keepsContainer;

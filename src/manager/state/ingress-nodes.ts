@@ -1,5 +1,5 @@
 /** Which nodes accept connections from outside: for ports published in ingress mode, and for routes. */
-import { ROUTES_LEVEL, reportedLevel } from '../../base/feature-level.ts';
+import { nodeSupports } from '../../base/feature-level.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import { insidePortsOf } from '../../model/routes/inside.ts';
@@ -32,7 +32,7 @@ export function servesPorts(view: StateView, node: ClusterNode): boolean {
 }
 
 export function servesRoutes(view: StateView, node: ClusterNode): boolean {
-  return reportedLevel(node) >= ROUTES_LEVEL && selects(routerConfigOf(view).constraints, node);
+  return nodeSupports(node, 'routes') && selects(routerConfigOf(view).constraints, node);
 }
 
 /** Counts the services with routes, and with ports in ingress mode. One that is being removed still drains. */

@@ -1,6 +1,5 @@
 /** Finds the container that a slot has kept for its next task. */
 import { deepEqual } from '../../base/deep-equal.ts';
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import {
   canPassOnContainer,
@@ -12,7 +11,7 @@ import {
 import { predatesRestart, runSameTasks } from '../../model/task-currency.ts';
 import { isLive } from '../../model/task-state.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
-import { clusterLevel } from './feature-levels.ts';
+import { clusterSupports } from './feature-levels.ts';
 import { hostnameOf } from './hostname.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
@@ -21,7 +20,7 @@ import { hasLastingReplicas } from '../../model/workload/in-place.ts';
 import { hasOtherFiles } from '../../model/stack/file-copies.ts';
 
 export function keepsStoppedTasks(view: StateView, { spec }: Service): boolean {
-  return hasLastingReplicas(spec) && clusterLevel(view) >= LEVEL_0_4;
+  return hasLastingReplicas(spec) && clusterSupports(view, 'keptContainers');
 }
 
 const keptIndex = reverseIndex('task', (task) => (isKept(task) ? [task.serviceId, replicaKey(task)] : []), [

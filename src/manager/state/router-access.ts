@@ -1,5 +1,5 @@
 /** What each node is told so that its tasks reach the router and, by marathon-lb's names, published ports (ADR 184). */
-import { LEVEL_0_5, reportedLevel } from '../../base/feature-level.ts';
+import { nodeSupports } from '../../base/feature-level.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import { deriveCallerKey } from '../../model/routes/caller-keys.ts';
 import { OWN_NODE, type RouterAccess, type RouterContact } from '../../model/routes/inside.ts';
@@ -20,7 +20,7 @@ interface Offer {
 }
 
 function isCurrent(node: ClusterNode): boolean {
-  return reportedLevel(node) >= LEVEL_0_5;
+  return nodeSupports(node, 'routerInside');
 }
 
 function rootKeyOf(view: StateView): string {

@@ -10,7 +10,6 @@
 import { assert, AssertionError } from '../../base/assert.ts';
 import { errorMessage } from '../../base/errors.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import { compareTaskStates } from '../../model/task-state.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { type Meta, type TableName, type Tables, tableNames, type Task } from '../../model/objects.ts';
@@ -19,6 +18,7 @@ import { ContentDigests, differ } from './digest.ts';
 import {
   admissionRefusal,
   clusterLevel,
+  clusterSupports,
   type FeatureTable,
   featureTable,
   levelOf,
@@ -281,7 +281,7 @@ export class Store implements StateView {
       return null;
     }
     // A join is proposed before the entries ahead of it are applied, so only the store knows its index.
-    if (table === 'node' && object.joinIndex !== undefined && clusterLevel(this) >= LEVEL_0_4) {
+    if (table === 'node' && object.joinIndex !== undefined && clusterSupports(this, 'recoveryOrigins')) {
       this.#tables.insert(table, { ...object, joinIndex: meta.version, meta });
       return null;
     }

@@ -14,7 +14,7 @@
  *    versions refuse a position that they do not know.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
+import { supports } from '../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import type { Task } from '../../model/objects.ts';
 
@@ -83,7 +83,7 @@ export class TaskRowWriter {
 
   /** `level` is the cluster's feature level. */
   constructor(level: number, members: readonly (keyof Task)[] = taskMembers) {
-    this.#allowsWideRows = level >= LEVEL_0_4;
+    this.#allowsWideRows = supports(level, 'wideTaskRows');
     this.#members = members;
   }
 

@@ -1,11 +1,10 @@
 /** Finds the PersistentVolumeClaims of volumes, their data and their users, and says when a pod must wait. */
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import { CLAIM, isLocalClaim, usesClaim, volumeAt } from '../../model/kubernetes/claims.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import { STACK_LABEL, type Task } from '../../model/objects.ts';
 import { type LocalVolume, localVolumes } from '../../model/placement/local-volumes.ts';
 import { holdsPlace } from '../../model/task-state.ts';
-import { clusterLevel } from './feature-levels.ts';
+import { clusterSupports } from './feature-levels.ts';
 import { kubernetesIndex } from './kubernetes-index.ts';
 import { lookup } from './reverse-index.ts';
 import type { StateView } from './view.ts';
@@ -27,7 +26,7 @@ const objects = lookup('kubernetesObject', (one) => [
  * is.
  */
 export function storesClaims(view: StateView): boolean {
-  return clusterLevel(view) >= LEVEL_0_4;
+  return clusterSupports(view, 'claims');
 }
 
 export function claimOfVolume(view: StateView, name: string): KubernetesObject | undefined {

@@ -2,12 +2,11 @@
  * A recovered cluster has forgotten the moves, failovers and restores after its state, so it compares its records with
  * the volumes that nodes report. A name does not tell which data is newer: where they disagree, a person chooses.
  */
-import { LEVEL_0_3 } from '../../base/feature-level.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../../model/objects.ts';
 import { volumeName, isPerNodeRecord, localVolumes } from '../../model/placement/local-volumes.ts';
 import { keptFrom } from '../../model/volumes/kept.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
-import { clusterLevel } from './feature-levels.ts';
+import { clusterSupports } from './feature-levels.ts';
 import { liveVolumes } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import {
@@ -35,7 +34,7 @@ export interface Doubt {
 
 export function isRecovering(view: StateView): boolean {
   const [cluster] = view.all('cluster');
-  return cluster?.recovery !== undefined && clusterLevel(view) >= LEVEL_0_3;
+  return cluster?.recovery !== undefined && clusterSupports(view, 'joinOrder');
 }
 
 function holderAt(view: StateView, { name, nodeId }: Place): ClusterNode | undefined {

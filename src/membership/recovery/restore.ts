@@ -10,7 +10,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
-import { SUPPORTED_FEATURE_LEVEL, ACCESS_LEVEL, LEVEL_0_3 } from '../../base/feature-level.ts';
+import { SUPPORTED_FEATURE_LEVEL, supports } from '../../base/feature-level.ts';
 import type { Random } from '../../base/random.ts';
 import { storedRecord } from '../../manager/records/audit/records.ts';
 import { unknownDescription } from '../../manager/cluster/membership/join.ts';
@@ -178,8 +178,8 @@ export function restoredState(
 ): StoreContents {
   const { version: index, createdAt: nowMs } = own.meta;
   const { cluster, node, audit } = contents.tables;
-  const isOrdered = cluster.some((one) => levelOf(one) >= LEVEL_0_3);
-  const isAudited = cluster.some((one) => levelOf(one) >= ACCESS_LEVEL);
+  const isOrdered = cluster.some((one) => supports(levelOf(one), 'joinOrder'));
+  const isAudited = cluster.some((one) => supports(levelOf(one), 'access'));
   const tables = {
     ...contents.tables,
     cluster: cluster.map((one) => recovering(one)),

@@ -1,5 +1,5 @@
 /** What nodes need to enforce network policies, and which nodes can (ADR 72). */
-import { WORKLOADS_LEVEL } from '../../base/feature-level.ts';
+import { supports } from '../../base/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import type { NetworkAttachment, NodeDescription } from '../objects.ts';
 
@@ -18,7 +18,7 @@ export interface MemberRecord {
 
 /** Why a node cannot enforce policies; null if it can. */
 export function enforcementProblem({ featureLevel = 1, serviceRung }: NodeDescription): string | null {
-  if (featureLevel < WORKLOADS_LEVEL) return 'its swarmd is too old';
+  if (!supports(featureLevel, 'workloads')) return 'its swarmd is too old';
   if (serviceRung?.virtualIps === 'direct') return null;
   return serviceRung?.virtualIps === 'translated'
     ? 'it lacks br_netfilter'

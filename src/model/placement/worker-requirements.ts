@@ -1,5 +1,5 @@
 /** Settings of a task that older workers would ignore or misread. */
-import { WORKLOADS_LEVEL } from '../../base/feature-level.ts';
+import { supports, WORKLOADS_LEVEL } from '../../base/feature-level.ts';
 import { containersOf } from '../pod.ts';
 import type { PortConfig, TaskSpec } from '../spec.ts';
 import { unpacksByName } from '../workload/volumes.ts';
@@ -22,7 +22,7 @@ export function newerTaskSetting(
   ports: readonly PortConfig[] = [],
 ): { readonly name: string; readonly level: number } | undefined {
   const newest = settingsByLevel.find(({ isUsed }) => isUsed(spec));
-  return (newest?.level ?? 0) <= WORKLOADS_LEVEL && ports.some(({ dynamic }) => dynamic === true)
+  return !supports(newest?.level ?? 0, 'scheduling') && ports.some(({ dynamic }) => dynamic === true)
     ? { name: 'a dynamic port', level: WORKLOADS_LEVEL }
     : newest;
 }

@@ -2,7 +2,7 @@
  * The lease under which a node runs its fenced tasks (ADR 90). Nodes take its length from here and leaders their wait, so
  * the two cannot diverge.
  */
-import { BASE_FEATURE_LEVEL, LEVEL_0_4 } from '../../base/feature-level.ts';
+import { BASE_FEATURE_LEVEL, supports } from '../../base/feature-level.ts';
 import { defaultClusterSpec, PARTITIONED_HEARTBEATS } from '../defaults.ts';
 import type { Cluster } from '../objects.ts';
 import { aliveUntil, type Liveness } from './liveness.ts';
@@ -28,7 +28,9 @@ export const RENEWAL_GAP_MS = 2_000;
  * below the default, with which a user asks for a quick failover.
  */
 export function leaseFloorMs(heartbeatMs: number, level: number = BASE_FEATURE_LEVEL): number {
-  return level >= LEVEL_0_4 && heartbeatMs >= defaultClusterSpec.heartbeatMs ? LEASE_FLOOR_MS : 0;
+  return supports(level, 'scaledHeartbeats') && heartbeatMs >= defaultClusterSpec.heartbeatMs
+    ? LEASE_FLOOR_MS
+    : 0;
 }
 
 /** The last request that the leader answered. */

@@ -1,7 +1,7 @@
 /** Stacks that have Compose's meaning, and what the nodes hold of their data (ADR 97). */
 import type { ClusterNode, Task } from '../objects.ts';
 import type { Annotations, ServiceSpec } from '../spec.ts';
-import { LEVEL_0_3, reportedLevel } from '../../base/feature-level.ts';
+import { type FeatureName, nodeSupports, supports } from '../../base/feature-level.ts';
 import type { Directory } from '../volumes/home.ts';
 import type { Whereabouts } from '../volumes/whereabouts.ts';
 
@@ -22,14 +22,18 @@ export function keepInProject(target: ServiceSpec, current: ServiceSpec): Servic
 
 /** Whether the node's version is too old to give a task Compose's meaning. */
 export function predatesProjects(node: ClusterNode): boolean {
-  return reportedLevel(node) < LEVEL_0_3;
+  return !nodeSupports(node, 'projects');
 }
 
 /** Whether a cluster at `clusterLevel` has `level` on its managers and on all nodes that are ready. */
-export function isUpgradedTo(level: number, clusterLevel: number, nodes: readonly ClusterNode[]): boolean {
+export function isUpgradedTo(
+  feature: FeatureName,
+  clusterLevel: number,
+  nodes: readonly ClusterNode[],
+): boolean {
   const isOlder = (node: ClusterNode): boolean =>
-    node.status.state === 'ready' && reportedLevel(node) < level;
-  return clusterLevel >= level && !nodes.some(isOlder);
+    node.status.state === 'ready' && !nodeSupports(node, feature);
+  return supports(clusterLevel, feature) && !nodes.some(isOlder);
 }
 
 /** The id of the node that the service prefers by default, and not because its file says so. */

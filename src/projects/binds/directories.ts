@@ -5,7 +5,7 @@
 import { relative, resolve } from 'node:path/posix';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { failedPrecondition } from '../../base/errors.ts';
-import { LEVEL_0_4, reportedLevel } from '../../base/feature-level.ts';
+import { nodeSupports } from '../../base/feature-level.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import { abandonAdvice, fallbackAdvice } from '../../model/placement/local-volumes.ts';
 import { allMounts, mapContainers } from '../../model/pod.ts';
@@ -208,7 +208,7 @@ function directoryOfUse(
 ): Directory | undefined {
   const { mount, path, key } = use;
   const node = facts.nodes.find(({ id }) => id === pinsOf(use.service)[0]);
-  if (node === undefined || reportedLevel(node) < LEVEL_0_4) return undefined;
+  if (node === undefined || !nodeSupports(node, 'projectDirectories')) return undefined;
   const sharers = uses.filter((one) => pathInside(path, one.path) !== null).map(({ service }) => service);
   if (sharers.some((one) => one.task.runtime !== 'docker' || pinsOf(one)[0] !== node.id)) return undefined;
   const known = facts.inventory.directories?.find(

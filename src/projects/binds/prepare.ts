@@ -5,7 +5,6 @@
  * lacks the data does not start the task on an empty directory.
  */
 import { errorMessage, hasCode } from '../../base/errors.ts';
-import { LEVEL_0_5 } from '../../base/feature-level.ts';
 import { cleanPath } from '../../model/access/grant.ts';
 import { allMounts } from '../../model/pod.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
@@ -16,7 +15,7 @@ import { writtenPath } from '../../model/volumes/written-data.ts';
 import type { StackBind } from '../../stacks/compose/load-context.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { statTarget } from '../files.ts';
-import { clusterLevel } from '../level.ts';
+import { clusterSupports } from '../level.ts';
 import type { ProjectFiles, ProjectPorts } from '../ports.ts';
 
 /**
@@ -94,7 +93,7 @@ async function createOnNodes(
     const isWritten = allMounts(spec.task).some((mount) => writtenPath(mount) === path);
     return node !== undefined && isWritten ? { node, path, origin } : [];
   });
-  if (wanted.length === 0 || (await clusterLevel(api)) < LEVEL_0_5) return;
+  if (wanted.length === 0 || !(await clusterSupports(api, 'lostDirectories'))) return;
   const deployed = await api.call('service.list', { stack });
   const bound = new Set(deployed.flatMap(({ spec }) => allMounts(spec.task).map(boundPath)));
   const added = wanted.filter(({ path }) => !bound.has(path));

@@ -1,5 +1,5 @@
 /** Decides where each bind of a project gets its files: from earlier data, from this machine, or from what is sent. */
-import { LEVEL_0_3, LEVEL_0_4, LEVEL_0_5 } from '../../base/feature-level.ts';
+import { supports } from '../../base/feature-level.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { type StackInventory, predatesProjects } from '../../model/stack/project.ts';
 import { withoutStaleRecords } from '../inventory.ts';
@@ -35,11 +35,14 @@ export async function resolveBinds(
   const isRemote = facts.local === undefined;
   const { inactive, ...loaded } = withPwdBinds(withHomeVolumes(project, facts), facts);
   const notData =
-    isRemote && level >= LEVEL_0_5 ? await pathsWithoutData(api, loaded, facts) : new Set<string>();
+    isRemote && supports(level, 'lostDirectories')
+      ? await pathsWithoutData(api, loaded, facts)
+      : new Set<string>();
   const inventory = withEarlierDirectories(loaded, { ...facts, notData });
   const moved = withMovedDirectories(loaded, { ...facts, inventory });
   const { plan, lines } = withEarlierPaths(moved.plan, { ...facts, notData });
-  const unwritten = isRemote && level >= LEVEL_0_4 ? await unwrittenTrees(api, plan, facts) : [];
+  const unwritten =
+    isRemote && supports(level, 'projectDirectories') ? await unwrittenTrees(api, plan, facts) : [];
   const redirected = pathUses(plan).filter(({ bind }) => bind === undefined);
   const { files, owner } = withSentOwner(facts.files, plan, deployed, unwritten[0]);
   const replaced = replaceBinds(plan, {
@@ -51,13 +54,16 @@ export async function resolveBinds(
     safePaths: [...redirected, ...unwritten].map(({ path }) => path),
     isRemote,
     explains: facts.explains === true,
-    commit: level >= LEVEL_0_4 ? facts.commit : undefined,
-    marksBlank: level >= LEVEL_0_4,
+    commit: supports(level, 'projectDirectories') ? facts.commit : undefined,
+    marksBlank: supports(level, 'projectDirectories'),
     hasBundles:
-      level >= LEVEL_0_3 && !nodes.some((node) => node.status.state === 'ready' && predatesProjects(node)),
+      supports(level, 'projects') &&
+      !nodes.some((node) => node.status.state === 'ready' && predatesProjects(node)),
   });
   return {
-    plan: level < LEVEL_0_4 ? replaced.plan : withOwnerLabels(replaced.plan, owner, deployed),
+    plan: supports(level, 'projectDirectories')
+      ? withOwnerLabels(replaced.plan, owner, deployed)
+      : replaced.plan,
     lines: [...moved.lines, ...lines, ...replaced.lines],
     roots: replaced.roots,
     inventory,

@@ -1,5 +1,5 @@
 /** Finds the directories of a node's checkout in which no service has written, so that sent files may replace them (ADR 157). */
-import { LEVEL_0_5 } from '../../base/feature-level.ts';
+import { supports } from '../../base/feature-level.ts';
 import { allMounts } from '../../model/pod.ts';
 import { copyAt } from '../../model/stack/file-copies.ts';
 import {
@@ -54,7 +54,7 @@ export async function unwrittenTrees(
     const { entries } = reader.read(use, (name) => isCovered(use, name));
     const files = entries.filter(({ type }) => type === 'file');
     const digest = treeDigest(files);
-    const names = facts.level >= LEVEL_0_5 &&
+    const names = supports(facts.level, 'lostDirectories') &&
       files.length <= TREE_NAMES_MAX && { names: files.map(({ name }) => name) };
     return paths.map((path) => ({ path, skipped: coveredNames(use), digest, ...names }));
   });

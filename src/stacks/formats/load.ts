@@ -1,6 +1,6 @@
 /** Turns Kubernetes manifests or Marathon definitions into a stack, or into the equivalent compose file. */
 import { SwarmdError } from '../../base/errors.ts';
-import { LEVEL_0_3, LEVEL_0_5, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
+import { SUPPORTED_FEATURE_LEVEL, supports } from '../../base/feature-level.ts';
 import { markAdditions } from '../../compat/stacks/translations.ts';
 import { exportStack, type StackExport } from '../compose/export/export-stack.ts';
 import { checkStackName, type StackPlan } from '../compose/load-stack.ts';
@@ -24,8 +24,9 @@ export function loadManifests(
   level = cluster?.level ?? SUPPORTED_FEATURE_LEVEL,
 ): StackPlan {
   const whole = translate(frontEnds[format], documents, name, cluster);
-  const plan = format === 'marathon' && level < LEVEL_0_5 ? withFormerVirtualHosts(whole) : whole;
-  if (level < LEVEL_0_3) return forOlderManagers(plan, format === 'kubernetes');
+  const plan =
+    format === 'marathon' && !supports(level, 'marathonHttps') ? withFormerVirtualHosts(whole) : whole;
+  if (!supports(level, 'kubernetesObjects')) return forOlderManagers(plan, format === 'kubernetes');
   return format === 'marathon' ? { ...plan, services: plan.services.map(markAdditions) } : plan;
 }
 

@@ -2,7 +2,6 @@
 import { statSync } from 'node:fs';
 import { normalize, relative, resolve } from 'node:path';
 import { invalidArgument } from '../../../base/errors.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { isRepositoryPath } from '../../../model/follow/git-names.ts';
 import {
   type SourceValues,
@@ -11,7 +10,7 @@ import {
   VALUES_BYTES_MAX,
   VARIABLE_NAME,
 } from '../../../model/follow/values.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { parseEnvFile } from '../../../stacks/compose/env-file.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printWarnings } from '../../output/format.ts';
@@ -42,7 +41,9 @@ export async function namedFiles(
   { files }: SourceValues,
 ): Promise<SourceValues['files']> {
   const named = Object.entries(files).map(([path, file]) => [path, { ...file, isNamed: true }] as const);
-  return named.length > 0 && (await clusterLevel(api)) >= LEVEL_0_5 ? Object.fromEntries(named) : files;
+  return named.length > 0 && (await clusterSupports(api, 'followedValues'))
+    ? Object.fromEntries(named)
+    : files;
 }
 
 /**

@@ -1,6 +1,5 @@
 /** The guard of `--follow` against replacing another environment or application (ADR 174). */
 import { compact } from '../../../base/compact.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { ValuesComparison } from '../../../model/follow/values.ts';
 import type { StackView } from '../../../model/stack/api.ts';
@@ -12,7 +11,7 @@ import {
   type Side,
 } from '../../../model/stack/environment-guard.ts';
 import type { Project } from '../../../projects/find.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { planIfLoadable } from '../project/declared.ts';
 import { changedPasswords } from '../stack/changed-passwords.ts';
@@ -77,7 +76,7 @@ async function replacedByClone(
   deployed: Side,
 ): Promise<readonly string[]> {
   // Earlier managers count each value that is sent as replaced.
-  if (sender === undefined || (await clusterLevel(api)) < LEVEL_0_5) return [];
+  if (sender === undefined || !(await clusterSupports(api, 'followedValues'))) return [];
   const { directory, passwords, project } = sender;
   if (project === undefined)
     return values?.valueDirectory === directory

@@ -14,7 +14,7 @@ import {
   type ValuesChange,
   type ValuesComparison,
 } from '../../../model/follow/values.ts';
-import { clusterLevel, requireLevel } from '../../../projects/level.ts';
+import { clusterSupports, requireLevel } from '../../../projects/level.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
 import type { ValueFlags } from './flags.ts';
@@ -46,7 +46,7 @@ export async function compareValues(
 ): Promise<ValuesComparison> {
   const [kept, named] = [await keptNames(api, stack), valueNames(values)];
   const { comparison } =
-    kept !== NO_NAMES && (await clusterLevel(api)) >= LEVEL_0_5
+    kept !== NO_NAMES && (await clusterSupports(api, 'followedValues'))
       ? await api.call('source.values', { stack, values })
       : {};
   const replaced = (['variables', 'files'] as const).flatMap((kind) =>
@@ -61,7 +61,7 @@ export async function isChangedAgain(
   stack: string,
   change: ValuesChange,
 ): Promise<boolean> {
-  if ((await clusterLevel(api)) < LEVEL_0_5) return false;
+  if (!(await clusterSupports(api, 'followedValues'))) return false;
   const { comparison, ...kept } = await api.call('source.values', { stack, values: change });
   const set = valueNames(changeValues(NO_VALUES, change));
   const isRemoved = (['variables', 'files'] as const).some((kind) =>
@@ -96,7 +96,7 @@ export async function reportReplaced(
   { replaced, isRestorable }: ValuesComparison,
   undo: string,
 ): Promise<void> {
-  if (replaced.length === 0 || (await clusterLevel(api)) < LEVEL_0_5) return;
+  if (replaced.length === 0 || !(await clusterSupports(api, 'followedValues'))) return;
   const names = firstNames(replaced);
   if (isRestorable)
     printLine(cli, escapeValue(`To bring back the previous ${names}: ${undo} --previous-values`));

@@ -27,8 +27,8 @@ import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { specOf, startFollowing } from '../stack/follow.ts';
 import { directoryMark, lastingNames } from '../stack/deployed-from.ts';
 import { projectIntent } from '../stack/guard.ts';
-import { clusterLevel, requireLevel } from '../../../projects/level.ts';
-import { LEVEL_0_4, LEVEL_0_5 } from '../../../base/feature-level.ts';
+import { clusterSupports, requireLevel } from '../../../projects/level.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { withCheckoutValues } from './checkout-values.ts';
 import { type Checkout, findCheckout } from './checkout.ts';
 import { givenFlags, type ValueFlags } from './flags.ts';
@@ -151,7 +151,7 @@ export async function followProject(
       ...Object.keys({ ...also, ...read.files }),
     ];
     const directory = directoryMark(local?.input.directory ?? cli.cwd);
-    const isMarked = ofFiles.length > 0 && (await clusterLevel(api)) >= LEVEL_0_5;
+    const isMarked = ofFiles.length > 0 && (await clusterSupports(api, 'followedValues'));
     const values = {
       ...(isMarked && { valueDirectory: directory }),
       variables: { ...read.variables, ...(replacesDotEnv && { [NO_DOT_ENV]: '1' }) },
@@ -262,7 +262,7 @@ async function namingFiles(
   files: readonly string[],
 ): Promise<ValuesChange> {
   const valueFiles = lastingNames(cli, checkout?.root ?? cli.cwd, files) ?? [];
-  return valueFiles.length > 0 && (await clusterLevel(api)) >= LEVEL_0_5 ? { valueFiles } : {};
+  return valueFiles.length > 0 && (await clusterSupports(api, 'followedValues')) ? { valueFiles } : {};
 }
 
 /** As under Compose, `--env-file` does not replace the file that `env_file: .env` names. */

@@ -1,7 +1,6 @@
 /** Builds the images of a stack for a command, and makes cluster images of them. */
 import { stripVTControlCharacters } from 'node:util';
 import { SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { buildOnEngine, type BuildResult, type EngineSite } from '../../../builds/engine-builds.ts';
 import { tagImage } from '../../../builds/engine-tags.ts';
 import type { ImageInfo } from '../../../model/image-origin.ts';
@@ -9,7 +8,7 @@ import type { BuiltBase } from '../../../model/images/builds.ts';
 import { clusterReference, engineImage, imageName } from '../../../model/images/reference.ts';
 import { imageNamed, type NamedImage } from '../../../model/images/resolve.ts';
 import { builtNames } from '../../../model/images/stack-names.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { hasBuildGrant, mayCall } from '../../../projects/permitted.ts';
 import { listPushed } from '../../../projects/pushed.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
@@ -65,7 +64,7 @@ export async function buildPlan(context: BuildCommand, plan: StackPlan): Promise
 
 async function buildAsDeployer(context: BuildCommand, plan: StackPlan): Promise<readonly NamedImage[]> {
   const { cli, command, api } = context;
-  const mayBuild = (await mayCall(api, 'image.build')) && (await clusterLevel(api)) >= LEVEL_0_5;
+  const mayBuild = (await mayCall(api, 'image.build')) && (await clusterSupports(api, 'deployerBuilds'));
   if (!mayBuild || !(await hasBuildGrant(api, plan.name))) {
     const grant = mayBuild
       ? `or else a grant: swarmd grant add ${plan.name} build`
@@ -116,7 +115,7 @@ async function store(
     for (const name of names) await tagImage(engineHost, tag, name, cli.interrupt);
   };
   if (!quiet) printError(cli, `Pushing ${image} to the cluster`);
-  if ((await clusterLevel(api)) < LEVEL_0_5) {
+  if (!(await clusterSupports(api, 'stackImages'))) {
     await giveNames([image, ...tags]);
     return await api.call('image.push', { image });
   }

@@ -46,7 +46,7 @@ import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { applyStack } from '../stack/deployment.ts';
 import { reportWarnings } from '../../../projects/warnings.ts';
 import { requireRevision } from '../stack/history.ts';
-import { storesStacks } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { removeStack } from '../stack/remove.ts';
 import { type Deployed, waitForStack } from '../stack/wait.ts';
 
@@ -139,7 +139,7 @@ export const install: Action = async (cli, command, [source = '', name]) => {
         'ALREADY_EXISTS',
         `${stack} is already installed; choose another name, or upgrade it: swarmd package upgrade ${stack}`,
       );
-    const stacks = (await storesStacks(api)) ? await api.call('stack.list', {}, { signal }) : [];
+    const stacks = (await clusterSupports(api, 'stacks')) ? await api.call('stack.list', {}, { signal }) : [];
     const objects = await Promise.all([
       api.call('service.list', { stack }, { signal }),
       api.call('secret.list', { stack }, { signal }),
@@ -305,7 +305,7 @@ async function deploy(
   const check = requireRevision(installation.stackRevision, 'package history');
   const apply = (): Promise<Deployed | null> =>
     applyStack(cli, api, plan, { ...options, check, package: storedRelease(release) });
-  const isInStack = options.dryRun || (await storesStacks(api));
+  const isInStack = options.dryRun || (await clusterSupports(api, 'stacks'));
   const deployed = await (isInStack ? apply() : asConfigRevision(api, installation, release, apply));
   if (deployed !== null && deployed.revision !== null)
     await copyToConfig(api, installation, release, deployed.revision);

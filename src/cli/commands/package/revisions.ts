@@ -3,14 +3,14 @@ import { SwarmdError } from '../../../base/errors.ts';
 import { readPackage } from '../../../stacks/compose/package/package.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { ApiConnection } from '../../context.ts';
-import { storesStacks } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { listConfigRevisions, readConfigRevision } from '../../../compat/cli/config-revisions.ts';
 import type { Installation, Release, Revision } from '../../../stacks/compose/package/release.ts';
 
 /** The installed packages by the name of their stack. */
 export async function listInstallations(api: ApiConnection): Promise<Map<string, Installation>> {
   const inConfigs = await listConfigRevisions(api, null);
-  const stacks = (await storesStacks(api)) ? await api.call('stack.list', {}) : [];
+  const stacks = (await clusterSupports(api, 'stacks')) ? await api.call('stack.list', {}) : [];
   const histories = await Promise.all(
     stacks.flatMap(({ id, revision }) => (revision === 0 ? [] : packageRevisions(api, id))),
   );

@@ -2,7 +2,6 @@
 import { assertDefined } from '../../../base/assert.ts';
 import { firstNames } from '../../../base/counted.ts';
 import { failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import { stableService } from '../../../model/canary/status.ts';
 import type { Service } from '../../../model/objects.ts';
@@ -14,7 +13,7 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import { secondServers } from '../../../projects/data-risks.ts';
 import { nameOf } from '../../../projects/find.ts';
 import { takeInventory } from '../../../projects/inventory.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterLevel, clusterSupports } from '../../../projects/level.ts';
 import { skippingOthers, sparingOthers } from '../../../projects/no-deps.ts';
 import { inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
@@ -86,7 +85,8 @@ export async function selectJob(
     const spec = releasedSpec(assertDefined(project.services[0], 'a named service is selected'));
     return { project, spec, prerequisites: prerequisiteNames(project) };
   } catch (error) {
-    if (!isFollowed || !hasCode(error, 'NOT_FOUND') || (await clusterLevel(api)) < LEVEL_0_5) throw error;
+    if (!isFollowed || !hasCode(error, 'NOT_FOUND') || !(await clusterSupports(api, 'runRevisions')))
+      throw error;
   }
   printError(
     cli,

@@ -13,7 +13,7 @@ import {
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
 import { isBuiltAnew } from '../../../projects/builds.ts';
 import type { Project, ProjectFlags } from '../../../projects/find.ts';
-import { storesStacks } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { Lookup } from '../../../stacks/compose/substitute.ts';
 import { isCredentialEntry } from '../../../stacks/plan/credential-marks.ts';
@@ -74,7 +74,7 @@ export async function authorityOf(
   wantsFiles = asksForFiles(command),
 ): Promise<Authority> {
   const stack = await projectName(cli, command);
-  const view = (await storesStacks(api)) ? await findStack(api, stack) : undefined;
+  const view = (await clusterSupports(api, 'stacks')) ? await findStack(api, stack) : undefined;
   const deployed = (why: string): Deployed => ({ kind: 'deployed', stack, why });
   if (view?.source !== undefined) return { ...deployed('follows a repository'), isFollowed: true };
   if (view === undefined || view.objects.services.length === 0) return { kind: 'checkout' };

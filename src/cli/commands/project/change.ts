@@ -5,9 +5,8 @@ import type { Labels } from '../../../model/meta.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { compact } from '../../../base/compact.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { isStoppedService, started } from '../../../model/stack/stopped.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printWarnings } from '../../output/format.ts';
@@ -56,7 +55,7 @@ export async function startService(
   edit = (spec: ServiceSpec): ServiceSpec => spec,
   options: ChangeOptions = {},
 ): Promise<Service> {
-  const start = (await clusterLevel(api)) >= LEVEL_0_4;
+  const start = await clusterSupports(api, 'keptContainers');
   const change = (spec: ServiceSpec): ServiceSpec =>
     edit(start || isStoppedService(spec) ? started(spec) : restarted(spec));
   return await changeService(cli, api, ref, change, start ? { ...options, start } : {});

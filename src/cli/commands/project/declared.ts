@@ -5,7 +5,7 @@ import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { type DeployedProject, findDeployed, narrowed } from './deployed.ts';
 import { nameOf, type Project, type ProjectFlags } from '../../../projects/find.ts';
-import { storesStacks } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { findProject } from './find-project.ts';
 
 /** Null if the files are missing or do not load, which must not prevent a stop or a removal. */
@@ -27,7 +27,7 @@ export function declaredNames(plan: StackPlan | null): string[] {
 
 async function isFollowed(api: ApiConnection, stack: string): Promise<boolean> {
   const { findStack } = await import('../stack/guard.ts');
-  return (await storesStacks(api)) && (await findStack(api, stack))?.source !== undefined;
+  return (await clusterSupports(api, 'stacks')) && (await findStack(api, stack))?.source !== undefined;
 }
 
 /**

@@ -2,7 +2,7 @@
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_3, LEVEL_0_5 } from '../../../base/feature-level.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { VALUES_LABEL } from '../../../model/follow/values.ts';
 import { hostPaths } from '../../../model/placement/host-paths.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -19,7 +19,7 @@ import { mayCall } from '../../../projects/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printFailure } from '../../output/errors.ts';
 import { printLine, clusterOf } from '../../output/format.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { waitUntilUnreported } from '../../../projects/inventory.ts';
 import { leftoverTexts } from '../../../presentation/volumes.ts';
 
@@ -41,7 +41,7 @@ export async function announceVolumes(
   const advice = 'nothing was removed. Without -v, the volumes stay';
   if (!(await mayCall(api, 'volume.remove')))
     throw new SwarmdError('PERMISSION_DENIED', `deleting volumes needs the role operator; ${advice}`);
-  if ((await clusterLevel(api)) < LEVEL_0_3)
+  if (!(await clusterSupports(api, 'managedVolumes')))
     throw failedPrecondition(
       `deleting volumes needs feature level ${LEVEL_0_3}, so upgrade the managers first; ${advice}`,
     );
@@ -111,7 +111,7 @@ export async function deleteLogs(
   stack: string,
   services?: readonly string[],
 ): Promise<void> {
-  if ((await clusterLevel(api)) >= LEVEL_0_5)
+  if (await clusterSupports(api, 'keptLogs'))
     await api.call('stack.deleteLogs', { stack, ...(services && { services }) });
 }
 

@@ -2,9 +2,8 @@
 import { compact } from '../../../base/compact.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { refollowCommand, type SourceSpec } from '../../../model/follow/source.ts';
-import { clusterLevel, storesStacks } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { checkoutMarks } from '../../checkout-marks.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
@@ -75,7 +74,7 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
       );
     if (flags.timeout !== undefined) await applyTimeout(cli, api, name, flags.timeout);
     if (!(await passStopHooks(cli, api, name))) return 1;
-    const source = (await storesStacks(api)) ? (await findStack(api, name))?.source : undefined;
+    const source = (await clusterSupports(api, 'stacks')) ? (await findStack(api, name))?.source : undefined;
     const marked = compact({ checkout: await marksOf(cli, api, project) });
     const isRemoved = await removeProject(cli, api, name, { keepsData: volumes.length === 0, ...marked });
     if (source !== undefined) noteUnfollowed(cli, name, source.spec);
@@ -93,7 +92,7 @@ async function marksOf(
   api: ApiConnection,
   project: Project | null,
 ): Promise<string[] | undefined> {
-  if (project === null || (await clusterLevel(api)) < LEVEL_0_5) return undefined;
+  if (project === null || !(await clusterSupports(api, 'checkouts'))) return undefined;
   const file = namingFileOf(project.input);
   return file === undefined ? undefined : checkoutMarks(cli, project.input.directory, file);
 }

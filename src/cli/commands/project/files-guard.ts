@@ -12,7 +12,7 @@ import {
 import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
 import { OVERRIDE_FILES, type Project, type ProjectFlags } from '../../../projects/find.ts';
-import { storesStacks } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { variableName } from '../../../stacks/plan/credential-marks.ts';
 import { checkoutRoot } from '../../checkout-marks.ts';
@@ -42,7 +42,7 @@ export async function guardFiles(cli: CliEnv, api: ApiConnection, command: Swarm
   const { file, envFile, volumes } = command.opts<ProjectFlags & { readonly volumes?: boolean }>();
   if (file.length + envFile.length === 0 || chosenName(cli, command) !== undefined) return false;
   const stack = await projectName(cli, command);
-  const origin = (await storesStacks(api)) ? await originOf(api, stack) : undefined;
+  const origin = (await clusterSupports(api, 'stacks')) ? await originOf(api, stack) : undefined;
   if (origin === undefined) return false;
   const project = await findProject(cli, command);
   const { directory } = project.input;
@@ -86,7 +86,7 @@ export async function guardVolumes(
   command: SwarmdCommand,
   { project, plan }: { readonly project: Project; readonly plan: StackPlan },
 ): Promise<void> {
-  if (chosenName(cli, command) !== undefined || !(await storesStacks(api))) return;
+  if (chosenName(cli, command) !== undefined || !(await clusterSupports(api, 'stacks'))) return;
   const stack = plan.name;
   const view = await findStack(api, stack);
   const former = await formerOriginOf(api, stack);

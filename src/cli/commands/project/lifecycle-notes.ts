@@ -1,5 +1,5 @@
 /** What `stop`, `start` and `restart` say where they differ from Compose. */
-import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { ClusterNode } from '../../../model/objects.ts';
 import { needsRunning } from '../../../model/placement/sharing.ts';
@@ -7,7 +7,7 @@ import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { isLive } from '../../../model/task-state.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import type { DeployedProject } from './deployed.ts';
 
 function warn(cli: CliEnv, services: readonly ServiceView[], text: string): void {
@@ -16,7 +16,7 @@ function warn(cli: CliEnv, services: readonly ServiceView[], text: string): void
 }
 
 export function keepsNoContainer(node: Pick<ClusterNode, 'description'>): boolean {
-  return reportedLevel(node) < LEVEL_0_4;
+  return !nodeSupports(node, 'keptContainers');
 }
 
 /** Managers and nodes of earlier releases keep no container. */
@@ -25,7 +25,7 @@ export async function warnOfNewContainers(
   api: ApiConnection,
   { services, tasks }: Pick<DeployedProject, 'services' | 'tasks'>,
 ): Promise<void> {
-  const isOldCluster = (await clusterLevel(api)) < LEVEL_0_4;
+  const isOldCluster = !(await clusterSupports(api, 'keptContainers'));
   const nodes = await api.call('node.list', {});
   const older = nodes.filter(keepsNoContainer);
   const affected = services.filter((service) => {

@@ -13,12 +13,11 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { noteSharers, warnOfNewContainers, keepsNoContainer } from './lifecycle-notes.ts';
 import { findDeclared } from './declared.ts';
 import { guardFiles } from './files-guard.ts';
 import { reportStopHooks } from './stop-hooks.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { hasStoppedSchedule, started, stopped } from '../../../model/stack/stopped.ts';
 import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { printError, printLine } from '../../output/format.ts';
@@ -97,7 +96,7 @@ export async function requireLastingVolumes(
   { force, stops }: { readonly force: boolean; readonly stops: boolean },
 ): Promise<void> {
   const nodes = await api.call('node.list', {});
-  const keepsTasks = (await clusterLevel(api)) >= LEVEL_0_4;
+  const keepsTasks = await clusterSupports(api, 'keptContainers');
   const old = new Set<string>(nodes.filter(predatesProjects).map(({ id }) => id));
   const beforeKeeping = new Set<string>(nodes.filter(keepsNoContainer).map(({ id }) => id));
   const affected = services.filter(({ id }) => tasks.some(({ serviceId }) => serviceId === id));
@@ -247,7 +246,7 @@ async function start(
     waitTimeout === undefined ? {} : { waitMs: unwrap('wait-timeout', parseDurationMs(`${waitTimeout}s`)) };
   if (project.all.length === 0) throw failedPrecondition(`project ${stack} is not deployed; use "swarmd up"`);
   const tasks = await api.call('task.list', { service: null, node: null, stack });
-  const startsSlots = (await clusterLevel(api)) >= LEVEL_0_4;
+  const startsSlots = await clusterSupports(api, 'keptContainers');
   const services = inStartOrder(project).filter(
     (service) => isStartable(service, tasks) || (startsSlots && hasFinishedSlot(service, tasks)),
   );

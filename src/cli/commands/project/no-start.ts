@@ -15,7 +15,7 @@ import type { DeployOptions } from '../stack/deploy-options.ts';
 import { applyStack, plannedChanges } from '../stack/deployment.ts';
 import { supersededCheck } from '../stack/own-deployment.ts';
 import { reportSuperseded } from '../stack/wait.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { withLabels } from './change.ts';
 import { canStop, stopInOrder } from './lifecycle.ts';
 import { discardContainers, replacedBy } from './recreate.ts';
@@ -30,7 +30,7 @@ export async function createContainers(
   options: DeployOptions,
 ): Promise<number> {
   if (whole.manifests !== undefined) throw failedPrecondition('--no-start needs a compose file');
-  if ((await clusterLevel(api)) < LEVEL_0_4)
+  if (!(await clusterSupports(api, 'keptContainers')))
     throw failedPrecondition(`--no-start needs feature level ${LEVEL_0_4}, so upgrade the managers first`);
   const stack = whole.name;
   const before = await api.call('service.list', { stack });

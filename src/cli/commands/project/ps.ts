@@ -19,9 +19,8 @@ import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
 import { taskName } from '../../output/rows.ts';
 import { findDeployed, hasStarted, keyOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { composeName, currentTasks, hasComposeNames } from '../../../model/stack/compose-names.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { isBetweenRuns, isStarting, lastExitOf, wholeMember } from '../../../model/status/restarts.ts';
 import type { Annotations } from '../../../model/spec.ts';
@@ -75,7 +74,7 @@ export function registerProjectPs(
       isQuiet: flags.quiet === true,
       isFitted: isFitted(cli, flags),
       marksDownNodes,
-      findsContainers: (await clusterLevel(api)) >= LEVEL_0_4,
+      findsContainers: await clusterSupports(api, 'keptContainers'),
     };
     const showsAll = flags.all === true || terms.length > 0;
     const rows = services

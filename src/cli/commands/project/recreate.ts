@@ -1,6 +1,5 @@
 /** How `up` treats containers that exist: `--force-recreate`, `--no-recreate`, `-V` and `-t`. */
 import { failedPrecondition } from '../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { Labels } from '../../../model/meta.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ObjectChange } from '../../../model/stack/api.ts';
@@ -64,7 +63,7 @@ export async function renewVolumes(
   const renewed = all.filter(({ spec }) => names.includes(spec.name));
   if (
     renewed.length > 0 &&
-    !isUpgradedTo(LEVEL_0_4, await clusterLevel(api), await api.call('node.list', {}))
+    !isUpgradedTo('anonymousVolumes', await clusterLevel(api), await api.call('node.list', {}))
   )
     throw failedPrecondition(
       `-V needs all nodes upgraded; until then, run "swarmd compose rm --stop ${renewed.map(({ spec }) => keyOf(plan.name, spec.name)).join(' ')}" before "up"`,

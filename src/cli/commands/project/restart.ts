@@ -1,7 +1,6 @@
 /** `compose restart`. Nodes restart running containers in place (ADR 139); other services get new tasks. */
 import { sleep } from '../../../base/clock.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { needsRunning } from '../../../model/placement/sharing.ts';
@@ -18,7 +17,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine, withAdvice } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { changeService, restarted, startService } from './change.ts';
 import { type DeployedProject, hasFinishedSlot, isStartable } from './deployed.ts';
 import { awaitServices, type Flags, inStartOrder, registerVerb, requireLastingVolumes } from './lifecycle.ts';
@@ -138,7 +137,7 @@ async function inPlaceCheck(
   all: readonly ServiceView[],
   tasks: readonly Task[],
 ): Promise<(service: ServiceView) => boolean> {
-  if ((await clusterLevel(api)) < LEVEL_0_4) return () => false;
+  if (!(await clusterSupports(api, 'inPlaceRestarts'))) return () => false;
   const nodes = await api.call('node.list', {});
   const older = nodes.filter(keepsNoContainer);
   const canRestart = (service: ServiceView): boolean =>

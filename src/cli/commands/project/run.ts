@@ -1,13 +1,12 @@
 /** `compose run`: one command in a new container of a service. It makes only the calls that the caller's role allows. */
 import { assertDefined } from '../../../base/assert.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ObjectChange } from '../../../model/stack/api.ts';
 import { withoutSharedFiles } from '../../../model/stack/sent-files.ts';
 import { warningsOf } from '../../../model/status/task-codes.ts';
 import { isTemplate } from '../../../model/task-template.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { splitVersion } from '../../../stacks/plan/file-versions.ts';
 import { replaceBridges } from '../../../stacks/plan/project/bridges.ts';
@@ -290,7 +289,7 @@ async function prepare(
   await applyStack(cli, api, await keepBuiltImages(api, others), {
     ...options,
     ...(await sparingOthers(api, plan.name, others.services)),
-    ...((await clusterLevel(api)) >= LEVEL_0_5 && { isForRun: true }),
+    ...((await clusterSupports(api, 'runRevisions')) && { isForRun: true }),
     quiet: true,
     retry: true,
     prune: flags.removeOrphans === true,

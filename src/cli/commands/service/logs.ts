@@ -1,10 +1,9 @@
 /** `service logs`: lines of all tasks of a service, or of one task. */
 import { escapeValue } from '../../../base/control-characters.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../model/api.ts';
 import { LOG_SEARCH_LENGTH_MAX, lineFilter, NO_KEPT_LOGS } from '../../../model/log-filter.ts';
 import type { LogRecord } from '../../../model/task-io.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
@@ -95,7 +94,7 @@ export async function searchOf(
   untilMs: number,
 ): Promise<Partial<ServiceLogsParams> | null> {
   if (!isSearch(flags)) return null;
-  if ((await clusterLevel(api)) < LEVEL_0_5) {
+  if (!(await clusterSupports(api, 'keptLogs'))) {
     printError(cli, `note: ${NO_KEPT_LOGS}`);
     return null;
   }

@@ -24,7 +24,7 @@ import {
 } from '../../../presentation/stack-changes.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import type { DeployOptions } from './deploy-options.ts';
-import { requireStacks, storesStacks } from '../../../projects/level.ts';
+import { clusterSupports, requireStacks } from '../../../projects/level.ts';
 import { byName, writesOf } from './own-deployment.ts';
 import { pullAhead } from './pull-ahead.ts';
 import { type Deployed, waitForStack } from './wait.ts';
@@ -52,7 +52,7 @@ export async function applyStack(
   await warnOfDisabled(clusterOf(cli, api), plan);
   if (options.atomic || options.digest !== undefined)
     await requireStacks(api, options.atomic ? '--atomic' : '--plan');
-  else if (!(await storesStacks(api)))
+  else if (!(await clusterSupports(api, 'stacks')))
     return await (await import('../../../compat/cli/deploy.ts')).deployCallByCall(cli, api, plan, options);
   const existing = await api.call('service.list', { stack: plan.name });
   const target = await targetOf(clusterOf(cli, api), plan, existing, options);

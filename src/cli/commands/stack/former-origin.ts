@@ -1,11 +1,10 @@
 /** Reads where the data in a stack's volumes came from, which outlasts the stack's services (ADR 174). */
 import { hasCode } from '../../../base/errors.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { SecretSpec, ServiceSpec } from '../../../model/spec.ts';
 import { DEFAULT_FILES } from '../../../model/stack/file-names.ts';
 import type { DeployedFrom, FormerOrigin } from '../../../model/stack/objects.ts';
 import { OVERRIDE_FILES } from '../../../projects/find.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import type { ApiCaller } from '../../../projects/ports.ts';
 import { changedSince } from '../../../stacks/plan/credential-marks.ts';
 import type { ApiConnection } from '../../context.ts';
@@ -13,7 +12,7 @@ import { compareValues } from '../follow/replaced-values.ts';
 
 /** Undefined also if the caller may not see the stack, which the command then reports. */
 export async function formerOriginOf(api: ApiCaller, stack: string): Promise<FormerOrigin | undefined> {
-  if ((await clusterLevel(api)) < LEVEL_0_5) return undefined;
+  if (!(await clusterSupports(api, 'stackOrigins'))) return undefined;
   try {
     return (await api.call('stack.formerOrigin', { stack })) ?? undefined;
   } catch (error) {

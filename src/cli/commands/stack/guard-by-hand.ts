@@ -1,5 +1,5 @@
 /** The guard of `up`, `run` and `stack deploy` against replacing another environment or application (ADR 174). */
-import { LEVEL_0_4, LEVEL_0_5, STACKS_LEVEL } from '../../../base/feature-level.ts';
+import { supports } from '../../../base/feature-level.ts';
 import type { Service } from '../../../model/objects.ts';
 import {
   compareSides,
@@ -55,13 +55,13 @@ export async function guardByHand(
 ): Promise<Pick<DeployOptions, 'deployedFrom'>> {
   const { plan, project } = byHand;
   const level = await clusterLevel(api);
-  if (level < STACKS_LEVEL) return {};
+  if (!supports(level, 'stacks')) return {};
   const from = project && deployedFromOf(cli, project.input.directory, project.files);
   const { contrast, existing, deployedFrom } = await compareByHand(cli, api, byHand, from);
   // A script that names the stack may replace `.env` with its shell's variables.
   const ofDotEnv = byHand.isNamed ? [] : deployedFrom?.dotEnv;
   const remembered =
-    project && from && level >= LEVEL_0_5
+    project && from && supports(level, 'stackOrigins')
       ? { deployedFrom: await withVariables(cli, from, project, ofDotEnv) }
       : {};
   if (contrast === undefined) return remembered;
@@ -97,7 +97,9 @@ export async function compareByHand(
   const { source, deployedFrom = former } = view ?? {};
   const hasOrigin = (source ?? view?.deployedFrom) !== undefined;
   const followed =
-    from && !hasOrigin && level >= LEVEL_0_5 ? await formerlyFollowed(api, plan.name, former) : undefined;
+    from && !hasOrigin && supports(level, 'stackOrigins')
+      ? await formerlyFollowed(api, plan.name, former)
+      : undefined;
   const origin = from && followed ? { ...former, ...asCheckout(followed, from) } : deployedFrom;
   const deployed: Side | undefined = source
     ? followedSide(source.spec)
@@ -107,7 +109,8 @@ export async function compareByHand(
   const next = sideOf(cli, deploying, from, source?.spec.url ?? former?.repository);
   const services = former?.services ?? specs.map((spec) => programOf(spec));
   const compared = compareSides({ ...deployed, services }, next);
-  const keepsValues = followed !== undefined || (source?.spec.project !== undefined && level >= LEVEL_0_4);
+  const keepsValues =
+    followed !== undefined || (source?.spec.project !== undefined && supports(level, 'followedProjects'));
   const stakes = await valuesAtStake(cli, api, deploying, { deployed, next, existing, former, keepsValues });
   return { existing, deployedFrom, contrast: contrastOf(compared, stakes) };
 }

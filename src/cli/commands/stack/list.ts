@@ -10,7 +10,7 @@ import { withAtFlag } from '../../connection/past.ts';
 import { columnsOf, printError, printList } from '../../output/format.ts';
 import { printServices, printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { stackServices } from './lookup.ts';
-import { storesStacks } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { runWithApi } from '../../connection/run.ts';
 
 export function registerStackLists(parent: SwarmdCommand, run: Run): void {
@@ -26,7 +26,7 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     .value('--format <format>', 'table, json or a template');
   runWithApi(command, run, async (api, cli) => {
     const { format = 'table' } = command.opts<{ format?: string }>();
-    const stacks = (await storesStacks(api)) ? await api.call('stack.list', {}) : null;
+    const stacks = (await clusterSupports(api, 'stacks')) ? await api.call('stack.list', {}) : null;
     const counts = (await serviceCounts(api, stacks)).sort(([a], [b]) => naturalCompare(a, b));
     const rows = counts.flatMap(([name, count]) =>
       count === 0 ? [] : { Name: name, Services: String(count) },

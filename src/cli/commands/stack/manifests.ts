@@ -1,6 +1,5 @@
 /** Loads a stack in whichever format its files have. */
 import { assertDefined } from '../../../base/assert.ts';
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { LoadStackInput, StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { clusterFacts } from '../../../stacks/formats/cluster-facts.ts';
 import type { Manifests } from '../../../stacks/formats/detect.ts';
@@ -12,7 +11,7 @@ import { mayCall } from '../../../projects/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { loadSources, readSources, type StackFiles } from '../../../projects/sources.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { workspaceOf } from './compose-files.ts';
 
 /** The flags that decide what the managers make of manifests. */
@@ -48,7 +47,11 @@ export async function loadAnyFormat(
   const { loadManifests, requireStackName } = await import('../../../stacks/formats/load.ts');
   const name = requireStackName(input.stack ?? input.fallbackName);
   return await withApi(command, cli, async (api) => {
-    if (!isDeployed || manifests.format !== 'kubernetes' || (await clusterLevel(api)) < LEVEL_0_3)
+    if (
+      !isDeployed ||
+      manifests.format !== 'kubernetes' ||
+      !(await clusterSupports(api, 'kubernetesObjects'))
+    )
       return loadManifests(manifests, name, await factsOf(api, name));
     const { givenManifests } = await import('../../../stacks/formats/kubernetes/given.ts');
     const { prune, removeOrphans, changeSecret = [] } = command.opts<ManifestFlags>();

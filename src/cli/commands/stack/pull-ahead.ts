@@ -2,11 +2,10 @@
 import { timeLimit } from '../../../base/abort.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
 import { changesService } from '../../../presentation/stack-changes.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import type { DeployOptions } from './deploy-options.ts';
@@ -22,7 +21,7 @@ export async function pullAhead(
   { timeoutMs, quiet }: DeployOptions,
 ): Promise<void> {
   // The update of a single service waits for its own pull, and shows the progress.
-  if (plan.changes.filter(changesService).length < 2 || (await clusterLevel(api)) < LEVEL_0_5) return;
+  if (plan.changes.filter(changesService).length < 2 || !(await clusterSupports(api, 'pullsAhead'))) return;
   const late = (): Error =>
     new SwarmdError(
       'TIMEOUT',

@@ -13,7 +13,7 @@ import { appliedLines } from '../../../presentation/stack-changes.ts';
 import { supersededText } from '../../own-change.ts';
 import { POLL_MS } from '../../wait.ts';
 import { noStack } from './lookup.ts';
-import { storesStacks } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { removeCallByCall } from '../../../compat/cli/remove.ts';
 
 export function registerStackRemove(parent: SwarmdCommand, run: Run): void {
@@ -66,7 +66,7 @@ export async function removeExisting(
   detach: boolean,
   options: RemovalOptions = {},
 ): Promise<boolean> {
-  const isComplete = (await storesStacks(api))
+  const isComplete = (await clusterSupports(api, 'stacks'))
     ? await removeAtOnce(cli, api, stack, options)
     : await removeCallByCall(cli, api, stack);
   if (!detach) await waitUntilStopped(cli, api, stack);

@@ -3,7 +3,6 @@ import { basename, join } from 'node:path';
 import { compact } from '../../../base/compact.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { LineReader } from '../../../base/line-reader.ts';
 import { formatBytes } from '../../../model/quantities.ts';
 import type { BackupEntry, BackupPurpose } from '../../../model/volumes/files.ts';
@@ -12,7 +11,7 @@ import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { localTimeText } from '../../flags/time.ts';
 import { printError, printLine } from '../../output/format.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { backupChoice, withBackupFlags } from './backup-choice.ts';
 import { withNodeFlag } from './lookup.ts';
 import { volumeNameOf } from './path-name.ts';
@@ -35,7 +34,7 @@ async function* readBackup(
     ...backupChoice(command, cli),
     ...compact({ node, recursive }),
   };
-  if ((await clusterLevel(api)) < LEVEL_0_4)
+  if (!(await clusterSupports(api, 'backupOptions')))
     throw failedPrecondition(
       'reading the files of a backup needs newer managers; upgrade them, or use "swarmd volume restore --as"',
     );

@@ -1,13 +1,12 @@
 /** Reads volumes node by node. */
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { VolumeSize } from '../../../model/volumes/views.ts';
 import { type NodeVolume, nodeVolumes } from '../../../presentation/volumes.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import { withNearestName } from '../../connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printWarnings } from '../../output/format.ts';
-import { clusterLevel } from '../../../projects/level.ts';
+import { clusterSupports } from '../../../projects/level.ts';
 import { volumeNameOf } from './path-name.ts';
 import type { TransientVolume } from '../../../model/volumes/hidden-paths.ts';
 
@@ -28,7 +27,7 @@ export async function readVolumes(
   name: string | null,
   withSizes: boolean,
 ): Promise<{ all: NodeVolume[]; transient: TransientVolume[]; downNodes: ReadonlySet<string> }> {
-  const isCurrent = (await clusterLevel(api)) >= LEVEL_0_3;
+  const isCurrent = await clusterSupports(api, 'managedVolumes');
   const unmeasured = (error: unknown): VolumeSize[] => {
     if (!hasCode(error, 'NO_LEADER', 'UNAVAILABLE', 'TIMEOUT')) throw error;
     return [];

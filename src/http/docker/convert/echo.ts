@@ -5,12 +5,11 @@
  * Invariant: an echo never reaches a task, and a response means the same with it as without it.
  * Whoever writes a spec can forge its echo, and an admin's client sends back what it reads, so an echo is decoded like a request.
  */
-import { ECHO_FEATURE_LEVEL } from '../../../base/feature-level.ts';
 import { isObject } from '../../../base/is-object.ts';
 import { tryParseJson } from '../../../base/json.ts';
 import type { DockerEcho } from '../../../model/spec.ts';
 import { decode, type Decoder } from '../go-json.ts';
-import { hasLevel, type SwarmCalls } from '../request.ts';
+import { hasFeature, type SwarmCalls } from '../request.ts';
 
 type Members = Readonly<Record<string, unknown>>;
 
@@ -75,5 +74,5 @@ export async function withEcho<T extends DockerEcho>(
   const { dockerEcho: _former, ...rest } = spec;
   const dockerEcho = JSON.stringify(echo);
   if (dockerEcho === '{}') return rest as T;
-  return ((await hasLevel(swarm, ECHO_FEATURE_LEVEL, signal)) ? { ...rest, dockerEcho } : rest) as T;
+  return ((await hasFeature(swarm, 'dockerEcho', signal)) ? { ...rest, dockerEcho } : rest) as T;
 }

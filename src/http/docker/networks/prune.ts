@@ -6,7 +6,7 @@ import type { Network } from '../../../model/objects.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
 import { DockerError } from '../errors.ts';
 import { type Filters, matchesLabels, parseFilters } from '../filters.ts';
-import { type DockerResponse, hasLevel, param } from '../request.ts';
+import { type DockerResponse, hasFeature, param } from '../request.ts';
 import { timeOf } from '../routes/logs.ts';
 import {
   clusterNetworks,
@@ -15,7 +15,6 @@ import {
   type NetworkContext,
   networkPath,
 } from './lookup.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 
 export async function pruneNetworks(context: NetworkContext): Promise<DockerResponse> {
   const { swarm, engine } = context;
@@ -48,7 +47,7 @@ export async function pruneNetworks(context: NetworkContext): Promise<DockerResp
 export async function unusedNetworks(context: NetworkContext): Promise<Network[]> {
   try {
     // A leader of 0.3.0 does not say what a rollback needs.
-    if (!(await hasLevel(context.swarm, LEVEL_0_4, context.request.signal))) return [];
+    if (!(await hasFeature(context.swarm, 'networkPruning', context.request.signal))) return [];
     const references = await context.swarm.call(
       'reference.list',
       { kind: 'network', withRollbacks: true },

@@ -15,7 +15,7 @@ import { serviceText, serviceToDocker } from '../convert/objects.ts';
 import {
   type DockerResponse,
   type DockerRequest,
-  hasLevel,
+  hasFeature,
   flag,
   objectVersion,
   param,
@@ -31,7 +31,6 @@ import { serviceRules } from '../convert/substitute-rules.ts';
 import { substituted } from '../convert/substitutes.ts';
 import { omitEmptyObject } from '../convert/values.ts';
 import { forVersion, keptForVersion } from '../versions.ts';
-import { LEVEL_0_4, LEVEL_0_5 } from '../../../base/feature-level.ts';
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime'] as const;
 
@@ -50,7 +49,7 @@ async function inDeployment(
   spec: ServiceSpec,
 ): Promise<InDeployment> {
   const ids = writtenData(spec.task).size > 0 ? deployments.get(request.connection) : undefined;
-  return ids && (await hasLevel(swarm, LEVEL_0_5, request.signal)) ? { deployedWith: ids } : {};
+  return ids && (await hasFeature(swarm, 'takeovers', request.signal)) ? { deployedWith: ids } : {};
 }
 
 function noteDeployed({ connection }: DockerRequest, { deployedWith }: InDeployment, id: string): void {
@@ -220,7 +219,7 @@ export async function updateService(
   checkVariableTemplates(read, current.spec);
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, { ...serviceEcho(body, read), ...echo }, swarm, request.signal);
-  const recorded = (await hasLevel(swarm, LEVEL_0_4, signal)) && { recordUnchanged: true };
+  const recorded = (await hasFeature(swarm, 'repeatedUpdates', signal)) && { recordUnchanged: true };
   const deployment = await inDeployment(swarm, request, spec);
   const { warnings = [] } = await swarm.call(
     'service.update',

@@ -7,7 +7,7 @@
  */
 import { compact } from '../../../base/compact.ts';
 import { errorMessage, hasCode, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_5, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import { inTimeOrder, type TimedSource } from '../../../base/time-order.ts';
 import type { Caller } from '../../../model/access/caller.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../model/api.ts';
@@ -174,7 +174,7 @@ class ClusterSearch {
   }
 
   sourcesOf(node: ClusterNode, search: LogSearch): TimedSource<NodeRun>[] {
-    const isOlder = reportedLevel(node) < LEVEL_0_5 && this.#sources.connectionOf(node.id) !== null;
+    const isOlder = !nodeSupports(node, 'keptLogs') && this.#sources.connectionOf(node.id) !== null;
     if (!isOlder) return [{ fromMs: 0, open: () => this.#readNode(node, search) }];
     if (search.owners.length > 0)
       this.#note(node, 'has an older swarmd, which keeps no logs of removed tasks', true);

@@ -24,7 +24,7 @@ import type { StateView } from '../../state/view.ts';
 import { hostnameOf } from '../../state/hostname.ts';
 import { findLogSource, hasContainer, originOf, requireContainer } from '../../calls/task-lookup.ts';
 import { selectsTask } from '../../../model/network/selection.ts';
-import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 
 export interface LogSources {
   readonly view: StateView;
@@ -215,7 +215,7 @@ class NodeLogs {
     const { ref: _ref, after: _after, details, ...plain } = this.#params;
     const node = this.#sources.view.get('node', this.#nodeId);
     // An older worker rejects what it does not know.
-    const selection = details && node && reportedLevel(node) >= LEVEL_0_4 ? { ...plain, details } : plain;
+    const selection = details && node && nodeSupports(node, 'engineAccess') ? { ...plain, details } : plain;
     const { follow } = selection;
     const stream = connection.openStream('worker.logs', selection, { signal: this.#signal });
     this.#subscribe(stream, [...this.#open.keys()]);

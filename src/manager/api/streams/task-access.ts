@@ -26,8 +26,8 @@ import type { StoreStateMachine } from '../../state/state-machine.ts';
 import { ReverseConnections } from './reverse-connections.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { DispatcherServer } from '../../cluster/dispatcher/server.ts';
-import { LEVEL_0_4, LEVEL_0_5, reportedLevel } from '../../../base/feature-level.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 
 /** What streams need of a term of leadership. */
 interface Leader {
@@ -96,11 +96,11 @@ export class TaskAccess {
       details === true &&
       hideSecrets !== true &&
       includesRole(caller.role, 'deployer') &&
-      clusterLevel(this.#dependencies.stateMachine.store) >= LEVEL_0_4;
+      clusterSupports(this.#dependencies.stateMachine.store, 'engineAccess');
     const query = hasDetails ? { ...params, details } : params;
     const live = (one: ServiceLogsParams): AsyncGenerator<ServiceLogBatch> => queryLogs(one, read, signal);
     if (!needsSearch({ ...query, kept: kept === true })) return live(query);
-    if (clusterLevel(this.#dependencies.stateMachine.store) < LEVEL_0_5) return withoutKept(query, live);
+    if (!clusterSupports(this.#dependencies.stateMachine.store, 'keptLogs')) return withoutKept(query, live);
     const found = this.#search(query, hideSecrets === true, signal, caller);
     return thenFollowed(ordered === true ? found : joined(found), query, live);
   }
@@ -199,7 +199,7 @@ export class TaskAccess {
   async openEngine({ id: ref, nodeId }: Task, signal: AbortSignal, caller: Caller): Promise<TaskChannel> {
     authorize(caller, 'engine.change');
     const node = this.#dependencies.stateMachine.store.get('node', nodeId);
-    if (node !== undefined && reportedLevel(node) < LEVEL_0_4)
+    if (node !== undefined && !nodeSupports(node, 'engineAccess'))
       throw failedPrecondition(
         `swarmd on ${node.description.hostname} is too old to forward the request; upgrade it`,
       );

@@ -1,5 +1,5 @@
 /** `volume abandon` for a bound directory that its node misses, or has found at another path (ADR 170). */
-import { LEVEL_0_5, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { ClusterNode } from '../../../model/objects.ts';
 import { ABANDON_DIRECTORY_METHOD } from '../../../model/stack/project.ts';
@@ -30,7 +30,8 @@ export async function abandonDirectory(
   // After `down`, only the nodes remember a host path.
   const isUnlisted = known.length === 0 && isHostName(name);
   const nodes = (isUnlisted ? [...view.all('node')] : known).filter(
-    (one) => [null, one.id, one.description.hostname].includes(chosen) && reportedLevel(one) >= LEVEL_0_5,
+    (one) =>
+      [null, one.id, one.description.hostname].includes(chosen) && nodeSupports(one, 'lostDirectories'),
   );
   if (nodes.length > 1 && !isUnlisted)
     throw failedPrecondition(`several nodes have ${name}; choose one with --node`);

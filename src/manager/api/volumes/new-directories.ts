@@ -1,6 +1,6 @@
 /** Has a node create the source of a project's new bind, as `up` on that node would (ADR 177). */
 import { failedPrecondition, invalidArgument } from '../../../base/errors.ts';
-import { LEVEL_0_5, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import { cleanPath } from '../../../model/access/grant.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import { CREATE_DIRECTORY_METHOD, type NewDirectory } from '../../../model/stack/project.ts';
@@ -32,7 +32,7 @@ export async function createDirectory(
   }
   const node = findNode(view, ref);
   const { hostname } = node.description;
-  if (reportedLevel(node) < LEVEL_0_5)
+  if (!nodeSupports(node, 'lostDirectories'))
     throw failedPrecondition(`node ${hostname} has an earlier version, which creates no directories`);
   const connection = connectionOf(node.id);
   if (!connection) throw failedPrecondition(`node ${hostname} is not connected`);

@@ -3,9 +3,11 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import {
   LEVEL_0_3,
   LEVEL_0_4,
-  ROUTES_LEVEL,
-  WORKLOADS_LEVEL,
+  nodeSupports,
   reportedLevel,
+  ROUTES_LEVEL,
+  supports,
+  WORKLOADS_LEVEL,
 } from '../../../base/feature-level.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
@@ -188,8 +190,8 @@ function routersOf(view: StateView, scheme: 'http' | 'https', level: number): Ro
 
 function nodeProblem(node: ClusterNode, scheme: 'http' | 'https', level: number): string | undefined {
   if (node.status.state === 'down') return 'the node is down';
-  if (reportedLevel(node) < ROUTES_LEVEL) return 'its swarmd is too old to serve routes; upgrade it';
-  if (reportedLevel(node) < level && level >= LEVEL_0_3)
+  if (!nodeSupports(node, 'routes')) return 'its swarmd is too old to serve routes; upgrade it';
+  if (reportedLevel(node) < level && supports(level, 'siteRoutes'))
     return 'its swarmd is too old for the options of this route, and does not serve it; upgrade it';
   if (reportedLevel(node) < level)
     return 'its swarmd is too old for selector services, exact paths and the host *; upgrade it';

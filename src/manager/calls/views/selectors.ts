@@ -1,5 +1,5 @@
 /** What a selector service selects now, and its health. */
-import { LEVEL_0_5, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import type { NetworkAttachment, Service } from '../../../model/objects.ts';
 import { standsForRouter } from '../../../model/routes/inside.ts';
 import { withRoutedPorts, taskEndpointSpec } from '../../../model/routes/task-ports.ts';
@@ -65,7 +65,7 @@ function olderNodesText(view: StateView, { task }: ServiceSpec): string {
   const isOwn = ({ networkId }: NetworkAttachment): boolean =>
     task.networks.some(({ target }) => target === networkId);
   const older = [...view.all('node')].find(
-    (node) => reportedLevel(node) < LEVEL_0_5 && node.attachments.some(isOwn),
+    (node) => !nodeSupports(node, 'routerInside') && node.attachments.some(isOwn),
   );
   return older === undefined
     ? ''

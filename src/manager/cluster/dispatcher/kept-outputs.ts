@@ -4,7 +4,6 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { Clock } from '../../../base/clock.ts';
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { LogMasker } from '../../../model/access/log-masker.ts';
 import { OUTPUT_WINDOW_MS, OUTPUTS_PER_WINDOW, outputTail } from '../../../model/history/failure-output.ts';
 import type { TaskId } from '../../../model/ids.ts';
@@ -13,7 +12,7 @@ import { newlyExited } from '../../../model/status/restarts.ts';
 import { hasEnded } from '../../../model/task-state.ts';
 import { specCredentials } from '../../../stacks/plan/spec-credentials.ts';
 import { secretsOf } from '../../access/task-secrets.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import type { TaskReport } from './requests.ts';
 import { mapMessages, messagesLength } from '../../../model/status/termination-messages.ts';
@@ -37,7 +36,7 @@ export class KeptOutputs {
     if (output === undefined || task === undefined || hasEnded(task)) return report;
     if (report.status.state !== 'failed' && newlyExited(task.status, report.status).length === 0)
       return report;
-    if (clusterLevel(this.#view) < LEVEL_0_3 || !this.#hasRoom(task, report)) return report;
+    if (!clusterSupports(this.#view, 'failureOutputs') || !this.#hasRoom(task, report)) return report;
     const lines = outputTail((await this.#maskOf(task))(output));
     return lines.length === 0 ? report : { ...report, output: lines };
   }

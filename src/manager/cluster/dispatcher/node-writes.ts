@@ -5,7 +5,7 @@ import { type ClusterNode, stateSince } from '../../../model/objects.ts';
 import type { Action, Proposer } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { removed } from './responses.ts';
-import { LEVEL_0_3, LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { supports } from '../../../base/feature-level.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { isSilent } from '../../../model/status/node-status.ts';
 import { isDue } from '../../state/deadline.ts';
@@ -71,8 +71,8 @@ export class NodeWrites {
 export function withTransition(view: StateView, before: ClusterNode, after: ClusterNode): ClusterNode {
   const { state, since } = after.status;
   const level = clusterLevel(view);
-  if (state === before.status.state || level < LEVEL_0_3) return after;
-  const isBack = level >= LEVEL_0_4 && isSilent(before.status) && since !== undefined;
+  if (state === before.status.state || !supports(level, 'nodeTransitions')) return after;
+  const isBack = supports(level, 'nodeReports') && isSilent(before.status) && since !== undefined;
   if (!isBack) return { ...after, stateIndex: view.index + 1 };
   const hasFlapped = !isDue(before.returnedAt ?? -Infinity, OUTAGE_GRACE_MS, stateSince(before));
   return { ...after, stateIndex: view.index + 1, returnedAt: since, ...(hasFlapped && { flappedAt: since }) };

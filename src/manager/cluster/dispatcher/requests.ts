@@ -6,7 +6,7 @@
  */
 import * as z from 'zod';
 import { SwarmdError } from '../../../base/errors.ts';
-import { BASE_FEATURE_LEVEL, LEVEL_0_5 } from '../../../base/feature-level.ts';
+import { BASE_FEATURE_LEVEL, supports } from '../../../base/feature-level.ts';
 import { isObject } from '../../../base/is-object.ts';
 import { OUTPUT_LINES_MAX, outputTail } from '../../../model/history/failure-output.ts';
 import { REPORTED_PORTS_MAX } from '../../../model/network/expose.ts';
@@ -38,7 +38,6 @@ import type { Action } from '../../state/actions.ts';
 import { DISK_ROLES, NODE_CONDITIONS, type NodeCondition } from '../../../model/status/node-conditions.ts';
 import { type OverlayReport, PATH_KINDS } from '../../../model/network/overlay-report.ts';
 import { SLOWNESS_KINDS } from '../../../model/status/slowness.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { IMAGE_VOLUMES_MAX } from '../../../model/volumes/hidden-paths.ts';
 import { mapMessages, MESSAGE_BYTES_MAX } from '../../../model/status/termination-messages.ts';
 import { LOSSES } from '../../../model/volumes/whereabouts.ts';
@@ -311,8 +310,8 @@ function withoutPauseOrigin(status: TaskStatus): TaskStatus {
 
 /** The status without what a cluster of that feature level does not store. */
 export function statusAtLevel(status: TaskStatus, level: number): TaskStatus {
-  const reported = level >= LEVEL_0_5 ? status : withoutCodes(withoutPauseOrigin(status));
-  if (level >= LEVEL_0_4) return reported;
+  const reported = supports(level, 'statusCodes') ? status : withoutCodes(withoutPauseOrigin(status));
+  if (supports(level, 'nodeReports')) return reported;
   const { startedAt: _at, exposedPorts: _ports, ...known } = mapMessages(reported, () => '');
   if (known.container === undefined) return known;
   // The host name and the image's volumes stay: the managers need them as soon as the level rises, and may

@@ -10,7 +10,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { onAbort } from '../../../base/abort.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_3, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import type { Logger } from '../../../base/log.ts';
 import { randomBase36, type Random } from '../../../base/random.ts';
 import { heartbeatMsOf, leaseFloorMs } from '../../../model/session/lease.ts';
@@ -276,7 +276,7 @@ export class DispatcherServer {
     const node = store.get('node', nodeId);
     if (node === undefined) throw removed(nodeId);
     const claim =
-      request.takesPeers === true && reportedLevel(node) >= LEVEL_0_3 ? request.inventory : undefined;
+      request.takesPeers === true && nodeSupports(node, 'peerRecords') ? request.inventory : undefined;
     const resumed = claim && this.#core.compare(store, node, claim);
     if (resumed !== undefined && 'unlisted' in resumed) throw digestsNeeded(resumed.unlisted);
     if (this.connectionOf(nodeId) !== context.connection) this.#forgetOnClose(nodeId, context.connection);

@@ -2,7 +2,7 @@
 import { createHmac } from 'node:crypto';
 import { timesOf } from '../../../base/steady-time.ts';
 import { failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
-import { BASE_FEATURE_LEVEL, LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { BASE_FEATURE_LEVEL } from '../../../base/feature-level.ts';
 import { clusterCaller } from '../../../model/access/caller.ts';
 import { newId, type NodeId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
@@ -29,7 +29,7 @@ import { newRaftId } from './raft-id.ts';
 import { signingAuthority, trustedRoots } from './root-trust.ts';
 import { theCluster } from '../../calls/lookup.ts';
 import { joinAddressRefusal } from '../../planning/allocator/pool-checks.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { hostAndPort } from '../../../model/network/port-addresses.ts';
 
 /** A description of a node that has not connected yet. */
@@ -176,7 +176,7 @@ async function addNode(
   const add = async (): Promise<ClusterNode> => {
     const { view } = context;
     const build = (): Action[] => {
-      const object = clusterLevel(view) < LEVEL_0_3 ? node : { ...node, joinIndex: view.index + 1 };
+      const object = !clusterSupports(view, 'joinOrder') ? node : { ...node, joinIndex: view.index + 1 };
       return [{ kind: 'create', table: 'node', object }, ...spend()];
     };
     await commitLatest({ ...context, call }, build, signal);

@@ -5,7 +5,6 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { earliestMs, latestMs, timesOf } from '../../../base/steady-time.ts';
 import type { ClusterNode } from '../../../model/objects.ts';
 import {
@@ -24,7 +23,7 @@ import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import { findNode, theCluster } from '../../calls/lookup.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { renewCertificate } from './join.ts';
 import { trustedRoots } from './root-trust.ts';
 
@@ -63,7 +62,7 @@ export async function returnNode(
   if (expiresAtMs >= earliestMs(times) || isReadmitted(node.readmission, latestMs(times)))
     return { certificatePem: await renewCertificate(context, nodeId, request.data.csrPem), rootPem };
   const isNews = node.readmission?.expiredAt === undefined && node.status.state !== 'ready';
-  if (isNews && clusterLevel(view) >= LEVEL_0_3)
+  if (isNews && clusterSupports(view, 'readmission'))
     await note(context, nodeId, { expiredAt: expiresAtMs }, signal);
   throw failedPrecondition(`node ${node.description.hostname}: ${readmitAdvice(nodeId)}`);
 }

@@ -43,7 +43,7 @@ import { defaultTarget } from '../../state/volume-policy.ts';
 import { claimsWithPolicies } from '../../state/volume-claims.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { REPAIRED_TEXT } from '../../../model/volumes/checks.ts';
-import { requireLevel, clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports, requireLevel } from '../../state/feature-levels.ts';
 import { type Catalogue, catalogueOf, inBatches, planListing } from './catalogue.ts';
 import { planNewAddress, tryAddress } from './new-address.ts';
 import { KEY_LENGTH } from '../volumes/core/adoption.ts';
@@ -166,7 +166,7 @@ async function createTarget(
   const object = withDefault(view, plain, params, context.nowMs());
   requireNew(view, object);
   const wasUsed = await saverOf(context).archive.open(object, signal).catch(addressFailed);
-  const isListed = wasUsed && clusterLevel(view) >= LEVEL_0_4;
+  const isListed = wasUsed && clusterSupports(view, 'recoveryOrigins');
   const found = isListed
     ? await saverOf(context).archive.readCatalogues(object, signal).catch(targetFailed)
     : [];

@@ -48,8 +48,7 @@ import { goesToManager, lostPath, repinning, type Ties, tiesOf, unmetConstraints
 import { volumeArgument } from '../../state/volume-commands.ts';
 import { policyOf, wasOptedOut } from '../../state/volume-policy.ts';
 import { listData } from '../../state/data-list.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { recordedData } from '../../state/unlisted-data.ts';
 import { compact } from '../../../base/compact.ts';
 import { nodeNamedUses } from '../../planning/volumes/node-named.ts';
@@ -160,7 +159,7 @@ function isOptedOut(view: StateView, { name }: { readonly name: string }): boole
 }
 
 function markOrigins(view: StateView, own: ClusterNode, ties: Ties): Action[] {
-  if (clusterLevel(view) < LEVEL_0_4) return [];
+  if (!clusterSupports(view, 'recoveryOrigins')) return [];
   const patterns = new Map(Array.from(view.all('node'), (node) => [node.id, namePatterns(view, node)]));
   const uses = nodeNamedUses(view);
   const fixed = [...view.all('service')].filter((one) => goesToManager(one, own, ties));

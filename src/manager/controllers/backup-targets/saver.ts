@@ -13,8 +13,7 @@ import type { Action, Change } from '../../state/actions.ts';
 import { Rounds } from '../rounds.ts';
 import type { ClusterArchive } from './archive.ts';
 import { isVerificationDue, saveDueAt, RETRY_MS } from './schedule.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { catalogueOf } from './catalogue.ts';
 import { abortable, timeLimit } from '../../../base/abort.ts';
 
@@ -193,7 +192,7 @@ export class ClusterSaver {
 
   #repaired(): Pick<BackupTarget, 'clusterRepairedAt'> {
     const { view, nowMs } = this.#context;
-    return clusterLevel(view) < LEVEL_0_4 ? {} : { clusterRepairedAt: nowMs() };
+    return !clusterSupports(view, 'backupChecks') ? {} : { clusterRepairedAt: nowMs() };
   }
 
   #record({ id, meta, url }: BackupTarget, outcome: Partial<BackupTarget>): Promise<void> {

@@ -9,7 +9,6 @@ import { assertDefined } from '../../../base/assert.ts';
 import { type Clock, sleep, type Timer } from '../../../base/clock.ts';
 import { escapeText } from '../../../base/control-characters.ts';
 import { errorMessage, hasCode } from '../../../base/errors.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { Semaphore } from '../../../base/semaphore.ts';
 import { type AttemptLog, STORED_LOG_LENGTH_MAX, type StoredAttempt } from '../../../model/follow/attempt.ts';
 import {
@@ -31,7 +30,7 @@ import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { isDue } from '../../state/deadline.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { unsettledOperations } from '../../state/stack-operations.ts';
 import { stackInventory } from '../stacks/inventory.ts';
 import { deploy, parseTarget, planStack } from '../stacks/methods.ts';
@@ -189,7 +188,7 @@ export class AttemptRun {
 
   #warnOfValues({ valueWarnings }: LoadedCommit): void {
     for (const warning of valueWarnings ?? []) this.#printLine(`warning: ${warning}`);
-    if (valueWarnings !== undefined && clusterLevel(this.#context.view) >= LEVEL_0_5)
+    if (valueWarnings !== undefined && clusterSupports(this.#context.view, 'followedValues'))
       this.#attempt = { ...this.#attempt, valueWarnings };
   }
 

@@ -2,7 +2,6 @@
 import { Buffer } from 'node:buffer';
 import { compact } from '../../../base/compact.ts';
 import { type ErrorCode, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { Semaphore } from '../../../base/semaphore.ts';
 import { parseGitCredentials, parseGitUrl } from '../../../model/follow/git-names.ts';
@@ -26,7 +25,7 @@ import type { LoadedCommit, Remote, Repositories } from '../../calls/repositorie
 import { required } from '../../calls/required.ts';
 import { pushedImages } from '../../calls/service-specs.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import type { DeploymentRequest } from '../stacks/request.ts';
 import type { StoredAttempt } from '../../../model/follow/attempt.ts';
@@ -204,7 +203,7 @@ export function appliedAttempt(
     changes?.changes.filter(({ action, restarts = [] }) => action !== 'keep' || restarts.length > 0) ?? [];
   const { revision = 0, atomic } = view.get('stack', attempt.stack) ?? {};
   if (touched.length === 0) {
-    const isKept = changes !== null && clusterLevel(view) >= LEVEL_0_5;
+    const isKept = changes !== null && clusterSupports(view, 'followedValues');
     return { ...attempt, state: 'unchanged', endedAt: nowMs(), ...(isKept && { keptRevision: revision }) };
   }
   const changed = touched.flatMap(({ kind, action, name }) =>

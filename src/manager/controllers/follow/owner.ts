@@ -4,7 +4,6 @@
  * Invariant: the copy alone allows nothing. The credential must be valid (for a person, the latest sign-in,
  * with at least the copy's rights), or an admin must have granted the repository.
  */
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { shellWord } from '../../../base/shell-word.ts';
 import { GRANTS_MAX, parseGrant } from '../../../model/access/grant.ts';
 import { type Identity, sourceIdentityId } from '../../../model/access/identity.ts';
@@ -19,7 +18,7 @@ import { grantActions } from '../../admission/reach-grants.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import { forgetOwner } from '../../records/stacks/attempts.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { lookup } from '../../state/reverse-index.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -47,7 +46,8 @@ export function recordOwner(context: ApiContext, source: Source): OwnerRecord {
     const by = { ...lasting, identityId: sourceIdentityId(stack) };
     return { owner: { by }, actions: copyIdentity(context, stack), notices: [] };
   }
-  if ((caller.identityId ?? caller.serial) === undefined || clusterLevel(view) < LEVEL_0_4) return plain;
+  if ((caller.identityId ?? caller.serial) === undefined || !clusterSupports(view, 'followedProjects'))
+    return plain;
   const owner = { admin: caller };
   // A call finishes even if its caller is revoked meanwhile. It must not leave a copy then.
   if (caller.expiresAt === undefined || isRevoked(view, caller)) return { ...plain, owner };

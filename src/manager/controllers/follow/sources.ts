@@ -43,7 +43,7 @@ import {
 } from '../../records/stacks/attempts.ts';
 import { revisionsOf } from '../../records/stacks/revisions.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel, requireLevel } from '../../state/feature-levels.ts';
+import { clusterLevel, clusterSupports, requireLevel } from '../../state/feature-levels.ts';
 import { stackInventory } from '../stacks/inventory.ts';
 import { deploy, forecastStack, parseTarget, planStack } from '../stacks/methods.ts';
 import {
@@ -210,7 +210,7 @@ export function recordAttempt(
   of: Commit,
   amend: (attempt: StoredAttempt) => StoredAttempt,
 ): Action[] {
-  if (clusterLevel(view) < LEVEL_0_4) return [];
+  if (!clusterSupports(view, 'followedProjects')) return [];
   const ended = attemptsOf(view, stack)
     .filter(isPreparing)
     .map((one): StoredAttempt => ({ ...one, state: 'superseded', endedAt: nowMs() }));

@@ -3,7 +3,6 @@
  * Invariant: an image that the stack runs, or that a node may have or reach, never holds up a deployment.
  */
 import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { type Caller, isInScope, LOCAL_ADMIN } from '../../../model/access/caller.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
@@ -20,7 +19,7 @@ import type { FollowContext } from '../../calls/context.ts';
 import { isEmptyAuth } from '../../calls/credentials.ts';
 import { loginHolders, loginsOf } from '../../calls/stack-logins.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { DeploymentRequest } from '../stacks/request.ts';
 import { stackInventory } from '../stacks/inventory.ts';
 import { pullStack } from '../stacks/methods.ts';
@@ -191,7 +190,7 @@ export async function pullCommit(
   request: DeploymentRequest,
   signal: AbortSignal,
 ): Promise<void> {
-  if (clusterLevel(context.view) < LEVEL_0_5) return;
+  if (!clusterSupports(context.view, 'pullsAhead')) return;
   const failure = await pullStack({ ...context, caller: source.by ?? context.caller }, request, signal);
   if (failure !== null) throw imageWait(context, source, failure);
 }
@@ -202,7 +201,7 @@ function imageWait(
   { message, isRefusal }: PullFailure,
 ): SwarmdError {
   // Only a project counts its tries, so only its alert can wait. A refusal is tried again too.
-  const isQuiet = !isRefusal && spec?.project !== undefined && clusterLevel(view) >= LEVEL_0_5;
+  const isQuiet = !isRefusal && spec?.project !== undefined && clusterSupports(view, 'pullsAhead');
   const sourceProblem: SourceProblem['reason'] = isQuiet ? 'ImageUnavailable' : 'Refused';
   return new SwarmdError('FAILED_PRECONDITION', message, { details: { sourceProblem } });
 }

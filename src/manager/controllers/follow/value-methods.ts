@@ -1,6 +1,5 @@
 /** The API methods that list and change the values of a followed project, and that read its name. */
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import { repositoryName } from '../../../model/follow/git-names.ts';
 import { changeValues, NO_VALUES, valueNames } from '../../../model/follow/values.ts';
@@ -11,7 +10,7 @@ import { commit } from '../../calls/commit.ts';
 import type { ApiContext, FollowContext } from '../../calls/context.ts';
 import { required } from '../../calls/required.ts';
 import { putProblem } from '../../records/stacks/attempts.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { remoteOf, repositoriesOf } from './commit-request.ts';
 import { findSource, isUndone, runningCommit } from './source-view.ts';
 import { orThrow, recordAttempt } from './sources.ts';
@@ -53,7 +52,8 @@ export async function setValues(
     );
   // The commit may have a migration that destroyed data. After an automatic rollback, a value may be the fix.
   const staysUndone = !redeploy && isUndone(view, stack);
-  const running = staysUndone && clusterLevel(view) >= LEVEL_0_5 ? runningCommit(view, stack) : undefined;
+  const running =
+    staysUndone && clusterSupports(view, 'followedValues') ? runningCommit(view, stack) : undefined;
   if (staysUndone && running === undefined)
     throw new SwarmdError(
       'FAILED_PRECONDITION',

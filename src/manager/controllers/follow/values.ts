@@ -39,7 +39,7 @@ import type { ApiContext } from '../../calls/context.ts';
 import { requireFreeName } from '../../calls/lookup.ts';
 import { required } from '../../calls/required.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel, requireLevel } from '../../state/feature-levels.ts';
+import { clusterSupports, requireLevel } from '../../state/feature-levels.ts';
 import { requireRoom } from '../../state/payload-length.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -210,7 +210,7 @@ function historyAfter(
   { id: stack, by, spec }: Pick<FollowedSource, 'id' | 'by' | 'spec'>,
   { valueFiles, valueDirectory, ...values }: NextValues,
 ): History {
-  if (clusterLevel(view) < LEVEL_0_5) return {};
+  if (!clusterSupports(view, 'followedValues')) return {};
   const [former, stored] = [historyOf(view, stack, by), storedValues(view, stack, by)];
   const { branch, tag, composeFiles, envFiles } = spec;
   const previous =

@@ -1,6 +1,6 @@
 /** Decides whether an image of a commit is built, and on which node (ADR 159). */
 import { hash } from 'node:crypto';
-import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import type { BuildRights } from '../../../model/access/build-rights.ts';
 import { type BuiltBase, contextsOf, isArchiveId, type PackedBuild } from '../../../model/images/builds.ts';
 import type { BuildStamp, ClusterImage } from '../../../model/images/objects.ts';
@@ -168,7 +168,7 @@ export function buildNodes(view: StateView, stack: string, build: PackedBuild): 
     preferences.reduce((sum, holds) => 2 * sum + Number(holds(node)), 0);
   return (
     [...view.all('node')]
-      .filter((node) => hasEngine(node) && isNodeUp(node) && reportedLevel(node) >= LEVEL_0_4)
+      .filter((node) => hasEngine(node) && isNodeUp(node) && nodeSupports(node, 'clusterBuilds'))
       .filter((node) => hosts.has(node) || (node.manager !== undefined && node.spec.availability !== 'drain'))
       // A Dockerfile for a stated platform may cross-compile.
       .filter((node) => stated !== undefined || isNative(node))

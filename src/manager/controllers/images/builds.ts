@@ -5,7 +5,7 @@
  * - Whatever a node sends is masked before anybody sees it.
  */
 import { errorMessage, SwarmdError, toSwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_5, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import type { BuildRights } from '../../../model/access/build-rights.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { buildAdvice } from '../../../model/images/build-advice.ts';
@@ -25,7 +25,7 @@ import { parseRegistration } from '../../../model/validation/images.ts';
 import type { RpcConnection } from '../../../rpc/types.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext, FollowContext } from '../../calls/context.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { masking } from './build-mask.ts';
 import {
   buildNodes,
@@ -144,7 +144,7 @@ async function obtain(
   const { nodeId, built, read } = await buildOnBestNode(context, request, build, bases, signal);
   const pushed = { ...built, name: imageName(build.image) };
   await commitLatest(context, () => registration(view, nodeId, pushed, context.nowMs(), false), signal);
-  const isConfined = request.rights.isConfined && clusterLevel(view) >= LEVEL_0_5;
+  const isConfined = request.rights.isConfined && clusterSupports(view, 'deployerBuilds');
   // Without its cache, a builder gives another image even if only files that it does not read have changed.
   const digest = (read === undefined ? undefined : builtFrom(read)?.id) ?? built.digest;
   if (digest !== built.digest)
@@ -179,7 +179,7 @@ async function buildOnBestNode(
   for (const node of buildNodes(context.view, rights.stack, build)) {
     const { id, description } = node;
     const connection = context.connectionOf(id);
-    const isRecent = reportedLevel(node) >= LEVEL_0_5;
+    const isRecent = nodeSupports(node, 'stackImages');
     if (connection === null || failures.length >= NODES_TRIED_MAX || (isUploaded && !isRecent)) continue;
     onOutput(`Building ${image} on ${description.hostname}\n`);
     const own = { ...order, isUploaded, sendsChanges: isRecent && !isUploaded };

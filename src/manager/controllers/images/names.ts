@@ -5,7 +5,6 @@
  * - A non-admin's build never changes what a name means for an admin.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { withoutDigest } from '../../../model/image-reference.ts';
 import type { PushedBuild } from '../../../model/images/messages.ts';
 import type { ClusterImage, StackBuild } from '../../../model/images/objects.ts';
@@ -14,7 +13,7 @@ import { imagesOfServices } from '../../../model/images/resolve.ts';
 import { builtNames } from '../../../model/images/stack-names.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 
 /** Of one image. Services of several stacks may be built from the same files. */
@@ -79,7 +78,7 @@ export function keptImage(view: StateView, { stack, name, inputs }: PushedBuild)
 /** Makes registered images the stack's latest builds. */
 export function naming(view: StateView, built: BuiltNames, nowMs: number): Action[] {
   const { stack, images, takes, inputs, isConfined = false } = built;
-  const recordsStacks = clusterLevel(view) >= LEVEL_0_5;
+  const recordsStacks = clusterSupports(view, 'stackImages');
   const taken = [...images.keys()].filter(
     (name) => takes === 'always' || (takes === 'unused' && !(recordsStacks && isReliedOn(view, name, stack))),
   );

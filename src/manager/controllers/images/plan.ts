@@ -6,7 +6,7 @@
  *   can reach the managers, while a worker's port may be closed.
  */
 import { earliestMs, latestMs } from '../../../base/steady-time.ts';
-import { CLUSTER_IMAGES_LEVEL, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterImage } from '../../../model/images/objects.ts';
 import { clusterDigestsOf } from '../../../model/images/reference.ts';
@@ -80,7 +80,7 @@ export function rankedHolders(view: StateView, ids: readonly NodeId[]): NodeId[]
 /** The nodes that can take a copy now: managers first. */
 export function copyCandidates(view: StateView): ClusterNode[] {
   return [...view.all('node')]
-    .filter((node) => node.status.state === 'ready' && reportedLevel(node) >= CLUSTER_IMAGES_LEVEL)
+    .filter((node) => node.status.state === 'ready' && nodeSupports(node, 'clusterImages'))
     .sort((a, b) => Number(isUpManager(b)) - Number(isUpManager(a)) || (a.id < b.id ? -1 : 1));
 }
 

@@ -1,6 +1,5 @@
 /** Reads and changes the records of cluster images. Invariant: a name belongs to one image at most. */
 import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ImageLocation, ImageRegistration, ImageReport } from '../../../model/images/messages.ts';
 import type { ClusterImage, ImageView } from '../../../model/images/objects.ts';
@@ -9,7 +8,7 @@ import { imageNamed } from '../../../model/images/resolve.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import { isNodeUp } from '../../../model/objects.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { withReplaced } from './names.ts';
 import { copyCandidates, copyTargets, IMAGES_MAX, imageUsers, nodesAmong, rankedHolders } from './plan.ts';
@@ -143,7 +142,7 @@ export function locateImage(view: StateView, digest: string): ImageLocation {
     ...(obstacles.length > 0 && { obstacles }),
     sources: holders.filter(isNodeUp).flatMap(({ id, description, manager, rpcAddress }) => {
       const address = manager?.address ?? rpcAddress;
-      const isTrusted = manager !== undefined && clusterLevel(view) >= LEVEL_0_4;
+      const isTrusted = manager !== undefined && clusterSupports(view, 'clusterBuilds');
       return address === undefined || whyNotDialable(description) !== null
         ? []
         : [{ nodeId: id, hostname: description.hostname, address, ...(isTrusted && { isTrusted }) }];

@@ -9,7 +9,6 @@ import { createHash } from 'node:crypto';
 import { compact } from '../../../base/compact.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { OWN_CALLER } from '../../../model/access/caller.ts';
 import { withExactImages } from '../../../model/images/resolve.ts';
 import {
@@ -37,7 +36,7 @@ import { admitDelegated, admitPlanning } from '../../admission/confinement.ts';
 import { objectWrite } from '../../records/stacks/kubernetes-objects.ts';
 import { namedSpec, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { DerivedState, StateView } from '../../state/view.ts';
 import { type Deployment, prepareDeployment } from '../stacks/deployment.ts';
@@ -261,7 +260,7 @@ function prepareChange(
       const isFromFiles = isWritten && Boolean(request.manifests);
       const stated = specToWrite(change, object, spec, running, isFromFiles);
       const kept = withFormerTasks(view, object, stated, running, contents);
-      if (kept.spec !== undefined && clusterLevel(view) >= LEVEL_0_4) {
+      if (kept.spec !== undefined && clusterSupports(view, 'kubernetesWrites')) {
         const keepsTask = kept.former !== undefined || stated.task.waitsFor !== spec.task.waitsFor;
         const isCopied = (path: string): boolean =>
           path === 'dependsOn' ? !request.manifests : keepsTask && isOfTask(path);

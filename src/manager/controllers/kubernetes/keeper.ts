@@ -8,7 +8,6 @@ import { setImmediate } from 'node:timers/promises';
 import type { Clock } from '../../../base/clock.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { Logger } from '../../../base/log.ts';
 import { DERIVED_LABEL, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
@@ -19,7 +18,7 @@ import { withOwnAudit } from '../../records/audit/changes.ts';
 import { objectRemoval } from '../../records/stacks/kubernetes-objects.ts';
 import { isScopedWrite, retainPayload } from '../../records/stacks/revisions.ts';
 import type { Action, Change } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { Rounds } from '../rounds.ts';
@@ -179,7 +178,7 @@ export class KubernetesKeeper {
   }
 
   #compare(objects: readonly KubernetesObject[], withinMs = 0): void {
-    if (objects.length === 0 || clusterLevel(this.#context.view) < LEVEL_0_4) return;
+    if (objects.length === 0 || !clusterSupports(this.#context.view, 'kubernetesWrites')) return;
     for (const { id, stack } of objects) this.#lagging.getOrInsertComputed(stack, () => new Set()).add(id);
     this.#reflections.runWithin(withinMs);
   }

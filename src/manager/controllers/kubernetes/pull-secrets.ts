@@ -13,8 +13,7 @@ import { idOf } from '../../../stacks/formats/kubernetes/manifests.ts';
 import type { StateView } from '../../state/view.ts';
 import { podSpecOf } from './surroundings.ts';
 import { joinLogins } from '../../../model/images/logins.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 
 /** Those that exist, among the stack's `objects` by id or in another stack, and the `uses` of those that the stack lacks. */
 export function pullSecretsOf(
@@ -64,7 +63,9 @@ export function pullCredentials(
     const fit = `${repositoryOf(container.image)}/`.startsWith(prefix) ? prefix.length : 0;
     return { fit, login: { username, password, serveraddress: address } };
   });
-  const used = clusterLevel(view) >= LEVEL_0_4 ? found.sort((a, b) => b.fit - a.fit) : found.slice(0, 1);
+  const used = clusterSupports(view, 'kubernetesWrites')
+    ? found.sort((a, b) => b.fit - a.fit)
+    : found.slice(0, 1);
   return joinLogins(used.map(({ login }) => login));
 }
 

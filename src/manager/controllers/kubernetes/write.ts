@@ -1,6 +1,5 @@
 /** The method `kubernetes.write`. Its caller holds the lock on everything. */
 import { hasCode, invalidArgument, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import type { ObjectWrite, WriteResult } from '../../../model/kubernetes/api.ts';
 import { type KubernetesDocument, listAt, valueAt } from '../../../model/kubernetes/document.ts';
@@ -21,7 +20,7 @@ import type { StackContext } from '../../calls/context.ts';
 import { objectRemoval, objectWrite } from '../../records/stacks/kubernetes-objects.ts';
 import { deployedServices, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { commitPrepared } from '../stacks/staging.ts';
@@ -158,7 +157,7 @@ function otherClaims({ view, caller }: StackContext, stack: string, claim: Objec
 
 /** Clients go on seeing the workload while the service that these actions remove has pods. */
 function inForeground({ view, nowMs }: StackContext, actions: readonly Action[]): readonly Action[] {
-  if (clusterLevel(view) < LEVEL_0_4) return actions;
+  if (!clusterSupports(view, 'kubernetesWrites')) return actions;
   return actions.map((one) =>
     one.kind === 'update' && one.table === 'service' && one.object.pendingDelete
       ? { ...one, object: { ...one.object, foregroundDeletedAt: nowMs() } }
@@ -229,7 +228,7 @@ function planChanges(context: StackContext, stack: string, changes: ObjectChange
   if (derives && stack !== '') {
     const note = [...writes, ...removals].map(({ kind, name }) => `${kind} ${name}`).join(', ');
     const request = { stack, definition: null, revision: null, prune: false, note, ...delegationOf(caller) };
-    const deployment = prepareObjects(context, request, changes, clusterLevel(view) >= LEVEL_0_4);
+    const deployment = prepareObjects(context, request, changes, clusterSupports(view, 'kubernetesWrites'));
     const actions = deployment.actions();
     const endsWatch = actions.length > 0 && view.get('stack', stack)?.atomic?.state === 'watching';
     return {

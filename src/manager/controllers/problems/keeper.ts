@@ -10,14 +10,13 @@ import type { TableName } from '../../../model/objects.ts';
 import { type ClusterProblem, isWrong, type ProblemList } from '../../../model/problems/problem.ts';
 import type { ClusterSummary } from '../../../model/summary/api.ts';
 import { type Read, readProblems } from '../../../problems/list.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { CallerScope } from '../../access/caller-scope.ts';
 import { commit } from '../../calls/commit.ts';
 import type { ApiContext, CallAs } from '../../calls/context.ts';
 import { Affected, NetChanges } from '../../records/summary/affected.ts';
 import { Rows, type RowSource } from '../../records/summary/rows.ts';
 import type { Change } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { routeIndex } from '../../state/route-index.ts';
 import { Rounds } from '../rounds.ts';
 import type { AlertBacklog } from '../webhooks/core/backlog.ts';
@@ -123,7 +122,8 @@ export class ProblemKeeper {
       this.latest = list.problems;
       if (list.hasFailedCheck) this.#results.clear();
       const actions = this.#timeline.advance(list, context.nowMs());
-      if (actions.length > 0 && clusterLevel(view) >= LEVEL_0_5) await commit(context, actions, signal);
+      if (actions.length > 0 && clusterSupports(view, 'problemAlerts'))
+        await commit(context, actions, signal);
     } catch (error) {
       if (!signal.aborted) log.warn('failed to record problems', { error: errorMessage(error) });
       this.#rounds.runWithin(WATCH_MS);

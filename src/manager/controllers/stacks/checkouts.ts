@@ -1,6 +1,5 @@
 /** Remembers which checkouts have deployed a stack, so that `up` notices a renamed project (ADR 169), or another one (ADR 174). */
 import { compact } from '../../../base/compact.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { SourceSpec } from '../../../model/follow/source.ts';
 import type { VolumeLocation } from '../../../model/objects.ts';
 import { volumeName } from '../../../model/placement/local-volumes.ts';
@@ -21,7 +20,7 @@ import { passwordFieldsAfter } from '../../../stacks/plan/password-fields.ts';
 import { stackOf } from '../../admission/patterns.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { reportsVolume } from '../../state/volume-index.ts';
 import { holderOf } from '../../state/volume-locations.ts';
@@ -33,7 +32,7 @@ export function checkoutsAfter(
   stack: Stack | undefined,
   { checkout: marks = [], deployedFrom, definition }: StackTarget,
 ): Pick<Stack, 'checkouts' | 'deployedFrom' | 'passwordFields'> {
-  if (clusterLevel(view) < LEVEL_0_5) return {};
+  if (!clusterSupports(view, 'stackOrigins')) return {};
   const checkouts = [...new Set([...marks, ...(stack?.checkouts ?? [])])].slice(0, CHECKOUT_MARKS_MAX);
   const passwordFields = passwordFieldsAfter(stack?.passwordFields, definition?.passwordFields);
   return {
@@ -84,7 +83,7 @@ function originOf(view: StateView, stack: string, earlier?: FormerOrigin): Forme
 
 /** The data outlasts the stack's record, and so must the marks and the origin. `checkout` has run `down`. */
 export function keepCheckouts(view: StateView, stack: string, checkout?: readonly string[]): Action[] {
-  if (clusterLevel(view) < LEVEL_0_5) return [];
+  if (!clusterSupports(view, 'checkouts')) return [];
   const marks = view.get('stack', stack)?.checkouts ?? checkout;
   const origin = originOf(view, stack, leftOrigin(stack, dataOf(view, stack)));
   return recordsOf(view, stack).flatMap((record) => {

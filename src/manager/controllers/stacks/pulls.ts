@@ -4,7 +4,7 @@
  * - Nothing is stored and no lock is held, so no planner, rollback or other deployment ever waits for a pull.
  * - Only a node's own report of a failure stops a deployment. A node that is away or too old reports none.
  */
-import { LEVEL_0_5, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import { isObject } from '../../../base/is-object.ts';
 import { Semaphore } from '../../../base/semaphore.ts';
 import type { NodeId } from '../../../model/ids.ts';
@@ -30,7 +30,7 @@ export async function pullAhead(
   const inFlight = new Semaphore(PULLS_IN_FLIGHT_MAX);
   const ask = async ({ service, request }: ServicePulls, nodeId: NodeId): Promise<PullFailure | null> => {
     const node = view.get('node', nodeId);
-    if (node === undefined || reportedLevel(node) < LEVEL_0_5) return null;
+    if (node === undefined || !nodeSupports(node, 'pullsAhead')) return null;
     const answer = await inFlight
       .run(signal, async () =>
         connectionOf(nodeId)?.call(PULL_METHOD, request, { signal, timeoutMs: PULL_TIMEOUT_MS }),

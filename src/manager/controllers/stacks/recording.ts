@@ -5,7 +5,6 @@
  * - What ran before a deployment is a revision: if the current one does not describe it, it is adopted first.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import { newId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import type { Service } from '../../../model/objects.ts';
@@ -16,7 +15,7 @@ import type { StackFile } from '../../../stacks/plan/file-versions.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { rejectionError } from '../../calls/commit.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import {
   addRevisions,
@@ -71,7 +70,7 @@ export function withRevisions(
     added.push({ number: adoptedAs, cause: 'adopted', note, snapshot: before });
   }
   const last = added[0]?.number ?? current?.number ?? (before.package === undefined ? 0 : adoptedAs);
-  const isForRun = request.isForRun === true && clusterLevel(view) >= LEVEL_0_5;
+  const isForRun = request.isForRun === true && clusterSupports(view, 'runRevisions');
   const isNew =
     actions.length > 0 ||
     (current?.isForRun === true && !isForRun && request.with === undefined) ||

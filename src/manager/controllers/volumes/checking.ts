@@ -1,13 +1,12 @@
 /** Checks backups at their targets, and records the damage (ADR 147). */
 import { counted } from '../../../base/counted.ts';
 import { errorMessage, failedPrecondition, hasCode } from '../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { type BackupCheck, damagedPath, INDEX_REBUILT_NOTE } from '../../../model/volumes/checks.ts';
 import type { ManagedVolume, VolumeBackup } from '../../../model/volumes/objects.ts';
 import type { Reading } from '../../../model/volumes/steps.ts';
 import { volumePath } from '../../../model/volumes/target.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { backupsOf } from '../../state/managed-volumes.ts';
 import { nextEpoch } from './core/adoption.ts';
 import { backupsToCheck, nextPart } from './core/checks.ts';
@@ -58,7 +57,8 @@ async function verifyVolume(run: Run, volume: ManagedVolume): Promise<string[]> 
   const { part = 0, parts = 0 } = failures.length < repositories.length ? share : (volume.check ?? {});
   const outcome = damages.length > 0 ? 'damaged' : failures.length > 0 ? 'failed' : 'intact';
   const check: BackupCheck = { at: run.dependencies.nowMs(), outcome, part, parts };
-  if (clusterLevel(view) >= LEVEL_0_4) await run.change(({ id }) => (id === volume.id ? { check } : {}));
+  if (clusterSupports(view, 'backupChecks'))
+    await run.change(({ id }) => (id === volume.id ? { check } : {}));
   return [...damages, ...failures];
 }
 
@@ -142,7 +142,7 @@ export async function recordDamage(
   // A recovery tries each unmarked backup in turn, and a check may mark some that can be restored.
   if (cause === 'recovery' || !backups?.some(({ verified }) => !verified?.error)) return;
   // An older node would read all data.
-  if (clusterLevel(run.view) < LEVEL_0_4) return;
+  if (!clusterSupports(run.view, 'backupChecks')) return;
   const found = await examine(run, volume, backups, 'none', toNode).catch(() => undefined);
   if (found?.damage) await run.write(() => marks(run, found.lost, found.damage));
 }

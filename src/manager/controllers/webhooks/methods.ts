@@ -23,9 +23,8 @@ import type { StateView } from '../../state/view.ts';
 import { newMessageId, newSecret, testMessage } from './message.ts';
 import { post } from './post.ts';
 import { clusterIdOf, updateWebhook } from './records.ts';
-import { LEVEL_0_5 } from '../../../base/feature-level.ts';
 import type { Alert } from '../../../model/history/event.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 
 const URL_LENGTH_MAX = 2_048;
 
@@ -37,7 +36,7 @@ async function createWebhook(
   const { view, random } = context;
   const secret = newSecret(random);
   const object: Webhook = {
-    ...parseSettings(params, clusterLevel(view) < LEVEL_0_5 ? KINDS_OF_0_3 : alertKinds),
+    ...parseSettings(params, !clusterSupports(view, 'problemAlerts') ? KINDS_OF_0_3 : alertKinds),
     meta: NEW_META,
     secret,
     queue: [],

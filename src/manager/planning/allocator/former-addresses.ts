@@ -4,11 +4,10 @@
  * The network remembers them in between. It does not hold them, but gives them to others only when it has no
  * other address. So a service that never returns costs nothing.
  */
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { attachmentOf, includesAddress } from '../../../model/network/lasting-addresses.ts';
 import type { FormerAddress, Network, Service } from '../../../model/objects.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, updateService } from '../orchestrator/plan-builder.ts';
@@ -20,7 +19,7 @@ const REMEMBERED_MAX = 256;
 
 export function planFormerAddresses(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
-  if (clusterLevel(view) < LEVEL_0_4) return finishPlan(builder);
+  if (!clusterSupports(view, 'lastingAddresses')) return finishPlan(builder);
   const changed = new Map<string, Network>();
   const pools = new Map<string, NetworkPool | undefined>();
   for (const service of eachService(builder, view)) {

@@ -5,13 +5,12 @@
  * update the next task gets .3. Once that task has taken over, .2 is spare, until the next overlap uses it.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { attachmentOf, hasOneAddress, includesAddress } from '../../../model/network/lasting-addresses.ts';
 import type { LastingAddress, NetworkAttachment, Service, Task } from '../../../model/objects.ts';
 import { byCreation } from '../../../model/slots/slot.ts';
 import { isLive, isServing, isStopped } from '../../../model/task-state.ts';
 import { hasStaticAddress } from '../../../model/workload/exclusivity.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { servesAsLast } from '../../state/last-endpoints.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -28,7 +27,7 @@ const RANGE_PER_ADDRESS = 32;
 
 export function planLastingAddresses(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
-  if (clusterLevel(view) < LEVEL_0_4) return finishPlan(builder);
+  if (!clusterSupports(view, 'lastingAddresses')) return finishPlan(builder);
   for (const service of eachService(builder, view)) {
     const { lastingAddresses: before = [], spec, pendingDelete } = service;
     if (pendingDelete || (before.length === 0 && !hasOneAddress(spec))) continue;

@@ -3,7 +3,7 @@
  * Invariants: subnets never overlap, and an allocation never changes. A network that cannot be allocated is retried in
  * every plan, and the reason is passed on to the tasks that wait for it.
  */
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { supports } from '../../../base/feature-level.ts';
 import { defaultClusterSpec, isEncrypted } from '../../../model/defaults.ts';
 import type { Network } from '../../../model/objects.ts';
 import type { NetworkSpec } from '../../../model/spec.ts';
@@ -207,7 +207,7 @@ export function grownSize(view: StateView, network: Network): number | null {
   const { subnet, subnetSize, subnet6, ingress } = network.spec;
   const isGrown =
     view.count('node') >= LARGE_SUBNET_NODES_MIN &&
-    (cluster?.featureLevel ?? 0) >= LEVEL_0_4 &&
+    supports(cluster?.featureLevel ?? 0, 'subnetGrowth') &&
     cluster?.spec.subnetSize === defaultClusterSpec.subnetSize &&
     cluster.spec.defaultAddressPool
       .map(parseBlock)

@@ -1,7 +1,6 @@
 /** Restarts a service after an update of a dependency that has `restart`. */
 import { hash } from 'node:crypto';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { Service } from '../../../model/objects.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec, TaskSpec } from '../../../model/spec.ts';
@@ -96,7 +95,7 @@ export function skipDependants(
   after: Service,
   names: readonly string[] = [],
 ): Service {
-  if (names.length === 0 || clusterLevel(view) < LEVEL_0_4) return after;
+  if (names.length === 0 || !clusterSupports(view, 'skippedDependencies')) return after;
   const isSame =
     before !== undefined && digestOf(before) === digestOf(after) && runSameTasks(before.spec, after.spec);
   return isSame ? after : withDependencyStatus(after, { spared: names });

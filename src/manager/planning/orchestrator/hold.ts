@@ -11,9 +11,8 @@ import {
   withDependencyStatus,
 } from '../../../model/status/dependency-status.ts';
 import { isStoppedService, startsNoTask } from '../../../model/stack/stopped.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { StateView } from '../../state/view.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
 import {
   type TaskEndpointSpec,
@@ -74,14 +73,19 @@ export function skipDependencies(
   skipped: readonly string[] = [],
 ): Service {
   const hold = service.dependencyStatus?.hold;
-  if (hold === undefined || skipped.length === 0 || clusterLevel(view) < LEVEL_0_4) return service;
+  if (hold === undefined || skipped.length === 0 || !clusterSupports(view, 'skippedDependencies'))
+    return service;
   return withHold(service, { ...hold, skipped });
 }
 
 /** `after`, which records it if it undoes a change that was still held. */
 export function withWithdrawal(view: StateView, before: Service, after: Service): Service {
   const released = before.dependencyStatus?.hold?.released;
-  if (released === undefined || !runSameTasks(released, after.spec) || clusterLevel(view) < LEVEL_0_4)
+  if (
+    released === undefined ||
+    !runSameTasks(released, after.spec) ||
+    !clusterSupports(view, 'skippedDependencies')
+  )
     return after;
   return withDependencyStatus(after, { withdrawnVersion: before.specVersion });
 }
@@ -89,7 +93,7 @@ export function withWithdrawal(view: StateView, before: Service, after: Service)
 /** The service without the labels of its released version, if the cluster's level does not have them yet. */
 export function withStorableHold(view: StateView, service: Service): Service {
   const hold = service.dependencyStatus?.hold;
-  if (hold?.released?.labels === undefined || clusterLevel(view) >= LEVEL_0_4) return service;
+  if (hold?.released?.labels === undefined || clusterSupports(view, 'skippedDependencies')) return service;
   const { labels: _labels, ...released } = hold.released;
   return withDependencyStatus(service, { hold: { ...hold, released } });
 }

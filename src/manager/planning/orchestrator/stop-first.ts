@@ -2,7 +2,7 @@
  * Tells when a ready task may stop for a successor that starts after it.
  * Invariant: a task is never kept for a successor that cannot get any further until that task has stopped.
  */
-import { LEVEL_0_3, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { attachesAtCreate, writtenVolumes } from '../../../model/placement/local-volumes.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
@@ -29,7 +29,7 @@ import {
   possibleNode,
 } from '../scheduler/successor-fit.ts';
 import { claimIndex } from '../../state/claim-index.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';
@@ -156,7 +156,7 @@ export function needsPlace({ context }: PlanBuilder, view: StateView, task: Task
   if (state === 'new') return error !== '';
   const node = view.get('node', task.nodeId);
   // An older node attaches the disk while it prepares the task.
-  if (node !== undefined && reportedLevel(node) < LEVEL_0_3 && attachesAtCreate(task.spec)) return true;
+  if (node !== undefined && !nodeSupports(node, 'prepulls') && attachesAtCreate(task.spec)) return true;
   if (state === 'preparing') return hasError(task.status, 'AwaitsSubnet');
   // The error may be older than the room that there is now. A group needs more room than its task.
   if (foundNoNode(task)) return view.derived(sharerIndex).includesTask(task) || !fitsNow(view, task, context);
@@ -213,14 +213,14 @@ export function awaitedPuller(
   const { prepull, serviceId, status } = task;
   if (prepull?.isDone === true || compareTaskStates(status.state, 'assigned') >= 0) return undefined;
   const service = view.get('service', serviceId);
-  if (service === undefined || !isWorthKeeping(view, service, old) || clusterLevel(view) < LEVEL_0_3)
+  if (service === undefined || !isWorthKeeping(view, service, old) || !clusterSupports(view, 'prepulls'))
     return undefined;
   const { context } = builder;
   const draft = draftSuccessor(service, old, context.nowMs);
   const node = possibleNode(view, context, service, draft, [prepull?.nodeId ?? '', home])?.node;
   // A change of any node may change the choice.
   builder.blocked.add(serviceId);
-  return node !== undefined && reportedLevel(node) >= LEVEL_0_3 ? node.id : undefined;
+  return node !== undefined && nodeSupports(node, 'prepulls') ? node.id : undefined;
 }
 
 /** Asks the {@link awaitedPuller}, unless it was asked already. Returns whether there is one. */

@@ -4,7 +4,6 @@
  * - A task that waits keeps its slot, but is not up, so it satisfies no budget or update.
  * - The orchestrators replace every other task of a lost node. recall.ts may take that back.
  */
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { OUTAGE_GRACE_MS } from '../../../model/defaults.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { type ClusterNode, type Service, stateSince, type Task } from '../../../model/objects.ts';
@@ -22,7 +21,7 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import type { Action } from '../../state/actions.ts';
 import { isDue, surelyDueAt } from '../../state/deadline.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { withCompanions } from '../replacement/companions.ts';
@@ -68,7 +67,7 @@ function mark(builder: PlanBuilder, view: StateView, task: Task): void {
 
 function isMarked(view: StateView, task: Task): boolean {
   const graceMs = view.get('service', task.serviceId)?.spec.unreachableGraceMs;
-  return clusterLevel(view) >= LEVEL_0_4 || graceMs !== undefined || isUnreachable(task);
+  return clusterSupports(view, 'outageGrace') || graceMs !== undefined || isUnreachable(task);
 }
 
 function outageOf(
@@ -81,7 +80,7 @@ function outageOf(
   if (node === undefined || !mayOutlastOutage(node) || !hasBegun(task)) return 'given-up';
   const graceMs = graceOf(view, task, node);
   const dueMs = graceMs === 0 ? -Infinity : surelyDueAt(stateSince(node), graceMs, context);
-  if (context.nowMs >= dueMs) return clusterLevel(view) >= LEVEL_0_4 ? 'recallable' : 'given-up';
+  if (context.nowMs >= dueMs) return clusterSupports(view, 'outageGrace') ? 'recallable' : 'given-up';
   wakeBy(builder, dueMs);
   return 'waiting';
 }
@@ -97,10 +96,10 @@ function graceOf(view: StateView, task: Task, node: ClusterNode): number {
   if (isFenced(task.spec)) {
     // Its successor is prepared at once, and waits for the fence. The end of a run may be final.
     const isFinal = task.desiredState === 'complete' || task.spec.restart.condition === 'none';
-    return isFinal && clusterLevel(view) >= LEVEL_0_4 ? OUTAGE_GRACE_MS : 0;
+    return isFinal && clusterSupports(view, 'outageGrace') ? OUTAGE_GRACE_MS : 0;
   }
   const stated = view.get('service', task.serviceId)?.spec.unreachableGraceMs;
-  if (stated !== undefined || clusterLevel(view) < LEVEL_0_4) return stated ?? 0;
+  if (stated !== undefined || !clusterSupports(view, 'outageGrace')) return stated ?? 0;
   // It was recalled although its link flaps, so its stand-in found no node. Nor would the next.
   const isFlapping = !isDue(node.flappedAt ?? -Infinity, OUTAGE_GRACE_MS, stateSince(node));
   if (isFlapping && task.outage === 'over') return OUTAGE_GRACE_MS;

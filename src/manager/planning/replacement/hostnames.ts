@@ -3,7 +3,6 @@
  * under that name.
  */
 import { hash } from 'node:crypto';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { HOSTNAME_LENGTH } from '../../../model/network/endpoint-names.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { networkProvider } from '../../../model/placement/sharing.ts';
@@ -11,7 +10,7 @@ import { placeOf } from '../../../model/slots/slot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 
 type Place = Pick<Task, 'slot' | 'nodeId'>;
@@ -20,7 +19,7 @@ type Place = Pick<Task, 'slot' | 'nodeId'>;
 const ENGINE_SOCKET = /(?:docker|podman)[^/]*\.sock$/;
 
 export function keepsHostnames(view: StateView, { spec }: Service): boolean {
-  return traitsOf(spec).keepsHostname && !isJob(spec) && clusterLevel(view) >= LEVEL_0_4;
+  return traitsOf(spec).keepsHostname && !isJob(spec) && clusterSupports(view, 'hostnames');
 }
 
 /** A program with the engine's socket may take its host name for the start of its container's id. */

@@ -3,7 +3,6 @@
  * Invariant: one task per streak has `beginsCrashLoop`. The count and the window are those of the condition `CrashLoop`.
  * A streak ends with a new spec version, or after a window without a failure.
  */
-import { TASK_ORIGIN_LEVEL } from '../../../base/feature-level.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { reworded } from '../../../model/status/codes.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
@@ -12,7 +11,7 @@ import { FAILURE_WINDOW_MS, REPEATED_FAILURES } from '../../../model/status/serv
 import type { FailureStreak, OriginReason, TaskOrigin } from '../../../model/status/task-origin.ts';
 import { isTerminalState } from '../../../model/task-state.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 
 /** Characters kept of the replaced task's error. */
@@ -41,7 +40,7 @@ export function originOf(
   task: Task,
   reason: OriginReason,
 ): { readonly origin?: TaskOrigin } {
-  if (clusterLevel(view) < TASK_ORIGIN_LEVEL) return {};
+  if (!clusterSupports(view, 'taskOrigins')) return {};
   const origin = { ...reason, taskId: task.id, nodeId: task.nodeId };
   if (task.specVersion !== releasedTemplate(service).specVersion) return { origin };
   if (reason.kind !== 'ended' || findCondition(task, 'Failed') === undefined) {

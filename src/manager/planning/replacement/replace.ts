@@ -29,8 +29,8 @@ import { hasSettled } from './settling.ts';
 import { delayAfter, inheritance } from './successor.ts';
 import { addTask, type TaskRequest } from './task-factory.ts';
 import { asOfSlot, withSpecOf } from './template.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
-import { LEVEL_0_3, LEVEL_0_4, LEVEL_0_5 } from '../../../base/feature-level.ts';
+import { clusterLevel, clusterSupports } from '../../state/feature-levels.ts';
+import { supports } from '../../../base/feature-level.ts';
 
 /** What a stopped task records about its cause. */
 export type StopMarks = Pick<TaskPatch, 'finished' | 'preemptedBy' | 'eviction' | 'evictionCode' | 'kept'>;
@@ -38,8 +38,11 @@ export type StopMarks = Pick<TaskPatch, 'finished' | 'preemptedBy' | 'eviction' 
 /** The marks of an evicted task, as far as the cluster's level stores them. */
 export function evictionMarks(view: StateView, code: EvictionCode, detail = ''): StopMarks {
   const level = clusterLevel(view);
-  if (level < LEVEL_0_3) return {};
-  return { eviction: errorText({ code }, detail), ...(level >= LEVEL_0_5 && { evictionCode: code }) };
+  if (!supports(level, 'evictionCauses')) return {};
+  return {
+    eviction: errorText({ code }, detail),
+    ...(supports(level, 'statusCodes') && { evictionCode: code }),
+  };
 }
 
 /** Asks the task to stop, without a successor. Returns false if a disruption budget holds it. */
@@ -56,7 +59,7 @@ export function stopTask(
   }
   const desiredState = cause === 'removal' ? 'remove' : 'shutdown';
   // Its provider may be recalled, and it then has to be too.
-  const mayReturn = cause === 'sharing' && awaitsNode(task) && clusterLevel(view) >= LEVEL_0_4;
+  const mayReturn = cause === 'sharing' && awaitsNode(task) && clusterSupports(view, 'outageGrace');
   if (marks !== undefined || compareTaskStates(task.desiredState, desiredState) < 0)
     builder.actions.push({
       kind: 'patch-task',

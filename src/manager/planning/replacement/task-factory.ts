@@ -1,5 +1,4 @@
 /** Creates tasks. A new task carries its service's spec, or the previous one while dependencies hold an update. */
-import { LEVEL_0_5, WORKLOADS_LEVEL } from '../../../base/feature-level.ts';
 import { newId, type NodeId, type TaskId } from '../../../model/ids.ts';
 import { STACK_LABEL } from '../../../model/meta.ts';
 import type { RestartHistory, Service, Task, TaskStatus, TaskUpdateMark } from '../../../model/objects.ts';
@@ -11,7 +10,7 @@ import { runningState } from '../../../model/workload/service-mode.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { startsNoTask } from '../../../model/stack/stopped.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { mayMeetClaim } from './claims.ts';
@@ -60,7 +59,7 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
     serviceAnnotations: { name: spec.name, labels: taskLabels(spec, template) },
     spec: template.task,
     specVersion: template.specVersion,
-    ...(revision && clusterLevel(view) >= LEVEL_0_5 ? { revision } : {}),
+    ...(revision && clusterSupports(view, 'keptLogs') ? { revision } : {}),
     endpointSpec: template.endpoint,
     status: initialStatus(service, context.nowMs),
     networks: [],
@@ -70,7 +69,7 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
     desiredState: waits ? 'ready' : runningState(service),
     ...request,
     // The slots of a job start at 0, so its slot 1 has the ordinal 1.
-    ...(spec.mode.kind === 'replicated-job' && clusterLevel(view) >= WORKLOADS_LEVEL && { firstOrdinal: 1 }),
+    ...(spec.mode.kind === 'replicated-job' && clusterSupports(view, 'workloads') && { firstOrdinal: 1 }),
     ...(spec.identity && { firstOrdinal: spec.identity.firstOrdinal ?? 0 }),
   };
 }

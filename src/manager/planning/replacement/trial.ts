@@ -10,8 +10,7 @@ import { isOverdue } from '../../../model/workload/slow-start.ts';
 import type { StateView } from '../../state/view.ts';
 import { hasLastingVolumes } from '../../state/anonymous-volumes.ts';
 import { fitsService } from '../../state/kept-containers.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 
 /** Whether the task shows a fault of its program, and not of its node. */
 export function isBroken(task: Task): boolean {
@@ -43,7 +42,7 @@ function isSound(task: Task): boolean {
 
 /** A working task that an unfinished safe update has yet to replace, unless the update takes over data. */
 export function fallbackTask(view: StateView, service: Service): Task | undefined {
-  if (!mayBeOnTrial(service) || isRollback(service.updateStatus) || clusterLevel(view) < LEVEL_0_4)
+  if (!mayBeOnTrial(service) || isRollback(service.updateStatus) || !clusterSupports(view, 'safeUpdates'))
     return undefined;
   const old = previousTasks(service, view.tasksOfService(service.id));
   return old.some(hasLastingVolumes) ? undefined : old.find(isSound);

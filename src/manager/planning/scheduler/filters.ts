@@ -4,13 +4,7 @@
  * Filters run in the order of {@link filters}; an explanation counts each node under the first one it fails. The
  * filters that Docker Swarm also has keep its messages.
  */
-import {
-  HOST_IPS_LEVEL,
-  SHARING_LEVEL,
-  CLUSTER_IMAGES_LEVEL,
-  ROUTES_LEVEL,
-  reportedLevel,
-} from '../../../base/feature-level.ts';
+import { nodeSupports, reportedLevel } from '../../../base/feature-level.ts';
 import { type Constraint, constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
 import { engineRequirements, unmetRequirement } from '../../../model/placement/engine-requirements.ts';
 import { clusterDigestsOf } from '../../../model/images/reference.ts';
@@ -104,7 +98,7 @@ const podFilter: Filter = {
 const hostIpFilter: Filter = {
   name: 'host-ips',
   prepare: ({ endpointPorts }) =>
-    endpointPorts.some(isBound) ? ({ node }) => reportedLevel(node) >= HOST_IPS_LEVEL : null,
+    endpointPorts.some(isBound) ? ({ node }) => nodeSupports(node, 'hostIps') : null,
   explain: (count) => `swarmd is ${phrases['host-ips']} on ${nodesText(count)}`,
 };
 
@@ -116,7 +110,7 @@ const routesFilter: Filter = {
   prepare: ({ endpointSpec }) =>
     endpointSpec === undefined || unpublishedPorts(endpointSpec).length === 0
       ? null
-      : ({ node }) => reportedLevel(node) >= ROUTES_LEVEL,
+      : ({ node }) => nodeSupports(node, 'routes'),
   explain: (count) => `a route ${phrases.settings} on ${nodesText(count)}`,
   describe: () => tooOldFor('a route'),
 };
@@ -175,8 +169,7 @@ const engineRuntimeFilter: Filter = {
 /** An older worker would ignore `shares` and start the task with namespaces and volumes of its own. */
 const sharingFilter: Filter = {
   name: 'sharing',
-  prepare: ({ spec }) =>
-    spec.shares === undefined ? null : ({ node }) => reportedLevel(node) >= SHARING_LEVEL,
+  prepare: ({ spec }) => (spec.shares === undefined ? null : ({ node }) => nodeSupports(node, 'sharing')),
   explain: (count) => `swarmd is ${phrases.sharing} on ${nodesText(count)}`,
 };
 
@@ -184,7 +177,7 @@ const sharingFilter: Filter = {
 const clusterImageFilter: Filter = {
   name: 'cluster-images',
   prepare: ({ spec }) =>
-    clusterDigestsOf(spec).length > 0 ? ({ node }) => reportedLevel(node) >= CLUSTER_IMAGES_LEVEL : null,
+    clusterDigestsOf(spec).length > 0 ? ({ node }) => nodeSupports(node, 'clusterImages') : null,
   explain: (count) => `swarmd is ${phrases['cluster-images']} on ${nodesText(count)}`,
 };
 

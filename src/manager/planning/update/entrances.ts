@@ -3,12 +3,11 @@
  * Invariant: the record follows the service's spec for as long as the task suits that, and then stays.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { Entrances } from '../../../model/network/entrances.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
 import { hasEnded, isDesired } from '../../../model/task-state.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { fitsService } from '../../state/kept-containers.ts';
 import { emptyPlan, type Plan, type PlanContext } from '../../state/planner.ts';
 import { entrancesOf, keepsTargets } from '../../state/task-entrances.ts';
@@ -16,7 +15,7 @@ import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, patchTask } from '../orchestrator/plan-builder.ts';
 
 export function planEntrances(view: StateView, context: PlanContext): Plan {
-  if (clusterLevel(view) < LEVEL_0_4) return emptyPlan;
+  if (!clusterSupports(view, 'safeUpdates')) return emptyPlan;
   const builder = newPlanBuilder(context);
   for (const service of eachService(builder, view)) {
     if (service.pendingDelete || !keepsTargets(service.spec)) continue;

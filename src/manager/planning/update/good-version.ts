@@ -10,8 +10,7 @@ import { stopTask } from '../replacement/replace.ts';
 import type { Census } from './census.ts';
 import { dirtyCheck } from './dirty.ts';
 import { hasLastingVolumes } from '../../state/anonymous-volumes.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { isBroken } from '../replacement/trial.ts';
 
 /**
@@ -22,7 +21,7 @@ export function undoesFailure({ view, service, slots, isDirty }: Census): boolea
   const { previousSpec } = service;
   if (!updatePolicy(service).undoesFailure || previousSpec === undefined) return false;
   // Anyone can set the label, but older managers do not know the marks of such an update.
-  if (clusterLevel(view) < LEVEL_0_4) return false;
+  if (!clusterSupports(view, 'safeUpdates')) return false;
   const isPrevious = (task: Task): boolean => isDirty(task) && isSameProgram(task.spec, previousSpec.task);
   // Only a task with a container knows of the image's volumes, so one speaks for all.
   if (slots.some(({ tasks }) => tasks.filter(isPrevious).some(hasLastingVolumes))) return false;

@@ -6,14 +6,14 @@
  */
 import { compact } from '../../../base/compact.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { containerNamed, mapContainers, containersOf } from '../../../model/pod.ts';
 import type { ContainerSpec, TaskSpec } from '../../../model/spec.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
 import { isDesired } from '../../../model/task-state.ts';
 import { FIRST_IMAGE_LABEL, awaitsImage } from '../../../model/workload/run-labels.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -58,9 +58,11 @@ export function replacedPodWarnings(view: StateView, next: Service): string[] {
 
 /** Who is too old to change the task in place; null if nobody is. */
 function awaitedUpgrade(view: StateView, { nodeId, finished }: Task): string | null {
-  if (clusterLevel(view) < LEVEL_0_4) return 'all managers';
+  if (!clusterSupports(view, 'kubernetesWrites')) return 'all managers';
   const node = view.get('node', nodeId);
-  return finished === true || (node !== undefined && reportedLevel(node) >= LEVEL_0_4) ? null : 'its node';
+  return finished === true || (node !== undefined && nodeSupports(node, 'kubernetesWrites'))
+    ? null
+    : 'its node';
 }
 
 function changedSpec(view: StateView, service: Service, task: Task): TaskSpec {

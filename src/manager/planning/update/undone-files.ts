@@ -1,5 +1,4 @@
 /** What a rollback does about the committed files in written directories (ADR 100). */
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { allMounts } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -15,7 +14,7 @@ import {
   withVolumes,
 } from '../../../model/stack/sent-files.ts';
 import { stackOfBind } from '../../../model/volumes/directories.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 
 const statedVolumes = (spec: ServiceSpec): string[] => [...sentVersions(spec).keys()];
@@ -44,7 +43,7 @@ export function withMarkedVolumes(
   definition: StackDefinition,
   isRollback: boolean,
 ): StackDefinition {
-  if (clusterLevel(view) < LEVEL_0_4) return definition;
+  if (!clusterSupports(view, 'anonymousVolumes')) return definition;
   // A service that binds a parent directory mounts the volume too, but leaves its files to others.
   const marked = new Set(definition.services.flatMap(isRollback ? markedVolumes : statedVolumes));
   const services = definition.services.map((spec) => {

@@ -4,7 +4,6 @@
  * If a new constraint sends the slot away, the record follows only once that change has succeeded. Until
  * then, undoing the change brings the slot back to its data.
  */
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { NodeId, VolumeId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import {
@@ -34,7 +33,7 @@ import {
   lastMoveAt,
 } from '../../state/anonymous-volumes.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { type Plan, type PlanContext, type PlanTime, servicesOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { holderOf, isDeleted, placedAt } from '../../state/volume-locations.ts';
@@ -52,7 +51,7 @@ const GENERATIONS_MAX = 100;
 
 export function planAnonymousRecords(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
-  for (const service of clusterLevel(view) >= LEVEL_0_4 ? servicesOf(view, context) : []) {
+  for (const service of clusterSupports(view, 'anonymousVolumes') ? servicesOf(view, context) : []) {
     const { id, spec, pendingDelete } = service;
     if (pendingDelete || !traitsOf(spec).keepsAnonymousVolumes) continue;
     builder.subject = id;

@@ -1,5 +1,5 @@
 /** Decides whether a node can take a group of volumes with all their users, and chooses one that can. */
-import { LEVEL_0_3, reportedLevel } from '../../../base/feature-level.ts';
+import { nodeSupports } from '../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
@@ -48,7 +48,7 @@ function tieOf(view: StateView, { nodeId, users }: VolumeGroup): string | null {
   const source = view.get('node', nodeId);
   if (source === undefined) return null;
   const { hostname } = source.description;
-  if (!isLost(source) && reportedLevel(source) < LEVEL_0_3) return tooOld(source);
+  if (!isLost(source) && !nodeSupports(source, 'managedVolumes')) return tooOld(source);
   for (const { service } of users) {
     const { spec } = service;
     const path = isPinnedToRemoved(view, spec) ? undefined : immovablePath(spec);
@@ -233,7 +233,7 @@ export function destinationRefusal(
   if (node.status.state !== 'ready') return `${subject} is ${node.status.state}`;
   if (!info.takesTasks && !isInPlace)
     return `${subject} has the availability ${node.spec.availability}, so it takes no tasks`;
-  if (reportedLevel(node) < LEVEL_0_3) return tooOld(node);
+  if (!nodeSupports(node, 'managedVolumes')) return tooOld(node);
   const newer = isInPlace ? null : newerCopyOn(view, group, node);
   if (newer !== null) return newer;
   const taken = takenName(view, group, node);

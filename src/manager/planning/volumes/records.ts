@@ -57,9 +57,8 @@ import { namesVolume, openOperationOf } from '../../state/managed-volumes.ts';
 import { possibleRivals } from '../../state/volume-doubts.ts';
 import { isInDoubt } from '../../state/volume-holds.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
-import { LEVEL_0_3, LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { requiredOf } from '../../../model/placement/requirements.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { hostnameOf } from '../../state/hostname.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { anonymousPrefix } from '../../../model/stack/project.ts';
@@ -261,7 +260,8 @@ function needsRecords({ spec }: Pick<Service, 'spec'>): boolean {
 
 /** New records for a service that is being removed, and of whose data only its tasks tell. */
 function leftovers(view: StateView, service: Service): VolumeLocation[] {
-  if (!service.pendingDelete || needsRecords(service) || clusterLevel(view) < LEVEL_0_4) return [];
+  if (!service.pendingDelete || needsRecords(service) || !clusterSupports(view, 'anonymousVolumes'))
+    return [];
   if (view.byName('service', service.spec.name)?.pendingDelete === false) return [];
   return [...view.tasksOfService(service.id)].filter(hasRun).flatMap((task) => {
     const node = view.get('node', task.nodeId);
@@ -438,7 +438,7 @@ export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRem
   const actions: Action[] = [];
   const left: VolumeLocation[] = [];
   const { hostname, volumes } = node.description;
-  const loss = leftAt(view, node) ?? (clusterLevel(view) >= LEVEL_0_3 && { lostIndex: view.index + 1 });
+  const loss = leftAt(view, node) ?? (clusterSupports(view, 'joinOrder') && { lostIndex: view.index + 1 });
   const machine = { engineId: volumes?.engineId ?? '', ...loss };
   for (const record of view.all('volume')) {
     if (record.nodeId !== node.id || record.removedFrom !== undefined) continue;

@@ -4,13 +4,12 @@
  * the same idempotency key adds none.
  */
 import { isRollback } from '../../../model/objects.ts';
-import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
 import { randomBase36 } from '../../../base/random.ts';
 import { type Caller, clusterCaller, type OwnName } from '../../../model/access/caller.ts';
 import { AUDIT_NAME_MAX, type AuditEntry, auditCaller, clip } from '../../../model/audit/record.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { Action, Proposer } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { type Difference, differenceOf } from './difference.ts';
 import { recordAction } from './records.ts';
@@ -20,7 +19,7 @@ const ID_LENGTH = 12;
 
 /** Whether the cluster's feature level has the audit log. */
 export function isAuditing(view: StateView): boolean {
-  return clusterLevel(view) >= ACCESS_LEVEL;
+  return clusterSupports(view, 'access');
 }
 
 /** The host name of a node, or else its id. */

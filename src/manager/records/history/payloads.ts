@@ -6,7 +6,7 @@
 import { constants, crc32, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { Packr } from 'msgpackr';
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { supports } from '../../../base/feature-level.ts';
 import type { HistoryEvent } from '../../../model/history/event.ts';
 import { type Task, tableNames } from '../../../model/objects.ts';
 import { exactJson, readJson } from '../../state/exact-json.ts';
@@ -155,7 +155,10 @@ export function encodeEvents(events: readonly HistoryEvent[], level: number): Ui
   const hashes = Buffer.alloc(4 + 4 * subjects.length);
   hashes.writeUInt32BE(subjects.length);
   for (const [at, subject] of subjects.entries()) hashes.writeUInt32BE(crc32(subject), 4 + 4 * at);
-  return Buffer.concat([hashes, pack(level < LEVEL_0_3 ? events : toRows(events), level).bytes]);
+  return Buffer.concat([
+    hashes,
+    pack(supports(level, 'packedRecords') ? toRows(events) : events, level).bytes,
+  ]);
 }
 
 /** The events of a payload; none, without decoding them, if none can be about one of `subjects`. */

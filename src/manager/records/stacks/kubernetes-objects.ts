@@ -6,7 +6,6 @@ import { hash } from 'node:crypto';
 import { compact } from '../../../base/compact.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { helmReleaseOf, podTemplateOf, valueAt } from '../../../model/kubernetes/document.ts';
 import {
   type Counters,
@@ -22,7 +21,7 @@ import { NEW_META } from '../../../model/meta.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ObjectPart } from '../../../model/stack/objects.ts';
 import type { Action } from '../../state/actions.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterSupports } from '../../state/feature-levels.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import { lowersStandard } from '../../state/pod-security.ts';
 import type { StateView } from '../../state/view.ts';
@@ -205,7 +204,7 @@ function templatesOf(
       ),
     }),
     ...(same &&
-      clusterLevel(view) >= LEVEL_0_4 && {
+      clusterSupports(view, 'kubernetesWrites') && {
         firstRevision: same.firstRevision ?? same.revision,
         createdAt: same.createdAt,
       }),

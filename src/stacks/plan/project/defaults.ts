@@ -3,7 +3,7 @@
  * Invariant: the spec of a service that was deployed without them does not change.
  */
 import { asksForNodes, replicasOf } from '../../../model/placement/spreading.ts';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { supports } from '../../../base/feature-level.ts';
 import type { ClusterNode } from '../../../model/objects.ts';
 import { hostPaths } from '../../../model/placement/host-paths.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
@@ -27,7 +27,7 @@ export function withNewDefaults(
   facts: ProjectFacts,
   level: number,
 ): ServiceSpec[] {
-  if (level < LEVEL_0_4) return services.map(withoutSafeUpdate);
+  if (!supports(level, 'safeUpdates')) return services.map(withoutSafeUpdate);
   const deployed = new Map(facts.deployed.map(({ spec }) => [spec.name, spec]));
   const providers = new Set(
     [...services, ...(facts.inactive ?? [])].flatMap(({ task }) => providerNames(task)),

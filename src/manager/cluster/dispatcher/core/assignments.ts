@@ -56,7 +56,7 @@ import { managerNodes } from './manager-nodes.ts';
 import type { TaskWithVolumes } from '../../../../model/placement/local-volumes.ts';
 import { existingVolumes } from '../../../state/volume-index.ts';
 import { prepullsOf } from '../../../state/prepulls.ts';
-import { LEVEL_0_3, reportedLevel } from '../../../../base/feature-level.ts';
+import { nodeSupports } from '../../../../base/feature-level.ts';
 import { reachIndex } from '../../../state/reach-index.ts';
 import { ownerRecordOf } from './reach-records.ts';
 import { servesWhileStarting } from './starting-endpoints.ts';
@@ -373,7 +373,7 @@ export function ownSet(view: StateView, node: ClusterNode): AssignmentItem[] {
     if (isDispatchable(view, task))
       items.push({ kind: 'task', id: task.id, value: assignedTask(view, task) });
   }
-  if (reportedLevel(node) >= LEVEL_0_3)
+  if (nodeSupports(node, 'peerRecords'))
     for (const task of prepullsOf(view, node.id)) items.push({ kind: 'prepull', id: task.id, value: task });
   return items;
 }

@@ -1,5 +1,5 @@
 /** What the dispatcher derives from the number of nodes (ADR 83). */
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { supports } from '../../../../base/feature-level.ts';
 import { defaultClusterSpec } from '../../../../model/defaults.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import { HEARTBEAT_STEPS, heartbeatMsOf } from '../../../../model/session/lease.ts';
@@ -59,7 +59,7 @@ const STEP_KEPT_SHARE = 0.9;
  */
 export function planHeartbeat(view: StateView, steps = HEARTBEAT_STEPS): Action[] {
   const [cluster] = view.all('cluster');
-  if (cluster === undefined || levelOf(cluster) < LEVEL_0_4) return [];
+  if (cluster === undefined || !supports(levelOf(cluster), 'scaledHeartbeats')) return [];
   const currentMs = cluster.sizedHeartbeatMs ?? defaultClusterSpec.heartbeatMs;
   const step = steps.findLast(
     ({ nodes, heartbeatMs }) =>

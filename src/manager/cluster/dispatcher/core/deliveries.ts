@@ -5,7 +5,7 @@
  * - A flush visits only the nodes that a change concerns.
  */
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import { LEVEL_0_5, reportedLevel } from '../../../../base/feature-level.ts';
+import { nodeSupports } from '../../../../base/feature-level.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../../model/objects.ts';
 import { Inventory } from '../../../../model/session/inventory.ts';
@@ -192,7 +192,7 @@ export class Deliveries {
     if (deepEqual(access, this.#access)) return;
     this.#access = access;
     for (const node of view.all('node'))
-      for (const { networkId } of reportedLevel(node) < LEVEL_0_5 ? [] : node.attachments)
+      for (const { networkId } of !nodeSupports(node, 'routerInside') ? [] : node.attachments)
         markNetwork(this.#sink, view, node.id, networkId);
   }
 

@@ -1,5 +1,5 @@
 /** What the state keeps of a node's engine while that does not answer. */
-import { LEVEL_0_4, LEVEL_0_5 } from '../../../../base/feature-level.ts';
+import { supports } from '../../../../base/feature-level.ts';
 import type { NodeDescription, NodeVolumes } from '../../../../model/objects.ts';
 import { conditionFor } from '../../../../model/status/condition-for.ts';
 import type { NodeCondition } from '../../../../model/status/node-conditions.ts';
@@ -12,14 +12,14 @@ export function nextDescription(
   // A description without the engine would end the node's containers, only because the engine is slow.
   if (reported.isEnginePending === true && stored.runtimes.includes('docker')) return stored;
   // An older manager would show the stale names to callers who may not see them.
-  const volumes = level >= LEVEL_0_4 && nextVolumes(stored.volumes, reported.volumes);
+  const volumes = supports(level, 'nodeReports') && nextVolumes(stored.volumes, reported.volumes);
   const next = { ...reported, ...(volumes && { volumes }) };
-  if (level < LEVEL_0_4) delete next.slowness;
-  if (level < LEVEL_0_5) delete next.warningCodes;
-  if (level < LEVEL_0_5) delete next.isWaitingForRoom;
+  if (!supports(level, 'nodeReports')) delete next.slowness;
+  if (!supports(level, 'statusCodes')) delete next.warningCodes;
+  if (!supports(level, 'diskUsers')) delete next.isWaitingForRoom;
   if (next.conditions !== undefined)
     next.conditions = next.conditions.flatMap((one) => nextCondition(one, level));
-  if (level < LEVEL_0_5 && next.volumes?.lost !== undefined) {
+  if (!supports(level, 'lostDirectories') && next.volumes?.lost !== undefined) {
     const { lost: _unknown, ...rest } = next.volumes;
     next.volumes = rest;
   }
@@ -48,6 +48,6 @@ function nextVolumes(stored?: NodeVolumes, reported?: NodeVolumes): NodeVolumes 
 function nextCondition(reported: NodeCondition, level: number): NodeCondition | [] {
   const { type, reason, message, disk } = reported;
   // It would also keep new tasks away for a data disk. The warning remains.
-  if (level < LEVEL_0_5 && disk === 'task-data') return [];
-  return level < LEVEL_0_5 ? { type, reason, message } : conditionFor(reported);
+  if (!supports(level, 'diskUsers') && disk === 'task-data') return [];
+  return supports(level, 'diskUsers') ? conditionFor(reported) : { type, reason, message };
 }

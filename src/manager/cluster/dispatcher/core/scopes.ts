@@ -5,7 +5,7 @@
  * record's networks that these common scopes reveal.
  * Invariant: a record's scopes and a node's scopes are functions of the state.
  */
-import { SCHEDULING_LEVEL, reportedLevel } from '../../../../base/feature-level.ts';
+import { nodeSupports } from '../../../../base/feature-level.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../../model/ids.ts';
 import { allPorts } from '../../../../model/network/port-addresses.ts';
 import type { ClusterNode, Service, Task } from '../../../../model/objects.ts';
@@ -140,7 +140,7 @@ export function peerPublications(view: StateView, node: ClusterNode, peer: PeerR
 
 /** The host's DNS listener answers for the whole cluster, and an older node does not say whether it has one. */
 function needsAll(node: ClusterNode): boolean {
-  return node.description.servesHostDns === true || reportedLevel(node) < SCHEDULING_LEVEL;
+  return node.description.servesHostDns === true || !nodeSupports(node, 'scheduling');
 }
 
 /** @param takesPeers false for a node that gets its peers inside its networks. */

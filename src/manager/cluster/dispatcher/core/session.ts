@@ -7,7 +7,7 @@ import type { StateView } from '../../../state/view.ts';
 import type { Part } from './parts.ts';
 import type { Silence } from './grace-period.ts';
 import { fileChanges, sentFiles, type SentFiles } from './assignments.ts';
-import { LEVEL_0_4, WORKLOADS_LEVEL } from '../../../../base/feature-level.ts';
+import { supports } from '../../../../base/feature-level.ts';
 import { withOlderRoutes } from '../../../../compat/dispatcher/routes.ts';
 
 const ownKinds = ['network', 'task', 'prepull', 'router', 'routedService', 'certificate'] as const;
@@ -64,8 +64,10 @@ export function convertedFor(
   { nodeId, takesPeers, level }: Pick<Session, 'nodeId' | 'takesPeers' | 'level'>,
   list: AssignmentMessage[],
 ): AssignmentMessage[] {
-  const routed = level >= LEVEL_0_4 ? list : list.map((message) => withOlderRoutes(message, level));
-  const known = level >= WORKLOADS_LEVEL ? routed : routed.map(withoutMembers);
+  const routed = supports(level, 'routerSettings')
+    ? list
+    : list.map((message) => withOlderRoutes(message, level));
+  const known = supports(level, 'workloads') ? routed : routed.map(withoutMembers);
   return takesPeers ? known : known.map((message) => withPeersInside(view, nodeId, message));
 }
 

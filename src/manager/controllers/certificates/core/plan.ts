@@ -7,12 +7,11 @@
  *    far ahead are void.
  */
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import { LEVEL_0_5 } from '../../../../base/feature-level.ts';
 import { refuse } from '../../../../base/result.ts';
 import { NEW_META } from '../../../../model/meta.ts';
 import type { HostCertificate, IssuedCertificate } from '../../../../model/routes/certificate.ts';
 import type { AcmeConfig } from '../../../../model/routes/settings.ts';
-import { clusterLevel } from '../../../state/feature-levels.ts';
+import { clusterSupports } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import { type ChoiceFacts, choose, endOf, isValid, type Moment } from './choice.ts';
 import type { HostClaim } from './claims.ts';
@@ -56,7 +55,8 @@ export interface HostFacts extends ChoiceFacts {
 export function planHost(view: StateView, facts: HostFacts, nowMs: number, steadyMs = nowMs): HostStep {
   const at = { nowMs, steadyMs };
   const step = planSource(view, facts, at);
-  if (step.kind === 'delete' || facts.claims.length === 0 || clusterLevel(view) < LEVEL_0_5) return step;
+  if (step.kind === 'delete' || facts.claims.length === 0 || !clusterSupports(view, 'certificateChoice'))
+    return step;
   if ('object' in step) return { ...step, object: choose(view, step.object, facts, at).object };
   const stored = view.get('certificate', facts.host) ?? { id: facts.host, meta: NEW_META };
   const { object, wakeAt } = choose(view, stored, facts, at);
@@ -114,7 +114,7 @@ function planOrder(
   const orderAt = Math.max(dueAt, failure === undefined ? 0 : retryTime(failure, nowMs));
   if (orderAt <= nowMs) return { kind: 'order', wakeAt };
   const wait = { kind: 'wait', wakeAt: Math.min(wakeAt, orderAt), ...watched } as const;
-  if (failure === undefined || clusterLevel(view) < LEVEL_0_5) return wait;
+  if (failure === undefined || !clusterSupports(view, 'certificateChoice')) return wait;
   const sighted = sighting === undefined ? failure : withSighting(failure, sighting, nowMs);
   return sighted === failure
     ? { ...wait, watchesName: true }
@@ -147,7 +147,8 @@ function planOwn(view: StateView, object: HostCertificate, claim: HostClaim, at:
   const { certificate, host } = claim.route;
   const own = certificate?.kind === 'secret' ? ownCertificate(view, certificate, host) : undefined;
   const period = own?.ok === true ? own.value : undefined;
-  const needsLastResort = period !== undefined && !isValid(period, at) && clusterLevel(view) >= LEVEL_0_5;
+  const needsLastResort =
+    period !== undefined && !isValid(period, at) && clusterSupports(view, 'certificateChoice');
   const replaceAt = needsLastResort ? replacementTime(object.issued, at) : Infinity;
   if (replaceAt <= at.nowMs) return { kind: 'issue', object };
   const warning = planWarning(object, period, [claim], at.nowMs);

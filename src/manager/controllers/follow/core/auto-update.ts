@@ -1,5 +1,5 @@
 /** Decides who asks a registry about a tag, and what its answer means for a service. */
-import { LOOKUP_LEVEL, reportedLevel } from '../../../../base/feature-level.ts';
+import { nodeSupports } from '../../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../../base/result.ts';
 import {
   pinnedDigestOf,
@@ -37,7 +37,7 @@ export function lookupNodes(
   );
   const rank = (node: ClusterNode): number => (node.manager !== undefined ? 0 : hosts.has(node.id) ? 1 : 2);
   return [...view.all('node')]
-    .filter((node) => node.description.engineVersion !== '' && reportedLevel(node) >= LOOKUP_LEVEL)
+    .filter((node) => node.description.engineVersion !== '' && nodeSupports(node, 'imageLookups'))
     .filter((node) => !hasCredentials || rank(node) < 2)
     .sort((a, b) => rank(a) - rank(b) || (a.id < b.id ? -1 : 1))
     .map(({ id }) => id);

@@ -1,6 +1,6 @@
 /** Decides what a followed repository's latest commit means for its stack, and reports how the two differ. */
 import { hash } from 'node:crypto';
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { supports } from '../../../../base/feature-level.ts';
 import { FAILURES_FOR_ALERT } from '../../../../model/follow/attempt.ts';
 import { withoutAutoUpdates } from '../../../../model/follow/auto-update.ts';
 import {
@@ -37,7 +37,7 @@ export function counted(
   mode: SyncMode,
   level: number,
 ): SourceProblem {
-  if (problem.commit !== '' || level < LEVEL_0_4) return problem;
+  if (problem.commit !== '' || !supports(level, 'followedProjects')) return problem;
   const failedPolls = (former?.failedPolls ?? 0) + Number(mode === 'poll');
   return { ...problem, failedPolls: Math.min(failedPolls, FAILURES_FOR_ALERT) };
 }

@@ -3,7 +3,7 @@
  * Invariant: the result never depends on a file or a variable of the host.
  */
 import { SwarmdError } from '../../../../base/errors.ts';
-import { LEVEL_0_3, SUPPORTED_FEATURE_LEVEL } from '../../../../base/feature-level.ts';
+import { SUPPORTED_FEATURE_LEVEL, supports } from '../../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../../base/result.ts';
 import type { LoadedStack, ProjectOutcome } from '../../../calls/repositories.ts';
 import { COMMIT_VARIABLE, type SourceProblem } from '../../../../model/follow/source.ts';
@@ -87,7 +87,7 @@ async function load(
     const valueWarnings = shortened(use.warnings(stack, project, plan));
     return valueWarnings.length === 0 ? {} : { valueWarnings };
   };
-  if (manifests?.format === 'kubernetes' && level >= LEVEL_0_3) {
+  if (manifests?.format === 'kubernetes' && supports(level, 'kubernetesObjects')) {
     const given = givenManifests(manifests.documents, input.sources);
     return { definition: null, manifests: given, warnings: [], ...unusedBy() };
   }

@@ -1,11 +1,10 @@
 /** Plans the writes to nodes from which events derive: an election, and a fault that outlasts a flap. */
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import { hasJustReturned, isFlapping } from '../../../../model/status/node-status.ts';
 import { type Election, EPISODE_MS } from '../../../../model/status/slowness.ts';
 import type { RaftStatus } from '../../../../raft/types.ts';
 import type { Action } from '../../../state/actions.ts';
-import { clusterLevel } from '../../../state/feature-levels.ts';
+import { clusterSupports } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import { managerNodes } from '../../../cluster/dispatcher/core/manager-nodes.ts';
 
@@ -27,7 +26,7 @@ export function planElection(
   const nodeOf = (id: number): ClusterNode | undefined =>
     managers.find(({ manager }) => manager?.raftId === id);
   const node = nodeOf(memberId);
-  if (node === undefined || succession === undefined || clusterLevel(view) < LEVEL_0_4) return [];
+  if (node === undefined || succession === undefined || !clusterSupports(view, 'electionNotes')) return [];
   const last = node.election;
   if (last?.term === term) return [];
   const earlier = last !== undefined && nowMs - last.at < EPISODE_MS ? last.count : 0;

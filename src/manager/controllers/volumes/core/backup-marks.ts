@@ -1,7 +1,7 @@
 /** What a backup's record says about how it was made. Retention and restores read it. */
-import { LEVEL_0_4, reportedLevel } from '../../../../base/feature-level.ts';
+import { nodeSupports } from '../../../../base/feature-level.ts';
 import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../model/volumes/objects.ts';
-import { clusterLevel } from '../../../state/feature-levels.ts';
+import { clusterSupports } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import { awaitsDefault, usesDefaultKeep, ownBackup } from '../../../state/volume-policy.ts';
 import { unsavedImportAt } from './restored.ts';
@@ -15,7 +15,7 @@ export function excludedPaths(view: StateView, volume: ManagedVolume): readonly 
 
 function canExclude(view: StateView, { nodeId }: ManagedVolume): boolean {
   const node = view.get('node', nodeId);
-  return node !== undefined && reportedLevel(node) >= LEVEL_0_4;
+  return node !== undefined && nodeSupports(node, 'backupOptions');
 }
 
 export function backupMarks(
@@ -23,7 +23,7 @@ export function backupMarks(
   { cause, target, partOf }: VolumeOperation,
   volume: ManagedVolume,
 ): Pick<VolumeBackup, 'isManual' | 'isFinal' | 'followsImport' | 'hasDefaultKeep' | 'excluded'> {
-  if (clusterLevel(view) < LEVEL_0_4) return {};
+  if (!clusterSupports(view, 'backupOptions')) return {};
   const excluded = canExclude(view, volume) ? excludedPaths(view, volume) : [];
   return {
     ...(cause === 'user' && { isManual: true }),

@@ -1,5 +1,5 @@
 /** The scheduled checks, which read a part of a volume's backups every day (ADR 147). */
-import { LEVEL_0_4, reportedLevel } from '../../../../base/feature-level.ts';
+import { reportedLevel, supports } from '../../../../base/feature-level.ts';
 import { isDatedAhead } from '../../../../base/steady-time.ts';
 import type { BackupCheck } from '../../../../model/volumes/checks.ts';
 import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
@@ -23,7 +23,7 @@ export function backupsToCheck(view: StateView, { id }: ManagedVolume): VolumeBa
 export function checkDueAt(view: StateView, volume: ManagedVolume, nowMs: number): number {
   const node = view.get('node', volume.nodeId);
   if (volume.removed || volume.isUnconfirmed || node === undefined || isLost(node)) return Infinity;
-  if (Math.min(clusterLevel(view), reportedLevel(node)) < LEVEL_0_4) return Infinity;
+  if (!supports(Math.min(clusterLevel(view), reportedLevel(node)), 'backupChecks')) return Infinity;
   if (backupsToCheck(view, volume).length === 0) return Infinity;
   const times = [volume.meta.createdAt, volume.check?.at ?? 0, volume.failures.verify?.at ?? 0];
   return Math.max(...times.filter((at) => !isDatedAhead(at, nowMs))) + CHECK_INTERVAL_MS;

@@ -1,5 +1,4 @@
 /** Keeps a volume that was emptied, refilled, or deleted and created again, from displacing its copies and backups. */
-import { LEVEL_0_5 } from '../../../../base/feature-level.ts';
 import {
   hasBackupsAfterLoss,
   type ManagedVolume,
@@ -7,7 +6,7 @@ import {
   type VolumeBackup,
 } from '../../../../model/volumes/objects.ts';
 import type { Captured } from '../../../../model/volumes/steps.ts';
-import { clusterLevel } from '../../../state/feature-levels.ts';
+import { clusterSupports } from '../../../state/feature-levels.ts';
 import { backupsOf, lastGoodBackup } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { isProtected } from './adoption.ts';
@@ -27,7 +26,7 @@ export function afterCapture(
 ): Pick<ManagedVolume, 'content' | 'keptBackup' | 'refill'> {
   const { id, content: known, copies, isRewritten, refill: last } = volume;
   const before = known?.files;
-  const digest = clusterLevel(view) >= LEVEL_0_5 ? files?.digest : undefined;
+  const digest = clusterSupports(view, 'fileDigests') ? files?.digest : undefined;
   // A fresh clone of a bound directory has new files with the same contents.
   const isSame = digest !== undefined && digest === before?.digest;
   const haveLasted = files && before && (isSame || files.oldestAt <= before.newestAt);

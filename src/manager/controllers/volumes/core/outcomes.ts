@@ -36,8 +36,7 @@ import { confirmed, possibleRivals } from '../../../state/volume-doubts.ts';
 import { compact } from '../../../../base/compact.ts';
 import type { Placed } from '../../../../model/volumes/steps.ts';
 import { currentHolder } from '../../../state/volume-index.ts';
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
-import { clusterLevel } from '../../../state/feature-levels.ts';
+import { clusterSupports } from '../../../state/feature-levels.ts';
 import { isHome } from '../../../../model/volumes/directories.ts';
 import { imported, planSavingChoice, restoredFrom } from './restored.ts';
 
@@ -161,7 +160,7 @@ export function planFailure(
   const isOvertaken = mayHaveActivated(view, operation) && !fault.isUntouched && !isStale(view, operation);
   const isEarly =
     operation.capture.mode === 'stop' && operation.heldSince === undefined && !fault.isCancelled;
-  const isTooBusy = fault.isPauseTooShort && clusterLevel(view) >= LEVEL_0_4;
+  const isTooBusy = fault.isPauseTooShort && clusterSupports(view, 'backupChecks');
   const facts = {
     ...(isEarly && { isEarly }),
     ...(isTooBusy && { exceededPauseMs: operation.capture.maxPauseMs }),

@@ -1,7 +1,7 @@
 /** Tells a node which of a step's volumes are paths of its own machine. */
 import { compact } from '../../../../base/compact.ts';
 import { failedPrecondition } from '../../../../base/errors.ts';
-import { LEVEL_0_4, reportedLevel } from '../../../../base/feature-level.ts';
+import { nodeSupports } from '../../../../base/feature-level.ts';
 import { isHome, isOfSystem, pathOn } from '../../../../model/volumes/directories.ts';
 import type { VolumeRef } from '../../../../model/volumes/steps.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -18,7 +18,7 @@ interface Naming {
 function withPath(view: StateView, nodeId: string, ref: VolumeRef): VolumeRef {
   const [node, directory] = [view.get('node', nodeId), view.get('managedVolume', ref.id)?.directory];
   if (node === undefined || directory === undefined || !isHome(directory.home, node)) return ref;
-  if (reportedLevel(node) < LEVEL_0_4)
+  if (!nodeSupports(node, 'backupOptions'))
     throw failedPrecondition('upgrade swarmd there to work on its directories');
   const targets = [...view.all('backupTarget')].map(({ url }) => url).filter((url) => url.startsWith('/'));
   return {

@@ -1,6 +1,6 @@
 /** What the volume controller's cores share: lookups, and writes that check versions. */
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import { LEVEL_0_3, reportedLevel } from '../../../../base/feature-level.ts';
+import { nodeSupports } from '../../../../base/feature-level.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import type { TableName, Tables } from '../../../../model/objects.ts';
 import {
@@ -63,7 +63,7 @@ export function nodeRefusal(
   const node = view.get('node', nodeId);
   if (node === undefined) return `node ${hostname} was removed from the cluster`;
   if (isLost(node)) return `node ${hostname} is down`;
-  return reportedLevel(node) < LEVEL_0_3
+  return !nodeSupports(node, 'managedVolumes')
     ? `node ${hostname} runs swarmd ${node.description.swarmdVersion}; upgrade it to work on its volumes`
     : null;
 }

@@ -1,8 +1,7 @@
 /** Records which backup a restore chose, so that a recovery does not bring back the data that it replaced. */
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../model/volumes/objects.ts';
 import type { Action } from '../../../state/actions.ts';
-import { clusterLevel } from '../../../state/feature-levels.ts';
+import { clusterSupports } from '../../../state/feature-levels.ts';
 import { backupsOf, lastGoodBackup } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { predecessorsOf } from './lookup.ts';
@@ -26,7 +25,7 @@ export function imported(
   volume: ManagedVolume,
   nowMs: number,
 ): ManagedVolume['imported'] {
-  if (operation.kind !== 'restore' || clusterLevel(view) < LEVEL_0_4) return volume.imported;
+  if (operation.kind !== 'restore' || !clusterSupports(view, 'backupOptions')) return volume.imported;
   if (ownSource(view, operation, volume) !== undefined) return undefined;
   return { at: nowMs, index: backupsOf(view, volume.id)[0]?.index ?? 0 };
 }
@@ -44,7 +43,7 @@ export function restoredFrom(
   operation: VolumeOperation,
   volume: ManagedVolume,
 ): ManagedVolume['restoredFrom'] {
-  if (operation.kind !== 'restore' || clusterLevel(view) < LEVEL_0_4) return volume.restoredFrom;
+  if (operation.kind !== 'restore' || !clusterSupports(view, 'backupOptions')) return volume.restoredFrom;
   const source = ownSource(view, operation, volume);
   const [newest] = backupsOf(view, volume.id);
   return source && source !== newest ? { backupId: source.id, index: newest?.index ?? 0 } : undefined;

@@ -1,7 +1,7 @@
 /** Plans the backup of a stack: one part for each group of volumes, and a revision of what runs. It throws its refusals. */
 import { compact } from '../../../../base/compact.ts';
 import { failedPrecondition, invalidArgument, SwarmdError } from '../../../../base/errors.ts';
-import { LEVEL_0_4, reportedLevel } from '../../../../base/feature-level.ts';
+import { nodeSupports } from '../../../../base/feature-level.ts';
 import { newId } from '../../../../model/ids.ts';
 import type { Service } from '../../../../model/objects.ts';
 import { writtenSources, writtenVolumes } from '../../../../model/placement/local-volumes.ts';
@@ -94,7 +94,7 @@ export function planStackBackup(
     const drafting = { view, volume: first, cause: 'user', nowMs, random } as const;
     for (const volume of group) requireData({ ...drafting, volume });
     const node = view.get('node', first.nodeId);
-    if (node !== undefined && reportedLevel(node) < LEVEL_0_4)
+    if (node !== undefined && !nodeSupports(node, 'stackBackups'))
       throw failedPrecondition(
         `swarmd on node ${first.hostname} is too old to back up a stack: upgrade it first`,
       );

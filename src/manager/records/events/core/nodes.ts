@@ -6,8 +6,7 @@ import { announcedRestart } from '../../../../model/status/node-codes.ts';
 import { type DownReason, hasJustReturned, isFlapping } from '../../../../model/status/node-status.ts';
 import { changedKeys } from './spec-changes.ts';
 import { brief, emit, type Entry, type Subject } from './entry.ts';
-import { LEVEL_0_3 } from '../../../../base/feature-level.ts';
-import { clusterLevel } from '../../../state/feature-levels.ts';
+import { clusterSupports } from '../../../state/feature-levels.ts';
 import { explainElection, explainSlowness, type Explanation } from '../../../../model/status/slowness.ts';
 
 export function hostnameOf({ id, description }: ClusterNode): string {
@@ -72,7 +71,7 @@ function conditionEvents(entry: Entry, subject: Subject, before: ClusterNode, af
     );
     if (isKnown && !(isOfLink && hasLasted)) continue;
     // An older manager could not send a queued alert of this kind.
-    const alert = clusterLevel(entry.view) >= LEVEL_0_3 && !isOfFlap ? 'node-unhealthy' : undefined;
+    const alert = clusterSupports(entry.view, 'nodeTransitions') && !isOfFlap ? 'node-unhealthy' : undefined;
     emit(
       entry,
       subject,

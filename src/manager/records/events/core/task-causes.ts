@@ -1,6 +1,5 @@
 /** Why a task was created, and why it is stopped. */
 import { counted } from '../../../../base/counted.ts';
-import { TASK_ORIGIN_LEVEL } from '../../../../base/feature-level.ts';
 import type { EventCause } from '../../../../model/history/event.ts';
 import { isRollback, type Service, type Task, type TaskStatus } from '../../../../model/objects.ts';
 import { constraintsHold } from '../../../../model/placement/constraint.ts';
@@ -17,7 +16,7 @@ import { isGlobal, isJob } from '../../../../model/workload/service-mode.ts';
 import type { TaskOrigin } from '../../../../model/status/task-origin.ts';
 import { isUpToDate } from '../../../../model/task-currency.ts';
 import { isDesired, isRecallable } from '../../../../model/task-state.ts';
-import { clusterLevel } from '../../../state/feature-levels.ts';
+import { clusterSupports } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import { brief } from './entry.ts';
 import { downText, hostnameOf } from './nodes.ts';
@@ -125,7 +124,7 @@ export function newSlotCause(view: StateView, task: Task): EventCause | undefine
   const service = view.get('service', task.serviceId);
   if (service === undefined || task.update !== undefined) return undefined;
   // Below this level, a replacement records no cause either.
-  if (clusterLevel(view) < TASK_ORIGIN_LEVEL) return undefined;
+  if (!clusterSupports(view, 'taskOrigins')) return undefined;
   if (service.spec.mode.kind === 'global') return { kind: 'global', message: 'one task per node' };
   return replicasCause(service);
 }

@@ -1,5 +1,4 @@
 /** The events of tasks, and the alert of a crash loop. */
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import type { EventCause } from '../../../../model/history/event.ts';
 import type { Task } from '../../../../model/objects.ts';
 import { taskConditions } from '../../../../model/status/conditions.ts';
@@ -23,7 +22,7 @@ import {
   isRecallable,
   isTerminalState,
 } from '../../../../model/task-state.ts';
-import { clusterLevel } from '../../../state/feature-levels.ts';
+import { clusterSupports } from '../../../state/feature-levels.ts';
 import { brief, emit, type Entry, stackOf, type Subject } from './entry.ts';
 import {
   endCause,
@@ -109,7 +108,7 @@ function placementEvents(entry: Entry, subject: Subject, before: Task | null, ta
 /** After the loss of a node, a successor may never run: the original may be recalled first. */
 function hasTakenOver({ view }: Entry, task: Task): boolean {
   const isOfOutage = task.origin?.kind === 'node-down' || task.origin?.kind === 'provider';
-  if (!isOfOutage || clusterLevel(view) < LEVEL_0_4) return task.nodeId !== '';
+  if (!isOfOutage || !clusterSupports(view, 'outageGrace')) return task.nodeId !== '';
   return task.status.state === 'running' || task.status.state === 'complete';
 }
 

@@ -3,12 +3,11 @@
  * that the old one had not put into a step.
  */
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import { TASK_ORIGIN_LEVEL } from '../../../../base/feature-level.ts';
 import { type Service, STACK_LABEL, type Task } from '../../../../model/objects.ts';
 import type { Annotations } from '../../../../model/spec.ts';
 import { hasEnded, isDesired } from '../../../../model/task-state.ts';
 import type { Change } from '../../../state/actions.ts';
-import { clusterLevel } from '../../../state/feature-levels.ts';
+import { clusterSupports } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import type { Mark } from './step.ts';
 import { replicaKey } from '../../../../model/slots/slot.ts';
@@ -46,7 +45,7 @@ export function occurrencesOf(view: StateView, changes: readonly Change[], atMs:
       const { serviceId, origin } = after;
       let replaced: Pick<Restart, 'taskId' | 'nodeId'> | undefined;
       if (origin?.kind === 'ended') replaced = origin;
-      else if (clusterLevel(view) < TASK_ORIGIN_LEVEL) {
+      else if (!clusterSupports(view, 'taskOrigins')) {
         const task = (ended ??= endedTasks(changes)).get(replicaKey(after));
         replaced = task && { taskId: task.id, nodeId: task.nodeId };
       }

@@ -21,7 +21,7 @@ import {
   MESSAGE_PATH_LABEL,
   STDIN_ONCE_LABEL,
 } from '../../../../model/workload/run-labels.ts';
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { LEVEL_0_4, supports } from '../../../../base/feature-level.ts';
 
 /** What the containers of a pod have in common. */
 export interface Shared {
@@ -88,7 +88,7 @@ function readRunLabels(container: Field, level = LEVEL_0_4): Labels {
     ...(path !== DEFAULT_MESSAGE_PATH && { [MESSAGE_PATH_LABEL]: path }),
     ...(policy === 'FallbackToLogsOnError' && { [MESSAGE_FROM_LOG_LABEL]: 'true' }),
   };
-  if (level >= LEVEL_0_4) return labels;
+  if (supports(level, 'kubernetesWrites')) return labels;
   if (STDIN_ONCE_LABEL in labels) once?.ignore('the input stays open until all managers are upgraded');
   return {};
 }

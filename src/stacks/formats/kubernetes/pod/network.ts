@@ -15,7 +15,7 @@ import type { PodContext } from './context.ts';
 import { template } from './text.ts';
 import { compact } from '../../../../base/compact.ts';
 import { OWN_DNS_LABEL } from '../../../../model/workload/run-labels.ts';
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { LEVEL_0_4, supports } from '../../../../base/feature-level.ts';
 
 export function isOnHostNetwork(spec: Field): boolean {
   return spec.get('hostNetwork')?.boolean() ?? false;
@@ -93,7 +93,9 @@ export function readNames(pod: PodContext): Pick<ContainerSpec, 'hostname' | 'do
 
 /** `Default` with added name servers gives the same `dns` as `None`, so only this tells them apart. */
 export function resolverLabels({ spec, stack }: PodContext): Labels {
-  const isOwn = spec.get('dnsPolicy')?.text() === 'None' && (stack.cluster?.level ?? LEVEL_0_4) >= LEVEL_0_4;
+  const isOwn =
+    spec.get('dnsPolicy')?.text() === 'None' &&
+    supports(stack.cluster?.level ?? LEVEL_0_4, 'kubernetesWrites');
   return isOwn ? { [OWN_DNS_LABEL]: 'true' } : {};
 }
 

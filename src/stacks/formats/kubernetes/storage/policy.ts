@@ -1,5 +1,5 @@
 /** The annotations that give a claim a policy. Each has, as YAML, the value of its key in a compose file. */
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { LEVEL_0_4, supports } from '../../../../base/feature-level.ts';
 import { POLICY_ANNOTATIONS } from '../../../../model/kubernetes/claims.ts';
 import type { ClaimPolicy } from '../../../../model/kubernetes/objects.ts';
 import { readVolumePolicy } from '../../../compose/volume-policies.ts';
@@ -16,7 +16,7 @@ export function readClaimPolicy(claim: Field, level = LEVEL_0_4): ClaimPolicy | 
   const entries = new Map<string, MappingEntry>();
   for (const [name, field] of annotationsOf({ field: claim })) {
     if (!POLICY_ANNOTATIONS.has(name)) passOverAnnotation(name, field);
-    else if (level >= LEVEL_0_4) entries.set(name, entryOf(field));
+    else if (supports(level, 'claims')) entries.set(name, entryOf(field));
     else throw field.error(`a claim's policy needs feature level ${LEVEL_0_4}; upgrade all managers`);
   }
   const { mark, path, report } = claim;

@@ -7,7 +7,7 @@ import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
 import { readSeconds, readTaskCount } from '../quantities.ts';
 import { compact } from '../../../../base/compact.ts';
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { LEVEL_0_4, supports } from '../../../../base/feature-level.ts';
 
 type Settings = Partial<Pick<ServiceSpec, 'mode' | 'update' | 'rollback' | 'identity' | 'rollout'>>;
 
@@ -77,7 +77,7 @@ function readDaemonSet(spec: Field): Settings {
 export function readClaimRetention(spec: Field, level = LEVEL_0_4): void {
   for (const key of ['whenDeleted', 'whenScaled']) {
     const policy = spec.get('persistentVolumeClaimRetentionPolicy', key);
-    if (policy?.choiceIfSet(['Retain', 'Delete']) === 'Delete' && level < LEVEL_0_4)
+    if (policy?.choiceIfSet(['Retain', 'Delete']) === 'Delete' && !supports(level, 'claims'))
       policy.ignore('the volumes are kept until all managers are upgraded');
   }
 }

@@ -1,7 +1,7 @@
 /** A Job's `podFailurePolicy`, `successPolicy` and `maxFailedIndexes`. */
 import { compact } from '../../../../base/compact.ts';
 import { hasCode } from '../../../../base/errors.ts';
-import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
+import { LEVEL_0_4, supports } from '../../../../base/feature-level.ts';
 import { isRangesText, RANGES_RULE, rangesText } from '../../../../base/number-ranges.ts';
 import type { JobConfig } from '../../../../model/workload/job-config.ts';
 import type { Field } from '../../field.ts';
@@ -21,7 +21,7 @@ export function readJobPolicies(spec: Field, facts: JobFacts): JobConfig {
   const read = (key: string, reader: (field: Field) => JobConfig): JobConfig => {
     const field = spec.get(key);
     try {
-      if (field !== undefined && level >= LEVEL_0_4) return reader(field);
+      if (field !== undefined && supports(level, 'kubernetesWrites')) return reader(field);
       field?.ignore('it has no effect until all managers are upgraded');
     } catch (error) {
       // Earlier releases stored these fields unread. An error would refuse every change of such a stack.

@@ -1,6 +1,6 @@
 /** Loads the files of the editor as `up` or `stack deploy` does, and reports what else they ask for. */
 import { SwarmdError } from '../../../../../base/errors.ts';
-import { LEVEL_0_3 } from '../../../../../base/feature-level.ts';
+import { supports } from '../../../../../base/feature-level.ts';
 import { refuse } from '../../../../../base/result.ts';
 import { decodeText } from '../../../../../base/text-file.ts';
 import { overlaps, pathInside } from '../../../../../model/volumes/directories.ts';
@@ -71,7 +71,7 @@ export async function loadDraft({ project, facts }: LoadRequest): Promise<Loaded
     if (manifests === null) plan = await loadCompose(project, asked, problems);
     else {
       format = manifests.format;
-      if (format === 'kubernetes' && facts !== undefined && (facts.level ?? 0) >= LEVEL_0_3)
+      if (format === 'kubernetes' && facts !== undefined && supports(facts.level ?? 0, 'kubernetesObjects'))
         given = givenManifests(manifests.documents, project.sources);
       const cluster = facts && { ...facts, ...(given && { neighbours: NO_NEIGHBOURS }) };
       plan = loadManifests(manifests, requireStackName(project.name || UNNAMED), cluster);
