@@ -91,7 +91,7 @@ export const importRules: readonly ImportRule[] = [
   // The clock, random, log and file adapters, and the asynchronous queues and channels.
   {
     files: [
-      'base/{abort,backoff,clock,random,log,durable-files,channel,fan-in,read-bounded,line-reader,semaphore,time-order}.ts',
+      'base/{abort,backoff,clock,random,log,durable-files,channel,fan-in,read-bounded,line-reader,semaphore,then-followed,time-order}.ts',
     ],
     mayImport: [],
   },

@@ -7,9 +7,10 @@
  * - Once a command has connected to an engine, as for a build, it uses no other engine.
  */
 import { errorMessage, hasCode, SwarmdError } from '../../base/errors.ts';
+import { thenFollowed } from '../../base/then-followed.ts';
 import { contracts } from '../../model/access/permissions.ts';
 import type { ApiMethod, ApiParams, ApiResult, ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
-import { needsSearch, thenFollowed } from '../../model/logs/follow.ts';
+import { needsSearch } from '../../model/logs/follow.ts';
 import type { DaemonConnection, Endpoint } from '../context.ts';
 import { ANSWER_MS, type Candidate, PATIENT_ANSWER_MS } from './candidate.ts';
 import {

@@ -1,7 +1,7 @@
 /** `compose logs`. */
 import { hasCode } from '../../../base/errors.ts';
 import { FanIn } from '../../../base/fan-in.ts';
-import { thenFollowed } from '../../../model/logs/follow.ts';
+import { thenFollowed } from '../../../base/then-followed.ts';
 import type { Annotations } from '../../../model/spec.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';

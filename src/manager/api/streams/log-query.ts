@@ -5,7 +5,6 @@
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { FanIn, merge } from '../../../base/fan-in.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../model/api.ts';
-import type { ReadLogs } from '../../../model/logs/follow.ts';
 import type { LogRecord } from '../../../model/task-io.ts';
 import { lineFilter, type LineFilter, NO_KEPT_LOGS } from '../../../model/log-filter.ts';
 
@@ -101,7 +100,7 @@ async function* unlessMissing(batches: AsyncIterable<ServiceLogBatch>): AsyncGen
 /** Stands in for a search until all managers are upgraded. */
 export async function* withoutKept(
   params: ServiceLogsParams,
-  live: ReadLogs,
+  live: (params: ServiceLogsParams) => AsyncIterable<ServiceLogBatch>,
 ): AsyncGenerator<ServiceLogBatch> {
   if (params.stack !== undefined) throw failedPrecondition(NO_KEPT_LOGS);
   yield { kind: 'notice', taskId: '', nodeId: '', hostname: '', message: NO_KEPT_LOGS, gap: {} };

@@ -6,12 +6,13 @@
  */
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { type ErrorCode, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { thenFollowed } from '../../../base/then-followed.ts';
 import { type Caller, includesRole, OWN_CALLER } from '../../../model/access/caller.ts';
 import { authorize } from '../../../model/access/permissions.ts';
 import type { ServiceLogBatch, ServiceLogsParams, TaskChannelParams } from '../../../model/api.ts';
 import type { NodeId, TaskId } from '../../../model/ids.ts';
 import { lineFilter } from '../../../model/log-filter.ts';
-import { needsSearch, thenFollowed } from '../../../model/logs/follow.ts';
+import { needsSearch } from '../../../model/logs/follow.ts';
 import type { LinkRequest, TaskChannel } from '../../../model/task-io.ts';
 import type { RpcContext, RpcStream } from '../../../rpc/types.ts';
 import { logSourceId, reachableTask } from '../../access/visibility.ts';
