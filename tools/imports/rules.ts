@@ -317,7 +317,11 @@ export const importRules: readonly ImportRule[] = [
   },
   { files: STACK_PLANS, mayImport: [...LEAVES, ...STACK_PLANS], pure: true },
   { files: COMPOSE, mayImport: [...LEAVES, ...STACK_PLANS, ...COMPOSE], pure: true },
-  { files: ['stacks/formats/**'], mayImport: [...LEAVES, ...STACK_PLANS, 'stacks/compose/**'], pure: true },
+  {
+    files: ['{stacks,compat}/formats/**'],
+    mayImport: [...LEAVES, ...STACK_PLANS, 'stacks/compose/**', 'compat/formats/**'],
+    pure: true,
+  },
   // The planner of projects also runs in a browser, and reaches files and the cluster only through its ports.
   {
     files: ['projects/**'],

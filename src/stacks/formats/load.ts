@@ -7,7 +7,7 @@ import { checkStackName, type StackPlan } from '../compose/load-stack.ts';
 import type { Format, Manifests } from './detect.ts';
 import { readKubernetes } from './kubernetes/front-end.ts';
 import { readMarathon } from './marathon/front-end.ts';
-import { forOlderManagers, withFormerVirtualHosts } from './older-managers.ts';
+import { forOlderManagers, withFormerVirtualHosts } from '../../compat/formats/older-managers.ts';
 import type { ClusterFacts, FrontEnd } from './stack-builder.ts';
 import { translate } from './translate.ts';
 

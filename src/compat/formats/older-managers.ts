@@ -1,14 +1,14 @@
 /** Translated manifests for a cluster that still has a manager of an earlier release. Invariant: nothing is left out without a warning. */
 import { LEVEL_0_3, LEVEL_0_5 } from '../../base/feature-level.ts';
-import { withoutAdditions } from '../../compat/stacks/translations.ts';
+import { withoutAdditions } from '../stacks/translations.ts';
 import { writtenSources } from '../../model/placement/local-volumes.ts';
 import { containersOf } from '../../model/pod.ts';
 import { followsHostTls, withoutHttps } from '../../model/routes/host-tls.ts';
 import { serviceUses } from '../../model/settings/levels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { ANNOTATIONS_LABEL } from '../../model/workload/rollout.ts';
-import type { StackPlan } from '../compose/load-stack.ts';
-import type { StackWarning } from '../compose/yaml/reader.ts';
+import type { StackPlan } from '../../stacks/compose/load-stack.ts';
+import type { StackWarning } from '../../stacks/compose/yaml/reader.ts';
 
 function omittedFrom(spec: ServiceSpec, reduced: ServiceSpec, isKubernetes: boolean): string[] {
   const containers = containersOf(spec.task);
