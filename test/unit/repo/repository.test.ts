@@ -97,6 +97,7 @@ test("the cluster's code asks for a trait, and never tests the label of a projec
     'src/cli/',
     'src/projects/',
     'src/stacks/',
+    'src/compat/stacks/ignored-keys.ts',
     // This only hides the label in a diff.
     'src/presentation/diff-entries.ts',
     // These ask whether a stack is a project, to deploy it as `up` would.
@@ -226,4 +227,12 @@ test('few files look for the output of a check in a sentence', () => {
     users.map(({ path }) => path).filter((path) => !allowed.includes(path)),
     [],
   );
+});
+
+test('code asks for a feature by its name, and compares no level with a constant', () => {
+  const comparison =
+    /(?<!=)[<>]=? (?!SUPPORTED_|BASE_)(?:LEVEL_\d|[A-Z_]+_LEVEL\b)|Level\([\w.]*\)\)? [<>]=? \d/;
+  assert.deepEqual(find(readSources('src/**/*.{ts,tsx}'), comparison), []);
+  for (const line of ['level >= LEVEL_0_4', 'level < STACKS_LEVEL', 'clusterLevel(view) > 8'])
+    assert.match(line, comparison);
 });
