@@ -385,6 +385,11 @@ export function isNodeUp({ status }: Pick<ClusterNode, 'status'>): boolean {
   return status.state === 'ready' || status.state === 'disconnected';
 }
 
+/** Whether the node's daemon is connected, so that it can be given work. */
+export function isNodeReady({ status }: Pick<ClusterNode, 'status'>): boolean {
+  return status.state === 'ready';
+}
+
 /** When the node entered its state. */
 export function stateSince({ status, meta }: ClusterNode): number {
   return status.since ?? meta.updatedAt;

@@ -92,8 +92,88 @@ export function isReleased({ desiredState }: Desired): boolean {
   return desiredState === 'running' || desiredState === 'complete';
 }
 
+/** Whether the task has been neither released nor asked to stop. It may have ended all the same. */
+export function awaitsRelease({ desiredState }: Desired): boolean {
+  return desiredState === 'ready';
+}
+
+/** Whether the task is a released task of a job, which is left to finish. */
+export function runsToCompletion({ desiredState }: Desired): boolean {
+  return desiredState === 'complete';
+}
+
+/** Whether the task belongs to no slot any more. It is deleted once it has stopped, and leaves no history. */
+export function hasLeftSlot({ desiredState }: Desired): boolean {
+  return desiredState === 'remove';
+}
+
+/** The time and the task that the task's start waits for. A task that was released or stopped waits for neither. */
+export function pendingDelay<Delay>(task: Desired & { readonly delayedStart?: Delay }): Delay | undefined {
+  return awaitsRelease(task) ? task.delayedStart : undefined;
+}
+
+/** Whether the task has yet to get its addresses and ports. */
+export function isUnallocated({ status }: Observed): boolean {
+  return status.state === 'new';
+}
+
+/** Whether the task has its addresses, and has yet to be assigned to a node. */
+export function isPending({ status }: Observed): boolean {
+  return status.state === 'pending';
+}
+
+/** Whether the task's node is getting what the task needs, such as its image. */
+export function isPreparing({ status }: Observed): boolean {
+  return status.state === 'preparing';
+}
+
+/** Whether the task's node has all that the task needs, and has not started it. */
+export function isStartable({ status }: Observed): boolean {
+  return status.state === 'ready';
+}
+
+/** Whether the task was last reported as running. Unlike {@link isUp}, it may be unhealthy or unreachable. */
+export function isRunning({ status }: Observed): boolean {
+  return status.state === 'running';
+}
+
+/** Whether the task is past scheduling: a node has it, or it has ended. */
+export function isPastScheduling({ status }: Observed): boolean {
+  return taskStateRank[status.state] >= taskStateRank.assigned;
+}
+
+/** Whether the task is past its preparation: it is startable, has been started, or has ended. */
+export function isPastPreparation({ status }: Observed): boolean {
+  return taskStateRank[status.state] >= taskStateRank.ready;
+}
+
+/** Whether the task's node has started it, and it has not ended. It may await its first health check. */
+export function isStartingOrRunning({ status }: Observed): boolean {
+  return status.state === 'starting' || status.state === 'running';
+}
+
 export function hasEnded({ status }: Observed): boolean {
   return isTerminalState(status.state);
+}
+
+/** Whether the task's program ended with success. */
+export function isCompleted({ status }: Observed): boolean {
+  return status.state === 'complete';
+}
+
+/** Whether the task completed, or failed after it was prepared. */
+export function hasExited({ status }: Observed): boolean {
+  return status.state === 'complete' || status.state === 'failed';
+}
+
+/** Whether the task could not be prepared, or was evicted. */
+export function isRejected({ status }: Observed): boolean {
+  return status.state === 'rejected';
+}
+
+/** Whether the managers gave the task up with its node, so that nobody knows how it ended. */
+export function isOrphaned({ status }: Observed): boolean {
+  return status.state === 'orphaned';
 }
 
 /** Whether the task failed or could not be started. An evicted one is rejected through no fault of its own. */
@@ -126,6 +206,10 @@ export function isRecallable(task: Desired & Observed): boolean {
 /** Whether the task is running, and neither unhealthy nor unreachable. */
 export function isUp(task: Observed): boolean {
   return task.status.state === 'running' && task.status.healthy !== false && !isUnreachable(task);
+}
+
+export function foundNoAddress({ status }: Observed): boolean {
+  return status.state === 'new' && status.error !== '';
 }
 
 export function foundNoNode({ status }: Observed): boolean {

@@ -7,7 +7,15 @@ import { isNodeUp, type Service, type Task } from '../../model/objects.ts';
 import { earlySidecars, sharedMount } from '../../model/pod.ts';
 import { containerIdOf } from '../../model/slots/kept-container.ts';
 import { byCreation, placeOf } from '../../model/slots/slot.ts';
-import { compareTaskStates, hasRun, keepsRunning, hasEnded, isDesired } from '../../model/task-state.ts';
+import {
+  hasEnded,
+  hasRun,
+  isHeldBack,
+  isLive,
+  isOrphaned,
+  isPastScheduling,
+  keepsRunning,
+} from '../../model/task-state.ts';
 import { hasPlaceholder } from '../../model/variables/node-ports.ts';
 import { memberId, PAUSE } from '../../model/workload/member-id.ts';
 import type { Plan, PlanContext } from '../../manager/state/planner.ts';
@@ -141,11 +149,11 @@ function tasksByPlace(view: StateView, { id }: Service): Map<ReturnType<typeof p
 
 /** It may not start yet, and has taken over no container that has run. */
 function isOnlyPrepared(task: Task): boolean {
-  return task.desiredState === 'ready' && !hasEnded(task) && task.status.container?.hostname === undefined;
+  return isHeldBack(task) && task.status.container?.hostname === undefined;
 }
 
-function isAssigned({ nodeId, status }: Task): boolean {
-  return nodeId !== '' && compareTaskStates(status.state, 'assigned') >= 0;
+function isAssigned(task: Task): boolean {
+  return task.nodeId !== '' && isPastScheduling(task);
 }
 
 /**
@@ -158,8 +166,8 @@ function namingTask(service: Service, oldestFirst: readonly Task[]): Task | unde
   const isServed = oldestFirst.some(keepsRunning);
   const tasks = oldestFirst.filter((task) => {
     if (task.hostname === undefined) return true;
-    if (isDesired(task) && !hasEnded(task)) return !isOnlyPrepared(task);
-    const mayHaveRun = hasRun(task) || !hasEnded(task) || task.status.state === 'orphaned';
+    if (isLive(task)) return !isOnlyPrepared(task);
+    const mayHaveRun = hasRun(task) || !hasEnded(task) || isOrphaned(task);
     return mayHaveRun && !isServed && task.hostname === slotHostname(service, task);
   });
   const newest = tasks.findLast(isAssigned);

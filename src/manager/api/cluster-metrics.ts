@@ -8,7 +8,7 @@ import type { MetricValues, Sample } from '../../model/metrics.ts';
 import { filtersOf } from '../../model/status/task-codes.ts';
 import { isDesired, taskStateRank } from '../../model/task-state.ts';
 import { certificateMetrics } from '../controllers/certificates/core/metrics.ts';
-import { isRunning } from '../planning/orchestrator/schedules.ts';
+import { isLastRunOpen } from '../planning/orchestrator/schedules.ts';
 import type { StateView } from '../state/view.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
 import { taskCountsOf } from '../calls/views/services.ts';
@@ -179,7 +179,7 @@ function desiredNow(
   done: number,
 ): number {
   // A scheduled job needs no tasks between runs.
-  if (scheduleStatus !== undefined && !isRunning(scheduleStatus)) return 0;
+  if (scheduleStatus !== undefined && !isLastRunOpen(scheduleStatus)) return 0;
   switch (mode.kind) {
     case 'replicated':
       return Math.max(0, desired - done);

@@ -7,7 +7,7 @@
 import { isCanary } from '../canary/status.ts';
 import type { NodeId } from '../ids.ts';
 import type { Service, Task } from '../objects.ts';
-import { isActive, taskStateRank } from '../task-state.ts';
+import { hasLeftSlot, isActive, taskStateRank } from '../task-state.ts';
 import { isGlobal } from '../workload/service-mode.ts';
 
 /** One slot of a replicated service, or one node of a global one. */
@@ -77,7 +77,7 @@ export function groupSlots(service: Service, tasks: Iterable<Task>, ofCanaries: 
   const ofNodes = isGlobal(service);
   const groups = new Map<string | number, Task[]>();
   for (const task of tasks) {
-    if (task.desiredState === 'remove' || isCanary(service, task) !== ofCanaries) continue;
+    if (hasLeftSlot(task) || isCanary(service, task) !== ofCanaries) continue;
     const key = ofNodes ? task.nodeId : task.slot;
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [task]);

@@ -7,8 +7,9 @@
  */
 import type { Task } from '../objects.ts';
 import { awaitsRestart } from '../status/restarts.ts';
-import { isExitUnconfirmed } from '../status/task-codes.ts';
+import { hasError, hasMessage, isExitUnconfirmed } from '../status/task-codes.ts';
 import { awaitsNode, hasEnded, isUnreachable, isUp } from '../task-state.ts';
+import { traitsOf } from '../workload/traits.ts';
 
 export type TaskPhase =
   /** It does not run yet. */
@@ -41,4 +42,12 @@ export function countsAsRunning(task: Task): boolean {
     case 'ended':
       return false;
   }
+}
+
+/** Whether the task's program was started. A task stays in STARTING until it is healthy, or listens. */
+export function hasStartedProgram({ status, serviceAnnotations }: Task): boolean {
+  const { state, healthy } = status;
+  if (state !== 'starting') return state === 'running' || state === 'failed';
+  if (traitsOf(serviceAnnotations).releasesDependantsEarly && hasMessage(status, 'AwaitsPort')) return true;
+  return healthy === false && !hasError(status, 'StartHookRuns');
 }

@@ -9,7 +9,7 @@ import type { Labels } from '../meta.ts';
 import { type Service, STACK_LABEL, type Task } from '../objects.ts';
 import { byCreation, replicaKey } from '../slots/slot.ts';
 import type { Annotations, PortConfig } from '../spec.ts';
-import { hasEnded, isLive, isServing } from '../task-state.ts';
+import { hasEnded, isLive, isServing, isStartingOrRunning } from '../task-state.ts';
 import { traitsOf } from '../workload/traits.ts';
 import { isOneOff, originOf } from './one-off.ts';
 import { containerIdOf, isKept } from '../slots/kept-container.ts';
@@ -40,7 +40,7 @@ export function keyOf(stack: string, name: string): string {
 
 /** Also while it waits for its first health check. */
 export function hasStarted(task: Task): boolean {
-  return isLive(task) && (task.status.state === 'running' || task.status.state === 'starting');
+  return isLive(task) && isStartingOrRunning(task);
 }
 
 export function hasComposeNames(service: Annotations): boolean {

@@ -134,6 +134,44 @@ test('the search for settings finds each way to read one, and nothing else', () 
   assert.ok(!reads(' * Under `spec.rollout` nothing pauses.'));
 });
 
+/** A line of code that compares a task's observed or desired state, or ranks it. Nodes have states of their own. */
+const comparesTaskState = new RegExp(
+  String.raw`^(?!\s*(/?\*|//)).*(${[
+    String.raw`(?<!\bnode\b[^ ]*(?: [\w.]+\)\?\.)?)\b(status\.state|desiredState) [!=]==`,
+    String.raw`(includes|has)\([\w.?]*(status\.state|desiredState)\)`,
+    // A state that was taken out of its status first.
+    String.raw`(?<!\.)\bstate [!=]== '(new|pending|assigned|preparing|starting|running|complete|shutdown|rejected|remove|orphaned)'`,
+    String.raw`\b(taskStateRank|compareTaskStates|isTerminalState)\b`,
+  ].join('|')})`,
+);
+
+test("planners ask the model about a task's state, and do not compare it", () => {
+  assert.deepEqual(
+    find(readSources('src/{manager,compat}/planning/**/*.ts'), comparesTaskState),
+    [],
+    'use or add a question in src/model/task-state.ts or src/model/slots/',
+  );
+});
+
+test('the search for comparisons of states finds each way to write one, and nothing else', () => {
+  for (const line of [
+    "if (task.status.state === 'ready') return;",
+    "return view.get('task', id)?.desiredState !== 'ready';",
+    "if (state === 'new') return;",
+    "['failed', 'complete'].includes(last.status.state)",
+    'taskStateRank[state] < taskStateRank.assigned',
+  ])
+    assert.match(line, comparesTaskState);
+  for (const line of [
+    "node.status.state === 'down'",
+    "view.get('node', task.nodeId)?.status.state !== 'down'",
+    'switch (task.desiredState) {',
+    "patch: { desiredState: 'shutdown' }",
+    " * Unlike `status.state === 'running'`.",
+  ])
+    assert.doesNotMatch(line, comparesTaskState);
+});
+
 test('the searches find what they look for', () => {
   const sample = (line: string): SourceFile[] => [{ path: 'sample.ts', text: line }];
   assert.equal(find(sample(`test.${'skip'}('x', () => {});`), skipMark).length, 1);

@@ -5,7 +5,7 @@ import { type NetworkId, newId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import type { Network } from '../../../model/objects.ts';
 import type { ClusterSpec } from '../../../model/spec.ts';
-import { isTerminalState } from '../../../model/task-state.ts';
+import { hasEnded } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import { emptyPlan, type Plan, type PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -41,9 +41,7 @@ function isUsed(view: StateView, ingress: Network): boolean {
   return (
     view.derived(connectedServices).usesIngress ||
     [...view.all('service')].some(({ endpoint }) => endpoint.virtualIps.some(isOn)) ||
-    [...view.all('task')].some(
-      ({ status, networks }) => !isTerminalState(status.state) && networks.some(isOn),
-    )
+    [...view.all('task')].some((task) => !hasEnded(task) && task.networks.some(isOn))
   );
 }
 

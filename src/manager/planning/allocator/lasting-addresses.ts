@@ -8,7 +8,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { attachmentOf, hasOneAddress, includesAddress } from '../../../model/network/lasting-addresses.ts';
 import type { LastingAddress, NetworkAttachment, Service, Task } from '../../../model/objects.ts';
 import { byCreation } from '../../../model/slots/slot.ts';
-import { isLive, isServing, isStopped } from '../../../model/task-state.ts';
+import { isLive, isServing, isStopped, isUnallocated } from '../../../model/task-state.ts';
 import { hasStaticAddress } from '../../../model/workload/exclusivity.ts';
 import { clusterSupports } from '../../state/feature-levels.ts';
 import { servesAsLast } from '../../state/last-endpoints.ts';
@@ -102,7 +102,7 @@ export function availableAddresses(view: StateView, task: Task): NetworkAttachme
   if (service?.lastingAddresses === undefined || !hasOneAddress(service.spec) || !isLive(task)) return [];
   const others = [...view.tasksOfService(service.id)].filter((one) => one.id !== task.id && !isStopped(one));
   // Only the oldest of several new tasks, since they are allocated in one plan.
-  if (others.some((one) => one.status.state === 'new' && byCreation(one, task) < 0)) return [];
+  if (others.some((one) => isUnallocated(one) && byCreation(one, task) < 0)) return [];
   const taken = others
     .filter((one) => !handsOverAddress(view, one, task))
     .flatMap(({ networks }) => networks);

@@ -15,7 +15,7 @@ import {
   unpublishedPorts,
   withRoutedPorts,
 } from '../../../model/routes/task-ports.ts';
-import { hasEnded, isDesired } from '../../../model/task-state.ts';
+import { hasEnded, isDesired, isUnallocated } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import type { Arrivals } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -78,7 +78,7 @@ export function latePortActions(
   );
   return pods.flatMap(({ task, desired }): Action[] => {
     // It gets its first addresses in this plan.
-    if (task.status.state === 'new') return [];
+    if (isUnallocated(task)) return [];
     let { networks } = task;
     if (lacksAddress(task, ingress)) {
       const node = attached.get(task.nodeId) ?? view.get('node', task.nodeId);

@@ -8,7 +8,7 @@
  */
 import { tally, tallyIn } from '../../../base/tally.ts';
 import type { ClusterNode, Network, NetworkAttachment, Service, Task } from '../../../model/objects.ts';
-import { hasEnded, isTerminalState } from '../../../model/task-state.ts';
+import { hasEnded } from '../../../model/task-state.ts';
 import type { Change } from '../../state/actions.ts';
 import type { DerivedState, StateView } from '../../state/view.ts';
 import { parseAttachmentAddress } from './ipv4.ts';
@@ -94,10 +94,11 @@ export class NetworkLeases {
     return highest < 0 ? null : highest;
   }
 
-  countTask({ meta, status, nodeId }: Task, address: number, by: 1 | -1): void {
+  countTask(task: Task, address: number, by: 1 | -1): void {
+    const { meta, status, nodeId } = task;
     tallyIn(this.#byCreationTime, meta.createdAt, address, by);
     this.#newestAt = Math.max(this.#newestAt, meta.createdAt);
-    if (isTerminalState(status.state)) {
+    if (hasEnded(task)) {
       tallyIn(this.#freed, address, status.at, by);
       return;
     }

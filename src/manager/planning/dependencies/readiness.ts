@@ -1,13 +1,23 @@
 /** Decides whether one service, by its own tasks and update, meets the condition of a dependency. */
 import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
 import { isRollback, type Service, type Task } from '../../../model/objects.ts';
+import { hasStartedProgram } from '../../../model/slots/task-phase.ts';
 import { hasSucceededEarly, runFailure } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
-import { awaitsDependency, hasError, hasMessage } from '../../../model/status/task-codes.ts';
+import { awaitsDependency } from '../../../model/status/task-codes.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { DependencyCondition } from '../../../model/stack/dependencies.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
-import { awaitsNode, isActive, isReleased, isTerminalState, isUp } from '../../../model/task-state.ts';
+import {
+  awaitsNode,
+  awaitsRelease,
+  hasEnded,
+  hasLeftSlot,
+  isActive,
+  isCompleted,
+  isReleased,
+  isUp,
+} from '../../../model/task-state.ts';
 import { isDue } from '../../state/deadline.ts';
 import { crashingMember, restartsOf } from '../../../model/status/restarts.ts';
 import { isOfEarlierRun } from '../../../model/slots/kept-container.ts';
@@ -79,7 +89,7 @@ function releasesEarly({ spec, updateStatus }: Service): boolean {
 function readinessOfSelection(view: StateView, { spec }: Service, condition: DependencyCondition): Readiness {
   if (condition === 'completed') return { state: 'failed', cause: 'a selector service never completes' };
   const meets = (task: Task): boolean =>
-    condition === 'started' ? isActive(task) && hasStarted(task) : isHealthy(view, task);
+    condition === 'started' ? isActive(task) && hasStartedProgram(task) : isHealthy(view, task);
   if (selectedTasks(view, spec).some(meets)) return READY;
   return selectedServices(view, spec).length === 0 ? failing('it selects nothing') : WAITING;
 }
@@ -120,7 +130,7 @@ function currentSlots(
   const isOutdated = isJob(service.spec) ? (): boolean => false : dirtyCheck(view, service);
   const slots = new Map<string, Task[]>();
   for (const task of [...view.tasksOfService(service.id)].sort(byCreation)) {
-    if (task.desiredState === 'remove' || task.jobIteration !== service.jobIteration) continue;
+    if (hasLeftSlot(task) || task.jobIteration !== service.jobIteration) continue;
     const key = slotKey(service, task);
     const before = slots.get(key) ?? [];
     // What ended before another spec was tried proves nothing, even if the spec has returned since.
@@ -155,8 +165,8 @@ function readinessOfSlot(
   const last = tasks.at(-1);
   if (last === undefined) return WAITING;
   const isFinal = condition !== 'healthy' || isJob(service.spec) || last.finished === true;
-  if (last.status.state === 'complete' && isFinal) return READY;
-  if (condition === 'started' && tasks.some(hasStarted)) return READY;
+  if (isCompleted(last) && isFinal) return READY;
+  if (condition === 'started' && tasks.some(hasStartedProgram)) return READY;
   const healthy = condition === 'healthy' ? tasks.find((task) => isHealthy(view, task)) : undefined;
   if (healthy !== undefined) return readinessOfHealthy(service, healthy, nowMs);
   if (last.finished === true)
@@ -178,14 +188,6 @@ export function monitoredSince({ status, update, meta }: Task): number {
   return (restartsOf(status) > 0 ? undefined : update?.runningAt) ?? meta.updatedAt;
 }
 
-/** Whether the task's program was started. A task stays in STARTING until it is healthy, or listens. */
-function hasStarted({ status, serviceAnnotations }: Task): boolean {
-  const { state, healthy } = status;
-  if (state !== 'starting') return state === 'running' || state === 'failed';
-  if (traitsOf(serviceAnnotations).releasesDependantsEarly && hasMessage(status, 'AwaitsPort')) return true;
-  return healthy === false && !hasError(status, 'StartHookRuns');
-}
-
 export function isHealthy(view: StateView, task: Task): boolean {
   return isReleased(task) && isUp(task) && restartCause(view, task) === null;
 }
@@ -200,7 +202,7 @@ function troubleOf(tasks: readonly Task[], last: Task, nowMs: number): Readiness
   // A job may run for as long as it needs.
   if (isUp(last)) return WAITING;
   const failed = tasks.filter((task) => findCondition(task, 'Failed') !== undefined);
-  const isRestarting = last.desiredState === 'ready' || isTerminalState(last.status.state);
+  const isRestarting = awaitsRelease(last) || hasEnded(last);
   if (failed.length >= (isRestarting ? 1 : REPEATED_FAILURES))
     return failing(failed.at(-1)?.status.error ?? '');
   const { updatedAt } = last.meta;

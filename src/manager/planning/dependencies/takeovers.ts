@@ -4,7 +4,7 @@
  */
 import type { Service, Task } from '../../../model/objects.ts';
 import { writtenVolumes } from '../../../model/placement/local-volumes.ts';
-import { foundNoNode, isActive, isHeldBack } from '../../../model/task-state.ts';
+import { foundNoAddress, foundNoNode, isActive, isHeldBack } from '../../../model/task-state.ts';
 import { haveSameAddress } from '../../../model/workload/exclusivity.ts';
 import { claimIndex } from '../../state/claim-index.ts';
 import type { PlanTime } from '../../state/planner.ts';
@@ -22,9 +22,8 @@ export function takenOver(
   const waiting = [...view.tasksOfService(dependency.id)].filter(isActive);
   for (const task of waiting) {
     const freesAddress = (old: Task): boolean => isActive(old) && haveSameAddress(old.spec, task.spec);
-    const isUnallocated = task.status.state === 'new' && task.status.error !== '';
     if (
-      isUnallocated &&
+      foundNoAddress(task) &&
       !haveSameAddress(held.spec.task, task.spec) &&
       [...view.tasksOfService(held.id)].some(freesAddress)
     )

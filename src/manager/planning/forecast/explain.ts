@@ -20,7 +20,7 @@ import { awaitsDependency, filtersOf, isExitUnconfirmed } from '../../../model/s
 import { startCommand } from '../../../model/status/commands.ts';
 import { formatOfTask, settingName } from '../../../model/workload/format-advice.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
-import { holdsPlace, isDesired } from '../../../model/task-state.ts';
+import { hasExited, holdsPlace, isDesired, isPending, isRejected } from '../../../model/task-state.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../../model/status/dependency-conditions.ts';
 import { byCreation } from '../../../model/slots/slot.ts';
@@ -59,9 +59,7 @@ export function explainService(view: StateView, service: Service, nowMs: number)
         slot.active.length > 0 ? slot.active : slot.finished === null ? [] : [slot.finished],
       );
   // A task that waits for its data is the next one: a further replica would fit where this one does not.
-  const waiting = tasks.find(
-    (task) => task.status.state === 'pending' && volumeBinding(view, task, { nowMs }) !== null,
-  );
+  const waiting = tasks.find((task) => isPending(task) && volumeBinding(view, task, { nowMs }) !== null);
   const waits = new WaitReader(view, { nowMs });
   return {
     service: service.spec.name,
@@ -69,7 +67,7 @@ export function explainService(view: StateView, service: Service, nowMs: number)
     tasks: tasks.map((task) => {
       // A slot's volumes and group constrain this task, but not the hypothetical next one.
       const isBound =
-        task.status.state === 'pending' &&
+        isPending(task) &&
         (localVolumes(task).length > 0 || isShared || volumeBinding(view, task, { nowMs }) !== null);
       return explainState(view, waits, task, isBound ? explainNodes(view, task, task, nowMs) : nodes);
     }),
@@ -258,7 +256,7 @@ function reasonOfState(view: StateView, task: Task, nodes: readonly NodeExplanat
   const statusText = task.status.error === '' ? task.status.message : task.status.error;
   const { state } = task.status;
   const service = view.get('service', task.serviceId);
-  if (!isDesired(task) && state !== 'failed' && state !== 'rejected' && state !== 'complete') {
+  if (!isDesired(task) && !hasExited(task) && !isRejected(task)) {
     const reason = task.preemptedBy
       ? preemptedText(task.preemptedBy)
       : `asked to stop (${task.desiredState})`;

@@ -10,8 +10,17 @@ import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { hasError } from '../../../model/status/task-codes.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
-import { hasEnded, isActive, isHeldBack } from '../../../model/task-state.ts';
+import {
+  hasEnded,
+  isActive,
+  isCompleted,
+  isHeldBack,
+  isPastScheduling,
+  isRunning,
+  runsToCompletion,
+} from '../../../model/task-state.ts';
 import { slotKey } from '../../../model/slots/slot.ts';
+import { isLost } from '../orchestrator/node-fit.ts';
 import { slotsOf, canarySlotsOf } from '../orchestrator/slots.ts';
 import { volumeWarnings } from '../volumes/records.ts';
 import type { Action, Refusal } from '../../state/actions.ts';
@@ -60,7 +69,7 @@ export function forecastChange(
     };
     const settledAt = settle(store, applyPlan, {
       ...context,
-      isSimulated: (task) => task.desiredState !== 'complete',
+      isSimulated: (task) => !runsToCompletion(task),
     });
     const after = placementsOf(store);
     const waits = new WaitReader(store, { nowMs: settledAt ?? context.nowMs });
@@ -100,7 +109,7 @@ function quorumWithout(view: StateView, lost: ReadonlySet<NodeId>): Forecast['qu
   const managers = [...view.all('node')].filter((node) => node.manager !== undefined);
   if (!managers.some((node) => lost.has(node.id))) return null;
   // Managers that are already down do not vote either.
-  const left = managers.filter((node) => !lost.has(node.id) && node.status.state !== 'down').length;
+  const left = managers.filter((node) => !lost.has(node.id) && !isLost(node)).length;
   const needed = Math.floor(managers.length / 2) + 1;
   return { managers: managers.length, left, needed, lost: left < needed };
 }
@@ -117,7 +126,7 @@ function placementsOf(view: StateView): Map<string, Placement> {
   const places = new Map<string, Placement>();
   for (const service of view.all('service')) {
     for (const slot of [...slotsOf(view, service), ...canarySlotsOf(view, service)]) {
-      const task = slot.active.at(-1) ?? slot.tasks.findLast((one) => one.desiredState === 'complete');
+      const task = slot.active.at(-1) ?? slot.tasks.findLast(runsToCompletion);
       if (task === undefined || hasEnded(task)) continue;
       const hostname = hostnameOf(view, task.nodeId);
       const role = isCanary(service, task) ? ' (canary)' : '';
@@ -146,7 +155,7 @@ function notePreemption(view: StateView, action: Action, preemptors: Map<string,
 }
 
 function isWaiting(place: Placement): boolean {
-  return place.task.status.state === 'new' || place.task.status.state === 'pending';
+  return !isPastScheduling(place.task);
 }
 
 function compare(
@@ -231,14 +240,11 @@ function shortageOf(view: StateView, service: Service): ForecastShortage[] {
   if (mode.kind !== 'replicated' || service.pendingDelete) return [];
   const tasks = [...view.tasksOfService(service.id)].filter((task) => !isCanary(service, task));
   const running = tasks.filter(
-    (task) =>
-      isActive(task) &&
-      task.status.state === 'running' &&
-      view.get('node', task.nodeId)?.status.state !== 'down',
+    (task) => isActive(task) && isRunning(task) && view.get('node', task.nodeId)?.status.state !== 'down',
   ).length;
   // A slot whose task completed and is not restarted is not a shortage.
   const active = new Set(tasks.filter(isActive).map((task) => task.slot));
-  const over = tasks.filter((task) => task.finished === true && task.status.state === 'complete');
+  const over = tasks.filter((task) => task.finished === true && isCompleted(task));
   const done = new Set(over.map((task) => task.slot)).difference(active).size;
   const wanted = mode.replicas - done;
   return running < wanted ? [{ service: name, wanted, running }] : [];

@@ -8,7 +8,7 @@ import { registryOf } from '../../../model/image-reference.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { containersOf, mapContainers } from '../../../model/pod.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
-import { isServing } from '../../../model/task-state.ts';
+import { isCompleted, isRunning, isServing } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import type { Action } from '../../state/actions.ts';
@@ -68,7 +68,7 @@ const imagesOf = (spec: TaskSpec): string[] => containersOf(spec).map(({ image }
 function hasNewImage(view: StateView, { id, spec, pendingDelete }: Service): boolean {
   if (pendingDelete || spec.task.runtime === 'process') return false;
   const proven = [...view.tasksOfService(id)]
-    .filter(({ status }) => status.state === 'running' || status.state === 'complete')
+    .filter((task) => isRunning(task) || isCompleted(task))
     .flatMap((task) => imagesOf(task.spec));
   return !new Set(imagesOf(spec.task)).isSubsetOf(new Set(proven));
 }

@@ -2,7 +2,7 @@
 import { shellWord } from '../../../base/shell-word.ts';
 import type { NodeRefusal } from '../../../model/forecast.ts';
 import { abandonAdvice, localVolumes } from '../../../model/placement/local-volumes.ts';
-import { type ClusterNode, STACK_LABEL, type Task } from '../../../model/objects.ts';
+import { type ClusterNode, isNodeReady, STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { resourceClaim } from '../../../model/placement/resource-claims.ts';
 import { allMounts } from '../../../model/pod.ts';
 import { activateCommand } from '../../../model/summary/node.ts';
@@ -163,7 +163,7 @@ function takenHostPorts(view: StateView, task: Task, info: NodeInfo): Detail {
 function unavailable(node: ClusterNode): Detail {
   if (node.status.state === 'disconnected')
     return { reason: 'is restarting', help: 'wait until its daemon is back' };
-  if (node.status.state !== 'ready')
+  if (!isNodeReady(node))
     return { reason: `is ${node.status.state}`, help: 'bring the node back, or remove it' };
   return {
     reason: `availability is ${node.spec.availability}`,

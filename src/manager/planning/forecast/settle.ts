@@ -5,13 +5,14 @@
  * - Time advances only when nothing else changes, to the planners' next wake-up.
  * - The work is bounded, whatever the planners do.
  */
-import type { ClusterNode, Task } from '../../../model/objects.ts';
+import type { Task } from '../../../model/objects.ts';
 import type { Random } from '../../../base/random.ts';
-import { isTerminalState, taskStateRank, type TaskState } from '../../../model/task-state.ts';
+import { holdsPlace, isPastPreparation, isReleased, type TaskState } from '../../../model/task-state.ts';
 import type { Action, Refusal } from '../../state/actions.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import { earlier } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
+import { isLost } from '../orchestrator/node-fit.ts';
 import { forecastPlanners } from '../planners.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
 
@@ -74,15 +75,11 @@ function simulateReport(task: Task, view: StateView, nowMs: number): Action[] {
     const status = { ...task.status, state: 'ready', isPrepull: true } as const;
     return [{ kind: 'report-task', id: task.id, nodeId: puller, status }];
   }
-  const { state } = task.status;
-  if (task.nodeId === '' || isTerminalState(state)) return [];
-  if (taskStateRank[state] < taskStateRank.assigned) return [];
-  const node: ClusterNode | undefined = view.get('node', task.nodeId);
-  if (node === undefined || node.status.state === 'down') return [];
+  if (!holdsPlace(task) || isLost(view.get('node', task.nodeId))) return [];
   const service = view.get('service', task.serviceId);
-  const completes = task.desiredState === 'running' && service !== undefined && runsOnce(view, service);
+  const completes = isReleased(task) && service !== undefined && runsOnce(view, service);
   const next = completes ? 'complete' : nextState(task);
-  if (next === state) return [];
+  if (next === task.status.state) return [];
   const status = { ...task.status, state: next, at: nowMs, message: '', error: '' };
   return [{ kind: 'report-task', id: task.id, nodeId: task.nodeId, status }];
 }
@@ -90,7 +87,7 @@ function simulateReport(task: Task, view: StateView, nowMs: number): Action[] {
 function nextState(task: Task): TaskState {
   switch (task.desiredState) {
     case 'ready':
-      return taskStateRank[task.status.state] < taskStateRank.ready ? 'ready' : task.status.state;
+      return isPastPreparation(task) ? task.status.state : 'ready';
     case 'running':
       return 'running';
     case 'complete':

@@ -17,7 +17,7 @@ import {
 } from '../../../model/placement/resource-claims.ts';
 import { codedError } from '../../../model/status/texts.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
-import { holdsPlace, isActive } from '../../../model/task-state.ts';
+import { holdsPlace, isActive, runsToCompletion } from '../../../model/task-state.ts';
 import { displaceTasks, evictionMarks, type Replacement, stopTask } from '../replacement/replace.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import { nodesOf, type Plan, type PlanContext } from '../../state/planner.ts';
@@ -76,7 +76,7 @@ function unsuited(
   for (const task of tasks) {
     if (!holdsPlace(task)) continue;
     // A running job is not interrupted when its node changes, but its reservations still count.
-    if (task.desiredState === 'complete') takeClaim(available, resourceClaim(task));
+    if (runsToCompletion(task)) takeClaim(available, resourceClaim(task));
     if (!isActive(task)) continue;
     const loss = nodeMismatch(node, task);
     if (loss !== null) rejected.push({ task, loss });

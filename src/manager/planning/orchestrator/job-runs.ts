@@ -9,7 +9,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import type { JobFailure, JobRecord, Service, Task } from '../../../model/objects.ts';
 import { holdsNewTasks } from '../../../model/status/dependency-status.ts';
 import { isFailedAttempt, runCounts, tasksOfRun } from '../../../model/status/job-status.ts';
-import { isDesired, isLive } from '../../../model/task-state.ts';
+import { isCompleted, isDesired, isLive } from '../../../model/task-state.ts';
 import type { JobConfig } from '../../../model/workload/job-config.ts';
 import type { ReplicatedJob } from '../../../model/workload/jobs.ts';
 import { stopTask } from '../replacement/replace.ts';
@@ -18,7 +18,7 @@ import type { StateView } from '../../state/view.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { type PlanBuilder, updateService, wakeBy } from './plan-builder.ts';
 import { removeAllTasks } from './replicated.ts';
-import { isRunning, withRunEnded } from './schedules.ts';
+import { isLastRunOpen, withRunEnded } from './schedules.ts';
 import { byCreation } from '../../../model/slots/slot.ts';
 import { exceedsFailedIndexes, failedWith, meetsSuccessRule } from './job-rules.ts';
 
@@ -53,13 +53,17 @@ export function planJobRuns(
     const run = runs.find(({ iteration }) => iteration === (task.jobIteration ?? 0));
     if (run !== undefined && !kept.includes(run)) stopTask(builder, view, task, 'removal');
     else if (run !== undefined && run.endedAt === undefined) continue;
-    else if (run?.outcome === 'failed' && isDesired(task) && task.status.state !== 'complete')
+    else if (run?.outcome === 'failed' && isDesired(task) && !isCompleted(task))
       stopTask(builder, view, task, 'surplus', { finished: true });
     else if ((task.jobIteration ?? 0) !== current || isLive(task)) stopTask(builder, view, task, 'surplus');
   }
   const { outcome, endedAt } = runs.find(({ iteration }) => iteration === current) ?? {};
   const next = { ...service, jobRuns: kept };
-  if (outcome !== undefined && endedAt !== undefined && isRunning(service.scheduleStatus ?? { plannedAt: 0 }))
+  if (
+    outcome !== undefined &&
+    endedAt !== undefined &&
+    isLastRunOpen(service.scheduleStatus ?? { plannedAt: 0 })
+  )
     updateService(builder, withRunEnded(next, outcome, endedAt));
   else if (!deepEqual(kept, service.jobRuns ?? [])) updateService(builder, next);
   else if (
@@ -87,7 +91,7 @@ function knownRuns(service: Service, settings: Settings): readonly JobRecord[] {
   const { jobRuns = [], jobIteration: iteration = 0, scheduleStatus } = service;
   const current = jobRuns.find((run) => run.iteration === iteration);
   if (scheduleStatus === undefined) return [current ?? { iteration }];
-  if (current !== undefined || !isRunning(scheduleStatus)) return jobRuns;
+  if (current !== undefined || !isLastRunOpen(scheduleStatus)) return jobRuns;
   const { dueAt } = scheduleStatus.lastRun ?? {};
   return [...jobRuns, { iteration, ...(dueAt !== undefined && { dueAt }), settings }];
 }
@@ -121,7 +125,7 @@ function planRun(
     return { ...ended('FailedIndexes'), rule: 'MaxFailedIndexesExceeded' };
   if (meetsSuccessRule(tasks, job)) return { ...ended(), rule: 'SuccessPolicy' };
   if (latest.job.suspended === true && (succeeded === 0 || succeeded < mode.totalCompletions)) {
-    for (const task of tasks) if (task.status.state !== 'complete') stopTask(builder, view, task, 'surplus');
+    for (const task of tasks) if (!isCompleted(task)) stopTask(builder, view, task, 'surplus');
     return run;
   }
   if (succeeded >= mode.totalCompletions) return ended();

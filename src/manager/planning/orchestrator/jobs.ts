@@ -9,9 +9,16 @@
  *   replaced.
  * - A scheduled job gets no tasks between runs.
  */
-import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { type ClusterNode, isNodeReady, type Service, type Task } from '../../../model/objects.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
-import { awaitsNode, hasEnded, hasRun, isDesired } from '../../../model/task-state.ts';
+import {
+  awaitsNode,
+  hasEnded,
+  hasLeftSlot,
+  hasRun,
+  isCompleted,
+  isDesired,
+} from '../../../model/task-state.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { addTask } from '../replacement/task-factory.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
@@ -20,7 +27,7 @@ import { eachService, finishPlan, newPlanBuilder, updateService, type PlanBuilde
 import { leaveNode, nodeVerdict } from './global.ts';
 import { removeAllTasks } from './replicated.ts';
 import { restartCause, superviseSlot } from './restart.ts';
-import { isRunning, withRunEnded } from './schedules.ts';
+import { isLastRunOpen, withRunEnded } from './schedules.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
 import { planJobRuns } from './job-runs.ts';
 import { planGang, type Run } from './gangs.ts';
@@ -44,7 +51,7 @@ export function planJobs(view: StateView, context: PlanContext): Plan {
     }
     const runs = runsOf(builder, view, service, view.tasksOfService(service.id));
     const { scheduleStatus } = service;
-    if (scheduleStatus !== undefined && !isRunning(scheduleStatus)) continue;
+    if (scheduleStatus !== undefined && !isLastRunOpen(scheduleStatus)) continue;
     const isInProgress =
       mode.kind === 'global-job'
         ? planGlobalJob(builder, view, service, runs)
@@ -62,7 +69,7 @@ export function planJobs(view: StateView, context: PlanContext): Plan {
 }
 
 function isIncomplete(task: Task): boolean {
-  return isDesired(task) && task.status.state !== 'complete';
+  return isDesired(task) && !isCompleted(task);
 }
 
 /** The runs of the current iteration, by slot or node. Also shuts down the tasks of older iterations. */
@@ -79,7 +86,7 @@ function runsOf(
     // No update replaces the task of a job, so one that waits is created again from the new spec.
     else if (task.spec.waitsFor !== undefined && task.specVersion !== releasedTemplate(service).specVersion)
       stopTask(builder, view, task, 'removal');
-    else if (task.desiredState !== 'remove') {
+    else if (!hasLeftSlot(task)) {
       const key = slotKey(service, task);
       groups.set(key, [...(groups.get(key) ?? []), task]);
     }
@@ -87,7 +94,7 @@ function runsOf(
   const runs = new Map<string, Run>();
   for (const [key, tasks] of groups) {
     const active = tasks.filter(isIncomplete).sort(byCreation);
-    const completed = tasks.some((task) => task.status.state === 'complete');
+    const completed = tasks.some(isCompleted);
     // A task that was replaced may complete after all. Its successor must not repeat the work.
     for (const task of completed ? active : [])
       if (!hasRun(task) || restartCause(view, task) !== null)
@@ -141,7 +148,7 @@ function planGlobalJob(
     } else if (verdict === 'run') {
       // A node that has not reconnected to a new leader yet gets its task once it is ready.
       isInProgress = true;
-      if (node.status.state !== 'ready') continue;
+      if (!isNodeReady(node)) continue;
       addTask(builder, view, service, { slot: 0, nodeId: node.id });
     } else {
       leaveNode(builder, view, run?.active ?? [], verdict);

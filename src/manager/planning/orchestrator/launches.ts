@@ -6,7 +6,14 @@ import { STATUS_MESSAGE_LENGTH_MAX } from '../../../model/frameworks/limits.ts';
 import type { LaunchOutcome, ServiceLaunch } from '../../../model/frameworks/objects.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { isStoppedByFence } from '../../../model/status/task-codes.ts';
-import { awaitsNode, isActive, isTerminalState, taskStateRank } from '../../../model/task-state.ts';
+import {
+  awaitsNode,
+  hasEnded,
+  isActive,
+  isCompleted,
+  isOrphaned,
+  isPastScheduling,
+} from '../../../model/task-state.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder, updateService } from './plan-builder.ts';
 import { stopTask } from '../replacement/replace.ts';
@@ -60,16 +67,16 @@ function outcomeOf(
 ): LaunchOutcome | null {
   const lost = { state: 'lost', reason: 'node-lost', message: 'its node is down or was removed' } as const;
   if (task === undefined) return lost;
-  const { state, error, message, container } = task.status;
+  const { error, message, container } = task.status;
   const killed = killing(service, launch, task);
-  if (isTerminalState(state) && state !== 'orphaned') {
+  if (hasEnded(task) && !isOrphaned(task)) {
     const exit = container?.exitCode === undefined ? {} : { exitCode: container.exitCode };
     if (killed !== null) return { ...killed, ...exit };
     if (isStoppedByFence(task.status)) return { ...lost, message: error };
-    return { state: state === 'complete' ? 'finished' : 'failed', message: error || message, ...exit };
+    return { state: isCompleted(task) ? 'finished' : 'failed', message: error || message, ...exit };
   }
-  if (state === 'orphaned' || (isLost(view.get('node', launch.nodeId)) && !awaitsNode(task))) return lost;
-  if (taskStateRank[state] >= taskStateRank.assigned) return null;
+  if (isOrphaned(task) || (isLost(view.get('node', launch.nodeId)) && !awaitsNode(task))) return lost;
+  if (isPastScheduling(task)) return null;
   // It must not wait for its node, whose resources would be withheld from everyone meanwhile.
   return killed ?? (error === '' ? null : { state: 'lost', reason: 'unschedulable', message: error });
 }

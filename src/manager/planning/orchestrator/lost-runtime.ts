@@ -12,7 +12,7 @@ import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { outlastsEngine } from '../../../model/pod.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { handover, lacksRuntime, servesWithoutRuntime } from '../../../model/slots/slot-state.ts';
-import { awaitsNode, compareTaskStates, isLive, isUp } from '../../../model/task-state.ts';
+import { awaitsNode, isDesired, isStartingOrRunning, isUp } from '../../../model/task-state.ts';
 import { isAnonymousVolume } from '../../../model/volumes/mounts.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
@@ -35,8 +35,7 @@ const RECHECK_MS = 3_000;
 
 function hasLostEngine({ description }: ClusterNode, task: Task): boolean {
   if (description.isEngineAwaited !== true || task.spec.runtime !== 'docker') return false;
-  const hasStarted = compareTaskStates(task.status.state, 'starting') >= 0;
-  return hasStarted && isLive(task);
+  return isStartingOrRunning(task) && isDesired(task);
 }
 
 function awaitsEngine(node: ClusterNode, task: Task): boolean {

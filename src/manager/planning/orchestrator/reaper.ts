@@ -20,7 +20,10 @@ import { codedMessage } from '../../../model/status/texts.ts';
 import {
   awaitsNode,
   hasEnded,
+  hasExited,
+  hasLeftSlot,
   holdsPlace,
+  isCompleted,
   isDesired,
   isRecallable,
   isStopped,
@@ -107,7 +110,7 @@ function outlastsNode(builder: PlanBuilder, view: StateView, task: Task): boolea
 
 /** Whether a removed task waits for a lost node. It outlives its service, whose ports would otherwise stay taken for a day. */
 function isStranded(view: StateView, task: Task): boolean {
-  return task.desiredState === 'remove' && isLost(view.get('node', task.nodeId));
+  return hasLeftSlot(task) && isLost(view.get('node', task.nodeId));
 }
 
 /** Whether the service holds the end of a task that its framework has yet to learn of. */
@@ -131,7 +134,7 @@ function drop(builder: PlanBuilder, task: Task): void {
  * node is gone.
  */
 function isDisposable(view: StateView, task: Task, service: Service | undefined): boolean {
-  const leaves = service === undefined || task.desiredState === 'remove';
+  const leaves = service === undefined || hasLeftSlot(task);
   if (!leaves && isDesired(task)) return false;
   if (leaves && isStopped(task)) return true;
   // One that failed an update shows why.
@@ -142,18 +145,18 @@ function isDisposable(view: StateView, task: Task, service: Service | undefined)
 }
 
 /** Whether a migration, a project's one-shot, a one-off or a single Pod would run again without this task. */
-function recordsOnlyRun(view: StateView, { finished, slot, status }: Task, service: Service): boolean {
+function recordsOnlyRun(view: StateView, task: Task, service: Service): boolean {
   if (isOneOff(service.spec)) return true;
-  if (finished !== true || isGlobal(service)) return false;
+  if (task.finished !== true || isGlobal(service)) return false;
   const isPod = view.derived(kubernetesIndex).ownerOf(service.spec.name)?.kind === 'Pod';
   if (isPod || traitsOf(service.spec).finishesOnExit)
-    return status.state === 'complete' || status.state === 'failed' || isStoppedBySwarmd(status);
-  return slot > 0 && status.state === 'complete' && runsOnce(view, service);
+    return hasExited(task) || isStoppedBySwarmd(task.status);
+  return task.slot > 0 && isCompleted(task) && runsOnce(view, service);
 }
 
 /** Whether the task is kept only as history. */
 function isHistory(task: Task): boolean {
-  return task.desiredState === 'shutdown' && isStopped(task);
+  return !isDesired(task) && !hasLeftSlot(task) && isStopped(task);
 }
 
 /** Deletes the oldest terminated tasks of each slot that has more than `limit` tasks. A negative limit keeps all. */
@@ -204,7 +207,7 @@ function isOfKeptRun({ jobRuns = [], spec }: Service, task: Task): boolean {
   const run = jobRuns.find(({ iteration }) => iteration === (task.jobIteration ?? 0));
   if (run === undefined) return false;
   const { failureLimit = Infinity } = run.settings?.job ?? spec.job ?? {};
-  return task.status.state === 'complete' || (isFailedAttempt(task) && failureLimit <= COUNTED_FAILURES_MAX);
+  return isCompleted(task) || (isFailedAttempt(task) && failureLimit <= COUNTED_FAILURES_MAX);
 }
 
 /** Whether an update in progress derives its progress from the task. */
@@ -220,7 +223,7 @@ function isCounted(service: Service, task: Task): boolean {
 
 /** Orphans the tasks of a node that has been DOWN for too long. */
 function orphanTasks(builder: PlanBuilder, view: StateView, node: ClusterNode, orphanAfterMs: number): void {
-  if (node.status.state !== 'down') return;
+  if (!isLost(node)) return;
   const { nowMs } = builder.context;
   const since = stateSince(node);
   for (const task of view.tasksOfNode(node.id)) {

@@ -18,7 +18,7 @@ import { spreadValue } from '../../../model/placement/constraint.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { RebalanceConfig } from '../../../model/spec.ts';
 import { classifySlot } from '../../../model/slots/slot-state.ts';
-import { isStopped, isUp } from '../../../model/task-state.ts';
+import { isReleased, isStopped, isUp } from '../../../model/task-state.ts';
 import { mayOverlap, replaceTasks } from '../replacement/replace.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
@@ -126,9 +126,9 @@ export function delaysMoves(builder: PlanBuilder, view: StateView, service: Serv
 
 /** Whether a move did not fail: its task is still desired, or the task it came from was stopped. */
 function isSuccessfulMove(view: StateView, task: Task): boolean {
-  if (task.desiredState === 'running') return true;
+  if (isReleased(task)) return true;
   const old = task.movedFrom === undefined ? undefined : view.get('task', task.movedFrom);
-  return old === undefined || isStopped(old) || old.desiredState !== 'running';
+  return old === undefined || isStopped(old) || !isReleased(old);
 }
 
 /** The context for rebalancing one service. */

@@ -7,6 +7,7 @@ import { FENCE_MARGIN_MS, OUTAGE_GRACE_MS } from '../../../model/defaults.ts';
 import { type ClusterNode, type Service, stateSince, type Task } from '../../../model/objects.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
 import {
+  hasLeftSlot,
   hasRun,
   holdsPlace,
   isDesired,
@@ -44,7 +45,7 @@ import {
   updateService,
   wakeBy,
 } from './plan-builder.ts';
-import { isRunning, withRunResumed } from './schedules.ts';
+import { isLastRunOpen, withRunResumed } from './schedules.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
 import { isServed } from '../../state/last-endpoints.ts';
 import { wasWithdrawn } from '../../../model/slots/withdrawn.ts';
@@ -71,7 +72,7 @@ export function planRecalls(view: StateView, context: PlanContext): Plan {
       for (const one of standIns) removed.add(one);
       hasRecalled = true;
     }
-    if (hasRecalled && service.scheduleStatus !== undefined && !isRunning(service.scheduleStatus))
+    if (hasRecalled && service.scheduleStatus !== undefined && !isLastRunOpen(service.scheduleStatus))
       updateService(builder, withRunResumed(service));
   }
   return finishPlan(builder);
@@ -95,7 +96,7 @@ function slotMates(view: StateView, service: Service, task: Task): Task[] {
   return (slots.get(slotKey(service, task)) ?? []).filter(
     (one) =>
       one !== task &&
-      one.desiredState !== 'remove' &&
+      !hasLeftSlot(one) &&
       one.jobIteration === task.jobIteration &&
       !wasWithdrawn(service, one, task) &&
       !isGuardedFrom(service, task, one) &&

@@ -9,6 +9,7 @@
 import type { Service, Task } from '../../../model/objects.ts';
 import { taskPhase } from '../../../model/slots/task-phase.ts';
 import { isStoppedByFence, isStoppedBySwarmd, stopOf } from '../../../model/status/task-codes.ts';
+import { pendingDelay } from '../../../model/task-state.ts';
 import { replacementReason } from '../replacement/origins.ts';
 import { replaceTasks, stopTask } from '../replacement/replace.ts';
 import { mayRestart } from '../replacement/restart-policy.ts';
@@ -54,9 +55,10 @@ function nodeCause(view: StateView, task: Task): StopCause | null {
 
 /** Whether the task died while its start was still delayed. */
 function isStillDelayed(task: Task, nowMs: number): boolean {
-  if (task.desiredState !== 'ready' || task.delayedStart === undefined) return false;
+  const delay = pendingDelay(task);
+  if (delay === undefined) return false;
   const { createdAt } = task.meta;
-  return !isDue(createdAt, task.delayedStart.notBefore - createdAt, nowMs);
+  return !isDue(createdAt, delay.notBefore - createdAt, nowMs);
 }
 
 /**

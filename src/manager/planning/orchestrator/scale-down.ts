@@ -8,7 +8,7 @@ import { spreadValue } from '../../../model/placement/constraint.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { classifySlot, type SlotState } from '../../../model/slots/slot-state.ts';
 import { countsAsRunning } from '../../../model/slots/task-phase.ts';
-import { isActive, isUnreachable, isUp } from '../../../model/task-state.ts';
+import { isActive, isRunning, isUnreachable, isUp } from '../../../model/task-state.ts';
 import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { slotFacts } from './slot-facts.ts';
@@ -71,7 +71,11 @@ function placementOrder(view: StateView, service: Service, slots: readonly Slot[
   const facts = slotFacts(view, service);
   const entries = slots.map((slot): Entry => {
     const task = representativeOf(classifySlot(slot, facts));
-    return { slot, node: view.get('node', task?.nodeId ?? ''), isRunning: task?.status.state === 'running' };
+    return {
+      slot,
+      node: view.get('node', task?.nodeId ?? ''),
+      isRunning: task !== undefined && isRunning(task),
+    };
   });
   entries.sort(byKeepPriority);
   const { mode } = service.spec;

@@ -104,7 +104,7 @@ function postponedRun({ spec }: Service, { leftOut, lastRun }: ScheduleStatus): 
 /** Whether any run of a scheduled job is in progress. */
 export function hasOpenRun({ scheduleStatus, jobRuns = [] }: Service): boolean {
   return (
-    (scheduleStatus !== undefined && isRunning(scheduleStatus)) ||
+    (scheduleStatus !== undefined && isLastRunOpen(scheduleStatus)) ||
     jobRuns.some(({ endedAt }) => endedAt === undefined)
   );
 }
@@ -160,7 +160,7 @@ export function scheduled(
 }
 
 /** Whether the last run is still in progress. */
-export function isRunning({ lastRun }: ScheduleStatus): boolean {
+export function isLastRunOpen({ lastRun }: ScheduleStatus): boolean {
   return lastRun !== undefined && lastRun.endedAt === undefined;
 }
 

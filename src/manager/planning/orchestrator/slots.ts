@@ -2,7 +2,7 @@
 import { isCanary } from '../../../model/canary/status.ts';
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import { groupSlots, type Slot } from '../../../model/slots/slot.ts';
-import { awaitsNode, isActive, isUp, mayHaveStarted } from '../../../model/task-state.ts';
+import { awaitsNode, awaitsRelease, isActive, isUp, mayHaveStarted } from '../../../model/task-state.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import type { StateView } from '../../state/view.ts';
@@ -20,7 +20,7 @@ export function mayServe(view: StateView, task: Task): boolean {
 
 /** Whether the task is the first of its slot under ordered identity, and has not been released to start. */
 export function awaitsTurn(task: Task): boolean {
-  return task.awaitsTurn === true && task.desiredState === 'ready';
+  return task.awaitsTurn === true && awaitsRelease(task);
 }
 
 /** Whether the task was released to start, and has neither stopped nor been given up with its node. */

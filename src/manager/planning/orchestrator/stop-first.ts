@@ -8,12 +8,17 @@ import { attachesAtCreate, writtenVolumes } from '../../../model/placement/local
 import { isPaused } from '../../../model/status/service-status.ts';
 import { hasError, messageOf } from '../../../model/status/task-codes.ts';
 import {
-  compareTaskStates,
+  foundNoAddress,
   foundNoNode,
   hasEnded,
   holdsPlace,
   isDesired,
+  isPastPreparation,
+  isPastScheduling,
+  isPending,
+  isPreparing,
   isReleased,
+  isUnallocated,
   isUp,
 } from '../../../model/task-state.ts';
 import { isDue } from '../../state/deadline.ts';
@@ -46,7 +51,7 @@ import { terminatingClaimOf } from '../../state/volume-claims.ts';
 
 /** Whether the task's node has prepared it, and its restart delay is over. */
 export function isPrepared(builder: PlanBuilder, task: Task): boolean {
-  if (hasEnded(task) || compareTaskStates(task.status.state, 'ready') < 0) return false;
+  if (hasEnded(task) || !isPastPreparation(task)) return false;
   const { createdAt } = task.meta;
   const notBefore = task.delayedStart?.notBefore ?? createdAt;
   if (notBefore <= createdAt || isDue(createdAt, notBefore - createdAt, builder.context.nowMs)) return true;
@@ -101,8 +106,8 @@ export function mayDisplace(builder: PlanBuilder, view: StateView, old: Task, ta
 
 function mayTakePlace(builder: PlanBuilder, view: StateView, old: Task, successor: Task): boolean {
   // One that has no node yet holds only its address.
-  if (!holdsPlace(old) && successor.status.state !== 'new') return false;
-  if (successor.status.state === 'pending' && terminatingClaimOf(view, successor) !== undefined) return true;
+  if (!holdsPlace(old) && !isUnallocated(successor)) return false;
+  if (isPending(successor) && terminatingClaimOf(view, successor) !== undefined) return true;
   return needsPlace(builder, view, successor) && awaitedPuller(builder, view, old, successor) === undefined;
 }
 
@@ -152,16 +157,15 @@ function newProviders(builder: PlanBuilder, view: StateView, old: Task, draft: T
 
 /** Whether the task gets no address, subnet, disk or node while the old tasks have theirs. */
 export function needsPlace({ context }: PlanBuilder, view: StateView, task: Task): boolean {
-  const { state, error } = task.status;
-  if (state === 'new') return error !== '';
+  if (isUnallocated(task)) return foundNoAddress(task);
   const node = view.get('node', task.nodeId);
   // An older node attaches the disk while it prepares the task.
   if (node !== undefined && !nodeSupports(node, 'prepulls') && attachesAtCreate(task.spec)) return true;
-  if (state === 'preparing') return hasError(task.status, 'AwaitsSubnet');
+  if (isPreparing(task)) return hasError(task.status, 'AwaitsSubnet');
   // The error may be older than the room that there is now. A group needs more room than its task.
   if (foundNoNode(task)) return view.derived(sharerIndex).includesTask(task) || !fitsNow(view, task, context);
   const { code } = messageOf(task.status);
-  return state === 'pending' && (code === 'AwaitsPlace' || code === 'AwaitsVolumeUser');
+  return isPending(task) && (code === 'AwaitsPlace' || code === 'AwaitsVolumeUser');
 }
 
 /**
@@ -210,8 +214,8 @@ export function awaitedPuller(
   task: Task,
   home: Task['nodeId'] = old.nodeId,
 ): NodeId | undefined {
-  const { prepull, serviceId, status } = task;
-  if (prepull?.isDone === true || compareTaskStates(status.state, 'assigned') >= 0) return undefined;
+  const { prepull, serviceId } = task;
+  if (prepull?.isDone === true || isPastScheduling(task)) return undefined;
   const service = view.get('service', serviceId);
   if (service === undefined || !isWorthKeeping(view, service, old) || !clusterSupports(view, 'prepulls'))
     return undefined;

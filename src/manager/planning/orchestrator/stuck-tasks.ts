@@ -7,7 +7,7 @@
 import type { Service, Task } from '../../../model/objects.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
 import { hasError } from '../../../model/status/task-codes.ts';
-import { hasEnded, isDesired, isHeldBack } from '../../../model/task-state.ts';
+import { hasEnded, isDesired, isHeldBack, isPreparing } from '../../../model/task-state.ts';
 import { missingReference } from '../../state/missing-references.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -38,7 +38,7 @@ function awaitsRemoved(view: StateView, service: Service, task: Task): boolean {
   const { status } = task;
   return (
     status.error !== '' &&
-    (status.state === 'preparing' || (hasError(status, 'AwaitsFile') && !hasEnded(task))) &&
+    (isPreparing(task) || (hasError(status, 'AwaitsFile') && !hasEnded(task))) &&
     isDesired(task) &&
     missingReference(view, task.spec) !== null &&
     taskSpecsInUse(service).every((spec) => missingReference(view, spec) === null)

@@ -9,11 +9,14 @@ import type { NodeId } from '../../../model/ids.ts';
 import { type ClusterNode, type Service, stateSince, type Task } from '../../../model/objects.ts';
 import { containersOf } from '../../../model/pod.ts';
 import {
-  compareTaskStates,
+  hasEnded,
   isLive,
+  isPastScheduling,
   isRecallable,
   isReleased,
+  isStartingOrRunning,
   isUnreachable,
+  runsToCompletion,
 } from '../../../model/task-state.ts';
 import { classifyMount } from '../../../model/volumes/mounts.ts';
 import { isFenced, overlapObstacle } from '../../../model/workload/exclusivity.ts';
@@ -87,15 +90,15 @@ function outageOf(
 
 /** Whether the task has anything to lose. A job may have begun its work without a report. */
 function hasBegun(task: Task): boolean {
-  const first = task.desiredState === 'complete' ? 'assigned' : 'starting';
-  return isReleased(task) && compareTaskStates(task.status.state, first) >= 0;
+  if (runsToCompletion(task)) return isPastScheduling(task);
+  return isReleased(task) && (isStartingOrRunning(task) || hasEnded(task));
 }
 
 /** How long the task gets no successor. */
 function graceOf(view: StateView, task: Task, node: ClusterNode): number {
   if (isFenced(task.spec)) {
     // Its successor is prepared at once, and waits for the fence. The end of a run may be final.
-    const isFinal = task.desiredState === 'complete' || task.spec.restart.condition === 'none';
+    const isFinal = runsToCompletion(task) || task.spec.restart.condition === 'none';
     return isFinal && clusterSupports(view, 'outageGrace') ? OUTAGE_GRACE_MS : 0;
   }
   const stated = view.get('service', task.serviceId)?.spec.unreachableGraceMs;

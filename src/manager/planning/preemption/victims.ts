@@ -8,6 +8,7 @@
 import type { ServiceId, TaskId } from '../../../model/ids.ts';
 import type { Task } from '../../../model/objects.ts';
 import { unprotectedVolumes } from '../../../model/placement/local-volumes.ts';
+import { isRunning } from '../../../model/task-state.ts';
 import type { BudgetLedger } from '../orchestrator/plan-builder.ts';
 import { exceededBudget, spend } from '../replacement/budgets.ts';
 import { withCompanions } from '../replacement/companions.ts';
@@ -127,7 +128,7 @@ export class VictimSearch {
       if (tasks.some(({ serviceId }) => this.#isSpared(serviceId))) continue;
       const here = tasks.length === 1 ? [resident] : residents.filter((one) => tasks.includes(one.task));
       const since = Math.min(
-        ...here.map(({ task: one }) => (one.status.state === 'running' ? one.meta.createdAt : Infinity)),
+        ...here.map(({ task: one }) => (isRunning(one) ? one.meta.createdAt : Infinity)),
       );
       units.push({ tasks, priority, freed: this.#heldBy(here), since });
     }

@@ -12,6 +12,7 @@ import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import {
   awaitsNode,
+  hasLeftSlot,
   holdsPlace,
   isDesired,
   isRecallable,
@@ -154,8 +155,7 @@ function* writersInWay(
         // Services that share run as one.
         const isSecond =
           !isOwn && isPerSlot && isExclusive(view, task) && !(task.spec.shares ?? writer.spec.shares);
-        if ((isRemoved || writer.desiredState === 'remove' || isSecond) && !(isLocal && isElsewhere))
-          yield writer;
+        if ((isRemoved || hasLeftSlot(writer) || isSecond) && !(isLocal && isElsewhere)) yield writer;
       }
     }
   }

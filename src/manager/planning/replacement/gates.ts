@@ -14,7 +14,13 @@ import { sharesLocalVolume } from '../../../model/placement/local-volumes.ts';
 import { drainingOf, taskDraining } from '../../../model/routes/task-ports.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
-import { isDesired, isReleased, keepsRunning, mayHaveStarted } from '../../../model/task-state.ts';
+import {
+  isDesired,
+  isReleased,
+  isStartable,
+  keepsRunning,
+  mayHaveStarted,
+} from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
@@ -270,7 +276,7 @@ function oldTaskWait(service: Service, task: Task, old: Task): Wait {
 }
 
 function isKeptByPause({ updateStatus }: Service, task: Task, old: Task): boolean {
-  const isReplaced = task.status.state === 'ready' && old.specVersion !== task.specVersion;
+  const isReplaced = isStartable(task) && old.specVersion !== task.specVersion;
   return isPaused(updateStatus) && isReplaced && keepsRunning(old);
 }
 

@@ -9,7 +9,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { needsRunning, providerNames } from '../../../model/placement/sharing.ts';
-import { isDesired, isHeldBack, isLive, keepsRunning } from '../../../model/task-state.ts';
+import { isCompleted, isDesired, isHeldBack, isLive, keepsRunning } from '../../../model/task-state.ts';
 import { byCreation, isOccupied } from '../../../model/slots/slot.ts';
 import { slotsOf } from '../orchestrator/slots.ts';
 import { groupSpec, type SharerIndex, sharerIndex } from '../../state/sharer-index.ts';
@@ -48,7 +48,7 @@ function firstSlot({ spec }: Service): number {
 
 function memberOf(service: Service, slot: number, tasks: readonly Task[]): Member {
   const last = tasks.at(-1);
-  const isDone = last?.status.state === 'complete' && (last.finished === true || isDesired(last));
+  const isDone = last !== undefined && isCompleted(last) && (last.finished === true || isDesired(last));
   return { service, slot, tasks, current: tasks.findLast(isLive) ?? (isDone ? last : undefined) };
 }
 

@@ -9,7 +9,7 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { isRollback, type Service, type Task } from '../../../model/objects.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
-import { foundNoNode, isActive, isDesired } from '../../../model/task-state.ts';
+import { foundNoNode, isActive, isDesired, isRunning } from '../../../model/task-state.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import type { StateView } from '../../state/view.ts';
 import { awaitsTurn, mayBeRunning, mayServe, slotsOf } from '../orchestrator/slots.ts';
@@ -41,9 +41,10 @@ export function isGuardedFrom(service: Service, task: Task, other: Task): boolea
 }
 
 /** Whether the task has been ready, or may stand in for one that has. */
-function isProven({ updateStatus }: Service, { status, meta, origin }: Task): boolean {
+function isProven({ updateStatus }: Service, task: Task): boolean {
+  const { meta, origin } = task;
   const isDisplaced = origin !== undefined && origin.kind !== 'ended';
-  return status.state === 'running' || isDisplaced || meta.createdAt > (updateStatus?.startedAt ?? Infinity);
+  return isRunning(task) || isDisplaced || meta.createdAt > (updateStatus?.startedAt ?? Infinity);
 }
 
 /** Whether an old task stays until the new one beside it could start: it is ready, or may be again. */

@@ -9,7 +9,8 @@ import { findCondition } from '../../../model/status/conditions.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { FAILURE_WINDOW_MS, REPEATED_FAILURES } from '../../../model/status/service-evidence.ts';
 import type { FailureStreak, OriginReason, TaskOrigin } from '../../../model/status/task-origin.ts';
-import { isTerminalState } from '../../../model/task-state.ts';
+import { hasEnded } from '../../../model/task-state.ts';
+import { isLost } from '../orchestrator/node-fit.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
@@ -18,16 +19,17 @@ import type { StateView } from '../../state/view.ts';
 const ERROR_LENGTH_MAX = 200;
 
 /** Why a task that has ended or was removed, or whose node is lost or drained, is replaced. */
-export function replacementReason(view: StateView, { status, nodeId, removedAt }: Task): OriginReason {
+export function replacementReason(view: StateView, task: Task): OriginReason {
+  const { status, nodeId, removedAt } = task;
   if (removedAt !== undefined) return { kind: 'removed' };
   const { state, errorCode } = status;
-  if (isTerminalState(state)) {
+  if (hasEnded(task)) {
     const error = status.error.slice(0, ERROR_LENGTH_MAX).toWellFormed();
     return { kind: 'ended', state, ...reworded(status, { error, ...(errorCode && { errorCode }) }) };
   }
   const node = view.get('node', nodeId);
   if (node === undefined) return { kind: 'node-removed' };
-  if (node.status.state !== 'down') return { kind: 'node-drained' };
+  if (!isLost(node)) return { kind: 'node-drained' };
   const { reason, silentMs } = node.status;
   return { kind: 'node-down', ...(reason && { reason }), ...(silentMs !== undefined && { silentMs }) };
 }

@@ -4,10 +4,16 @@
  * loss of a node is not enough, the task waits until the node is back or removed.
  */
 import { defaultTaskSpec, FENCE_MARGIN_MS } from '../../../model/defaults.ts';
-import { type Cluster, type ClusterNode, stateSince, type Task } from '../../../model/objects.ts';
+import {
+  type Cluster,
+  type ClusterNode,
+  isNodeReady,
+  stateSince,
+  type Task,
+} from '../../../model/objects.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
-import { compareTaskStates, isReleased, isDesired } from '../../../model/task-state.ts';
+import { hasEnded, isDesired, isReleased, isRunning } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { enforcesFence, fenceMs } from '../orchestrator/fencing.ts';
@@ -57,7 +63,8 @@ export function planRecovery(view: StateView, context: PlanContext): Plan {
           (task.nodeId !== '' &&
             isDesired(task) &&
             managedFor(view, task).some((one) => needsConfirmation(view, one)))) &&
-        compareTaskStates(task.status.state, 'running') < 0,
+        !isRunning(task) &&
+        !hasEnded(task),
     );
     displaceTasks(builder, view, new Map(starting.map((task) => [task, { cause: 'recovery' }])));
     for (const volume of view.all('managedVolume')) {
@@ -88,7 +95,7 @@ function slowestToStop(view: StateView): TaskSpec {
 
 /** When the node has stopped an unknown task with this spec; Infinity until it reconnects. */
 function clearAt(node: ClusterNode, spec: TaskSpec): number {
-  return node.status.state === 'ready' ? stateSince(node) + stopTimeMs(spec) + FENCE_MARGIN_MS : Infinity;
+  return isNodeReady(node) ? stateSince(node) + stopTimeMs(spec) + FENCE_MARGIN_MS : Infinity;
 }
 
 function suspects(view: StateView, absent: readonly string[] | undefined): ClusterNode[] {
@@ -136,7 +143,7 @@ export function recoveryWait(view: StateView, task: Task, time: PlanTime): Wait 
     const until = nodes.length > 0 ? Infinity : endOf(view, task.spec, recovery.since ?? time.nowMs, time);
     return until > time.nowMs ? { reason: 'recovery-leases', blocker: null, until } : null;
   }
-  const absent = nodes.find(({ status }) => status.state !== 'ready');
+  const absent = nodes.find((node) => !isNodeReady(node));
   // By id, because a restored manager has the host name of the former one.
   if (absent !== undefined)
     return { reason: 'recovery-absent', blocker: absent, remedy: { kind: 'remove-node', node: absent.id } };

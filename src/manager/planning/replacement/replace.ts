@@ -9,7 +9,7 @@ import type { EvictionCode } from '../../../model/status/codes.ts';
 import { errorText } from '../../../model/status/texts.ts';
 import { isJob, runningState } from '../../../model/workload/service-mode.ts';
 import type { OriginReason } from '../../../model/status/task-origin.ts';
-import { awaitsNode, compareTaskStates, hasEnded, isDesired, isHeldBack } from '../../../model/task-state.ts';
+import { awaitsNode, hasEnded, hasLeftSlot, isDesired, isHeldBack } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { isFailedOneShot } from '../../../model/workload/one-shot.ts';
 import { startsFirst } from '../../../model/workload/update-policy.ts';
@@ -60,7 +60,8 @@ export function stopTask(
   const desiredState = cause === 'removal' ? 'remove' : 'shutdown';
   // Its provider may be recalled, and it then has to be too.
   const mayReturn = cause === 'sharing' && awaitsNode(task) && clusterSupports(view, 'outageGrace');
-  if (marks !== undefined || compareTaskStates(task.desiredState, desiredState) < 0)
+  const isChange = cause === 'removal' ? !hasLeftSlot(task) : isDesired(task);
+  if (marks !== undefined || isChange)
     builder.actions.push({
       kind: 'patch-task',
       id: task.id,

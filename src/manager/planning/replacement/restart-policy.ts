@@ -9,7 +9,7 @@
 import type { RestartHistory, Service, Task } from '../../../model/objects.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
-import { isLive } from '../../../model/task-state.ts';
+import { isCompleted, isLive, isRejected, pendingDelay } from '../../../model/task-state.ts';
 import {
   attemptsLeft,
   attemptsOfSlot,
@@ -23,8 +23,7 @@ import { rules, type StopCause } from './rules.ts';
 /** When the task terminated, by the leader's clock. For a task with a delayed start, no earlier than that start. */
 export function endedAt(task: Task): number {
   const { updatedAt } = task.meta;
-  if (task.desiredState !== 'ready' || task.delayedStart === undefined) return updatedAt;
-  return Math.max(updatedAt, task.delayedStart.notBefore);
+  return Math.max(updatedAt, pendingDelay(task)?.notBefore ?? updatedAt);
 }
 
 /** Whether the policy allows a replacement. `condition: none` forbids one even after a drain or node loss. */
@@ -35,10 +34,10 @@ export function mayRestart(task: Task, cause: StopCause, isJob = false): boolean
   if (isOneOff(task.serviceAnnotations) && isLive(task)) return false;
   // The slot's first start is still to come, and the higher slots wait for it. Only a task that could not be
   // prepared has failed by itself: any other has lost its node, or was stopped by its fence.
-  if (policy === 'ignored' || (awaitsTurn(task) && task.status.state !== 'rejected')) return true;
+  if (policy === 'ignored' || (awaitsTurn(task) && !isRejected(task))) return true;
   if (condition === 'none') return false;
   if (policy === 'condition') return true;
-  if ((condition === 'on-failure' || isJob) && task.status.state === 'complete') return false;
+  if ((condition === 'on-failure' || isJob) && isCompleted(task)) return false;
   const at = endedAt(task);
   return attemptsLeft(task.spec.restart, attemptsOfSlot(task, task.status, at), at) > 0;
 }

@@ -3,7 +3,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import type { OriginReason } from '../../../model/status/task-origin.ts';
-import { isLive, isUp } from '../../../model/task-state.ts';
+import { isLive, isRejected, isUp, pendingDelay } from '../../../model/task-state.ts';
 import { restartDelayMs } from '../../../model/workload/rollout-limits.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { isDue } from '../../state/deadline.ts';
@@ -57,7 +57,7 @@ export function delayAfter(
   const last = tasks.at(-1) as Task;
   const old = tasks.findLast(isUp) ?? tasks.findLast(isLive) ?? last;
   // A task that never started passes on what it was waiting for.
-  const inherited = old.desiredState === 'ready' ? old.delayedStart : undefined;
+  const inherited = pendingDelay(old);
   const before = [view.get('task', inherited?.afterTask ?? ''), old].find(
     (one) => one !== undefined && goneAt(view, one, context) > context.nowMs,
   );
@@ -83,6 +83,6 @@ export function isNodeGone(view: StateView, task: Task): boolean {
  * Whether the slot's first start is still to come. That is also so if its first task was rejected for good.
  */
 function passesOnTurn(task: Task): boolean {
-  const neverStarted = task.finished === true && task.status.state === 'rejected';
+  const neverStarted = task.finished === true && isRejected(task);
   return awaitsTurn(task) || (task.awaitsTurn === true && neverStarted);
 }

@@ -3,7 +3,14 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { slotKey } from '../../../model/slots/slot.ts';
 import { conditionsOf, type TaskReason, type TaskView } from '../../../model/status/conditions.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
-import { awaitsNode, foundNoNode, isDesired, isHeldBack, keepsRunning } from '../../../model/task-state.ts';
+import {
+  awaitsNode,
+  foundNoNode,
+  isDesired,
+  isHeldBack,
+  isPreparing,
+  keepsRunning,
+} from '../../../model/task-state.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
 import type { StateView } from '../../state/view.ts';
@@ -133,7 +140,7 @@ export class WaitReader {
 
   /** The task's node knows only that a provider has not started, and not that a claim blocks the provider. */
   #providerWait(task: Task): Wait | null {
-    if (task.status.state !== 'preparing' || !isDesired(task)) return null;
+    if (!isPreparing(task) || !isDesired(task)) return null;
     for (const { service, taskId } of task.providers ?? []) {
       const provider = this.#view.get('task', taskId);
       const wait = provider === undefined ? null : this.waitOf(provider);

@@ -5,7 +5,7 @@ import { formatDuration } from '../../../model/quantities.ts';
 import { AWAITS_TURN_MESSAGE, backOffText, type TaskCondition } from '../../../model/status/conditions.ts';
 import { AWAITS_NODE_MESSAGE, messageText, turnOffAdvice } from '../../../model/status/texts.ts';
 import { failedTaskOf } from '../../../model/status/update-codes.ts';
-import { compareTaskStates, hasEnded } from '../../../model/task-state.ts';
+import { hasEnded, isPastPreparation } from '../../../model/task-state.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
 import type { StateView } from '../../state/view.ts';
 import type { Blockers, Remedy, Wait, WaitReason } from './wait.ts';
@@ -40,10 +40,10 @@ const WAITS: { readonly [Reason in WaitReason]: Entry<Reason> } = {
   'old-task': { code: PREDECESSOR, text: (old) => `waiting for ${nameOf(old)} to stop` },
   'kept-task': {
     code: PREDECESSOR,
-    text: (old, { status }) =>
-      compareTaskStates(status.state, 'ready') < 0
-        ? `waiting to be prepared before ${nameOf(old)} stops`
-        : `waiting to take over from ${nameOf(old)}`,
+    text: (old, task) =>
+      isPastPreparation(task)
+        ? `waiting to take over from ${nameOf(old)}`
+        : `waiting to be prepared before ${nameOf(old)} stops`,
   },
   'paused-update': { code: PREDECESSOR, text: (_, task, view) => pauseText(view, task) },
   claim: { code: PREDECESSOR, text: (holder) => `waiting for ${nameOf(holder)} to stop` },

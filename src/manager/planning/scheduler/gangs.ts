@@ -1,5 +1,6 @@
 /** When the pending tasks of a gang may be placed, and why they are not (ADR 85). */
 import type { Task } from '../../../model/objects.ts';
+import { awaitsRelease, hasLeftSlot, isCompleted } from '../../../model/task-state.ts';
 import { isGang } from '../../../model/workload/jobs.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -28,12 +29,12 @@ export function gangWait(
   const iteration = service.jobIteration ?? 0;
   const slots = new Set<number>();
   for (const task of view.tasksOfService(service.id)) {
-    const isCompleted = task.status.state === 'complete' && task.desiredState !== 'remove';
-    if (isCompleted && (task.jobIteration ?? 0) === iteration) slots.add(task.slot);
+    const isDone = isCompleted(task) && !hasLeftSlot(task);
+    if (isDone && (task.jobIteration ?? 0) === iteration) slots.add(task.slot);
   }
   for (const task of pending) {
     // A replacement is `ready` during its restart delay, and until its predecessor has stopped.
-    if (task.desiredState === 'ready') return 'others';
+    if (awaitsRelease(task)) return 'others';
     if ((task.jobIteration ?? 0) !== iteration) return 'moment';
     slots.add(task.slot);
   }

@@ -8,7 +8,7 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { tally } from '../../../base/tally.ts';
 import type { ServiceId } from '../../../model/ids.ts';
-import type { ClusterNode, Task } from '../../../model/objects.ts';
+import { type ClusterNode, isNodeReady, type Task } from '../../../model/objects.ts';
 import {
   offeredResources,
   resourceClaim,
@@ -62,7 +62,7 @@ export function hostPortKeys(task: Pick<Task, 'endpointPorts'>): readonly string
 }
 
 function isSchedulable(node: ClusterNode): boolean {
-  return node.status.state === 'ready' && node.spec.availability === 'active';
+  return isNodeReady(node) && node.spec.availability === 'active';
 }
 
 /** Serializes every node attribute that class-wide filters, spread keys and topologies read. */

@@ -14,7 +14,7 @@ import type { Task, TaskStatus } from '../../../model/objects.ts';
 import type { CodedError, CodedMessage } from '../../../model/status/codes.ts';
 import { differsOnlyInCounts } from '../../../model/status/task-codes.ts';
 import { codedMessage, gangText } from '../../../model/status/texts.ts';
-import { holdsPlace, isDesired } from '../../../model/task-state.ts';
+import { holdsPlace, isDesired, pendingDelay } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import {
   type Arrivals,
@@ -372,7 +372,7 @@ function recordVolumes(draft: Draft, task: Task, info: NodeInfo): void {
  */
 function defer(draft: Draft, task: Task, info: NodeInfo): boolean {
   const hold = volumeHold(draft.view, task, info.node.id);
-  const awaited = task.desiredState === 'ready' ? task.delayedStart?.afterTask : undefined;
+  const awaited = pendingDelay(task)?.afterTask;
   const old = stoppingUser(draft.view, task, info, awaited);
   const returnedAt = jointReturnAt(draft.view, task, info.node);
   if (hold !== null) setWaitingMessage(draft, task, codedMessage({ code: 'AwaitsVolumeOperation' }, hold));
@@ -402,8 +402,7 @@ function awaitingPlaces(
   const first = tasks[0] as Task;
   const now = preparePipeline(first, usage, replaced);
   const blocked = tasks.flatMap((task) => {
-    const old =
-      task.desiredState === 'ready' ? (view.get('task', task.delayedStart?.afterTask ?? '') ?? null) : null;
+    const old = view.get('task', pendingDelay(task)?.afterTask ?? '') ?? null;
     if (!holdsPlace(old)) return [];
     const home = usage.get(old.nodeId);
     return home === undefined || now.accepts(home) ? [] : [{ task, old, home }];

@@ -10,7 +10,7 @@ import type { ServiceId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { PlacementStrategy } from '../../../model/spec.ts';
-import { hasFailed, holdsPlace, isDesired } from '../../../model/task-state.ts';
+import { awaitsRelease, hasFailed, holdsPlace, isDesired } from '../../../model/task-state.ts';
 import { isNewerTemplate } from '../../../model/settings/levels.ts';
 import { isRequired } from '../../../model/network/network-policy.ts';
 import type { Taint } from '../../../model/placement/taints.ts';
@@ -60,7 +60,7 @@ function isFailure(task: Task | null): task is Task {
 
 /** Whether the task failed before its delayed start, and gets its successor only then. */
 function awaitsRetry(task: Task | null): boolean {
-  return task?.desiredState === 'ready' && hasFailed(task);
+  return task !== null && awaitsRelease(task) && hasFailed(task);
 }
 
 function namesOf({ node }: NodeInfo): readonly string[] {

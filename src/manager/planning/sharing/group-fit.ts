@@ -14,7 +14,7 @@ import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { filterPhrases } from '../../../model/status/texts.ts';
-import { awaitsNode, holdsPlace, isLive } from '../../../model/task-state.ts';
+import { awaitsNode, holdsPlace, isLive, isPending } from '../../../model/task-state.ts';
 import { isNodeGone } from '../replacement/successor.ts';
 import { selects } from '../scheduler/affinity.ts';
 import { nodesText } from '../scheduler/filters.ts';
@@ -110,7 +110,7 @@ function currentNodeOf(view: StateView, { current }: Member): NodeInfo | undefin
 
 /** The member's pending task, or one like it that is never stored. */
 function nextTask({ service, slot, current }: Member, waiting: Task): Task {
-  if (current?.status.state === 'pending') return current;
+  if (current !== undefined && isPending(current)) return current;
   const { spec } = service;
   const template = releasedTemplate(service);
   return {

@@ -13,7 +13,14 @@ import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
-import { foundNoNode, holdsPlace, isLive } from '../../../model/task-state.ts';
+import {
+  foundNoNode,
+  holdsPlace,
+  isLive,
+  isPastScheduling,
+  isPending,
+  pendingDelay,
+} from '../../../model/task-state.ts';
 import { newLedger, newPlanBuilder } from '../orchestrator/plan-builder.ts';
 import { replaceTasks } from '../replacement/replace.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
@@ -94,7 +101,7 @@ function placeGroup(run: Run, members: readonly Member[]): void {
   // A gang is placed as a whole, never task by task with those that share with it.
   const gang = members.find(({ service, current }) => isGang(service.spec) && current?.nodeId === '');
   if (gang !== undefined) {
-    for (const member of members.filter((one) => isPending(one) && !isGang(one.service.spec)))
+    for (const member of members.filter((one) => isPlaceable(one) && !isGang(one.service.spec)))
       run.placer.wait(member.current as Task, awaitsProvider(`${gang.service.spec.name} waits as a gang`));
     return;
   }
@@ -102,7 +109,7 @@ function placeGroup(run: Run, members: readonly Member[]): void {
   if (reason === null) return;
   const placed = new Set(placePart(run, members));
   for (const member of members) {
-    if (!isPending(member) || placed.has(member)) continue;
+    if (!isPlaceable(member) || placed.has(member)) continue;
     const task = member.current as Task;
     const ended = endedProvider(run, task);
     if (ended === undefined) run.placer.refuse(task, reason);
@@ -115,8 +122,8 @@ function placePart(run: Run, members: readonly Member[]): readonly Member[] {
   const place = (part: readonly Member[], refused = members): boolean =>
     part.length < refused.length && placeTogether(run, part) === null;
   const core = members.filter(isEstablished);
-  if (!core.some(isPending)) {
-    const jobs = members.filter((member) => isJob(member.service.spec) && isPending(member));
+  if (!core.some(isPlaceable)) {
+    const jobs = members.filter((member) => isJob(member.service.spec) && isPlaceable(member));
     return jobs.filter((job) => place([...core, job]));
   }
   if (place(core)) return core;
@@ -144,7 +151,7 @@ function withoutNewcomers(members: readonly Member[]): Member[] {
   const providers = new Set(members.flatMap(providersOf));
   return members.filter(
     (one) =>
-      isPending(one) ||
+      isPlaceable(one) ||
       providers.has(one.service.spec.name) ||
       providersOf(one).some((name) => names.has(name)),
   );
@@ -160,7 +167,7 @@ function placeTogether(run: Run, members: readonly Member[]): CodedError | null 
   const { placer } = run;
   const { candidates, home } = findHome(run, members);
   if ('error' in home) return home;
-  const pending = candidates.filter(({ member }) => isPending(member));
+  const pending = candidates.filter(({ member }) => isPlaceable(member));
   const builder = newPlanBuilder(run.time);
   let unpulled: Member | undefined;
   for (const { member } of candidates) {
@@ -180,7 +187,7 @@ function placeTogether(run: Run, members: readonly Member[]): CodedError | null 
     if (updatePolicy(service).updatesOnDelete) continue;
     if (replaced.some((old) => awaitedPuller(builder, run.view, old, next, home.node.id))) unpulled = member;
   }
-  if (builder.actions.length > 0 && deferForImages(run, members.filter(isPending), home)) return null;
+  if (builder.actions.length > 0 && deferForImages(run, members.filter(isPlaceable), home)) return null;
   // This comes after the requests to pull, or two groups could wait for each other.
   if (unpulled !== undefined)
     return plainError(`${memberName(unpulled)} has to move too, and no node has prepared its update`);
@@ -204,7 +211,7 @@ function findHome(
   run: Run,
   members: readonly Member[],
 ): Pick<GroupFit, 'candidates' | 'untilMs'> & { home: NodeInfo | CodedError } {
-  const waiting = members.find(isPending)?.current as Task;
+  const waiting = members.find(isPlaceable)?.current as Task;
   const search = (holders: readonly NodeInfo[]): ReturnType<typeof findHome> =>
     withGroupFit(
       run,
@@ -239,8 +246,8 @@ function deferForImages({ view, time, placer }: Run, pending: readonly Member[],
 }
 
 /** A task that waits for an object is not placed with its group. */
-function isPending({ current }: Member): boolean {
-  return current?.status.state === 'pending' && current.spec.waitsFor === undefined;
+function isPlaceable({ current }: Member): boolean {
+  return current !== undefined && isPending(current) && current.spec.waitsFor === undefined;
 }
 
 /**
@@ -254,7 +261,7 @@ function chooseNode(run: Run, fit: GroupFit, preferred: readonly NodeInfo[]): No
   const mayMove =
     homes.every(({ takesTasks }) => takesTasks) &&
     !fit.candidates.some(({ member }) => isGang(member.service.spec)) &&
-    fit.candidates.some(({ member }) => isPending(member) && !isJob(member.service.spec));
+    fit.candidates.some(({ member }) => isPlaceable(member) && !isJob(member.service.spec));
   const mustStay = homes.length > 0 && !mayMove;
   if (mustStay && homes.length > 1) return explainFit(fit, []);
   const chosen =
@@ -282,10 +289,7 @@ function assignTo(
   for (const service of providerNames(task.spec)) {
     const member = groups.providerOf(task, service, info.node.id);
     const provider = member && usableTask(task, member);
-    const isPlaced =
-      provider?.nodeId === info.node.id &&
-      provider.status.state !== 'pending' &&
-      provider.status.state !== 'new';
+    const isPlaced = provider?.nodeId === info.node.id && isPastScheduling(provider);
     if (provider === undefined || !(isPlaced || assigned.get(provider) === info)) {
       placer.wait(task, awaitsProvider(describeProvider(view, service, member, provider)));
       return;
@@ -301,8 +305,8 @@ function assignTo(
   else placer.refuse(task, unschedulable(pipeline.explain([info])));
 }
 
-function isBehindPredecessor(view: StateView, { desiredState, delayedStart }: Task): boolean {
-  return desiredState === 'ready' && holdsPlace(view.get('task', delayedStart?.afterTask ?? '') ?? null);
+function isBehindPredecessor(view: StateView, task: Task): boolean {
+  return holdsPlace(view.get('task', pendingDelay(task)?.afterTask ?? '') ?? null);
 }
 
 function describeProvider(

@@ -11,7 +11,7 @@
  */
 import type { Task } from '../../../model/objects.ts';
 import { handover } from '../../../model/slots/slot-state.ts';
-import { foundNoNode, hasEnded, isReleased } from '../../../model/task-state.ts';
+import { foundNoNode, hasEnded, isCompleted, isReleased } from '../../../model/task-state.ts';
 import { isZero } from '../../../model/workload/rollout-limits.ts';
 import { type UpdateLimits, updateLimits, updatePolicy } from '../../../model/workload/update-policy.ts';
 import { handoverOutcome } from '../orchestrator/handover.ts';
@@ -75,7 +75,9 @@ export function chooseByAvailability(
   const { ready, slots } = situation;
   const due = remaining.filter(({ slot }) => !isSpared(situation, slot));
   const down = due.filter(({ stage }) => stage === 'down');
-  const filled = slots.filter((slot) => ready.has(slot) || slot.finished?.status.state === 'complete');
+  const filled = slots.filter(
+    (slot) => ready.has(slot) || (slot.finished !== null && isCompleted(slot.finished)),
+  );
   const tally: StepTally = {
     steps: down.map(({ slot }) => ({ kind: 'begin', slot, order: 'stop-first' })),
     missing: desiredSlots(census) - filled.length,

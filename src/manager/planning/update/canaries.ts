@@ -64,14 +64,14 @@ export function planCanaryEnds(view: StateView, context: PlanContext): Plan {
   return finishPlan(builder);
 }
 
-function planService(builder: PlanBuilder, view: StateView, service: Service, status: CanaryStatus): void {
+function planService(builder: PlanBuilder, view: StateView, service: Service, canary: CanaryStatus): void {
   const { nowMs } = builder.context;
   const update = service.updateStatus ?? startingStatus(service, nowMs);
   const slots = slotsOf(view, service).filter(isOccupied);
   clearOldSlots(builder, view, service, slots);
   const canaries = keptCanaries(builder, view, service, update, slots);
   const active = [...canaries.values()].flat();
-  const { stableVersion } = status;
+  const { stableVersion } = canary;
   const starting = { state: 'starting', stableVersion } as const;
   const isWaiting = update.state === 'paused' || service.dependencyStatus?.hold !== undefined;
   const stopped = isWaiting ? service : afterFailures(builder, view, service, update, active);
@@ -84,7 +84,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, st
   runCanaries(builder, view, service, update, slots, canaries);
   const count = canaryCount(service.spec);
   const isReady = canaries.size === count && arePastMonitoring(builder, view, service, canaries);
-  if (isReady === (status.state === 'ready') && update === service.updateStatus) return;
+  if (isReady === (canary.state === 'ready') && update === service.updateStatus) return;
   const message = isReady ? READY_MESSAGE : STARTING_MESSAGE;
   updateService(builder, {
     ...service,

@@ -109,28 +109,28 @@ function requireSameReach(stable: ServiceSpec, spec: ServiceSpec): void {
 
 /** `after`, whose spec has left that of the canaries of `before`, if there are any. */
 export function abandoned(before: Service, after: Service, reason?: string): Service {
-  const status = before.canaryStatus;
-  if (status === undefined || status.state === 'abandoned') return after;
-  const versions = { stableVersion: status.stableVersion, lastVersion: before.specVersion };
+  const { canaryStatus } = before;
+  if (canaryStatus === undefined || canaryStatus.state === 'abandoned') return after;
+  const versions = { stableVersion: canaryStatus.stableVersion, lastVersion: before.specVersion };
   return { ...after, canaryStatus: { state: 'abandoned', ...versions, ...(reason && { reason }) } };
 }
 
 /** The service with its canaries promoted. `reason` has the results of an analysis. */
 export function startPromotion(service: Service, reason?: string): Result<Service> {
-  const { spec, canaryStatus: status, updateStatus } = service;
-  if (status === undefined || updateStatus === undefined || !awaitsPromotion(service))
+  const { spec, canaryStatus, updateStatus } = service;
+  if (canaryStatus === undefined || updateStatus === undefined || !awaitsPromotion(service))
     return refuse(`service ${spec.name} has no canaries that wait for promotion`);
   if (updateStatus.state === 'paused')
     return refuse(
       `a canary of service ${spec.name} failed, and its update is paused; update it again, or roll it back`,
     );
-  if (status.state !== 'ready')
+  if (canaryStatus.state !== 'ready')
     return refuse(
       `the canaries of service ${spec.name} are not ready: all must have been up for the update's monitor period. To check: swarmd service ps ${spec.name}`,
     );
   return ok({
     ...service,
-    canaryStatus: { state: 'promoted', stableVersion: status.stableVersion, ...(reason && { reason }) },
+    canaryStatus: { state: 'promoted', stableVersion: canaryStatus.stableVersion, ...(reason && { reason }) },
     updateStatus: { ...updateStatus, message: 'canaries promoted' },
   });
 }

@@ -2,7 +2,7 @@
 import type { Service, Task } from '../../../model/objects.ts';
 import { classifySlot, classifyVersions, type SlotFacts } from '../../../model/slots/slot-state.ts';
 import { taskPhase } from '../../../model/slots/task-phase.ts';
-import { foundNoNode, isActive } from '../../../model/task-state.ts';
+import { foundNoNode, hasLeftSlot, isActive, pendingDelay } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { slotFacts } from '../orchestrator/slot-facts.ts';
@@ -135,13 +135,10 @@ export function countExtra({ view, service, ending }: Census, stopping: Readonly
   let extra = 0;
   for (const tasks of Map.groupBy(all, (task) => slotKey(service, task)).values()) {
     const running = tasks.filter((task) => mayBeRunning(view, task)).length;
-    const isKept = tasks.some(({ desiredState }) => desiredState !== 'remove');
+    const isKept = !tasks.every(hasLeftSlot);
     // A task whose restart is delayed will run beside the slot's other active task, unless it waits for that.
     const active = tasks.filter(isActive);
-    const beside = active.filter(
-      (task) =>
-        task.desiredState !== 'ready' || !active.some(({ id }) => id === task.delayedStart?.afterTask),
-    );
+    const beside = active.filter((task) => !active.some(({ id }) => id === pendingDelay(task)?.afterTask));
     extra += Math.max(0, Math.max(running, beside.length) - Number(isKept));
   }
   return extra;

@@ -9,7 +9,7 @@ import { secretIdsOf } from '../../../model/file-references.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
-import { compareTaskStates, hasEnded, isDesired } from '../../../model/task-state.ts';
+import { hasEnded, isDesired, isPastScheduling } from '../../../model/task-state.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
 import {
   type FileUpdate,
@@ -39,21 +39,17 @@ export function planLiveFiles(view: StateView, context: PlanContext): Plan {
 
 /** Whether the task gets new files from its service while it runs. */
 export function getsNewFiles(view: StateView, service: Service, task: Task): boolean {
-  return isSent(task) && nextSpec(view, service, task) !== null;
+  return isPastScheduling(task) && nextSpec(view, service, task) !== null;
 }
 
 /** Whether the task needs new files or values that its node cannot give it, so that it must be replaced. */
 export function missesNewFiles(view: StateView, latest: TaskSpec, task: Task): boolean {
-  if (!outlivesFiles(latest) || latest.waitsFor !== undefined || !isSent(task) || hasEnded(task))
+  if (!outlivesFiles(latest) || latest.waitsFor !== undefined || !isPastScheduling(task) || hasEnded(task))
     return false;
   const update = fileUpdate(task.spec, latest);
   if (update !== null && !canRewrite(view, task, update)) return true;
   // A container restarts with the values that it had, which may be why it fails.
   return crashingMember(task.status)?.state === 'backoff' && withKeptFiles(task.spec, latest) !== task.spec;
-}
-
-function isSent({ status }: Task): boolean {
-  return compareTaskStates(status.state, 'assigned') >= 0;
 }
 
 function canRewrite(view: StateView, { nodeId }: Task, { hasExecutables }: FileUpdate): boolean {
@@ -66,17 +62,17 @@ function nextSpec(view: StateView, service: Service, task: Task): TaskSpec | nul
   if (task.specVersion === service.specVersion || hasEnded(task) || !isDesired(task)) return null;
   const latest = taskSpecOf(service.spec);
   if (task.spec === latest) return null;
-  if (!isSent(task) && deepEqual(lastingPart(task.spec), lastingPart(latest)))
+  if (!isPastScheduling(task) && deepEqual(lastingPart(task.spec), lastingPart(latest)))
     return deepEqual(task.spec, latest) ? null : latest;
   const update = fileUpdate(task.spec, latest);
-  if (isSent(task)) return update !== null && canRewrite(view, task, update) ? update.spec : null;
+  if (isPastScheduling(task)) return update !== null && canRewrite(view, task, update) ? update.spec : null;
   const next = withKeptFiles(update?.spec ?? task.spec, latest);
   return next === task.spec ? null : next;
 }
 
 /** The task may have logged the secrets that it loses. */
 function patchOf(task: Task, spec: TaskSpec): TaskPatch {
-  if (!isSent(task)) return { spec };
+  if (!isPastScheduling(task)) return { spec };
   const had = new Set([...(task.formerSecrets ?? []), ...secretIdsOf(task.spec)]);
   const formerSecrets = [...had.difference(new Set(secretIdsOf(spec)))].slice(-FORMER_SECRETS_MAX);
   return had.size === 0 ? { spec } : { spec, formerSecrets };

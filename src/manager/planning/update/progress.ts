@@ -11,7 +11,17 @@ import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
 import type { Service, Task, TaskUpdateMark, UpdateStatus } from '../../../model/objects.ts';
 import { hasMessage } from '../../../model/status/task-codes.ts';
 import type { UpdatePolicy } from '../../../model/workload/update-policy.ts';
-import { hasEnded, hasFailed, isActive, isUp, taskStateRank } from '../../../model/task-state.ts';
+import {
+  awaitsRelease,
+  hasEnded,
+  hasFailed,
+  isActive,
+  isCompleted,
+  isPastPreparation,
+  isPastScheduling,
+  isStartable,
+  isUp,
+} from '../../../model/task-state.ts';
 import { isDue, surelyDueAt } from '../../state/deadline.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
@@ -41,7 +51,7 @@ export interface UpdateProgress {
 
 /** Whether the task terminated without being asked to. */
 function endedByItself(task: Task): boolean {
-  return hasFailed(task) || task.status.state === 'complete';
+  return hasFailed(task) || isCompleted(task);
 }
 
 /**
@@ -59,7 +69,7 @@ function startDeadline(
   if (lateAt !== undefined) return surelyDueAt(lateAt, SLOW_START_MS, context);
   const since = Math.max(
     meta.createdAt,
-    isWithWorker(task) ? meta.updatedAt : (task.prepull?.at ?? 0),
+    isPastScheduling(task) ? meta.updatedAt : (task.prepull?.at ?? 0),
     Math.min(turnAt, context.nowMs),
   );
   // Unlike a pause, a rollback would end a start that the file allows to take longer.
@@ -67,13 +77,9 @@ function startDeadline(
   return surelyDueAt(since, UPDATE_START_DEADLINE_MS + allowedMs, context);
 }
 
-function isWithWorker({ status }: Task): boolean {
-  return taskStateRank[status.state] >= taskStateRank.assigned;
-}
-
 /** Whether the task has its images, but no place yet. */
 function isPrepulled(task: Task): boolean {
-  return task.prepull?.isDone === true && !isWithWorker(task);
+  return task.prepull?.isDone === true && !isPastScheduling(task);
 }
 
 /** When all slots stop at once, the prepared tasks wait for the slowest pull, which has its own deadline. */
@@ -86,8 +92,8 @@ function lastPreparation(
   const endAt = (task: Task): number => {
     const { runningAt, failedAt } = task.update as TaskUpdateMark;
     if (isPrepulled(task)) return task.prepull?.at ?? 0;
-    const isPreparing = isActive(task) && taskStateRank[task.status.state] < taskStateRank.ready;
-    return runningAt ?? failedAt ?? (isPreparing ? nowMs : task.meta.updatedAt);
+    const isUnprepared = isActive(task) && !isPastPreparation(task);
+    return runningAt ?? failedAt ?? (isUnprepared ? nowMs : task.meta.updatedAt);
   };
   return created.reduce((last, task) => Math.max(last, endAt(task)), 0);
 }
@@ -108,8 +114,8 @@ function lastTurn(created: readonly Task[], { queuesForRoom, restMs }: UpdatePol
 /** When the task last waited for others. Its start deadline counts from then at the earliest. */
 function turnOf(task: Task, roomAt: number, preparedAt: number, nowMs: number): number {
   if (hasMessage(task.status, 'AwaitsVolumeOperation')) return nowMs;
-  if (task.desiredState === 'ready' && task.status.state === 'ready') return preparedAt;
-  if (isWithWorker(task)) return 0;
+  if (awaitsRelease(task) && isStartable(task)) return preparedAt;
+  if (isPastScheduling(task)) return 0;
   return isPrepulled(task) ? Math.max(roomAt, preparedAt) : roomAt;
 }
 
@@ -182,7 +188,7 @@ export function readProgress(
     const mark = task.update as TaskUpdateMark;
     const turnAt = turnOf(task, roomAt, preparedAt, nowMs);
     const next =
-      mayComplete && task.status.state === 'complete'
+      mayComplete && isCompleted(task)
         ? succeeded(mark, nowMs)
         : nextMark(task, mark, policy, turnAt, builder.context, isPatient);
     if (next !== mark) patchTask(builder, task, { update: next });

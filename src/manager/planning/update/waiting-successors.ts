@@ -3,7 +3,7 @@
  * of a superseded update. Otherwise all their old tasks would stop at once when a registry comes back.
  */
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
-import { foundNoNode, holdsPlace } from '../../../model/task-state.ts';
+import { foundNoNode, holdsPlace, pendingDelay } from '../../../model/task-state.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import type { HandoverOrder } from '../orchestrator/handover.ts';
 import { reasonToKeep } from '../orchestrator/stop-first.ts';
@@ -26,11 +26,7 @@ function waitingSuccessor(view: StateView, { active }: Slot, isDirty: DirtyCheck
   const old = active.find((task) => isDirty(task) && isAvailable(view, task));
   return (
     old &&
-    active.find(
-      (task) =>
-        !isDirty(task) &&
-        (awaitsPlace(task) || (task.desiredState === 'ready' && task.delayedStart?.afterTask === old.id)),
-    )
+    active.find((task) => !isDirty(task) && (awaitsPlace(task) || pendingDelay(task)?.afterTask === old.id))
   );
 }
 

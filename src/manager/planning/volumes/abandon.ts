@@ -5,7 +5,7 @@
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { type ClusterNode, isNodeUp, type Task, type VolumeLocation } from '../../../model/objects.ts';
 import { isAnonymousRecord, removedId, volumeName } from '../../../model/placement/local-volumes.ts';
-import { compareTaskStates, isLive } from '../../../model/task-state.ts';
+import { isLive, isPastPreparation, isStartingOrRunning } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { holderIdOf, locatesData, recordedVolumes } from '../../state/volume-locations.ts';
@@ -45,7 +45,7 @@ function copiesOf(view: StateView, name: string): Copy[] {
 }
 
 function writerOf({ users }: Copy): Task | undefined {
-  return users.find(({ status }) => status.state === 'starting' || status.state === 'running');
+  return users.find(isStartingOrRunning);
 }
 
 /** A volume that is named after a former node has no location record. Its backups stay. */
@@ -89,7 +89,7 @@ export function planAbandonment(view: StateView, name: string, node: string | nu
   if (writer !== undefined)
     return refuse(`volume ${name} is in use by ${writer} on node ${hostname}; stop that service first`);
   // A task that waits on the node for the volume is not placed again, so it gets its new record here.
-  const waiting = users.filter((task) => isLive(task) && compareTaskStates(task.status.state, 'ready') < 0);
+  const waiting = users.filter((task) => isLive(task) && !isPastPreparation(task));
   const superseded = new Set(records.map(({ id }) => removedId(id)));
   const actions = records.flatMap((record): Action[] => {
     // The slot's current record takes the place of the one from before a rejoin.

@@ -15,7 +15,7 @@ import {
 } from '../../../model/objects.ts';
 import { anonymousPrefix } from '../../../model/stack/project.ts';
 import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
-import { isDesired, isUp } from '../../../model/task-state.ts';
+import { awaitsRelease, isCompleted, isDesired, isServing } from '../../../model/task-state.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import type { Action } from '../../state/actions.ts';
@@ -77,7 +77,7 @@ function follow(builder: PlanBuilder, view: StateView, service: Service, task: T
   const constraints = metConstraints(view, service, task);
   if (record !== undefined && !isNews(view, task, constraints, record)) return;
   // Only a task that does its work without anonymous volumes ends their record.
-  if (!hasAny && !isCurrent(view, task) && task.status.state !== 'complete') return;
+  if (!hasAny && !isCurrent(view, task) && !isCompleted(task)) return;
   if (record === undefined && (!hasAny || isOvertaken(view, task, builder.context.nowMs))) return;
   const dueMs = followsAt(view, service, task, builder.context);
   if (dueMs > builder.context.nowMs) {
@@ -98,7 +98,7 @@ function follow(builder: PlanBuilder, view: StateView, service: Service, task: T
 /** A stalled rollback may have prepared a successor on the node whose data is now outdated. */
 function cancelReturn(builder: PlanBuilder, view: StateView, { serviceId, slot, nodeId }: Task): void {
   for (const next of view.tasksOfService(serviceId))
-    if (next.slot === slot && next.nodeId !== nodeId && next.desiredState === 'ready')
+    if (next.slot === slot && next.nodeId !== nodeId && awaitsRelease(next))
       stopTask(builder, view, next, 'eviction');
 }
 
@@ -170,8 +170,7 @@ function followsAt(view: StateView, service: Service, task: Task, time: PlanTime
   const isFromBeforeRemoval = isLost && task.meta.createdAt <= record.meta.updatedAt;
   if (!isFromBeforeRemoval && !isMoving(view, service, task)) return -Infinity;
   const { spec, updateStatus } = service;
-  const works =
-    task.status.state === 'complete' ? task.finished === true || isJob(spec) : isDesired(task) && isUp(task);
+  const works = isCompleted(task) ? task.finished === true || isJob(spec) : isServing(task);
   const atomic = view.get('stack', spec.labels[STACK_LABEL] ?? '')?.atomic;
   if (!works || (atomic !== undefined && atomic.state !== 'succeeded')) return Infinity;
   if (isUpdating(updateStatus) || isPaused(updateStatus) || isMoveUndone(view, service, task))

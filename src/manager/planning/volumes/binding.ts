@@ -24,7 +24,7 @@ import { requiredOf } from '../../../model/placement/requirements.ts';
 import { lacksRuntime } from '../../../model/slots/slot-state.ts';
 import { isStoppedBySwarmd } from '../../../model/status/task-codes.ts';
 import { activateCommand } from '../../../model/summary/node.ts';
-import { holdsPlace, isDesired, isReleased } from '../../../model/task-state.ts';
+import { hasExited, holdsPlace, isDesired, isReleased } from '../../../model/task-state.ts';
 import { claimIndex, claimKeys } from '../../state/claim-index.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import type { PlanTime } from '../../state/planner.ts';
@@ -478,7 +478,7 @@ function bindToAnonymous(search: Search, data: readonly TaskData[]): VolumeBindi
   // A report takes seconds, and omits the volumes of a task from before the project's label or the node's upgrade.
   if (last === undefined) return null;
   const mayHaveData =
-    ['failed', 'complete'].includes(last.status.state) ||
+    hasExited(last) ||
     isStoppedBySwarmd(last.status) ||
     !traitsOf(last.serviceAnnotations).keepsAnonymousVolumes ||
     last.specVersion !== task.specVersion;

@@ -2,7 +2,7 @@
 import { nodeSupports } from '../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import type { ClusterNode, Task } from '../../../model/objects.ts';
+import { type ClusterNode, isNodeReady, type Task } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
 import { allMounts } from '../../../model/pod.ts';
@@ -230,7 +230,7 @@ export function destinationRefusal(
     tieOf(view, group) ??
     (isInPlace ? null : nameTieOf(view, group, node));
   if (tie !== null) return tie;
-  if (node.status.state !== 'ready') return `${subject} is ${node.status.state}`;
+  if (!isNodeReady(node)) return `${subject} is ${node.status.state}`;
   if (!info.takesTasks && !isInPlace)
     return `${subject} has the availability ${node.spec.availability}, so it takes no tasks`;
   if (!nodeSupports(node, 'managedVolumes')) return tooOld(node);

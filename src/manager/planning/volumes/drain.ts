@@ -5,7 +5,7 @@
  */
 import type { DrainedGroup } from '../../../model/api/views.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import type { ClusterNode } from '../../../model/objects.ts';
+import { type ClusterNode, isNodeReady } from '../../../model/objects.ts';
 import { volumeName } from '../../../model/placement/local-volumes.ts';
 import { parseAnonymous } from '../../../model/stack/project.ts';
 import type { Action } from '../../state/actions.ts';
@@ -63,7 +63,7 @@ export function drainMoves(view: StateView): { name: string; node: NodeId; to: N
   if (openOperations(view).some(({ cause }) => cause === 'drain')) return [];
   for (const id of [...view.derived(movingNodes).ids.get(MOVING)].sort()) {
     const node = view.get('node', id);
-    if (node?.status.state !== 'ready') continue;
+    if (node === undefined || !isNodeReady(node)) continue;
     for (const group of drainedGroups(view, node))
       if (group.state === 'waiting') return [{ name: group.names[0] as string, node: id, to: group.to }];
   }

@@ -10,6 +10,7 @@
  * - Data that a person, a drain or a failover has placed stays there.
  */
 import type { NodeId } from '../../../model/ids.ts';
+import { isNodeReady } from '../../../model/objects.ts';
 import type { ManagedVolume } from '../../../model/volumes/objects.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { hostnameOf } from '../../state/hostname.ts';
@@ -188,7 +189,8 @@ function mayMove(view: StateView, { group, volumes }: Part, to: NodeId, nowMs: n
     .filter((one) => one.place === group.nodeId && one.group.names[0] === group.names[0]);
   const source = view.get('node', group.nodeId);
   return (
-    source?.status.state === 'ready' &&
+    source !== undefined &&
+    isNodeReady(source) &&
     // The task would leave such a volume behind, and start on an empty one.
     !group.users.some(({ task }) => patternsOn(task, source).some(([name, pattern]) => name !== pattern)) &&
     !isBusy &&

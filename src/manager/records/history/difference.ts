@@ -107,7 +107,7 @@ function changedObjects(
 }
 
 /** As `service ls` counts: a task on a lost node stays `running`, but is no longer wanted. */
-const isRunning = (task: Task | undefined): boolean => task !== undefined && keepsRunning(task);
+const existsAndRuns = (task: Task | undefined): boolean => task !== undefined && keepsRunning(task);
 const isFailure = (task: Task | undefined): boolean => task !== undefined && hasFailed(task);
 
 function changedTasks(before: StateView, after: StateView, selection: Selection): ChangedTasks[] {
@@ -118,10 +118,10 @@ function changedTasks(before: StateView, after: StateView, selection: Selection)
     if (!selection.hasStack((service?.spec ?? serviceAnnotations).labels[STACK_LABEL])) return;
     const zero = { runningBefore: 0, runningAfter: 0, started: 0, stopped: 0, failed: 0 };
     const own = counts.getOrInsert(serviceId, { serviceId, service: serviceAnnotations.name, ...zero });
-    own.runningBefore += Number(isRunning(old));
-    own.runningAfter += Number(isRunning(next));
-    own.started += Number(isRunning(next) && !isRunning(old));
-    own.stopped += Number(isRunning(old) && !isRunning(next));
+    own.runningBefore += Number(existsAndRuns(old));
+    own.runningAfter += Number(existsAndRuns(next));
+    own.started += Number(existsAndRuns(next) && !existsAndRuns(old));
+    own.stopped += Number(existsAndRuns(old) && !existsAndRuns(next));
     own.failed += Number(isFailure(next) && !isFailure(old));
   };
   for (const task of after.all('task')) count(task, before.get('task', task.id), task);
