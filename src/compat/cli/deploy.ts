@@ -31,7 +31,7 @@ import { appliedLines, dryRunLines } from '../../presentation/stack-changes.ts';
 import { registryAuthFor } from '../../cli/registry-auth.ts';
 import type { DeployOptions } from '../../cli/commands/stack/deploy-options.ts';
 import { clusterLevel } from '../../projects/level.ts';
-import { byName } from '../../cli/commands/stack/own-deployment.ts';
+import { byName } from '../../cli/wait/own-deployment.ts';
 import type { Deployed } from '../../cli/commands/stack/wait.ts';
 import { chooseVersions, withFormerValues, type StackObject } from './file-versions.ts';
 

@@ -9,7 +9,7 @@ import { applyTarget } from '../../../src/cli/commands/stack/deployment.ts';
 import { waitUntilStopped } from '../../../src/cli/commands/stack/remove.ts';
 import { waitForStack } from '../../../src/cli/commands/stack/wait.ts';
 import type { ApiConnection, CliEnv } from '../../../src/cli/context.ts';
-import { OwnChange } from '../../../src/cli/own-change.ts';
+import { OwnChange } from '../../../src/cli/wait/own-change.ts';
 import { afterChange, reportOutcome, waitForService } from '../../../src/cli/wait.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { started, stopped } from '../../../src/model/stack/stopped.ts';

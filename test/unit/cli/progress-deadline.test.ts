@@ -5,7 +5,7 @@ import {
   NOT_READY_MS,
   ProgressDeadline,
   SLOT_FAILURES_MAX,
-} from '../../../src/cli/progress-deadline.ts';
+} from '../../../src/cli/wait/progress-deadline.ts';
 import type { ServiceView } from '../../../src/model/api.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { TaskState } from '../../../src/model/task-state.ts';

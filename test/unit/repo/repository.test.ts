@@ -254,7 +254,7 @@ test('few files look for the output of a check in a sentence', () => {
   const allowed = [
     // They mask, label or repeat what a check or a hook has printed. No code holds a program's output.
     'src/manager/access/hidden-values.ts',
-    'src/cli/failure-output.ts',
+    'src/cli/wait/failure-output.ts',
     'src/cli/output/advice.ts',
     'src/presentation/hook-failure.ts',
   ];

@@ -12,7 +12,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
-import { byName } from '../stack/own-deployment.ts';
+import { byName } from '../../wait/own-deployment.ts';
 import { reportSuperseded, waitForStack } from '../stack/wait.ts';
 
 export interface WatchOptions extends DeployOptions {

@@ -17,7 +17,7 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import { hasStoppedSchedule, isStoppedService, started } from '../../../model/stack/stopped.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
 import { applyStack, plannedChanges } from '../stack/deployment.ts';
-import { withWrites } from '../stack/own-deployment.ts';
+import { withWrites } from '../../wait/own-deployment.ts';
 import { waitForStack } from '../stack/wait.ts';
 import { changeService, restarted, startService, withLabels } from './change.ts';
 import { isStartable } from './deployed.ts';

@@ -15,7 +15,7 @@ import { columnsOf, printError, printLine, printList, clusterOf, withAdvice } fr
 import { backupChoice } from '../volume/backup-choice.ts';
 import { followOperation } from '../volume/operations.ts';
 import { deployOptionsOf, TIMEOUT } from './deploy-options.ts';
-import { byName } from './own-deployment.ts';
+import { byName } from '../../wait/own-deployment.ts';
 import { waitForStack } from './wait.ts';
 import { type PlannedBackup, startBackup, takeBackup, undoText } from '../../../projects/backup.ts';
 

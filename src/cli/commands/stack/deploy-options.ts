@@ -10,7 +10,7 @@ import { pinStack } from '../../../projects/images.ts';
 import { type ResolveMode, registriesOf } from '../../image-digest.ts';
 import type { TargetOptions } from '../../../projects/target.ts';
 import { clusterOf } from '../../output/format.ts';
-import type { StackWrites } from './own-deployment.ts';
+import type { StackWrites } from '../../wait/own-deployment.ts';
 
 export interface DeployOptions extends TargetOptions {
   readonly quiet: boolean;

@@ -25,7 +25,7 @@ import {
 import { registryAuthFor } from '../../registry-auth.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import { clusterSupports, requireStacks } from '../../../projects/level.ts';
-import { byName, writesOf } from './own-deployment.ts';
+import { byName, writesOf } from '../../wait/own-deployment.ts';
 import { pullAhead } from './pull-ahead.ts';
 import { type Deployed, waitForStack } from './wait.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';

@@ -28,7 +28,7 @@ import { findStack } from './guard.ts';
 import type { StackFiles } from '../../../projects/sources.ts';
 import { type DeployOptions, deployOptionsOf } from './deploy-options.ts';
 import { requireLevel, requireStacks } from '../../../projects/level.ts';
-import { byName, writesOf } from './own-deployment.ts';
+import { byName, writesOf } from '../../wait/own-deployment.ts';
 import { reportSuperseded, waitForStack } from './wait.ts';
 import { runWithApi } from '../../connection/run.ts';
 

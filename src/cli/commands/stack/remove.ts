@@ -10,7 +10,7 @@ import { printFailure } from '../../output/errors.ts';
 import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { appliedLines } from '../../../presentation/stack-changes.ts';
-import { supersededText } from '../../own-change.ts';
+import { supersededText } from '../../wait/own-change.ts';
 import { POLL_MS } from '../../wait.ts';
 import { noStack } from './lookup.ts';
 import { clusterSupports } from '../../../projects/level.ts';

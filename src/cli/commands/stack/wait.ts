@@ -19,13 +19,13 @@ import {
 } from '../../wait.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import { withSignal } from '../../connection/host.ts';
-import { FailureOutput } from '../../failure-output.ts';
+import { FailureOutput } from '../../wait/failure-output.ts';
 import { hasEnded, hasFailed, isLive } from '../../../model/task-state.ts';
 import { spares } from '../../../model/status/dependency-status.ts';
 import { isFrozen, requireUnpaused } from './paused.ts';
 import { warnOfOtherFiles } from './other-files.ts';
-import { supersededText } from '../../own-change.ts';
-import { byName, type StackWrites, type SupersededCheck, supersededCheck } from './own-deployment.ts';
+import { supersededText } from '../../wait/own-change.ts';
+import { byName, type StackWrites, type SupersededCheck, supersededCheck } from '../../wait/own-deployment.ts';
 import { reportTaskWarnings } from './task-warnings.ts';
 
 /** How long an unchanged service is monitored, so that a crash loop is noticed. */

@@ -17,7 +17,7 @@ import { at, ReadCluster, running, viewerOf } from '../../../support/fixtures/ku
 import { updatedForm } from '../../../../src/manager/controllers/kubernetes/schema/stored-form.ts';
 import { atomicVerdict } from '../../../../src/manager/controllers/stacks/atomic.ts';
 import { progressView } from '../../../../src/cli/output/progress.ts';
-import { ProgressDeadline, UNSCHEDULABLE_MS } from '../../../../src/cli/progress-deadline.ts';
+import { ProgressDeadline, UNSCHEDULABLE_MS } from '../../../../src/cli/wait/progress-deadline.ts';
 
 const MAIN: MemberStatus = { name: '', state: 'running', isReady: true, restarts: 0, run: { startedAt: 1 } };
 

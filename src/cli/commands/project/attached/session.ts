@@ -17,8 +17,8 @@ import { withSignal } from '../../../connection/host.ts';
 import { nextPage } from '../../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../../context.ts';
 import { printError, printLine } from '../../../output/format.ts';
-import { replacesProgram } from '../../../own-change.ts';
-import { ProgressDeadline } from '../../../progress-deadline.ts';
+import { replacesProgram } from '../../../wait/own-change.ts';
+import { ProgressDeadline } from '../../../wait/progress-deadline.ts';
 import { POLL_MS } from '../../../wait.ts';
 import type { DeployOptions } from '../../stack/deploy-options.ts';
 import {
@@ -26,7 +26,7 @@ import {
   type StackWrites,
   type SupersededCheck,
   supersededCheck,
-} from '../../stack/own-deployment.ts';
+} from '../../../wait/own-deployment.ts';
 import { reportSuperseded } from '../../stack/wait.ts';
 import { type DeployedProject, hasStarted, keyOf, narrowed, readDeployed } from '../deployed.ts';
 import { stop as stopServices } from '../lifecycle.ts';

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { requireNoCycle } from '../../../../../src/manager/admission/service-conflicts.ts';
 import { inspectService, listTasks } from '../../../../../src/manager/api/services.ts';
 import { progressView } from '../../../../../src/cli/output/progress.ts';
-import { DEPENDENCY_FAILED_MS, ProgressDeadline } from '../../../../../src/cli/progress-deadline.ts';
+import { DEPENDENCY_FAILED_MS, ProgressDeadline } from '../../../../../src/cli/wait/progress-deadline.ts';
 import { planDependencies } from '../../../../../src/manager/planning/dependencies/planner.ts';
 import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
 import { dirtySetOf } from '../../../../../src/manager/state/dirty-set.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
-import { ProgressDeadline } from '../../../../../src/cli/progress-deadline.ts';
+import { ProgressDeadline } from '../../../../../src/cli/wait/progress-deadline.ts';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import type { UpdateConfig } from '../../../../../src/model/spec.ts';
 import { FAILURE_WINDOW_MS } from '../../../../../src/model/status/service-evidence.ts';

@@ -1,8 +1,8 @@
 /** What one command has deployed to a stack, service by service. */
-import type { Service } from '../../../model/objects.ts';
-import type { StackChanges } from '../../../model/stack/api.ts';
-import type { ApiConnection } from '../../context.ts';
-import { OwnChange, type Replaces, type Written } from '../../own-change.ts';
+import type { Service } from '../../model/objects.ts';
+import type { StackChanges } from '../../model/stack/api.ts';
+import type { ApiConnection } from '../context.ts';
+import { OwnChange, type Replaces, type Written } from './own-change.ts';
 
 export interface StackWrites {
   readonly stack: string;

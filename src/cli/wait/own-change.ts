@@ -4,14 +4,14 @@
  * A later change supersedes if it undoes a setting that the command changed, gives the tasks another program, or stops
  * or starts the service. Other changes leave the command's result in place, such as scaling during an update.
  */
-import { deepEqual } from '../base/deep-equal.ts';
-import { failedPrecondition } from '../base/errors.ts';
-import { isObject } from '../base/is-object.ts';
-import { withoutAutoUpdates } from '../model/follow/auto-update.ts';
-import { isRollback, type Service } from '../model/objects.ts';
-import type { ServiceSpec } from '../model/spec.ts';
-import { isStoppedService, startsNoTask, withoutStop } from '../model/stack/stopped.ts';
-import { runSameTasks } from '../model/task-currency.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
+import { failedPrecondition } from '../../base/errors.ts';
+import { isObject } from '../../base/is-object.ts';
+import { withoutAutoUpdates } from '../../model/follow/auto-update.ts';
+import { isRollback, type Service } from '../../model/objects.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { isStoppedService, startsNoTask, withoutStop } from '../../model/stack/stopped.ts';
+import { runSameTasks } from '../../model/task-currency.ts';
 
 /** A service as a command left it. A deployment's result has only the version. */
 export type Written = Pick<Service, 'specVersion'> & Partial<Pick<Service, 'id' | 'spec'>>;

@@ -5,22 +5,22 @@
  *   `spec.rollout` it never gives up, so they end the wait at once.
  * - Tasks that had failed before the wait began are ignored.
  */
-import type { ServiceView } from '../model/api.ts';
-import type { Task } from '../model/objects.ts';
-import { runFailure } from '../model/status/job-status.ts';
-import { rolloutStall } from '../model/status/rollout-status.ts';
-import { isUpdating } from '../model/status/service-status.ts';
-import { exceededDeadline, hasError, isStoppedBySwarmd } from '../model/status/task-codes.ts';
-import { compareTaskStates, hasEnded, hasFailed, isDesired, isTerminalState } from '../model/task-state.ts';
-import { isUpToDate } from '../model/task-currency.ts';
-import { findCondition } from '../model/status/conditions.ts';
-import { type Problem, taskProblem } from './output/progress.ts';
-import { crashingMember, lastExitOf, wholeMember } from '../model/status/restarts.ts';
-import { isGlobal, isJob } from '../model/workload/service-mode.ts';
-import { isOverdue, isLate, SLOW_START_MS } from '../model/workload/slow-start.ts';
-import { updatePolicy } from '../model/workload/update-policy.ts';
-import { portProblem } from '../model/status/port-wait.ts';
-import { awaitsImage } from '../model/workload/run-labels.ts';
+import type { ServiceView } from '../../model/api.ts';
+import type { Task } from '../../model/objects.ts';
+import { runFailure } from '../../model/status/job-status.ts';
+import { rolloutStall } from '../../model/status/rollout-status.ts';
+import { isUpdating } from '../../model/status/service-status.ts';
+import { exceededDeadline, hasError, isStoppedBySwarmd } from '../../model/status/task-codes.ts';
+import { compareTaskStates, hasEnded, hasFailed, isDesired, isTerminalState } from '../../model/task-state.ts';
+import { isUpToDate } from '../../model/task-currency.ts';
+import { findCondition } from '../../model/status/conditions.ts';
+import { type Problem, taskProblem } from '../output/progress.ts';
+import { crashingMember, lastExitOf, wholeMember } from '../../model/status/restarts.ts';
+import { isGlobal, isJob } from '../../model/workload/service-mode.ts';
+import { isOverdue, isLate, SLOW_START_MS } from '../../model/workload/slow-start.ts';
+import { updatePolicy } from '../../model/workload/update-policy.ts';
+import { portProblem } from '../../model/status/port-wait.ts';
+import { awaitsImage } from '../../model/workload/run-labels.ts';
 
 /** Failures in one slot, or of one container that restarts in place, that end the wait. */
 export const SLOT_FAILURES_MAX = 5;

@@ -3,20 +3,20 @@
  * Invariant: reading them never fails a command, and delays it by a bounded time.
  */
 import { stripVTControlCharacters } from 'node:util';
-import { timeLimit } from '../base/abort.ts';
-import { errorMessage } from '../base/errors.ts';
-import { checkOutputIn } from '../compat/status/sentences.ts';
-import { LogMasker } from '../model/access/log-masker.ts';
-import type { ServiceView } from '../model/api.ts';
-import { secretIdsOf } from '../model/file-references.ts';
-import type { Task } from '../model/objects.ts';
-import { crashingMember } from '../model/status/restarts.ts';
-import { isUpToDate } from '../model/task-currency.ts';
-import type { LogRecord } from '../model/task-io.ts';
-import { hasEnded } from '../model/task-state.ts';
-import { shortId } from '../presentation/format.ts';
-import { specCredentials } from '../stacks/plan/spec-credentials.ts';
-import type { ApiConnection, CliEnv } from './context.ts';
+import { timeLimit } from '../../base/abort.ts';
+import { errorMessage } from '../../base/errors.ts';
+import { checkOutputIn } from '../../compat/status/sentences.ts';
+import { LogMasker } from '../../model/access/log-masker.ts';
+import type { ServiceView } from '../../model/api.ts';
+import { secretIdsOf } from '../../model/file-references.ts';
+import type { Task } from '../../model/objects.ts';
+import { crashingMember } from '../../model/status/restarts.ts';
+import { isUpToDate } from '../../model/task-currency.ts';
+import type { LogRecord } from '../../model/task-io.ts';
+import { hasEnded } from '../../model/task-state.ts';
+import { shortId } from '../../presentation/format.ts';
+import { specCredentials } from '../../stacks/plan/spec-credentials.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 
 const LINES_MAX = 15;
 const LINE_CHARACTERS_MAX = 400;
