@@ -16,12 +16,13 @@ import type { Run, SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { engineHostFrom } from '../flags/daemon.ts';
 import { waitForExit } from '../daemon/run.ts';
+import { reportOutcome } from '../wait/outcome.ts';
+import { waitForService } from '../wait/service.ts';
 import { plainDeployOptions } from './stack/deploy-options.ts';
 import { applyStack } from './stack/deployment.ts';
 import { retryOnConflict } from '../../presentation/conflict-retry.ts';
 import { printError, printLine } from '../output/format.ts';
 import { loadSources, readSources } from '../../projects/sources.ts';
-import { reportOutcome, waitForService } from '../wait.ts';
 import { withSignal } from '../connection/host.ts';
 import { workspaceOf } from './stack/compose-files.ts';
 
@@ -155,7 +156,7 @@ async function waitAndShow(
   const services = await api.call('service.list', { stack: STACK });
   for (const { id, spec } of services) {
     printLine(cli, `Waiting for ${spec.name} …`);
-    const wait = { quiet: false, strict: true, watchMaxMs: 0, timeoutMs: READY_MS };
+    const wait = { quiet: false, watchMaxMs: 0, timeoutMs: READY_MS };
     const outcome = await waitForService(cli, api, id, wait);
     if (outcome.kind !== 'converged') return reportOutcome(cli, outcome, true, spec.name);
   }

@@ -4,6 +4,7 @@
  */
 import { escapeValue } from '../../base/control-characters.ts';
 import { type ErrorCode, SwarmdError } from '../../base/errors.ts';
+import type { Deployed } from '../../cli/wait/stack.ts';
 import { toDefinition } from '../../stacks/compose/definition.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import type { DeployedService } from '../../model/api.ts';
@@ -32,7 +33,6 @@ import { registryAuthFor } from '../../cli/registry-auth.ts';
 import type { DeployOptions } from '../../cli/commands/stack/deploy-options.ts';
 import { clusterLevel } from '../../projects/level.ts';
 import { byName } from '../../cli/wait/own-deployment.ts';
-import type { Deployed } from '../../cli/commands/stack/wait.ts';
 import { chooseVersions, withFormerValues, type StackObject } from './file-versions.ts';
 
 /** Size limit of one batch of service changes; a Raft entry can hold 1.5 times as much. */

@@ -1,8 +1,8 @@
 /** What a deployment prints about its files, and about a task that failed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { waitForStack } from '../../../src/cli/commands/stack/after-deploy.ts';
 import { withAdviceFlags } from '../../../src/cli/output/advice.ts';
-import { waitForStack } from '../../../src/cli/commands/stack/wait.ts';
 import { warningLines } from '../../../src/projects/warnings.ts';
 import { withoutSecrets } from '../../../src/manager/api/streams/log-secrets.ts';
 import type { Role } from '../../../src/model/access/caller.ts';

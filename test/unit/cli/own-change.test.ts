@@ -5,12 +5,13 @@ import { setImmediate } from 'node:timers/promises';
 import { SUPPORTED_FEATURE_LEVEL } from '../../../src/base/feature-level.ts';
 import { errorMessage } from '../../../src/base/errors.ts';
 import { awaitServices, stopInOrder } from '../../../src/cli/commands/project/lifecycle.ts';
+import { waitForStack } from '../../../src/cli/commands/stack/after-deploy.ts';
 import { applyTarget } from '../../../src/cli/commands/stack/deployment.ts';
 import { waitUntilStopped } from '../../../src/cli/commands/stack/remove.ts';
-import { waitForStack } from '../../../src/cli/commands/stack/wait.ts';
 import type { ApiConnection, CliEnv } from '../../../src/cli/context.ts';
+import { reportOutcome } from '../../../src/cli/wait/outcome.ts';
 import { OwnChange } from '../../../src/cli/wait/own-change.ts';
-import { afterChange, reportOutcome, waitForService } from '../../../src/cli/wait.ts';
+import { afterChange, waitForService } from '../../../src/cli/wait/service.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { started, stopped } from '../../../src/model/stack/stopped.ts';
 import { TestCli } from '../../support/cli.ts';
@@ -73,7 +74,7 @@ function update(edit: Edit): Command {
     const before = cluster.service('shop_w');
     await cluster.update('shop_w', edit);
     const own = afterChange(before, cluster.service('shop_w'));
-    const wait = { quiet: true, strict: false, watchMaxMs: Infinity, timeoutMs: null, ...own };
+    const wait = { quiet: true, watchMaxMs: Infinity, timeoutMs: null, ...own };
     return reportOutcome(cli, await waitForService(cli, api, before.id, wait), false, 'shop_w');
   };
 }

@@ -10,10 +10,11 @@ import { sharedBundles } from '../../../model/stack/sent-files.ts';
 import { nextPage } from '../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
-import { POLL_MS } from '../../wait.ts';
+import { reportInterruption, reportSuperseded } from '../../wait/outcome.ts';
+import { POLL_MS } from '../../wait/poll.ts';
+import { waitForStack } from '../stack/after-deploy.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
 import { byName } from '../../wait/own-deployment.ts';
-import { reportSuperseded, waitForStack } from '../stack/wait.ts';
 
 export interface WatchOptions extends DeployOptions {
   /** Show the output only if the build fails. */
@@ -50,10 +51,7 @@ export async function watchAttempt(
     return exitCode;
   } catch (error) {
     if (!cli.interrupt.aborted) throw error;
-    printError(
-      cli,
-      `The deployment continues in the background. To follow it: swarmd stack commits ${stack}`,
-    );
+    reportInterruption(cli, stack, 'commits');
     return 0;
   }
 }

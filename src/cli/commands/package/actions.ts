@@ -30,6 +30,8 @@ import {
   printWarnings,
   reporterOf,
 } from '../../output/format.ts';
+import type { Deployed } from '../../wait/stack.ts';
+import { waitForStack } from '../stack/after-deploy.ts';
 import { checkRepositoryFlags, withCatalogue } from './catalogue.ts';
 import { asConfigRevision, copyToConfig } from '../../../compat/cli/config-revisions.ts';
 import {
@@ -48,7 +50,6 @@ import { reportWarnings } from '../../../projects/warnings.ts';
 import { requireRevision } from '../stack/history.ts';
 import { clusterSupports } from '../../../projects/level.ts';
 import { removeStack } from '../stack/remove.ts';
-import { type Deployed, waitForStack } from '../stack/wait.ts';
 
 /** Resolves to the exit code. */
 type Action = (cli: CliEnv, command: SwarmdCommand, args: readonly (string | undefined)[]) => Promise<number>;

@@ -19,7 +19,7 @@ import { withSignal } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
-import { POLL_MS } from '../../wait.ts';
+import { POLL_MS } from '../../wait/poll.ts';
 import { readDeployed } from './deployed.ts';
 import { predatesProjects } from '../../../model/stack/project.ts';
 

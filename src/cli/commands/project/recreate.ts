@@ -9,6 +9,7 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { serviceFields } from '../../../stacks/plan/fields.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { waitForStack } from '../stack/after-deploy.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
 import { clusterLevel } from '../../../projects/level.ts';
 import { isUpgradedTo } from '../../../model/stack/project.ts';
@@ -18,7 +19,6 @@ import { hasStoppedSchedule, isStoppedService, started } from '../../../model/st
 import { isKept } from '../../../model/slots/kept-container.ts';
 import { applyStack, plannedChanges } from '../stack/deployment.ts';
 import { withWrites } from '../../wait/own-deployment.ts';
-import { waitForStack } from '../stack/wait.ts';
 import { changeService, restarted, startService, withLabels } from './change.ts';
 import { isStartable } from './deployed.ts';
 import { partOf } from '../../../projects/load.ts';

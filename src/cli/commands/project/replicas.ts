@@ -7,13 +7,13 @@ import { isBetweenRuns } from '../../../model/status/restarts.ts';
 import { nextPage } from '../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
+import { POLL_MS } from '../../wait/poll.ts';
 import { type DeployedProject, hasStarted } from './deployed.ts';
 import { clusterDigest, shownName } from '../../../model/images/reference.ts';
 import { familiarImage } from '../../../model/summary/texts.ts';
 import { sleep } from '../../../base/clock.ts';
 import { isStopped } from '../../../model/task-state.ts';
 import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
-import { POLL_MS } from '../../wait.ts';
 import { lastingWarnings } from '../../output/rows.ts';
 
 const CALLS_MAX = 8;

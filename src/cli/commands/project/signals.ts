@@ -8,7 +8,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine } from '../../output/format.ts';
-import { POLL_MS } from '../../wait.ts';
+import { POLL_MS } from '../../wait/poll.ts';
 import { isFrozen } from '../stack/paused.ts';
 import { containerName, forContainers, pollTasks, runningContainers, warnOfCopies } from './replicas.ts';
 import { type DeployedProject, findDeployed, narrowed, SERVICES_ARGUMENT } from './deployed.ts';

@@ -7,10 +7,10 @@ import { exitCodeOf, exitsBetween, isSameReplica } from '../../../model/status/e
 import { isStopped } from '../../../model/task-state.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
+import { POLL_MS } from '../../wait/poll.ts';
 import { passStopHooks } from './remove.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine } from '../../output/format.ts';
-import { POLL_MS } from '../../wait.ts';
 import { removeExisting } from '../stack/remove.ts';
 import { pollTasks } from './replicas.ts';
 import type { DeployedProject } from './deployed.ts';

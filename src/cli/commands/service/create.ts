@@ -20,8 +20,9 @@ import { warnOfRootProcesses, warnOfLocalVolumes } from '../../../projects/spec-
 import { registryAuthFor } from '../../registry-auth.ts';
 import { addServiceFlags } from '../../flags/service.ts';
 import { createSpec } from '../../flags/service-spec.ts';
-import { afterChange, reportOutcome, waitForService } from '../../wait.ts';
 import { hasSelector } from '../../flags/selector.ts';
+import { reportOutcome } from '../../wait/outcome.ts';
+import { afterChange, waitForService } from '../../wait/service.ts';
 
 export function registerServiceCreate(parent: SwarmdCommand, run: Run): void {
   const command = parent
@@ -86,7 +87,6 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
     const quiet = flags.bool('quiet') === true;
     const wait = {
       quiet,
-      strict,
       watchMaxMs: Infinity,
       timeoutMs,
       isRun,

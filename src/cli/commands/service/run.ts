@@ -4,7 +4,8 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { printLine } from '../../output/format.ts';
-import { afterChange, reportOutcome, waitForService } from '../../wait.ts';
+import { reportOutcome } from '../../wait/outcome.ts';
+import { afterChange, waitForService } from '../../wait/service.ts';
 import { findService } from './list.ts';
 
 export function registerServiceRun(parent: SwarmdCommand, run: Run): void {
@@ -31,7 +32,7 @@ export function registerServiceRun(parent: SwarmdCommand, run: Run): void {
       const isSuperseded = (now: Service): boolean =>
         own.isSuperseded(now) ||
         (now.jobIteration !== started.jobIteration && now.scheduleStatus?.lastRun?.dueAt === undefined);
-      const wait = { quiet, strict: false, watchMaxMs: 0, timeoutMs, isRun: true, isSuperseded };
+      const wait = { quiet, watchMaxMs: 0, timeoutMs, isRun: true, isSuperseded };
       const outcome = await waitForService(cli, api, id, wait);
       return reportOutcome(cli, outcome, false, ref);
     });

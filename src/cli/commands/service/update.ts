@@ -19,8 +19,9 @@ import { warnOfRootProcesses, warnOfLocalVolumes } from '../../../projects/spec-
 import { registryAuthFor } from '../../registry-auth.ts';
 import { changeSpec } from '../../flags/service-change.ts';
 import { addServiceFlags } from '../../flags/service.ts';
+import { reportOutcome } from '../../wait/outcome.ts';
+import { afterChange, waitForService } from '../../wait/service.ts';
 import { findService, inspectService } from './list.ts';
-import { afterChange, reportOutcome, waitForService } from '../../wait.ts';
 import { withCompletions } from '../../../model/workload/jobs.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';
 import { reportTaskWarnings } from '../stack/task-warnings.ts';
@@ -122,7 +123,7 @@ async function waitUnlessDetached(
   const strict = flags.bool('strict') === true;
   const isRun = flags.bool('force') === true;
   const quiet = flags.bool('quiet') === true;
-  const wait = { quiet, strict, watchMaxMs: Infinity, timeoutMs, isRun, ...afterChange(before, written) };
+  const wait = { quiet, watchMaxMs: Infinity, timeoutMs, isRun, ...afterChange(before, written) };
   const outcome = await waitForService(cli, api, written.id, wait);
   return reportOutcome(cli, outcome, strict, ref);
 }
@@ -152,7 +153,7 @@ async function rollback(cli: CliEnv, command: SwarmdCommand, ref: string): Promi
     printLine(cli, ref);
     const quiet = flags.bool('quiet') === true;
     const { isSuperseded } = afterChange(service, written);
-    const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, isRollback: true, isSuperseded };
+    const wait = { quiet, watchMaxMs: Infinity, timeoutMs, isRollback: true, isSuperseded };
     const outcome = flags.bool('detach') === true ? null : await waitForService(cli, api, service.id, wait);
     const { name, labels, task } = service.spec;
     const stack = labels[STACK_LABEL];
@@ -244,7 +245,7 @@ async function scale(cli: CliEnv, command: SwarmdCommand, args: readonly string[
     });
     if (detach === true || dryRun === true) return exitCode;
     for (const { before, written } of scaled) {
-      const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, ...afterChange(before, written) };
+      const wait = { quiet, watchMaxMs: Infinity, timeoutMs, ...afterChange(before, written) };
       const outcome = await waitForService(cli, api, written.id, wait);
       exitCode = Math.max(exitCode, reportOutcome(cli, outcome, false, written.spec.name));
       if (outcome.kind === 'interrupted') break;

@@ -14,9 +14,9 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { columnsOf, printError, printLine, printList, clusterOf, withAdvice } from '../../output/format.ts';
 import { backupChoice } from '../volume/backup-choice.ts';
 import { followOperation } from '../volume/operations.ts';
+import { waitForStack } from './after-deploy.ts';
 import { deployOptionsOf, TIMEOUT } from './deploy-options.ts';
 import { byName } from '../../wait/own-deployment.ts';
-import { waitForStack } from './wait.ts';
 import { type PlannedBackup, startBackup, takeBackup, undoText } from '../../../projects/backup.ts';
 
 type Flags = Partial<Record<'to' | 'into', string> & Record<'detach' | 'dryRun', boolean>>;

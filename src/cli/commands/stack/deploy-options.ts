@@ -11,19 +11,14 @@ import { type ResolveMode, registriesOf } from '../../image-digest.ts';
 import type { TargetOptions } from '../../../projects/target.ts';
 import { clusterOf } from '../../output/format.ts';
 import type { StackWrites } from '../../wait/own-deployment.ts';
+import type { StackWaitOptions } from '../../wait/stack.ts';
 
-export interface DeployOptions extends TargetOptions {
-  readonly quiet: boolean;
-  /** A service that is rolled back while the command waits counts as a failure. */
-  readonly strict: boolean;
+export interface DeployOptions extends TargetOptions, StackWaitOptions {
   readonly dryRun: boolean;
   /** Return without waiting for the services. */
   readonly detach: boolean;
   /** The managers roll the stack back if a service fails, or is not up within `timeoutMs`. */
   readonly atomic: boolean;
-  readonly timeoutMs: number;
-  /** Replaces the services' monitor period. */
-  readonly monitorMs?: number;
   readonly withRegistryAuth: boolean;
   /** Applies the plan only once the nodes have its new images. */
   readonly pullsAhead?: boolean;

@@ -23,11 +23,12 @@ import {
   changesService,
 } from '../../../presentation/stack-changes.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
+import type { Deployed } from '../../wait/stack.ts';
+import { waitForStack } from './after-deploy.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import { clusterSupports, requireStacks } from '../../../projects/level.ts';
 import { byName, writesOf } from '../../wait/own-deployment.ts';
 import { pullAhead } from './pull-ahead.ts';
-import { type Deployed, waitForStack } from './wait.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';
 import type { ApiCaller } from '../../../projects/ports.ts';
 import { targetOf, warnOfDisabled } from '../../../projects/target.ts';

@@ -21,15 +21,16 @@ import { sourceNotes } from '../../../presentation/source.ts';
 import { appliedLines, dryRunLines, hasChanges, victimLines } from '../../../presentation/stack-changes.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { printDiff } from '../../output/diff.ts';
+import { reportSuperseded } from '../../wait/outcome.ts';
 import { watchAttempt, type WatchOptions } from '../follow/attempt.ts';
 import type { FollowFlags } from '../follow/flags.ts';
 import { guardFollowing } from '../follow/guard.ts';
+import { waitForStack } from './after-deploy.ts';
 import { findStack } from './guard.ts';
 import type { StackFiles } from '../../../projects/sources.ts';
 import { type DeployOptions, deployOptionsOf } from './deploy-options.ts';
 import { requireLevel, requireStacks } from '../../../projects/level.ts';
 import { byName, writesOf } from '../../wait/own-deployment.ts';
-import { reportSuperseded, waitForStack } from './wait.ts';
 import { runWithApi } from '../../connection/run.ts';
 
 type SourceFlags = FollowFlags & StackFiles & { readonly resolveImage?: ResolveMode };

@@ -6,10 +6,10 @@ import { fullName, type Run, type SwarmdCommand, UsageError } from '../../comman
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { columnsOf, printError, printLine, printList } from '../../output/format.ts';
+import { waitForStack } from './after-deploy.ts';
 import { deployOptionsOf, PLAN_FLAG, withApplyFlags } from './deploy-options.ts';
 import { applyTarget } from './deployment.ts';
 import { requireStacks } from '../../../projects/level.ts';
-import { waitForStack } from './wait.ts';
 import { humanDuration } from '../../../presentation/format.ts';
 
 const COLUMNS = columnsOf('Revision', 'Deployed', 'Cause', 'Services', 'Note');

@@ -11,7 +11,7 @@ import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { appliedLines } from '../../../presentation/stack-changes.ts';
 import { supersededText } from '../../wait/own-change.ts';
-import { POLL_MS } from '../../wait.ts';
+import { POLL_MS } from '../../wait/poll.ts';
 import { noStack } from './lookup.ts';
 import { clusterSupports } from '../../../projects/level.ts';
 import { removeCallByCall } from '../../../compat/cli/remove.ts';

@@ -12,8 +12,8 @@ import { capitalized } from '../../../presentation/format.ts';
 import { activityText, operationTitle, progressText } from '../../../presentation/volumes.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine, printRaw, printWarnings } from '../../output/format.ts';
-import { POLL_MS, pollDelayMs } from '../../wait.ts';
 import { replicaKey } from '../../../model/slots/slot.ts';
+import { POLL_MS, pollDelayMs } from '../../wait/poll.ts';
 
 /** Enough for an election, or a restart of the daemon. */
 const SILENCE_MAX_MS = 120_000;

@@ -1,7 +1,7 @@
 /** A Deployment whose rollout passes its `progressDeadlineSeconds`, under `stack deploy` and the writes of `kubectl rollout`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { waitForStack } from '../../../../src/cli/commands/stack/wait.ts';
+import { waitForStack } from '../../../../src/cli/commands/stack/after-deploy.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { at, ReadCluster, running } from '../../../support/fixtures/kubernetes-reader.ts';

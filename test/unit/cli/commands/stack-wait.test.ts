@@ -1,8 +1,8 @@
 /** The outcome that `stack deploy --atomic` reports, against the managers' verdict. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { waitForStack } from '../../../../src/cli/commands/stack/wait.ts';
-import { pollDelayMs } from '../../../../src/cli/wait.ts';
+import { waitForStack } from '../../../../src/cli/commands/stack/after-deploy.ts';
+import { pollDelayMs } from '../../../../src/cli/wait/poll.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';

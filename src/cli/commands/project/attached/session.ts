@@ -17,9 +17,10 @@ import { withSignal } from '../../../connection/host.ts';
 import { nextPage } from '../../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../../context.ts';
 import { printError, printLine } from '../../../output/format.ts';
+import { reportSuperseded } from '../../../wait/outcome.ts';
 import { replacesProgram } from '../../../wait/own-change.ts';
+import { POLL_MS } from '../../../wait/poll.ts';
 import { ProgressDeadline } from '../../../wait/progress-deadline.ts';
-import { POLL_MS } from '../../../wait.ts';
 import type { DeployOptions } from '../../stack/deploy-options.ts';
 import {
   byName,
@@ -27,7 +28,6 @@ import {
   type SupersededCheck,
   supersededCheck,
 } from '../../../wait/own-deployment.ts';
-import { reportSuperseded } from '../../stack/wait.ts';
 import { type DeployedProject, hasStarted, keyOf, narrowed, readDeployed } from '../deployed.ts';
 import { stop as stopServices } from '../lifecycle.ts';
 import { INTERRUPTED } from '../one-off.ts';
