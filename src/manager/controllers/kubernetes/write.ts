@@ -25,7 +25,8 @@ import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { commitPrepared } from '../stacks/staging.ts';
 import { planRemoval } from '../stacks/removal.ts';
-import { derive, prepareObjects } from './deployment.ts';
+import { prepareObjects } from './deployment.ts';
+import { derive } from './derivation.ts';
 import { checkObjectName, type ObjectChanges, writtenObjects } from './drafts.ts';
 import { requireNoFormer } from './files/checks.ts';
 import { stackFor } from './home.ts';
@@ -247,7 +248,7 @@ function planChanges(context: StackContext, stack: string, changes: ObjectChange
   }
   // Objects outside stacks are only checked here. The stacks that use them follow.
   const outcomes = derives
-    ? [...derive({ view, stack, objects: written, writes, removals, held: new Map() }).outcomes.values()]
+    ? [...derive({ view, stack, objects: written, writes, removals, refusals: new Map() }).outcomes.values()]
     : [];
   const report = new Report();
   const checked = written.map((one) => withPolicy(one, report));

@@ -8,7 +8,7 @@ import type { ServiceSpec } from '../../../../model/spec.ts';
 import type { StateView } from '../../../state/view.ts';
 import type { DeploymentContext } from '../../stacks/request.ts';
 import { ClaimBinder } from '../claims/binding.ts';
-import { type Derived, deriveServices } from '../deployment.ts';
+import { type Derived, deriveServices } from '../derivation.ts';
 import { objectsAfter } from '../drafts.ts';
 import { specFields } from './keep.ts';
 import { scopeOf } from '../scope.ts';
@@ -86,7 +86,7 @@ export class Trials {
     const binder = new ClaimBinder(view, stack, all);
     try {
       const objects = all.map((one) => binder.placed(one));
-      return deriveServices({ view, stack, objects, writes: [], removals: [], held: new Map(), binder });
+      return deriveServices({ view, stack, objects, writes: [], removals: [], refusals: new Map(), binder });
     } catch (error) {
       if (hasCode(error, 'COMPOSE')) return undefined;
       throw error;
