@@ -8,7 +8,10 @@ import { isShownBy, stepsOf } from '../../programs/guides/lib/page.ts';
 const block = (language: string, text: string): string => `\n\n\`\`\`${language}\n${text}\n\`\`\`\n`;
 
 it('each guide has a setup, and every command that it shows is a step', () => {
-  for (const { path, text } of readSources('docs/essentials/*.md', 'docs/start/tutorial.md')) {
+  const [index] = readSources('docs/README.md');
+  const nextSteps = index?.text.match(/(?<=^\d+\. \[.*\]\()guides\/.*\.md/gm) ?? assert.fail('no next steps');
+  const pages = ['essentials/*.md', 'start/tutorial.md', ...nextSteps].map((page) => `docs/${page}`);
+  for (const { path, text } of readSources(...pages)) {
     const [setup] = readSources(`test/programs/guides/${basename(path, '.md')}.ts`);
     assert.ok(setup?.text.includes(`page: '${path}'`), `${path} has no setup`);
     assert.equal(stepsOf(text).length, text.match(/^[> ]*\w*\$ /gm)?.length, path);

@@ -1,5 +1,6 @@
 /** The running example of the guides, with stand-ins for its images. PostgreSQL is the real program. */
 import { busyboxEntries, importImage, rootEntries } from '../../../../examples/voting/lib/node-image.ts';
+import type { TarEntry } from '../../../../examples/voting/lib/tar.ts';
 import { makePostgresImage } from '../../../support/postgres-image.ts';
 import { publishImages } from './registry.ts';
 import type { Machine, Scene } from './scene.ts';
@@ -42,8 +43,13 @@ exec su postgres -c "exec $bin/postgres -h '*'"
 `;
 
 /** An image of busybox whose containers run `script`. */
-export async function makeScriptImage({ engine }: Machine, image: string, script: string): Promise<void> {
-  await importImage(engine.socketPath, image, [...rootEntries(), ...busyboxEntries()], {
+export async function makeScriptImage(
+  { engine }: Machine,
+  image: string,
+  script: string,
+  more: readonly TarEntry[] = [],
+): Promise<void> {
+  await importImage(engine.socketPath, image, [...rootEntries(), ...busyboxEntries(), ...more], {
     command: ['sh', '-c', script],
     environment: { PATH: '/bin' },
   });

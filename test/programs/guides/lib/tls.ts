@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createRouteAuthority, issueHostCertificate } from '../../../../src/pki/route-authority.ts';
+import { waitFor } from '../../../support/wait.ts';
 import type { Scene } from './scene.ts';
 
 export async function trust({ machines }: Scene, rootPem: string): Promise<void> {
@@ -19,4 +20,10 @@ export async function addTrustedName(scene: Scene, name: string): Promise<string
   await scene.addName(name);
   await trust(scene, authority.certificatePem);
   return file;
+}
+
+/** Points the names at server1, and has all machines trust the cluster's CA in place of a public one. */
+export async function addRoutedNames(scene: Scene, names: readonly string[]): Promise<void> {
+  for (const name of names) await scene.addName(name, scene.on('server1').host.address);
+  await trust(scene, await waitFor("the cluster's CA", () => scene.sh('swarmd route ca')));
 }
