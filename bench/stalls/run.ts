@@ -1,6 +1,6 @@
 /**
  * What a machine that stalls costs, in swarmd and in Swarm mode at the same time. Needs root, an engine and PostgreSQL.
- * docs/internals/feature-measurements.md has the method.
+ * docs/internals/measurements/failures.md has the method.
  *
  * `npm run bench -- stalls [--executable FILE] [--only swarmd|swarm]` with one of:
  * - `[--cells 'freeze-leader-5,cut-*-20,death-*']`
