@@ -2,8 +2,8 @@
  * Notices a renamed service under `docker stack deploy`, which sends no file but creates or updates each service
  * of it. A new service waits for one that has its data and its program, until a deployment has both (ADR 169).
  */
-import type { Service } from '../../model/objects.ts';
-import { writtenData } from '../../model/volumes/written-data.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import { isHeldBack, mayHaveStarted } from '../../model/task-state.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
 import { heirOf } from '../../stacks/plan/renames.ts';
 import { stackOf } from '../admission/patterns.ts';
@@ -12,19 +12,19 @@ import type { Action } from '../state/actions.ts';
 import { clusterSupports } from '../state/feature-levels.ts';
 import { sharingWith } from '../state/former-writers.ts';
 import type { StateView } from '../state/view.ts';
-import { writerIndex } from '../state/writer-index.ts';
+
+/** Now or later: a task that is held back starts once its gates are open. */
+function mayWrite(task: Task): boolean {
+  return mayHaveStarted(task) || isHeldBack(task);
+}
 
 export function withTakeovers(view: StateView, created: Service, deployedWith?: readonly string[]): Service {
   if (deployedWith === undefined || !clusterSupports(view, 'takeovers')) return created;
-  const writers = writtenData(created.spec.task)
-    .keys()
-    .flatMap((data) => view.derived(writerIndex).writersOf(data));
-  const takesOverFrom = [...new Set(writers)].filter((id) => {
-    const old = view.get('service', id)?.spec;
-    if (old === undefined || deployedWith.includes(id) || stackOf(old) !== stackOf(created.spec))
-      return false;
-    return !isJob(old) && heirOf(old, [created.spec], []) !== undefined;
-  });
+  const takesOverFrom = [...view.all('service')]
+    .filter(({ id, spec }) => stackOf(spec) === stackOf(created.spec) && !deployedWith.includes(id))
+    .filter(({ spec }) => !isJob(spec) && heirOf(spec, [created.spec], []) !== undefined)
+    .filter(({ id }) => [...view.tasksOfService(id)].some(mayWrite))
+    .map(({ id }) => id);
   return takesOverFrom.length === 0 ? created : { ...created, takesOverFrom };
 }
 

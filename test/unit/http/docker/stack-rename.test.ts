@@ -69,6 +69,18 @@ test('a renamed service waits until its predecessor is removed, also if the rena
   assert.deepEqual(released(), ['shop_next']);
 });
 
+test('a renamed service also waits for a predecessor whose task is between two runs', async (t) => {
+  const { api, deploy, released } = await site(t);
+  await deploy({ old: 'serve' });
+  const [first] = api.log.store.all('task');
+  const failed = { state: 'failed', at: api.log.nowMs, message: '', error: 'exit' };
+  api.log.apply([{ kind: 'report-task', id: first.id, nodeId: first.nodeId, status: failed }]);
+  api.plan();
+  assert.deepEqual(released(), []);
+  await deploy({ next: 'serve' });
+  assert.deepEqual(released(), []);
+});
+
 for (const files of [
   [{ a: 'serve', b: 'serve' }],
   [{ a: 'serve' }, { a: 'serve', b: 'serve' }],
