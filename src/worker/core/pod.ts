@@ -222,12 +222,16 @@ function awaitedSidecars({ awaitsSidecars, mayExit = [] }: PodShape, states: Mem
   return left.some((name) => faultOf(states.get(name)) !== null) ? [] : left;
 }
 
+/** Those of the awaited sidecars that have yet to start. */
+export function unstartedAwaited(shape: PodShape, states: MemberStates): string[] {
+  return awaitedSidecars(shape, states).filter((name) => states.get(name)?.phase === 'created');
+}
+
 /** The containers to start now, in order: the next init container, or the main one and the sidecars. */
 export function dueToStart(shape: PodShape, states: MemberStates): string[] {
   const phase = states.get('')?.phase;
   if (phase === undefined) return [];
-  if (phase === 'exited')
-    return awaitedSidecars(shape, states).filter((name) => states.get(name)?.phase === 'created');
+  if (phase === 'exited') return unstartedAwaited(shape, states);
   const init = phase === 'created' ? shape.init.find((name) => !isPassed(shape, states, name)) : undefined;
   const next = init === undefined ? ['', ...shape.sidecars] : [init];
   return next.filter((name) => states.get(name)?.phase === 'created');

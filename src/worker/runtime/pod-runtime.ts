@@ -20,6 +20,7 @@ import {
   PAUSE_IMAGE,
   podState,
   sidecarsOf,
+  unstartedAwaited,
 } from '../core/pod.ts';
 import { memberId, PAUSE } from '../../model/workload/member-id.ts';
 import type {
@@ -170,6 +171,10 @@ export class PodRuntime implements Runtime {
       this.#containers.stop(memberId(shape, name), signal, graceOf && (() => graceOf(name)));
     await Promise.all([...shape.init, ...shape.sidecars].filter((name) => !early.includes(name)).map(stop));
     for (const name of early.toReversed()) await stop(name);
+    if (shape.awaitsSidecars !== true) return;
+    // A job counts as running while it awaits a sidecar, and no stop ends one that has not started.
+    for (const name of unstartedAwaited(shape, await this.#states(shape, signal)))
+      await this.#containers.remove(memberId(shape, name), signal);
   }
 
   async interrupt(taskId: TaskId, run: Interruption, signal: AbortSignal, graceOf: GraceOf): Promise<void> {
