@@ -11,7 +11,13 @@ import { runFailure } from '../../model/status/job-status.ts';
 import { rolloutStall } from '../../model/status/rollout-status.ts';
 import { isUpdating } from '../../model/status/service-status.ts';
 import { exceededDeadline, hasError, isStoppedBySwarmd } from '../../model/status/task-codes.ts';
-import { compareTaskStates, hasEnded, hasFailed, isDesired, isTerminalState } from '../../model/task-state.ts';
+import {
+  compareTaskStates,
+  hasEnded,
+  hasFailed,
+  isDesired,
+  isTerminalState,
+} from '../../model/task-state.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { type Problem, taskProblem } from '../output/progress.ts';
