@@ -4,6 +4,12 @@ import { wholeMember } from '../model/status/restarts.ts';
 import { hasError } from '../model/status/task-codes.ts';
 import { isLive } from '../model/task-state.ts';
 
+/** Only the program, because arguments and assignments often have a password, and progress ends up in logs. */
+function programText([first = '']: readonly string[]): string {
+  const [, program] = /^\s*([\w./-]+)(?:\s|$)/.exec(first) ?? [];
+  return program === undefined ? '' : `: ${program}`;
+}
+
 /** '' unless the task's program runs, and only its start hook, health check or probes have yet to pass. */
 export function awaitedCheck(task: Task): string {
   const { state, healthy, error, members = [] } = task.status;
@@ -19,7 +25,7 @@ export function awaitedCheck(task: Task): string {
       main?.reached === undefined &&
       'its post_start hook',
     probes !== undefined && 'its probes',
-    command.length > 0 && `its health check: ${command.join(' ').replace(/\s+/g, ' ').trim()}`,
+    command.length > 0 && `its health check${programText(command)}`,
   ].filter((text) => text !== false);
   // After a restart in place, a container without any check is also not ready at once.
   if (awaited.length === 0 && state === 'running' && wholeMember(task.spec, task.status) !== undefined)

@@ -47,12 +47,14 @@ for (const [keys, isKept, isProject = true] of [
     assert.equal(isKeptUnhealthy({ status: { ...task.status, state: 'running', error: reason } }), isKept);
   });
 
-test('a wait names the health check', () => {
+test('a wait names the program of the health check, and none of its passwords', () => {
   const textOf = (words: string[]): string => {
     const task = makeTask({ container: { healthCheck: { test: words } } });
     return awaitedCheck({ ...task, status: { ...task.status, state: 'starting', healthy: false } });
   };
-  assert.equal(textOf(['CMD', 'pg_isready', '-q']), 'waiting for its health check: pg_isready -q');
+  assert.equal(textOf(['CMD', 'pg_isready', '-q']), 'waiting for its health check: pg_isready');
+  assert.equal(textOf(['CMD-SHELL', 'redis-cli -a pw ping']), 'waiting for its health check: redis-cli');
+  assert.equal(textOf(['CMD-SHELL', "PGPASSWORD='p w' psql"]), 'waiting for its health check');
   assert.equal(textOf([]), "waiting for its image's health check");
 });
 
