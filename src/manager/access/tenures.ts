@@ -27,13 +27,16 @@ export function tenuresFor(
 ): WithTenures {
   if (stacks === null || !clusterSupports(view, 'keptLogs')) return {};
   const earlier = tenuresOf(before);
-  const tenures = stacks.map((pattern) => ({ pattern, at: Math.min(nowMs, heldSince(earlier, pattern)) }));
+  const granted = stacks.map((pattern) => ({ pattern, at: Math.min(nowMs, heldSince(earlier, pattern)) }));
   const deployed = [...view.all('service')]
     .filter(({ pendingDelete }) => !pendingDelete)
-    .map(({ spec, meta }) => ({ pattern: spec.labels[STACK_LABEL] ?? '', at: meta.createdAt }))
-    .sort((a, b) => a.at - b.at);
-  for (const one of [...earlier, ...deployed])
-    if (isInScope({ stacks }, one.pattern) && one.at < heldSince(tenures, one.pattern)) tenures.push(one);
+    .map(({ spec, meta }) => ({ pattern: spec.labels[STACK_LABEL] ?? '', at: meta.createdAt }));
+  // With one tenure for each pattern, the same grant gives the same record again.
+  const since = new Map(granted.map(({ pattern, at }) => [pattern, at]));
+  for (const { pattern, at } of [...earlier, ...deployed])
+    if (isInScope({ stacks }, pattern) && at < (since.get(pattern) ?? heldSince(granted, pattern)))
+      since.set(pattern, at);
+  const tenures = Array.from(since, ([pattern, at]) => ({ pattern, at }));
   return tenures.every(({ at }) => at === 0) ? {} : { tenures };
 }
 

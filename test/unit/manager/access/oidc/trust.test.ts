@@ -13,10 +13,12 @@ import {
   TRUST_TTL_DEFAULT_MS,
   TRUST_TTL_MAX_MS,
 } from '../../../../../src/model/access/trust.ts';
+import { STACK_LABEL } from '../../../../../src/model/meta.ts';
 import { createCertificateAuthority } from '../../../../../src/pki/certificate-authority.ts';
 import { newKey, startIssuer, SUBJECT } from '../../../../support/ci-issuer.ts';
 import { aCluster } from '../../../../support/fixtures/builders.ts';
 import { apiContext, MemoryLog } from '../../../../support/fixtures/manager.ts';
+import { makeService } from '../../../../support/fixtures/planner.ts';
 import { TestProvider } from '../../../../support/oidc-provider.ts';
 
 const { signal } = new AbortController();
@@ -255,6 +257,25 @@ it('a job has held each stack since its rule has', async () => {
   const tenures = callerTenures(log.store, callerOf(await exchange()));
   assert.deepEqual([heldSince(tenures, 'shop'), heldSince(tenures, 'blog')], [firstMs, firstMs + 1_000]);
   assert.equal((await set({ stacks: ['shop', 'blog'] })).endedTokens, 0);
+});
+
+it('setting a rule again ends no token if its stacks were deployed first', async () => {
+  start(LEVEL_0_5);
+  const firstMs = log.nowMs;
+  for (const stack of ['shop', 'blog-eu']) {
+    const object = makeService(`${stack}_web`, { spec: { labels: { [STACK_LABEL]: stack } } });
+    log.apply([{ kind: 'create', table: 'service', object }]);
+  }
+  log.nowMs += 1_000;
+  const stacks = ['shop', 'blog-*'];
+  await set({ stacks });
+  const caller = callerOf(await exchange());
+  log.nowMs += 1_000;
+  assert.equal((await set({ stacks })).endedTokens, 0);
+  assert.deepEqual(
+    ['shop', 'blog-eu', 'blog-us'].map((stack) => heldSince(callerTenures(log.store, caller), stack)),
+    [firstMs, firstMs, firstMs + 1_000],
+  );
 });
 
 it('a rule from an earlier release has always held its stacks', async () => {
