@@ -8,6 +8,7 @@ import { NEW_META, STACK_LABEL } from '../../../src/model/meta.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { ContainerSpec } from '../../../src/model/spec.ts';
 import { ONE_OFF_LABEL } from '../../../src/model/stack/one-off.ts';
+import { passwordFieldsAfter, withoutPasswords } from '../../../src/stacks/plan/password-fields.ts';
 import { applyAll, makeService, makeStore, makeTask, makeTaskSpec } from '../../support/fixtures/planner.ts';
 
 function service(name: string, container: Partial<ContainerSpec>, labels = {}): Service {
@@ -81,4 +82,23 @@ test('so is a setting that the files of its stack have given a password', () => 
   applyAll(view, [recording]);
   assert.equal(recordedArguments(service('blog_api-run', args, { [ONE_OFF_LABEL]: 'blog_api' })), 'hidden');
   assert.deepEqual(recordedArguments(service('blog_other', args)), args.args);
+});
+
+test('a list of such settings hides an object that has one, and nothing that the files could not have listed', () => {
+  const inContainer = (...path: string[]) => ({ service: 'web', path: ['task', 'container', ...path] });
+  const listed = [
+    inContainer('image'),
+    inContainer('image', 'command'),
+    inContainer('privileges', 'command'),
+    inContainer('healthcheck', 'test'),
+  ];
+  const changes = [
+    { path: inContainer('image').path, old: 'web:1', new: 'web:2' },
+    { path: inContainer('privileges').path, old: null, new: { noNewPrivileges: false } },
+    { path: inContainer('healthcheck').path, old: null, new: { test: ['CMD', 'login', 'nowhere-else'] } },
+  ];
+  assert.deepEqual(withoutPasswords(changes, 'web', passwordFieldsAfter([], listed)), [
+    ...changes.slice(0, 2),
+    { path: changes[2].path, masked: true },
+  ]);
 });

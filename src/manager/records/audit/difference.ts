@@ -12,10 +12,11 @@ import {
 } from '../../../model/audit/record.ts';
 import { sourceIdentityId } from '../../../model/access/identity.ts';
 import { type Service, STACK_IMAGE_LABEL, STACK_LABEL, type TableName } from '../../../model/objects.ts';
+import type { FieldChange } from '../../../model/stack/api.ts';
 import type { Stack } from '../../../model/stack/objects.ts';
 import { isOneOff, originOf } from '../../../model/stack/one-off.ts';
 import { differences, isCommandField, textOf } from '../../../stacks/plan/fields.ts';
-import { isPasswordField } from '../../../stacks/plan/password-fields.ts';
+import { passwordTest } from '../../../stacks/plan/password-fields.ts';
 import { passwordsIn, quotesPassword, specsOfStack } from './passwords.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -143,29 +144,31 @@ function hasPassword(view: StateView, { table, before, after }: Write, value: un
   return quotesPassword(textOf(value), passwordsIn(view, [...specs.map(({ task }) => task), ...others]));
 }
 
-/** Tests whether the stack's files have put a password at a path of the service, or of the one that a one-off copies. */
-function passwordPaths(
+/** Tests whether the stack's files have put a password into a setting of the service, or of the one that a one-off copies. */
+function passwordChanges(
   view: StateView,
   writes: readonly Write[],
   { table, after }: Write,
-): (path: readonly string[]) => boolean {
+): (change: FieldChange) => boolean {
   if (table !== 'service') return () => false;
   const { spec } = after as unknown as Service;
   const id = spec.labels[STACK_LABEL] ?? '';
   const written = writes.find((one) => one.table === 'stack' && one.id === id)?.after as Stack | undefined;
   const { passwordFields = [] } = written ?? view.get('stack', id) ?? {};
-  return (path) => isPasswordField(passwordFields, originOf(spec) ?? spec.name, path.slice(1));
+  const isPassword = passwordTest(passwordFields, originOf(spec) ?? spec.name);
+  return (change) => isPassword({ ...change, path: change.path.slice(1) });
 }
 
 function fieldsOf(view: StateView, writes: readonly Write[], write: Write): AuditField[] {
   const { rule, before, after = {} } = write;
-  const isPassword = passwordPaths(view, writes, write);
+  const isPassword = passwordChanges(view, writes, write);
   const base = (before ?? rule.defaults ?? {}) as Fields;
   const keys =
     rule.compared ?? Object.keys({ ...base, ...after }).filter((key) => key !== 'id' && key !== 'meta');
   const fields = new Map<string, AuditField>();
   for (const key of keys) {
-    for (const { path, masked, old, new: next } of differences(base[key], after[key], [key])) {
+    for (const change of differences(base[key], after[key], [key])) {
+      const { path, masked, old, new: next } = change;
       if (REDUNDANT_FIELDS.has(path.at(-1))) continue;
       const isShown = rule.shown.includes(key) || rule.shown.includes(`${key}.${path[1]}`);
       // The keys inside a field that is not shown may be secret too.
@@ -176,7 +179,7 @@ function fieldsOf(view: StateView, writes: readonly Write[], write: Write): Audi
         !isShown ||
         masked === true ||
         isSecret(path) ||
-        isPassword(path) ||
+        isPassword(change) ||
         (isCommand && hasPassword(view, write, [old, next]))
           ? ({ masked: true } as const)
           : { old: before === undefined ? undefined : bounded(old), new: bounded(next) };
