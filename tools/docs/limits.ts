@@ -671,7 +671,7 @@ const blocks: readonly string[] = [
     [
       'kept log of a container that its own task replaces, as after a reboot without a leader',
       `${count(HASTY_SAVE.lines)} lines, saved within ${time(HASTY_SAVE.ms)}`,
-      'its earlier lines are dropped',
+      'earlier lines are dropped, or all if the time runs out',
     ],
     [
       'deletions of kept logs that a node can miss while it is away',

@@ -32,8 +32,11 @@ export const SAVE_MS_MAX = 5 * 60_000;
 export const SAVE_SILENCE_MS = 30_000;
 /** How long a log gives way to tasks that start, because reading it takes a core of the engine and one of the daemon. */
 export const SAVE_DEFERRAL_MS = 30_000;
-/** What is saved of a container whose task waits for its removal, and for how long it waits. */
-export const HASTY_SAVE = { lines: 2_000, ms: 500 } as const;
+/**
+ * What is saved of a container whose task waits for its removal, and for how long it waits at most. A save that takes
+ * longer keeps nothing, and an engine is slow after a reboot.
+ */
+export const HASTY_SAVE = { lines: 10_000, ms: 5_000 } as const;
 /** So much of a log is read before each look at the other tasks. */
 const TURN_CHARACTERS = 64 * 1024;
 const DEFERRAL_POLL_MS = 250;
