@@ -1,4 +1,4 @@
-/** What a deployment writes for the keys that 0.3.0 ignored. See model/workload/ignored-keys.ts. */
+/** What a deployment writes for the keys that 0.3.0 ignored. See compat/stacks/key-adoption.ts. */
 import { supports } from '../../base/feature-level.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';

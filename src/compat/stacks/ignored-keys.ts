@@ -1,4 +1,4 @@
-/** How a deployment adopts the keys that 0.3.0 ignored. See model/workload/ignored-keys.ts. */
+/** How a deployment adopts the keys that 0.3.0 ignored. See compat/stacks/key-adoption.ts. */
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';

@@ -20,7 +20,7 @@ import { lastingPart } from '../../../model/workload/live-files.ts';
 const taskDigests = new WeakMap<TaskSpec, string>();
 
 /**
- * Adopting keys is no update (model/workload/ignored-keys.ts), but removing them later is one. So the digests
+ * Adopting keys is no update (compat/stacks/key-adoption.ts), but removing them later is one. So the digests
  * of the task without and with them change places.
  */
 function taskDigestOf(service: Service): string {
