@@ -27,7 +27,9 @@ function servicesOf(project: Project): object {
     ? { build: '.', ...(project.image === 'built-and-named' && { image: 'backend:latest' }) }
     : { image: imageOf(project) };
   const restart = project.restart && { restart: 'unless-stopped' };
-  const healthcheck = healthchecks && { healthcheck: { test: 'witness health', interval: '5s' } };
+  const healthcheck = healthchecks && {
+    healthcheck: { test: 'witness health ${DB_PASSWORD}', interval: '5s' },
+  };
   const withKey = (variables: object): object =>
     project.envFile
       ? { env_file: 'app.env', environment: { ...variables } }

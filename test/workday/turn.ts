@@ -43,6 +43,8 @@ export interface Outcome {
 export class Abandoned extends Error {}
 
 const COMMAND_SECONDS = 240;
+/** The output of these commands ends up in the logs of a CI service. */
+const LOGGED_COMMAND = /\bswarmd (?:up|status|stack (?:deploy|rollback|diff))\b/;
 
 function lastLines(output: string): string {
   return output.split('\n').slice(-8).join('\n');
@@ -75,6 +77,8 @@ export class Terminal {
     }
     if (performance.now() - startedMs >= COMMAND_SECONDS * 1_000)
       this.#turn.expect('hung', false, lastLines(output));
+    if (LOGGED_COMMAND.test(command))
+      this.#turn.expect('wrong result', !/-password-\d/.test(output), `"${command}" printed a password`);
     return { ok: code === 0, output };
   }
 
