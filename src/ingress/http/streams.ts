@@ -6,8 +6,8 @@
 /** A request that may be a stream is one if it moves less than this within the time below. */
 const TRANSFER_BYTES_MIN = 64 * 1_024;
 export const STREAM_WATCH_MS = 3_000;
-/** A `GET` without a response may be a long poll. After this share of the drain time, the successor gets it instead. */
-const POLL_SHARE = 1 / 3;
+/** A request that may equally be slow or endless counts as endless after this share of the drain time. */
+const DOUBT_SHARE = 1 / 3;
 const EVENTS_TYPE = /^text\/event-stream/i;
 const ENDLESS_TYPE = /^(?:text\/event-stream|multipart\/x-mixed-replace|audio\/|video\/)/i;
 /** An export may have such a type too, but it does not trickle. */
@@ -44,18 +44,18 @@ function getsType({ method, response }: Flow, type: RegExp): boolean {
   return method === 'GET' && response?.hasLength === false && type.test(response.type);
 }
 
-/** Some servers send even a short answer to a POST as events, so that gets a moment to end. */
-function sendsEvents({ response, ageMs }: Flow): boolean {
-  return response?.hasLength === false && EVENTS_TYPE.test(response.type) && ageMs >= STREAM_WATCH_MS;
+/** Language models send their answer to a POST as events, so that gets some time to end. */
+function sendsEvents({ response, ageMs, drainMs }: Flow): boolean {
+  return response?.hasLength === false && EVENTS_TYPE.test(response.type) && ageMs >= drainMs * DOUBT_SHARE;
 }
 
 /**
  * Nothing tells a long poll from a slow `GET`, unless it asks for events. Both can be sent again, so a wrong guess
- * delays one response and loses none. That holds only if a successor comes.
+ * only makes the request wait for the successor, like a new one.
  */
 function canMove({ method, response, isRepeatable, hasSuccessor, accept, ageMs, drainMs }: Flow): boolean {
   if (method !== 'GET' || response !== null || !isRepeatable || !hasSuccessor) return false;
-  return EVENTS_TYPE.test(accept) || ageMs >= drainMs * POLL_SHARE;
+  return EVENTS_TYPE.test(accept) || ageMs >= drainMs * DOUBT_SHARE;
 }
 
 function mayBeStream(flow: Flow): boolean {

@@ -141,7 +141,11 @@ describe('the time after which a request counts as a stream', () => {
     ['a song', { response: { type: 'audio/mpeg', hasLength: true } }, null],
     ['a feed of JSON lines', { response: lines }, STREAM_WATCH_MS],
     ['an export of JSON lines', { response: lines, bytesPerCheck: 10_000 }, null],
-    ['events that answer a POST', { method: 'POST', response: events, bytesPerCheck: 1e6 }, STREAM_WATCH_MS],
+    [
+      'events that answer a POST',
+      { method: 'POST', response: events, bytesPerCheck: 1e6 },
+      routeDefaults.drainMs / 3,
+    ],
     ['such events that are old', { method: 'POST', response: events, isOld: true }, 0],
     ['speech that answers a POST', { method: 'POST', response: { ...open, type: 'audio/mpeg' } }, null],
     ['a GET without a response', { isRepeatable: true, hasSuccessor: true }, routeDefaults.drainMs / 3],
