@@ -11,7 +11,7 @@ import { once } from 'node:events';
 import { Socket, type SocketConnectOpts } from 'node:net';
 import { joinChannels } from '../../base/channel.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
-import { errorMessage, failedPrecondition, SwarmdError } from '../../base/errors.ts';
+import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
 import type { ServiceId, TaskId } from '../../model/ids.ts';
 import { SEARCH_LOGS_METHOD } from '../../model/logs/search.ts';
@@ -240,6 +240,8 @@ async function readTask(
   let position = after;
   let resumed = {};
   const beganMs = clock.nowMs();
+  /** Its container has exited, and all its lines are sent. */
+  let isComplete = false;
   for (;;) {
     try {
       const runtime = await runtimeOf(taskId, signal);
@@ -250,19 +252,20 @@ async function readTask(
         ...(position === undefined ? resumed : { after: position }),
       };
       for await (const batch of runtime.logs(request, signal)) {
+        isComplete = false;
         await send({ kind: 'lines', taskId, ...batch });
         position = batch.position;
       }
       // The tail would skip the first lines of the next run.
       if (tail !== null) resumed = { tail: null, sinceMs: Math.max(beganMs, selection.sinceMs ?? 0) };
       // An engine that shuts down cleanly ends its log streams as if they were complete.
-      const isRunning =
-        selection.follow &&
-        selection.previous !== true &&
-        ((await runtime.inspect(taskId, signal))?.phase === 'running' || canRestart?.(taskId));
-      if (!isRunning) return await send({ kind: 'end', taskId, error: '' });
+      const follows = selection.follow && selection.previous !== true;
+      isComplete = !follows || (await runtime.inspect(taskId, signal))?.phase !== 'running';
+      if (isComplete && !(follows && canRestart?.(taskId)))
+        return await send({ kind: 'end', taskId, error: '' });
     } catch (error) {
       if (signal.aborted) throw error;
+      if (isComplete && hasCode(error, 'NOT_FOUND')) return await send({ kind: 'end', taskId, error: '' });
       const isOutage = error instanceof SwarmdError && error.details['waits'] === true;
       if (!isOutage || !selection.follow)
         return await send({ kind: 'end', taskId, error: errorMessage(error) });

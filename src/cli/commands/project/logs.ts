@@ -167,12 +167,14 @@ export async function printProjectLogs(
     }
   };
   const deployedLater = async function* (ended: AbortSignal): AsyncGenerator<string> {
-    while (selection.follow && keys.length === 0) {
+    while (selection.follow) {
       await sleep(cli.clock, SERVICES_POLL_MS, ended);
       // The streams outlast a change of leader, and report a lasting failure themselves.
       for (const service of await api.call('service.list', { stack }, { signal: ended }).catch(() => [])) {
         const { id, spec } = service;
         if (sources.has(id) || spec.selector !== undefined || isOneOff(spec)) continue;
+        if (keys.length > 0 && !keys.some((key) => [spec.name, keyOf(stack, spec.name)].includes(key)))
+          continue;
         sources.set(id, service);
         services.set(id, service);
         yield id;

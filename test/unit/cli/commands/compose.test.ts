@@ -545,6 +545,32 @@ test("ps and exec use Compose's names once all managers know them", async (t) =>
   assert.match(await compose('ps --format {{.Name}}={{.ID}}={{.Task}} a'), /^app_a\.1=(\w{12})=\1\n$/);
 });
 
+test('logs -f of a named service goes on after down and up, without the other services', async (t) => {
+  const { cli, compose } = await project(
+    t,
+    'services: {a: {image: a, deploy: {replicas: 0}}, b: {image: b, deploy: {replicas: 0}}}',
+  );
+  await compose('up --no-wait');
+  const idOf = (): string => cli.node.log.store.byName('service', 'app_b')?.id ?? assert.fail();
+  const [expected, refs, again] = [[idOf()], [] as string[], Promise.withResolvers<void>()];
+  const follower = new ManagedCli(cli.node);
+  const envOf = follower.cliEnv.bind(follower);
+  const serviceLogs = async function* ({ ref }: { ref: string }) {
+    if (refs.push(ref) > 1) return again.resolve();
+    await compose('down');
+    await compose('up --no-wait');
+    expected.push(idOf());
+    await again.promise;
+    yield* [];
+  };
+  follower.cliEnv = (write) => {
+    const env = envOf(write);
+    return { ...env, connect: (...args) => ({ ...env.connect(...args), serviceLogs }) };
+  };
+  assert.equal((await follower.run('compose', '-p', 'app', 'logs', '-f', 'b')).exitCode, 0);
+  assert.deepEqual(refs, expected);
+});
+
 test('ps tells a container that is paused, or waits for its restart, from one that runs', async (t) => {
   const { cli, compose } = await project(t, 'services: {a: {image: a}}');
   await compose('up --no-wait');

@@ -228,3 +228,22 @@ describe('tasks through the whole chain', () => {
     );
   });
 });
+
+for (const [state, expected] of [
+  ['exited', ''],
+  ['running', 'it is gone'],
+])
+  it(`a follower of a container that was ${state} before its removal ends with "${expected}"`, async () => {
+    const runtimes = [{ logs: async function* () {}, inspect: async () => ({ phase: state }) }];
+    const { streams } = taskStreamHandlers({
+      clock: { ...systemClock(), nowMs: () => 0, setTimer: (_ms, fire) => systemClock().setTimer(0, fire) },
+      runtimeOf: async () => runtimes.pop() ?? Promise.reject(new SwarmdError('NOT_FOUND', 'it is gone')),
+      canRestart: () => true,
+    });
+    const [taskId, sent] = [makeTask().id, []];
+    const stream = Object.assign([[{ taskId }]], { write: async (message) => void sent.push(message) });
+    const context = { connection: { peer: { role: 'manager' } }, signal: soon() };
+    const selection = { follow: true, tail: null, sinceMs: null, streams: ['stdout'] };
+    await streams['worker.logs'](selection, stream, context);
+    assert.deepEqual(sent, [{ kind: 'end', taskId, error: expected }]);
+  });
