@@ -45,7 +45,8 @@ export interface FormerPayload {
 
 /** A setting into which the files have put a variable that looks like a password. */
 export interface PasswordField {
-  readonly service: string;
+  /** Of the service or config. */
+  readonly name: string;
   /** As in a `FieldChange`. */
   readonly path: readonly string[];
 }

@@ -67,7 +67,7 @@ export const stackDefinitionSchema = object<StackDefinition>({
     text,
     values: record(text),
   }).optional(),
-  passwordFields: list(object<PasswordField>({ service: text, path: list(text) })).optional(),
+  passwordFields: list(object<PasswordField>({ name: text, path: list(text) })).optional(),
 });
 
 /** Parses untrusted input. Objects get the stack's label if they lack it. The error is of the first invalid object. */

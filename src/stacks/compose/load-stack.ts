@@ -195,7 +195,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   );
   const builds = readBuilds(root, context, services);
   warnOfUnread(root, warnings);
-  const passwordFields = passwordFieldsOf(services, passwords);
+  const passwordFields = passwordFieldsOf({ services, configs: ownPayloads(configs) }, passwords);
   return {
     name: stack,
     services: input.traefikLabels === true ? services.map(withTraefikMark) : services,

@@ -5,7 +5,7 @@ import type { ContainerSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts
 import { holdsCredential, isCredentialName } from './fields.ts';
 import { splitVersion } from './file-versions.ts';
 
-/** One in 65,536 values has the same mark, so a mark does not identify a password. */
+/** One in 65,536 values has the same mark, so a mark says little about a random password. Only deployers can read marks. */
 const MARK_LENGTH = 4;
 /** `--NAME VALUE`, `--NAME=VALUE` and `NAME=VALUE`. A value may have further settings. */
 const SETTING = /(?<![\w.-])(?:(--[\w.-]{1,64})(?:=| (?!-))|([\w.-]{1,64})=)(?=(\S{0,256}))/g;

@@ -1,12 +1,12 @@
 /**
- * Follows a password from a variable into the settings of a service. In `[login, "${TOKEN}"]`, only the variable's
+ * Follows a password from a variable into the settings of a stack. In `[login, "${TOKEN}"]`, only the variable's
  * name shows that the argument is secret, and the spec no longer has that name.
  */
+import { Buffer } from 'node:buffer';
 import { isObject } from '../../base/is-object.ts';
 import { SEARCHED_LENGTH_MIN } from '../../model/access/value-search.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
 import type { FieldChange } from '../../model/stack/api.ts';
-import type { PasswordField } from '../../model/stack/definition.ts';
+import type { PasswordField, StackDefinition } from '../../model/stack/definition.ts';
 import { PASSWORD_FIELDS_MAX } from '../../model/stack/limits.ts';
 import { changedFields, differences, isCommandField, isCredentialName, textOf } from './fields.ts';
 
@@ -22,16 +22,16 @@ export function isPassword(name: string, value: string): boolean {
 }
 
 function mayHavePassword(path: readonly string[]): boolean {
-  return isCommandField(path) || ['env', 'labels'].includes(path.at(-2) ?? '');
+  return isCommandField(path) || path[0] === 'data' || ['env', 'labels'].includes(path.at(-2) ?? '');
 }
 
-function keyOf({ service, path }: PasswordField): string {
-  return JSON.stringify([service, path]);
+function keyOf({ name, path }: PasswordField): string {
+  return JSON.stringify([name, path]);
 }
 
-/** The commands, variables and labels that have a password, and that a diff would otherwise show. */
+/** The commands, variables, labels and texts of configs that have a password, and that a diff would otherwise show. */
 export function passwordFieldsOf(
-  services: readonly ServiceSpec[],
+  { services, configs }: Pick<StackDefinition, 'services' | 'configs'>,
   filled: readonly FilledPassword[],
 ): PasswordField[] {
   if (filled.length === 0) return [];
@@ -44,11 +44,16 @@ export function passwordFieldsOf(
         own.includes(password) && (isCommandField(path) || sources.some(({ text }) => text.endsWith(own))),
     );
   };
-  return services.flatMap((spec) =>
+  const texts = new Set(filled.map(({ text }) => Buffer.from(text).toString('base64')));
+  const ofConfigs = configs
+    .filter(({ data }) => texts.has(data))
+    .map(({ name }) => ({ name, path: ['data'] }));
+  const ofServices = services.flatMap((spec) =>
     changedFields({}, spec)
       .filter((change) => mayHavePassword(change.path) && hasPassword(change))
-      .map(({ path }) => ({ service: spec.name, path })),
+      .map(({ path }) => ({ name: spec.name, path })),
   );
+  return [...ofServices, ...ofConfigs];
 }
 
 /**
@@ -64,25 +69,27 @@ export function passwordFieldsAfter(
   return [...added, ...earlier].slice(0, PASSWORD_FIELDS_MAX);
 }
 
-/** Tests whether a change of the service is of one of `fields`, or of an object that has one. */
+/** Tests whether a change of the object `name` is of one of `fields`, or of an object that has one. */
 export function passwordTest(
   fields: readonly PasswordField[],
-  service: string,
+  name: string,
 ): (change: FieldChange) => boolean {
-  const keys = new Set(fields.filter((one) => one.service === service).map(keyOf));
+  const keys = new Set(fields.filter((one) => one.name === name).map(keyOf));
   if (keys.size === 0) return () => false;
   return (change) => {
+    // A config changes line by line.
+    if (change.path[0] === 'data') return keys.has(keyOf({ name, path: ['data'] }));
     const objects = [change.old, change.new].filter(isObject);
     const inner = objects.flatMap((value) => differences(undefined, value, change.path));
-    return [change, ...inner].some(({ path }) => keys.has(keyOf({ service, path })));
+    return [change, ...inner].some(({ path }) => keys.has(keyOf({ name, path })));
   };
 }
 
 export function withoutPasswords(
   changes: readonly FieldChange[],
-  service: string,
+  name: string,
   fields: readonly PasswordField[] = [],
 ): FieldChange[] {
-  const hasPassword = passwordTest(fields, service);
+  const hasPassword = passwordTest(fields, name);
   return changes.map((change) => (hasPassword(change) ? { path: change.path, masked: true } : change));
 }

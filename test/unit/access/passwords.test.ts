@@ -73,7 +73,7 @@ test("a service's command is hidden if it has the service's password, but its na
 
 test('so is a setting that the files of its stack have given a password', () => {
   const args = { args: ['login', 'nowhere-else'] };
-  const passwordFields = [{ service: 'blog_api', path: ['task', 'container', 'args'] }];
+  const passwordFields = [{ name: 'blog_api', path: ['task', 'container', 'args'] }];
   const stack = { id: 'blog', meta: NEW_META, revision: 1, passwordFields };
   const recording = { kind: 'create', table: 'stack', object: stack } as const;
   const created = { kind: 'create', table: 'service', object: service('blog_api', args) } as const;
@@ -85,7 +85,7 @@ test('so is a setting that the files of its stack have given a password', () => 
 });
 
 test('a list of such settings hides an object that has one, and nothing that the files could not have listed', () => {
-  const inContainer = (...path: string[]) => ({ service: 'web', path: ['task', 'container', ...path] });
+  const inContainer = (...path: string[]) => ({ name: 'web', path: ['task', 'container', ...path] });
   const listed = [
     inContainer('image'),
     inContainer('image', 'command'),

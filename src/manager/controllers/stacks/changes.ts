@@ -7,7 +7,7 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ObjectChange, StackTarget } from '../../../model/stack/api.ts';
 import { isLive } from '../../../model/task-state.ts';
 import { payloadFields, serviceFields } from '../../../stacks/plan/fields.ts';
-import { fileIdsOf, fileKinds, type StackFile } from '../../../stacks/plan/file-versions.ts';
+import { fileIdsOf, fileKinds, splitVersion, type StackFile } from '../../../stacks/plan/file-versions.ts';
 import { passwordFieldsAfter, withoutPasswords } from '../../../stacks/plan/password-fields.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { unresolveSpec } from '../../../stacks/plan/resolve.ts';
@@ -72,7 +72,10 @@ export function describeChanges(
     };
   });
   return [
-    ...prerequisiteChanges(plan),
+    ...prerequisiteChanges(plan).map((one) => ({
+      ...one,
+      fields: withoutPasswords(one.fields, splitVersion(one.name).stem, hidden),
+    })),
     ...plan.removed.map((service) => serviceRemoval(view, service)),
     ...services,
     ...pruned.map(

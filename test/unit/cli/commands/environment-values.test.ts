@@ -296,7 +296,8 @@ for (const flags of [[], ['--no-deps']])
     assert.equal(running('shop_db'), 'PASSWORD=PLANTED1');
   });
 
-for (const [use, setting] of [
+for (const [use, setting, rest] of [
+  ['a config', 'configs: [site]', 'configs: {site: {content: "login ${TOKEN}"}}'],
   ['an argument', 'command: [login, "${TOKEN}"]'],
   ['a quoted word', 'command: "sh -c \'cli -a${TOKEN} ping\'"'],
   ['a health check', 'healthcheck: {test: [CMD, cli, -a, "${TOKEN}"]}'],
@@ -304,7 +305,7 @@ for (const [use, setting] of [
   ['a label', 'labels: {login: "${TOKEN}"}'],
 ])
   test(`no diff or record has a password that a variable has put into ${use}`, async (t) => {
-    const { cli, enter, run } = await aShop(t, setting);
+    const { cli, enter, run } = await aShop(t, setting, rest);
     // `run` fails on any output with such a value.
     for (const token of ['PLANTED3', 'PLANTED4']) {
       cli.env['TOKEN'] = token;
