@@ -31,13 +31,16 @@ export const causes = {
   ),
   closed: fault(
     'the task closed the connection without a response',
-    'look for a crash in `swarmd service logs`; a server that speaks TLS needs protocol=https',
+    "look for a crash in `swarmd service logs`; after a deployment, raise the route's drain; a server that speaks TLS needs protocol=https",
   ),
   'malformed-response': fault(
     'the task sent a malformed response',
     "correct the server, or the route's port; only a server that speaks HTTP/2 without TLS takes protocol=h2c",
   ),
-  'broken-off': fault('the response broke off in its body', 'look for a crash in `swarmd service logs`'),
+  'broken-off': fault(
+    'the response broke off in its body',
+    "look for a crash in `swarmd service logs`; after a deployment, raise the route's drain",
+  ),
   'speaks-tls': fault('the task speaks TLS', 'add protocol=https to the route'),
   'no-tls': fault('the task does not speak TLS', 'remove protocol=https from the route'),
   'tls-failed': fault(
