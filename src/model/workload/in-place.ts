@@ -39,12 +39,15 @@ export function canRunAgain({ runtime, pod }: TaskSpec): boolean {
   return runtime === 'docker' && pod === undefined;
 }
 
+export function hasDefaultDelay({ delayMs, backoff }: RestartPolicy): boolean {
+  return delayMs === defaultRestartPolicy.delayMs && backoff === undefined;
+}
+
 /**
  * The delay before a restart. A policy's own delay applies as it is; the default one only limits the back-off.
  * @param lastMs the delay before the run that has ended.
  */
 export function delayInPlaceMs(policy: RestartPolicy, streak: number, lastMs: number, ranMs: number): number {
-  const isDefault = policy.delayMs === defaultRestartPolicy.delayMs && policy.backoff === undefined;
   const doubledMs = ranMs >= GOOD_RUN_MS ? 0 : Math.min(2 * lastMs, policy.delayMs);
-  return Math.max(FIRST_DELAY_MS, isDefault ? doubledMs : restartDelayMs(policy, streak));
+  return Math.max(FIRST_DELAY_MS, hasDefaultDelay(policy) ? doubledMs : restartDelayMs(policy, streak));
 }

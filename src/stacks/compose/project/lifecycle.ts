@@ -1,5 +1,6 @@
 /** When the tasks of a Compose project end and restart (ADR 98). */
-import type { ServiceSpec } from '../../../model/spec.ts';
+import type { RestartPolicy, ServiceSpec } from '../../../model/spec.ts';
+import { hasDefaultDelay } from '../../../model/workload/in-place.ts';
 import { DEFAULT_RESTART_LABEL } from '../../../model/workload/one-shot.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { SLOW_START_LABEL } from '../../../model/workload/slow-start.ts';
@@ -35,8 +36,22 @@ export function withProjectLifecycle(
       ...(hasV1Names && { [COMPOSE_NAMES_LABEL]: 'v1' }),
       ...labels,
     },
-    task: hasPolicy ? task : { ...task, restart: { ...task.restart, condition: 'on-failure' } },
+    task: {
+      ...task,
+      restart: hasPolicy
+        ? withStatedDelay(task.restart, deploy)
+        : { ...task.restart, condition: 'on-failure' },
+    },
   };
+}
+
+/** Nodes begin with short delays under the default policy. A file that states the default delay means it as it is. */
+function withStatedDelay(restart: RestartPolicy, deploy: MappingNode): RestartPolicy {
+  const policy = get(deploy, 'restart_policy');
+  const isStated = policy?.kind === 'mapping' && get(policy, 'delay') !== undefined;
+  return isStated && hasDefaultDelay(restart)
+    ? { ...restart, backoff: { factor: 1, maxDelayMs: restart.delayMs } }
+    : restart;
 }
 
 function asksToStopFirst(spec: ServiceSpec, deploy: MappingNode): boolean {
