@@ -9,6 +9,7 @@ import type { NetworkSpec, ServiceSpec } from '../../../model/spec.ts';
 import type { StackDefinition, StackObjectKind, StackPackage } from '../../../model/stack/definition.ts';
 import type { ObjectPart, StoredRevision } from '../../../model/stack/objects.ts';
 import { unresolveSpec } from '../../../stacks/plan/resolve.ts';
+import { awaitedPredecessor } from '../../state/former-writers.ts';
 import type { StateView } from '../../state/view.ts';
 import { objectParts } from './kubernetes-objects.ts';
 
@@ -105,7 +106,9 @@ export function takeSnapshot(
   const namesOf = (kinds: 'networks' | 'secrets' | 'configs'): Set<string> =>
     new Set(declared[kinds].map(({ name }) => name));
   const used = { network: namesOf('networks'), secret: namesOf('secrets'), config: namesOf('configs') };
-  const services = deployed.map(({ spec }) =>
+  // A revision with both sides of a rename would let both write the data after a rollback.
+  const released = deployed.filter((one) => awaitedPredecessor(view, one) === undefined);
+  const services = released.map(({ spec }) =>
     unresolveSpec(spec, (kind, id) => {
       const name = view.get(kind, id)?.spec.name;
       if (name !== undefined) used[kind].add(name);

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { stateBefore } from '../../../../src/manager/controllers/stacks/recording.ts';
 import { STACK_LABEL } from '../../../../src/model/objects.ts';
 import { startApiNode } from '../../../support/api-node.ts';
 
@@ -67,6 +68,17 @@ test('a renamed service waits until its predecessor is removed, also if the rena
   }
   api.plan();
   assert.deepEqual(released(), ['shop_next']);
+});
+
+test('a revision of a half-done rename has only the service that runs', async (t) => {
+  const { api, deploy } = await site(t);
+  await deploy({ old: 'serve' });
+  await deploy({ next: 'serve' });
+  const { services } = stateBefore(api.log.store, 'shop', undefined).before;
+  assert.deepEqual(
+    services.map(({ name }) => name),
+    ['shop_old'],
+  );
 });
 
 test('a renamed service also waits for a predecessor whose task is between two runs', async (t) => {
