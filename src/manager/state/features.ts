@@ -312,12 +312,12 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => 'object' in action && 'passwordFields' in action.object,
   },
   {
-    name: "the digest of a volume's files",
+    name: "the digest of a volume's files, or the mark of their loss",
     level: LEVEL_0_5,
     isUsedBy: (action) =>
       'object' in action &&
       action.table === 'managedVolume' &&
-      action.object.content?.files?.digest !== undefined,
+      (action.object.content?.files?.digest ?? action.object.refill?.hasShrunk) !== undefined,
   },
   {
     name: 'the revision of a `compose run`',

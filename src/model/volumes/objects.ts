@@ -167,7 +167,13 @@ export interface ManagedVolume {
   /** When its last restore gave it another volume's data, and the `index` of its own newest backup then. */
   readonly imported?: { readonly at: number; readonly index: number };
   /** When all its files were last replaced, and when that last raised an alert. `keptAs` has its copy from before the alert. */
-  readonly refill?: { readonly at: number; readonly alertedAt: number; readonly keptAs?: string };
+  readonly refill?: {
+    readonly at: number;
+    readonly alertedAt: number;
+    readonly keptAs?: string;
+    /** The refill that raised the alert left less than half of the files. Since feature level 10. */
+    readonly hasShrunk?: true;
+  };
   /** A person has accepted that all its files get replaced. */
   readonly isRewritten?: true;
   /** It left a node on which a `post_backup` hook had not passed, and has had no backup since. */

@@ -53,14 +53,20 @@ export function afterCapture(
   if (known.loss !== undefined) return { content: known };
   // Under the default policy it may be a cache, so nothing stops. Retention keeps the backup from before.
   if (found.hasData && (!files || !before || haveLasted)) return { content: found };
-  const isRepeated = before?.haveLasted === false;
+  const hasShrunk = clusterSupports(view, 'fileDigests') && 2 * (files?.count ?? 0) < (before?.count ?? 0);
+  // A refill that kept the number of files, such as a fresh clone, does not excuse one that loses most of them.
+  const isWorse = hasShrunk && last !== undefined && !last.hasShrunk;
+  const isRepeated = !isWorse && before?.haveLasted === false;
   const backup = isRepeated ? undefined : lastGoodBackup(view, id, policyOf(view, volume)?.backup?.to);
   const kept = compact({ keptBackup: backup?.id });
   if (isGuarded && !isRewritten && before?.haveLasted && before.count >= REFILLED_FILES_MIN)
     return { content: { ...known, loss: 'Refilled' }, ...kept };
   const at = files?.newestAt ?? nowMs;
-  const isRoutine = last && (isRepeated || at - last.at < REFILL_ROUTINE_DAYS * 86_400_000);
-  return { content: found, ...kept, refill: isRoutine ? { ...last, at } : { at, alertedAt: at } };
+  const isRoutine = last && !isWorse && (isRepeated || at - last.at < REFILL_ROUTINE_DAYS * 86_400_000);
+  const refill = isRoutine
+    ? { ...last, at }
+    : { at, alertedAt: at, ...(hasShrunk && ({ hasShrunk } as const)) };
+  return { content: found, ...kept, refill };
 }
 
 /** A refilled volume's backups go on, and a restore ends its condition whichever it takes. */

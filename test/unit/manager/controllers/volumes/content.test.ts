@@ -81,6 +81,21 @@ for (const [digest, expected] of [
     assert.deepEqual([reasons(rig), rig.volume().refill], [expected, undefined]);
   });
 
+test('a refill that loses most files raises an alert although a harmless one came before, but only once', async () => {
+  const rig = await VolumeRig.start(POLICIES.restore);
+  rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+  await rig.pass(90_000, 10_000);
+  const alerts = [];
+  for (const [index, count] of [7, 7, 7, 2, 7, 2].entries()) {
+    // The first refill of a volume with few files stops nothing.
+    const at = index === 0 ? 1 : 10 + index;
+    rig.nodes.disk(N1).files = { count, oldestAt: at, newestAt: at };
+    await rig.pass(130_000, 10_000);
+    alerts.push(rig.volume().refill?.alertedAt);
+  }
+  assert.deepEqual(alerts, [undefined, 11, 11, 13, 13, 13]);
+});
+
 test('a volume that never had data is backed up', async () => {
   const rig = await VolumeRig.start({ backup: { to: 'offsite' } });
   rig.write('');
