@@ -1,5 +1,9 @@
 /** The pod templates that a workload has or had. */
-import { type KubernetesDocument, type Members, podTemplateOf } from '../../../../model/kubernetes/document.ts';
+import {
+  type KubernetesDocument,
+  type Members,
+  podTemplateOf,
+} from '../../../../model/kubernetes/document.ts';
 import type { KubernetesObject, TemplateRevision } from '../../../../model/kubernetes/objects.ts';
 import { nameHash } from '../../../../stacks/formats/kubernetes/names.ts';
 import { normalize } from '../schema/normalize.ts';
