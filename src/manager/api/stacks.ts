@@ -94,7 +94,7 @@ export const stackHandlers = {
     visibility: { params: existingStack },
   },
   'stack.formerOrigin': {
-    run: ({ view }, { stack }) => formerOrigin(view, stack),
+    run: ({ view, nowMs }, { stack }) => formerOrigin(view, stack, nowMs()),
     visibility: { params: inScope },
   },
   'stack.deleteLogs': { run: deleteLogs, visibility: { params: inScope } },

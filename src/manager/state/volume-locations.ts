@@ -40,7 +40,7 @@ import { isHome } from '../../model/volumes/directories.ts';
 import { isOfOtherCheckout } from './directories.ts';
 
 /** After this long, a node has certainly reported a volume that a task created. */
-const REPORTED_MS = 30_000;
+export const REPORTED_MS = 30_000;
 
 /** All records but those of anonymous volumes. */
 export function namedRecords(view: StateView): VolumeLocation[] {

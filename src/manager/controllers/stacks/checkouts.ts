@@ -23,7 +23,7 @@ import type { Action } from '../../state/actions.ts';
 import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { reportsVolume } from '../../state/volume-index.ts';
-import { holderOf } from '../../state/volume-locations.ts';
+import { holderOf, placedAt, REPORTED_MS } from '../../state/volume-locations.ts';
 import { put } from '../volumes/core/records.ts';
 
 /** The fields of a stack's record after a deployment from a checkout. */
@@ -48,9 +48,11 @@ function recordsOf(view: StateView, stack: string): VolumeLocation[] {
   );
 }
 
-function hasData(view: StateView, record: VolumeLocation): boolean {
+/** @param nowMs if given, a volume also counts while it is too new for its node to have reported it. */
+function hasData(view: StateView, record: VolumeLocation, nowMs = Infinity): boolean {
   const node = holderOf(view, record);
-  return !record.unused && node !== undefined && reportsVolume(node, volumeName(record));
+  if (record.unused || node === undefined) return false;
+  return reportsVolume(node, volumeName(record)) || nowMs - placedAt(record) <= REPORTED_MS;
 }
 
 function followedOrigin(spec: SourceSpec): Pick<FormerOrigin, 'repository' | 'followed'> {
@@ -97,8 +99,10 @@ export function keepCheckouts(view: StateView, stack: string, checkout?: readonl
 }
 
 /** A bound directory does not count, because it outlasts `down -v`. */
-function dataOf(view: StateView, stack: string): VolumeLocation[] {
-  return recordsOf(view, stack).filter((record) => !isBindName(volumeName(record)) && hasData(view, record));
+function dataOf(view: StateView, stack: string, nowMs?: number): VolumeLocation[] {
+  return recordsOf(view, stack).filter(
+    (record) => !isBindName(volumeName(record)) && hasData(view, record, nowMs),
+  );
 }
 
 function leftOrigin(stack: string, data: readonly VolumeLocation[]): FormerOrigin | undefined {
@@ -106,8 +110,8 @@ function leftOrigin(stack: string, data: readonly VolumeLocation[]): FormerOrigi
 }
 
 /** Where the data in a stack's volumes came from, even if the stack or some of its services are removed. */
-export function formerOrigin(view: StateView, stack: string): FormerOrigin | null {
-  const data = dataOf(view, stack);
+export function formerOrigin(view: StateView, stack: string, nowMs: number): FormerOrigin | null {
+  const data = dataOf(view, stack, nowMs);
   return data.length === 0 ? null : (originOf(view, stack, leftOrigin(stack, data)) ?? null);
 }
 

@@ -76,6 +76,16 @@ test('after down, another clone does not replace a password that only a secret h
   await run(UP, 0, 'n');
 });
 
+test('a volume that its node has yet to report keeps its password too', async (t) => {
+  const { checkOut, enter, run, setData } = await aShop(t, IN_VARIABLE);
+  enter('shop', { '.env': 'PASSWORD=first' });
+  await run(UP);
+  setData('shop', true, false);
+  await run(['down']);
+  checkOut('laptop/shop', { '.env': 'PASSWORD=second' });
+  assert.match(await run(UP, 1), PASSWORD_REFUSAL);
+});
+
 test('a shell need not have what the command does not replace', async (t) => {
   const { cli, checkOut, job, run, setData } = await aShop(t, IN_VARIABLE);
   setData('shop', false);
