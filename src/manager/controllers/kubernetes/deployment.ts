@@ -303,7 +303,7 @@ function definitionFor(
   return { ...whole, networks, services, secrets: files('secret'), configs: files('config') };
 }
 
-/** What the writer is told about the change. */
+/** The report of the change for its writer. */
 function reportOf(
   { view, objects, written, binder }: Change,
   { whole }: Derived,
