@@ -42,8 +42,10 @@ function isRename(old: ServiceSpec, next: ServiceSpec): boolean {
 }
 
 export class Departures {
-  /** By service, the entry that removed it, or that deployed its new name. */
-  readonly #leftAt = new Map<string, number>();
+  /** By service, the entry that removed it. */
+  readonly #removedAt = new Map<string, number>();
+  /** By service, the entry that deployed its new name. */
+  readonly #renamedAt = new Map<string, number>();
   /** By task, the entry that let it start. */
   readonly #releasedAt = new Map<string, number>();
   /** The first names of the services that have had a right to exist under both, which a rollback brings back. */
@@ -55,18 +57,22 @@ export class Departures {
       if (table === 'task' && after !== null && after.desiredState !== 'ready')
         this.#releasedAt.getOrInsert(id, store.index);
       if (table !== 'service') continue;
-      if (after === null || after.pendingDelete) this.#leftAt.getOrInsert(id, store.index);
+      if (after === null || after.pendingDelete) this.#removedAt.getOrInsert(id, store.index);
       else if (before === null)
         this.#created(store, after.spec, isDeployment || after.takesOverFrom !== undefined);
     }
   }
 
-  /** Whether the service of `old` had left by the time that `next`, of another name, was let start. */
+  /**
+   * Whether the service of `old` had left by the time that `next`, of another name, was let start.
+   * Until its removal, a renamed service has left only for its new name: with any other service it still shares.
+   */
   isSuccessor(next: Task, old: Task): boolean {
-    return (
-      next.serviceAnnotations.name !== old.serviceAnnotations.name &&
-      (this.#leftAt.get(old.serviceId) ?? Infinity) <= (this.#releasedAt.get(next.id) ?? 0)
-    );
+    const [name, oldName] = [next.serviceAnnotations.name, old.serviceAnnotations.name];
+    if (name === oldName) return false;
+    const departures = name === otherName(oldName) ? [this.#removedAt, this.#renamedAt] : [this.#removedAt];
+    const releasedAt = this.#releasedAt.get(next.id) ?? 0;
+    return departures.some((leftAt) => (leftAt.get(old.serviceId) ?? Infinity) <= releasedAt);
   }
 
   /** A renamed service has left the file, even if the deployment fails to remove it. */
@@ -74,7 +80,7 @@ export class Departures {
     const old = store.byName('service', otherName(spec.name));
     if (old === undefined || old.pendingDelete || old.spec.name === spec.name) return;
     if (isDeployment && isRename(old.spec, spec) && !this.#doubled.has(firstName(spec.name)))
-      this.#leftAt.getOrInsert(old.id, store.index);
+      this.#renamedAt.getOrInsert(old.id, store.index);
     else this.#doubled.add(firstName(spec.name));
   }
 }
