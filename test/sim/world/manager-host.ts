@@ -34,6 +34,7 @@ export interface Machine {
   readonly engine: Engine;
   /** It stays when the machine rejoins as another node. */
   readonly engineId: string;
+  readonly drift: Drift;
   readonly leaseLeftMs: number;
   /** Whether a leader has accepted one of its daemons since it last booted. */
   readonly hasMetLeader: boolean;

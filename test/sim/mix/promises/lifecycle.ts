@@ -17,6 +17,7 @@ import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import { REPLACE_UNHEALTHY_LABEL } from '../../../../src/model/workload/unhealthy.ts';
 import { UNHEALTHY_ERROR } from '../../../support/released-sentences.ts';
 import { isWanted } from '../../model/state.ts';
+import type { Drift } from '../../world/virtual-time.ts';
 import { describeRun, type Ledger, type PromiseCheck } from '../ledger.ts';
 
 export function oneOffs(ledger: Ledger): PromiseCheck {
@@ -83,8 +84,24 @@ export function staysDone(ledger: Ledger): PromiseCheck {
   };
 }
 
+/** When a container started. */
+interface Start {
+  readonly atMs: number;
+  /** The error of its machine's clock. */
+  readonly drift: Drift;
+}
+
+/** Whether surely less than `windowMs` lie between the two by the machine's clock, which nobody has set meanwhile. */
+function isWithin(windowMs: number, from: Start, to: Start): boolean {
+  // A daemon that started before the machine began to drift has the rate 1.
+  const longestMs = to.atMs * Math.max(1, to.drift.rate) - from.atMs * Math.min(1, from.drift.rate);
+  return from.drift.offsetMs === to.drift.offsetMs && longestMs < windowMs - 1;
+}
+
 export function restartsInPlace(ledger: Ledger): PromiseCheck {
-  const attempts = new Map<string, number>();
+  const lastStarts = new Map<string, Start>();
+  /** By task, the start of each run whose end has cost an attempt. The node has counted the attempt after that. */
+  const attempts = new Map<string, Start[]>();
   /** The tasks that the managers have told to stop. */
   const dismissed = new Set<string>();
   /** The wanted tasks whose dismissal, or whose assignment, was lost. Each may start once more. */
@@ -104,7 +121,11 @@ export function restartsInPlace(ledger: Ledger): PromiseCheck {
     started(run) {
       const { container, record } = run;
       const { id, spec } = record.task;
-      if (container.revivedAfter === undefined || container.member.id !== id) return;
+      if (container.member.id !== id) return;
+      const start = { atMs: ledger.world.time.nowMs, drift: { ...run.machine.drift } };
+      const lastStart = lastStarts.get(id) ?? start;
+      lastStarts.set(id, start);
+      if (container.revivedAfter === undefined) return;
       ledger.count('check.restartInPlace');
       if (!record.specs.some((one) => isOfProject(one) && one.labels[KEEP_CONTAINER_LABEL] !== 'false'))
         ledger.breach(`in place: ${describeRun(run)} starts again, but keeps no container`);
@@ -117,10 +138,14 @@ export function restartsInPlace(ledger: Ledger): PromiseCheck {
       if (container.revivedAfter === 'stop') ledger.count('check.restartAfterStop');
       if (hasOtherCause) return;
       const { condition, maxAttempts, windowMs } = spec.restart;
-      const count = (attempts.get(id) ?? 0) + (container.revivedAfter === 'reboot' ? 0 : 1);
-      attempts.set(id, count);
+      const made = attempts.getOrInsert(id, []);
+      if (container.revivedAfter !== 'reboot') made.push(lastStart);
+      // With this one, the latest attempts are one more than the limit.
+      const first = maxAttempts > 0 ? made.at(-maxAttempts - 1) : undefined;
+      if (windowMs > 0 && maxAttempts > 0 && made.length >= maxAttempts) ledger.count('check.restartWindow');
+      const isExcess = first !== undefined && (windowMs === 0 || isWithin(windowMs, first, start));
       const isAllowed = condition === 'any' || (condition === 'on-failure' && container.revivedAfter !== 0);
-      if (!isAllowed || (maxAttempts > 0 && windowMs === 0 && count > maxAttempts))
+      if (!isAllowed || isExcess)
         ledger.breach(`in place: ${describeRun(run)} starts again against its restart policy`);
     },
   };
