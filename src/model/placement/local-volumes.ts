@@ -204,12 +204,24 @@ export function deletedVolumeText(name: string, place: string, flags = ''): stri
   return `waiting for volume ${name}, which was deleted from ${place}; restore it if you have a backup; ${abandonAdvice([name], flags)}`;
 }
 
+/** The {@link localVolumeSources}, and those named after the node: all that the slot's next task finds again there. */
+export function lastingSources(spec: TaskSpec): readonly string[] {
+  const mounts = mountsOf(spec);
+  if (mounts.length === 0) return NONE;
+  return mounts.flatMap((mount) => {
+    const { kind, locality, nameDependsOn } = classifyMount(mount);
+    return kind === 'named' && locality === 'node' && nameDependsOn !== 'task' ? (mount.source ?? '') : NONE;
+  });
+}
+
 /** Whether two tasks of one slot use the same volume when they run on the same node. */
 export function sharesLocalVolume(task: Task, old: Task): boolean {
   const hasAnonymous = old.serviceId === task.serviceId && old.status.container?.hasLastingVolumes === true;
   if (hasAnonymous && traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return true;
-  const sources = localVolumeSources(old.spec);
-  return localVolumeSources(task.spec).some((source) => sources.includes(source));
+  const sources = lastingSources(old.spec);
+  if (lastingSources(task.spec).some((source) => sources.includes(source))) return true;
+  // Two templates may give one name.
+  return localVolumes(task).some(({ name }) => localVolumes(old).some((one) => one.name === name));
 }
 
 /** The volumes whose data a rescheduled task could leave behind without the user having opted into that. */

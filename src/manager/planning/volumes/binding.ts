@@ -12,6 +12,7 @@ import {
   deletedVolumeText,
   fallbackAdvice,
   isAnonymousRecord,
+  lastingSources,
   localVolumes,
   locationId,
   sharesLocalVolume,
@@ -549,7 +550,7 @@ function canTake({ view, task, isWaitOnly }: Search, nodes: readonly NodeInfo[])
 
 /** A stopping task, of the slot or with a claim, that may still write to the task's volumes on this node. */
 export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except = ''): Task | undefined {
-  if (localVolumes(task).length === 0 && !traitsOf(task.serviceAnnotations).keepsAnonymousVolumes)
+  if (lastingSources(task.spec).length === 0 && !traitsOf(task.serviceAnnotations).keepsAnonymousVolumes)
     return undefined;
   for (const old of view.tasksOfNode(info.node.id)) {
     if (old.slot !== task.slot || old.id === except || isDesired(old) || !holdsPlace(old)) continue;

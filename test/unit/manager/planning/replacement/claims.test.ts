@@ -365,6 +365,37 @@ it("a task that was released while its volume's node was down waits there for an
   assert.equal(cluster.up('next').length, 1);
 });
 
+const local = (source: string): ServiceSpec['task'] =>
+  makeTaskSpec({ container: { mounts: [{ type: 'volume', source, target: '/data' }] } });
+
+for (const [kind, source, next = source] of [
+  ['global', 'data-{{.Task.Slot}}'],
+  ['global-job', 'data-{{.Task.Slot}}'],
+  ['global', 'data-{{.Node.Hostname}}'],
+  ['replicated', 'data-{{.Node.ID}}'],
+  ['replicated', 'data-{{.Task.Slot}}', 'data-1'],
+] as const)
+  for (const way of kind === 'global-job' ? ['created again'] : ['created again', 'updated'])
+    it(`a ${kind} service that is ${way} waits for its slow writer of ${source}`, () => {
+      const cluster = currentCluster();
+      const started = new Set<string>();
+      cluster.afterApply = () => {
+        for (const { id, status } of cluster.store.all('task'))
+          if (status.state === 'running') started.add(id);
+      };
+      cluster.removeNode('n2');
+      cluster.create({ mode: kind === 'replicated' ? replicated(1) : { kind }, task: local(source) });
+      cluster.settle();
+      cluster.stopsAtOnce = false;
+      if (way === 'updated') update({ task: local(next) })(cluster);
+      else recreate(cluster, { task: local(next) });
+      cluster.advance(120_000);
+      assert.equal(started.size, 1);
+      cluster.finishStopping();
+      cluster.settle();
+      assert.equal(started.size, 2);
+    });
+
 it('a recovered cluster gives nodes time to stop unknown tasks with a stable identity', () => {
   const cluster = currentCluster();
   recover(cluster);
