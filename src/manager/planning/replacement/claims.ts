@@ -6,6 +6,7 @@
  */
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { writtenSources, writtenVolumes } from '../../../model/placement/local-volumes.ts';
+import { anonymousPrefix } from '../../../model/stack/project.ts';
 import { withoutOutdatedCodes } from '../../../model/status/codes.ts';
 import { nodeRemovedAt } from '../../../model/status/task-codes.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
@@ -23,6 +24,7 @@ import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { turnOffAdvice } from '../../../model/status/texts.ts';
 import { nameDependency } from '../../../model/volumes/mounts.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
+import { liveVolumes } from '../../state/managed-volumes.ts';
 import { enforcesFence, fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { slotKey } from '../../../model/slots/slot.ts';
@@ -65,8 +67,10 @@ export function goneAt(view: StateView, task: Task, time: PlanTime, successor: T
   if (isStopped(task)) return -Infinity;
   const node = view.get('node', task.nodeId);
   if (task.nodeId === '' || !isLost(node) || awaitsNode(task)) return Infinity;
-  if (!isFenced(task.spec))
-    return needsProof(view, task) || needsProof(view, successor) ? Infinity : -Infinity;
+  if (!isFenced(task.spec)) {
+    const isAwaited = needsProof(view, successor) && !wasFailedOver(view, task, node);
+    return needsProof(view, task) || isAwaited ? Infinity : -Infinity;
+  }
   if (node !== undefined)
     return Math.max(
       fenceEndsAt(view, node, task, time) ?? Infinity,
@@ -75,6 +79,25 @@ export function goneAt(view: StateView, task: Task, time: PlanTime, successor: T
   // The reaper notes when it finds the node removed. The node has had no contact since.
   const at = nodeRemovedAt(task.status);
   return at === null ? Infinity : surelyDueAt(at, fenceMs(view, task, at), time);
+}
+
+/**
+ * Whether a person's failover or restore has taken the data of this unfenced task from its lost node. Whatever the task
+ * still writes stays on that machine. A recovered cluster restores volumes by itself, which is nobody's word.
+ */
+function wasFailedOver(view: StateView, task: Task, node: ClusterNode | undefined): boolean {
+  const written = writtenVolumes(task);
+  if (node?.status.reason === 'Restored' || written.some(({ isLocal }) => !isLocal)) return false;
+  return [...written.map(({ name }) => name), anonymousPrefix(task)].some((key) => {
+    const volumes = liveVolumes(view, key);
+    return (
+      volumes.every(({ nodeId }) => nodeId !== task.nodeId) &&
+      volumes.some(
+        ({ left }) =>
+          left?.nodeIds.some((id) => id === task.nodeId) && task.meta.createdAt <= left.lastTaskAt,
+      )
+    );
+  });
 }
 
 const RECHECK_MS = 50;

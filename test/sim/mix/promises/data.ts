@@ -9,6 +9,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Change } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
+import { isAnonymousOf } from '../../../../src/model/stack/project.ts';
 import { hasEnded, type VolumeBackup, type VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import type { Conditions } from '../../exemptions.ts';
 import type { Machine } from '../../world/manager-host.ts';
@@ -146,7 +147,11 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
           if (
             record.wasLost &&
             record.task.nodeId === fromNode &&
-            localVolumes(record.task).some((one) => volumes.some(({ name }) => name === one.name))
+            volumes.some(
+              ({ name }) =>
+                isAnonymousOf(name, record.task) ||
+                localVolumes(record.task).some((one) => one.name === name),
+            )
           )
             record.isVouchedFor = true;
       }
