@@ -148,10 +148,13 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
     ...managers.filter((_, at) => !follows[at]),
   ];
   for (const [done, daemon] of order.entries()) {
+    const stoppedAt = performance.now();
     await stopForRestart(daemon);
     daemon.command = swarmdCommand;
     await daemon.start('daemon');
     await waitForNodes((versions) => versions.filter((one) => one === version).length === done + 1);
+    // A node that is away for more than 30 seconds loses its tasks by design.
+    t.diagnostic(`restart ${done + 1} took ${((performance.now() - stoppedAt) / 1_000).toFixed(1)} s`);
     const wanted = acknowledged.length + WRITES_BETWEEN_STEPS;
     await waitFor('writes in the mixed cluster', () => acknowledged.length >= wanted);
     if (hasUp && daemon === worker) {
