@@ -9,6 +9,9 @@ const DOCKERFILE = `FROM busybox:1.37
 COPY index.html /www/
 CMD trap exit TERM; httpd -f -h /www & wait $!
 `;
+const WEB = `build: .
+    environment:
+      SMTP_HOST: \${SMTP_HOST:-localhost}`;
 const [USER, TOKEN] = ['ann', 'example-token'];
 
 export const guide: Guide = {
@@ -20,7 +23,7 @@ export const guide: Guide = {
     const server = [process.execPath, join(import.meta.dirname, 'lib/git-server.ts'), router.address];
     router.spawn([...server, join(router.directory, 'git'), pem, `${USER}:${TOKEN}`], 'git');
     await makeScriptImage(scene.on('server1'), 'busybox:1.37', 'sh');
-    await prepareShop(scene, SHOP_FILE.replace(/image: registry.*/, 'build: .'));
+    await prepareShop(scene, SHOP_FILE.replace(/image: registry.*/, WEB));
     await scene.createCluster();
     await scene.on('server1').write('Dockerfile', DOCKERFILE);
     await scene.sh(`
