@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { SENT_BYTES_MAX, SENT_FILES_MAX } from '../../../model/stack/bundle.ts';
 import type { SameTree, TreeQuery } from '../../../model/stack/project.ts';
 import { treeDigest } from '../../../model/stack/tree-digest.ts';
-import { blobId, checkedOutFiles } from './git-index.ts';
+import { blobId, checkedOutFiles } from '../../volumes/paths/git-index.ts';
 
 /** A path differs if it cannot be read, or has more than a project can send. */
 export async function sameTrees(queries: readonly TreeQuery[], signal: AbortSignal): Promise<SameTree[]> {
