@@ -83,9 +83,12 @@ export interface FileAges {
   readonly count: number;
   readonly oldestAt: number;
   readonly newestAt: number;
-  /** Of the names and contents of all files, if the volume is small. Since feature level 10. */
+  /** Of the names and contents of the files that git lacks, if those are small. Since feature level 10. */
   readonly digest?: string;
 }
+
+/** The digest of a directory in a checkout, if git has each of its files as it is. */
+export const ALL_IN_GIT = '';
 
 /** A volume whose files are all replaced again within this time has a program that does so. */
 export const REFILL_ROUTINE_DAYS = 30;

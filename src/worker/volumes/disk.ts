@@ -8,6 +8,7 @@ import { formatBytes } from '../../model/quantities.ts';
 import type { FileAges } from '../../model/volumes/objects.ts';
 import { RESERVED_BYTES } from '../verified-files.ts';
 import { loadLibc } from '../../system/libc.ts';
+import { indexedFiles } from './paths/git-index.ts';
 import { mountPoints, readsBirthTimes } from './paths/identity.ts';
 import { runJob } from './trees/run-job.ts';
 
@@ -87,11 +88,25 @@ export async function usedBytes(path: string, signal: AbortSignal): Promise<numb
 const DIGEST_ENTRIES_MAX = 2_000;
 const DIGEST_BYTES_MAX = 16 * 2 ** 20;
 
-/** Of the files in the top three levels, where databases keep those that they never replace. */
-export async function fileAges(path: string, signal: AbortSignal): Promise<{ files?: FileAges }> {
+/**
+ * Of the files in the top three levels, where databases keep those that they never replace.
+ * @param hostPath the path of the machine that `path` leads to, if the volume is a bound directory.
+ */
+export async function fileAges(
+  path: string,
+  hostPath: string | undefined,
+  signal: AbortSignal,
+): Promise<{ files?: FileAges }> {
   const files = await runJob('date', path, [3], signal);
   if (files.count === 0 || files.oldestAt === 0 || !(await readsBirthTimes())) return {};
-  const digest = await runJob('digest', path, [DIGEST_ENTRIES_MAX, DIGEST_BYTES_MAX], signal);
+  // A damaged index must not fail a backup.
+  const inGit = hostPath === undefined ? null : await indexedFiles(hostPath).catch(() => null);
+  const digest = await runJob(
+    'digest',
+    path,
+    [inGit ?? new Map(), DIGEST_ENTRIES_MAX, DIGEST_BYTES_MAX],
+    signal,
+  );
   return { files: { ...files, ...compact({ digest }) } };
 }
 

@@ -32,8 +32,8 @@ async function isCheckedOut({ path, names }: TreeQuery, files: readonly TreeFile
   const sent = new Set(names);
   // Someone may have committed a service's files on the node, and not pushed them.
   if (files.length === 0 || !files.every(({ name }) => sent.has(name))) return false;
-  const ids = await checkedOutFiles(path);
-  return files.every(({ name, data }) => ids.get(name) === blobId(Buffer.from(data, 'latin1')));
+  const known = await checkedOutFiles(path);
+  return files.every(({ name, data }) => known.get(name)?.id === blobId(Buffer.from(data, 'latin1')));
 }
 
 async function filesOf({ path, skipped }: TreeQuery, signal: AbortSignal): Promise<TreeFile[] | null> {

@@ -165,6 +165,7 @@ export class Capture {
         item: { remote },
         labels,
         directory,
+        hostPath,
         isFile,
       } of this.#parts) {
         let { snapshot } = series.result;
@@ -181,7 +182,7 @@ export class Capture {
           labels,
           // Editors replace a file whenever they save it.
           createdAt: isFile ? '' : await birthTime(directory),
-          ...(!isFile && (await fileAges(directory, signal))),
+          ...(!isFile && (await fileAges(directory, hostPath, signal))),
         });
       }
     } finally {

@@ -10,34 +10,59 @@ import { pathInside } from '../../../model/volumes/directories.ts';
 const INDEX_BYTES_MAX = 2 ** 25;
 const HEADER_BYTES = 12;
 /** Offsets in an entry. */
-const [ID_AT, FLAGS_AT, NAME_AT] = [40, 60, 62];
+const [MTIME_AT, SIZE_AT, ID_AT, FLAGS_AT, NAME_AT] = [8, 36, 40, 60, 62];
 const HAS_MORE_FLAGS = 0x4000;
+
+export interface IndexedFile {
+  readonly id: string;
+  /** The file's size and time of modification when git last read or wrote it. */
+  readonly size: number;
+  readonly mtimeNs: bigint;
+}
+
+/** By their paths from the directory. */
+export type IndexedFiles = ReadonlyMap<string, IndexedFile>;
 
 /** The id that git gives a file's content. */
 export function blobId(content: Buffer): string {
   return hash('sha1', Buffer.concat([Buffer.from(`blob ${content.length}\0`), content]));
 }
 
-/**
- * The ids of the files below `directory`, by their paths from it. It is empty if the checkout has work of its own,
- * which may be a service's, or an index in another format than the default.
- */
-export async function checkedOutFiles(directory: string): Promise<Map<string, string>> {
+/** The files below `directory` that git has. It is empty if the index has another format than the default. */
+export async function indexedFiles(directory: string): Promise<IndexedFiles> {
+  const checkout = await checkoutAround(directory);
+  return checkout === null ? new Map() : filesBelow(directory, checkout);
+}
+
+/** The same, but empty if the checkout has work of its own, which may be a service's. */
+export async function checkedOutFiles(directory: string): Promise<IndexedFiles> {
+  const checkout = await checkoutAround(directory);
+  const isShared = checkout && isCommitted(checkout.index) && (await isPushed(join(checkout.root, '.git')));
+  return isShared ? filesBelow(directory, checkout) : new Map();
+}
+
+interface Checkout {
+  readonly root: string;
+  readonly index: Buffer;
+}
+
+async function checkoutAround(directory: string): Promise<Checkout | null> {
   for (let root = directory; root !== dirname(root); root = dirname(root)) {
     const path = join(root, '.git/index');
     const stats = await lstat(path).catch(() => undefined);
     if (stats === undefined) continue;
-    if (!stats.isFile() || stats.size > INDEX_BYTES_MAX) break;
-    const index = await readFile(path);
-    if (!isCommitted(index) || !(await isPushed(dirname(path)))) break;
-    return new Map(
-      entriesOf(index).flatMap(([name, id]) => {
-        const inside = pathInside(directory, join(root, name));
-        return inside === null ? [] : [[inside, id] as const];
-      }),
-    );
+    return stats.isFile() && stats.size <= INDEX_BYTES_MAX ? { root, index: await readFile(path) } : null;
   }
-  return new Map();
+  return null;
+}
+
+function filesBelow(directory: string, { root, index }: Checkout): IndexedFiles {
+  return new Map(
+    entriesOf(index).flatMap(([name, file]) => {
+      const inside = pathInside(directory, join(root, name));
+      return inside === null ? [] : [[inside, file] as const];
+    }),
+  );
 }
 
 /** The extension TREE starts with the root's number of entries, which `git add` sets to -1 until the next commit. */
@@ -60,13 +85,16 @@ async function isPushed(gitDirectory: string): Promise<boolean> {
   return own !== undefined && own === (await commitOf(`refs/remotes/origin/${branch}`));
 }
 
-function* entriesOf(index: Buffer): Generator<readonly [name: string, id: string]> {
+function* entriesOf(index: Buffer): Generator<readonly [name: string, file: IndexedFile]> {
   if (index.toString('latin1', 0, 4) !== 'DIRC' || ![2, 3].includes(index.readUInt32BE(4))) return;
   for (let left = index.readUInt32BE(8), at = HEADER_BYTES; left > 0; left--) {
     const start = at + NAME_AT + (index.readUInt16BE(at + FLAGS_AT) & HAS_MORE_FLAGS ? 2 : 0);
     const end = index.indexOf(0, start);
     if (end < 0) return;
-    yield [index.toString('utf8', start, end), index.toString('hex', at + ID_AT, at + FLAGS_AT)];
+    const numberAt = (offset: number): number => index.readUInt32BE(at + offset);
+    const id = index.toString('hex', at + ID_AT, at + FLAGS_AT);
+    const mtimeNs = BigInt(numberAt(MTIME_AT)) * 1_000_000_000n + BigInt(numberAt(MTIME_AT + 4));
+    yield [index.toString('utf8', start, end), { id, size: numberAt(SIZE_AT), mtimeNs }];
     // Null bytes fill the entry up to a multiple of eight.
     at += (end - at + 8) & ~7;
   }

@@ -10,7 +10,8 @@ import {
   unlinkSync,
   writeFileSync,
 } from 'node:fs';
-import type { FileAges } from '../../../model/volumes/objects.ts';
+import { ALL_IN_GIT, type FileAges } from '../../../model/volumes/objects.ts';
+import type { IndexedFiles } from '../paths/git-index.ts';
 import { syncFileSystemOf, touchAccessTime } from './calls.ts';
 import { copy } from './copy.ts';
 import { isGone, opened, pathOf, type Tree } from './walk.ts';
@@ -71,11 +72,14 @@ export const jobs = {
     return ages;
   },
 
-  digest(tree: Tree, entriesMax: number, bytesMax: number): string | undefined {
+  digest(tree: Tree, inGit: IndexedFiles, entriesMax: number, bytesMax: number): string | undefined {
     const hash = createHash('sha256');
     let [entries, bytes] = [0, 0];
     try {
       for (const { at, names, stats } of tree()) {
+        const known = inGit.get(pathOf(names).toString());
+        if (stats.isDirectory() || (known?.mtimeNs === stats.mtimeNs && known.size === Number(stats.size)))
+          continue;
         const size = stats.isFile() ? Number(stats.size) : 0;
         if (++entries > entriesMax || (bytes += size) > bytesMax) return undefined;
         hash.update(JSON.stringify([names, size, stats.isSymbolicLink() && readlinkSync(at)]));
@@ -88,7 +92,7 @@ export const jobs = {
       // The capture reports what cannot be read.
       return undefined;
     }
-    return hash.digest('hex');
+    return entries === 0 ? ALL_IN_GIT : hash.digest('hex');
   },
 
   findSubvolume(tree: Tree): string | undefined {

@@ -1,17 +1,20 @@
 /** Walks through a volume's files, on a real file system. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { mkdir, mkdtempDisposable, rename, stat, symlink, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { ALL_IN_GIT } from '../../../../src/model/volumes/objects.ts';
 import { fileAges, NEVER } from '../../../../src/worker/volumes/disk.ts';
+import { indexedFiles } from '../../../../src/worker/volumes/paths/git-index.ts';
 import { jobs } from '../../../../src/worker/volumes/trees/jobs.ts';
 import { treeAt } from '../../../../src/worker/volumes/trees/walk.ts';
 
 test('ages are the birth times of files, and not of directories', async () => {
   await using root = await mkdtempDisposable(join(tmpdir(), 'ages $x '));
   await mkdir(join(root.path, '18/docker'), { recursive: true });
-  assert.deepEqual(await fileAges(root.path, NEVER), {});
+  assert.deepEqual(await fileAges(root.path, undefined, NEVER), {});
   const times: number[] = [];
   for (const name of ['18/docker/PG_VERSION', 'a\nb']) {
     const path = join(root.path, name);
@@ -20,7 +23,7 @@ test('ages are the birth times of files, and not of directories', async () => {
     times.push(Number((await stat(path, { bigint: true })).birthtimeMs));
   }
   const [oldestAt, newestAt] = times;
-  const { digest: _digest, ...ages } = (await fileAges(root.path, NEVER)).files ?? {};
+  const { digest: _digest, ...ages } = (await fileAges(root.path, undefined, NEVER)).files ?? {};
   assert.deepEqual(ages, oldestAt === 0 ? {} : { count: 2, oldestAt, newestAt });
 });
 
@@ -32,6 +35,7 @@ test('a digest covers names, contents and links at any depth, and only a small t
     await symlink(link, join(root.path, 'link'));
     return jobs.digest(
       treeAt(root.path, () => {}),
+      new Map(),
       10,
       bytesMax,
     );
@@ -45,6 +49,28 @@ test('a digest covers names, contents and links at any depth, and only a small t
   ])
     assert.notEqual((await other) ?? assert.fail(), first);
   assert.equal(await digestOf('page', 'hello', 'a', 4), undefined);
+});
+
+test('a digest leaves out what git has, however large, but not a file that was written since', async () => {
+  await using root = await mkdtempDisposable(join(tmpdir(), 'digest-'));
+  const site = join(root.path, 'site');
+  const sh = (command: string) => execFileSync('sh', ['-ec', command], { cwd: root.path });
+  const digest = async () =>
+    jobs.digest(
+      treeAt(site, () => {}),
+      await indexedFiles(site),
+      2,
+      5,
+    );
+  sh('mkdir -p site/a; for f in a/é b c; do echo large file >site/$f; done; echo 1 >site/db; ln -s b site/l');
+  assert.equal(await digest(), undefined);
+  sh('git init -q; git add .');
+  assert.equal(await digest(), ALL_IN_GIT);
+  sh('echo 2 >site/db; touch -d tomorrow site/db');
+  const written = await digest();
+  assert.ok(written);
+  sh('echo another commit >site/b; git add site/b');
+  assert.equal(await digest(), written);
 });
 
 test('a walk follows no link that replaces a directory, before or after it has entered', async () => {

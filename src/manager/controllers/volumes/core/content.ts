@@ -1,5 +1,6 @@
 /** Keeps a volume that was emptied, refilled, or deleted and created again, from displacing its copies and backups. */
 import {
+  ALL_IN_GIT,
   hasBackupsAfterLoss,
   type ManagedVolume,
   REFILL_ROUTINE_DAYS,
@@ -27,9 +28,10 @@ export function afterCapture(
   const { id, content: known, copies, isRewritten, refill: last } = volume;
   const before = known?.files;
   const digest = clusterSupports(view, 'fileDigests') ? files?.digest : undefined;
-  // A fresh clone of a bound directory has new files with the same contents.
-  const isSame = digest !== undefined && digest === before?.digest;
-  const haveLasted = files && before && (isSame || files.oldestAt <= before.newestAt);
+  // A fresh clone or a pull may replace every file of a bound directory, and lose nothing.
+  const isKept =
+    files !== undefined && before?.digest !== undefined && [digest, ALL_IN_GIT].includes(before.digest);
+  const haveLasted = files && before && (isKept || files.oldestAt <= before.newestAt);
   const found = {
     createdAt,
     // Everything that it has may be excluded.
@@ -47,7 +49,7 @@ export function afterCapture(
     return { content: { ...known, hasLaterBackups: true }, ...compact({ keptBackup }) };
   }
   const lost = { ...known, ...(hasBackupsAfterLoss(volume) && ({ hasLaterBackups: true } as const)) };
-  if (isGuarded && !isSame && createdAt !== '' && ![createdAt, ''].includes(known.createdAt))
+  if (isGuarded && !isKept && createdAt !== '' && ![createdAt, ''].includes(known.createdAt))
     return { content: { ...lost, loss: 'Recreated' } };
   if (isGuarded && !found.hasData) return { content: { ...lost, loss: 'Emptied' } };
   if (known.loss !== undefined) return { content: known };

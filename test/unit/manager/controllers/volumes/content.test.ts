@@ -5,6 +5,7 @@ import { LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import type { Action, ProposeResult } from '../../../../../src/manager/state/actions.ts';
 import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 import { volumeConditions } from '../../../../../src/manager/state/volume-conditions.ts';
+import { ALL_IN_GIT } from '../../../../../src/model/volumes/objects.ts';
 import { N1, N2, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
 import { removeVolume } from '../../../../../src/manager/api/volumes/remove.ts';
 import { OWN_CALLER } from '../../../../../src/model/access/caller.ts';
@@ -66,15 +67,17 @@ test('a volume that is created again just after a restore displaces nothing', as
   assert.deepEqual([saved(rig), reasons(rig)], ['one', ['Recreated']]);
 });
 
-for (const [digest, expected] of [
-  ['same', []],
-  ['other', ['Recreated']],
+for (const [before, digest, expected] of [
+  ['same', 'same', []],
+  ['same', 'other', ['Recreated']],
+  [ALL_IN_GIT, 'other', []],
+  ['written', ALL_IN_GIT, ['Recreated']],
 ] as const)
-  test(`a directory that is cloned again with the ${digest} contents has ${expected.length} conditions`, async () => {
+  test(`a directory with the digest "${before}" that is cloned again with "${digest}" has ${expected.length} conditions`, async () => {
     const rig = await VolumeRig.start(POLICIES.restore);
     rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
     const disk = rig.nodes.disk(N1);
-    disk.files = { ...disk.files, digest: 'same' };
+    disk.files = { ...disk.files, digest: before };
     await rig.pass(200_000, 10_000);
     Object.assign(disk, { createdAt: '2', files: { count: 100, oldestAt: 2, newestAt: 2, digest } });
     await rig.pass(200_000, 10_000);
