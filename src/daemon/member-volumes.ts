@@ -13,6 +13,7 @@ import { killHook } from '../worker/volumes/capture/hook-processes.ts';
 import { OwedHooks, type OwedHooksDependencies } from '../worker/volumes/capture/owed-hooks.ts';
 import type { NodeVolumes, NodeVolumesDependencies } from '../worker/volumes/node-volumes.ts';
 import { callManagers, type MemberLinks } from '../membership/manager-client.ts';
+import { deletedMounts } from '../worker/volumes/paths/deleted-mounts.ts';
 import { connectForTransfer } from './member-images.ts';
 import type { NodeOptions } from '../membership/options.ts';
 import { KnownDirectories } from '../worker/volumes/paths/known.ts';
@@ -60,17 +61,21 @@ export class MemberVolumes {
   async report(tasks: readonly LocalTask[]): Promise<DirectoryReport> {
     const { sightings } = this;
     const live = tasks.flatMap(({ task, status, assigned }) =>
-      task !== null && assigned && boundData(task).length > 0 && isLive({ ...task, status })
-        ? { ...task, status }
-        : [],
+      task !== null && assigned && isLive({ ...task, status }) ? { ...task, status } : [],
     );
-    if (seesProcessesOf(this.#options.engineHost ?? '')) void sightings.check(live);
+    const seesFiles = seesProcessesOf(this.#options.engineHost ?? '');
+    if (seesFiles) void sightings.check(live);
     const local = await this.directories.report(tasks, async (data) => {
       const now = await sightings.inUse(data).catch(() => null);
       return now !== null && 'found' in now && now.found !== data.path;
     });
     const { lost } = sightings;
-    return { local, ...(lost.length > 0 && { lost }) };
+    // A task that has lost its data needs more than a restart.
+    const whole = live.filter(
+      (task) => !boundData(task).some(({ name }) => lost.some((one) => one.name === name)),
+    );
+    const deleted = seesFiles ? await deletedMounts(whole) : [];
+    return { local, ...(lost.length > 0 && { lost }), ...(deleted.length > 0 && { deletedMounts: deleted }) };
   }
 
   /** Undoes what a crash interrupted. It must end before the worker starts a task. */

@@ -122,16 +122,16 @@ export function canLinkPods(capabilities: NetworkCapabilities, engineHost: strin
   return canEnter && capabilities.features?.policyRouting === true;
 }
 
-export type DirectoryReport = Pick<NodeVolumes, 'local' | 'lost'>;
+export type DirectoryReport = Pick<NodeVolumes, 'local' | 'lost'> & Pick<NodeDescription, 'deletedMounts'>;
 
 export function withDirectories(
   description: NodeDescription,
-  { local, lost }: DirectoryReport,
+  { local, lost, ...rest }: DirectoryReport,
 ): NodeDescription {
   const { volumes } = description;
-  if (volumes === undefined || (local.length === 0 && lost === undefined)) return description;
+  if (volumes === undefined || (local.length === 0 && lost === undefined)) return { ...description, ...rest };
   const merged = mergedVolumes([volumes, { engineId: '', local, other: [] }]);
-  return { ...description, volumes: { ...merged, ...(lost && { lost }) } };
+  return { ...description, ...rest, volumes: { ...merged, ...(lost && { lost }) } };
 }
 
 /** The engine's volumes and those of processes. */

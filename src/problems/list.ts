@@ -11,6 +11,7 @@ import { CLUSTER, type Facts, nodeCommands, problem } from './facts.ts';
 import { managerProblems, problemsOfNode } from './nodes.ts';
 import {
   problemsOfDashboard,
+  problemsOfDeletedMounts,
   problemsOfInsidePorts,
   problemsOfRoutes,
   problemsOfService,
@@ -45,6 +46,7 @@ export function problemsOf(facts: Facts): ClusterProblem[] {
     ...problemsOfRoutes(facts),
     ...problemsOfDashboard(facts),
     ...problemsOfInsidePorts(facts),
+    ...problemsOfDeletedMounts(facts),
   ];
   return withCauses(all, facts, command).toSorted(worstProblemFirst);
 }

@@ -57,6 +57,33 @@ export function problemsOfInsidePorts({ services, routes, dashboard }: Facts): C
   );
 }
 
+/** As after a checkout was deleted and cloned again. The service may go on running, without its files. */
+export function problemsOfDeletedMounts({ nodes, services }: Facts): ClusterProblem[] {
+  const found = new Map(
+    nodes.flatMap(({ name: node, state, deletedMounts = [] }) =>
+      state === 'ready'
+        ? deletedMounts.map(({ serviceId, target }) => [serviceId, { node, target }] as const)
+        : [],
+    ),
+  );
+  return services.flatMap(({ id, name, stack }) => {
+    const mount = found.get(id);
+    if (mount === undefined) return [];
+    const restart = commandFor('service update --force', { name });
+    return problem(
+      'DirectoryDeleted',
+      'degraded',
+      subjectOf('service', id, name, stack),
+      `has no files in ${mount.target}`,
+      {
+        why: `the directory that it binds on ${mount.node} was deleted, and a running container does not see a new one at the same path`,
+        fix: `once the directory is back, run "${restart}"`,
+        next: commandFor('service inspect', { name }),
+      },
+    );
+  });
+}
+
 export function serviceProgress(service: ServiceSummary): ClusterProblem[] {
   const { id, name, stack, reason, state } = service;
   if (!isRollingOut(service) && reason !== 'Starting') return [];

@@ -102,6 +102,7 @@ export function shownNode(scope: CallerScope, node: NodeView): NodeView {
   const { containers: _containers, volumesLeft: _left, ...rest } = node;
   const {
     goneContainers: _gone,
+    deletedMounts: _deleted,
     volumes,
     conditions,
     ...description

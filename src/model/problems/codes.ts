@@ -74,6 +74,7 @@ export const PROBLEM_CODES = [
   'ClusterBackupFailed',
   'DataAtRisk',
   'DataNotFound',
+  'DirectoryDeleted',
   'ReservedPort',
   'BackupFailed',
   'RestoreFailed',

@@ -28,6 +28,12 @@ export interface NodeVolumes {
   readonly lost?: readonly LostData[];
 }
 
+/** A running container of the service has a deleted directory at `target`. */
+export interface DeletedMount {
+  readonly serviceId: string;
+  readonly target: string;
+}
+
 /** What a node reports about itself when it connects. */
 export interface NodeDescription {
   readonly hostname: string;
@@ -110,6 +116,8 @@ export interface NodeDescription {
   readonly conditions?: readonly NodeCondition[];
   /** Absent before feature level 9. */
   readonly slowness?: readonly Slowness[];
+  /** Without those of tasks that have lost their data. Since feature level 10. */
+  readonly deletedMounts?: readonly DeletedMount[];
   /** Ids of attached containers that no longer exist; the managers detach them. */
   readonly goneContainers?: readonly string[];
   /** Digest of the root that signed the node's certificate, as in join tokens. */

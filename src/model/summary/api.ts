@@ -4,6 +4,7 @@
  */
 import type { Awaited } from '../problems/awaited.ts';
 import type { NodeSpec, ServiceSpec } from '../spec.ts';
+import type { DeletedMount } from '../status/node-description.ts';
 import type { DesiredState, TaskState } from '../task-state.ts';
 import type { ProblemCode } from '../problems/codes.ts';
 
@@ -52,6 +53,8 @@ export interface NodeSummary {
   readonly reservedMemoryBytes: number;
   /** The types of its conditions, such as `DiskPressure`. Absent if it has none. */
   readonly conditions?: readonly string[];
+  /** Absent if there are none. */
+  readonly deletedMounts?: readonly DeletedMount[];
 }
 
 export interface ServiceSummary {

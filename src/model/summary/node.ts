@@ -14,7 +14,11 @@ import { worstOf } from './severity.ts';
 /** `tasks` are those that are assigned to the node. */
 export function nodeSummary(node: NodeView, tasks: Iterable<Task>): NodeSummary {
   const { id, meta, spec, status, description, managerStatus: manager } = node;
-  const claims = [...tasks].filter(isLive).map(resourceClaim);
+  const live = [...tasks].filter(isLive);
+  const claims = live.map(resourceClaim);
+  const deletedMounts = description.deletedMounts?.filter(({ serviceId }) =>
+    live.some((task) => task.serviceId === serviceId && task.status.state === 'running'),
+  );
   const problems = nodeProblems(node, claims.length > 0);
   const conditions = currentConditions(node);
   return {
@@ -29,6 +33,7 @@ export function nodeSummary(node: NodeView, tasks: Iterable<Task>): NodeSummary 
     ...(status.state === 'ready' ? {} : { since: status.since ?? meta.updatedAt }),
     ...(manager && { manager: { leader: manager.leader, reachable: manager.reachable } }),
     ...(conditions.length > 0 && { conditions }),
+    ...(deletedMounts?.length && { deletedMounts }),
     tasks: claims.length,
     nanoCpus: description.resources.nanoCpus,
     memoryBytes: description.resources.memoryBytes,

@@ -71,14 +71,17 @@ interface Mounted extends FileSystem {
   readonly mayFill: boolean;
 }
 
+/** Of a path in the kernel's lists of mounts. */
+export function unescapedPath(path: string): string {
+  return path.replaceAll(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
+}
+
 function mountIn(line: string): [string, Mounted][] {
   const [own = '', ofDevice] = line.split(' - ');
   if (ofDevice === undefined) return [];
   const [device = '', , point = '', options = ''] = own.split(' ').slice(2);
   const [type = '', , deviceOptions = ''] = ofDevice.split(' ');
-  const mountPoint = point.replaceAll(/\\(\d{3})/g, (_, octal: string) =>
-    String.fromCharCode(Number.parseInt(octal, 8)),
-  );
+  const mountPoint = unescapedPath(point);
   const mayFill = !PSEUDO.test(type) && !`${options},${deviceOptions}`.split(',').includes('ro');
   return [[mountPoint, { device, mountPoint, isRemote: !LOCAL.test(type), mayFill }]];
 }

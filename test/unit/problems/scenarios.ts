@@ -456,6 +456,13 @@ export const SCENARIOS = {
       await rig.update('--replicas 1', 70);
     },
   },
+  DirectoryDeleted: {
+    level: 'degraded',
+    async play(rig) {
+      await rig.create('--mount type=bind,source=/srv/shop/site,target=/site');
+      rig.describe('n1', { deletedMounts: [{ serviceId: rig.serviceId(), target: '/site' }] });
+    },
+  },
   BackupFailed: {
     level: 'note',
     isCured: true,

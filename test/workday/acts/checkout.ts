@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { checkoutOf, clone, edit, open } from '../checkouts.ts';
 import { deployWith, upCommand, wayAt, compose } from '../deployments.ts';
 import { type Environment, isCurrent, isFollowed, LAPTOPS } from '../model.ts';
+import { firstRemedy } from '../observation.ts';
 import type { Act, Acts, Terminal, Turn } from '../turn.ts';
 
 /** Whether the database's files are in a checkout of this machine. */
@@ -77,6 +78,34 @@ export const checkoutActs: Acts = {
     await turn.on(machine).sh(`mv ${directory} ${directory}.old${turn.fresh()}`);
     await clone(turn, machine, directory);
   }),
+  'delete-checkout': {
+    needsCalm: true,
+    weight: 6,
+    // git has all the files that the services bind.
+    when: ({ release: { way, site, logs, storage } }) =>
+      way === 'node' && site !== null && logs === null && storage === 'named',
+    async play(turn, env) {
+      const [server] = turn.model.servers;
+      const { directory } = await open(turn, server);
+      const { id, server: host, mounts } = turn.container('web');
+      const site = `${directory}/${env.release.site}`;
+      if (!isCurrent(env) || host !== server || mounts['/site']?.source !== site) return;
+      await turn.on(server).sh(`rm -rf ${directory}`);
+      await clone(turn, server, directory);
+      turn.touch(['web']);
+      turn.disturb();
+      // After a move of the checkout, the container has the directory of another.
+      if ((await turn.on(server).try(`docker exec ${id} cat /site/page.txt`)).ok) return;
+      const output = await turn.manager.sh(
+        'for _ in $(seq 30); do swarmd status | grep -A9 /site && break; sleep 2; done',
+      );
+      const remedy = firstRemedy(output);
+      turn.expect('no alarm', remedy !== undefined, `web has no files, but status says:\n${output}`);
+      if (remedy === undefined) return;
+      turn.remedy = remedy;
+      await turn.manager.must(remedy);
+    },
+  },
   'move-checkout': thenUp(async (turn, at) => {
     const parent = `/srv/apps${turn.fresh()}`;
     await turn.on(at.machine).sh(`mkdir ${parent}; mv ${at.directory} ${parent}`);

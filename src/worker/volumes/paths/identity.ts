@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { isDatabaseFile, isPlaceholder } from '../../../model/volumes/databases.ts';
 import { pathInside } from '../../../model/volumes/directories.ts';
 import { handleOf, pathOfHandle } from '../../../system/file-handles.ts';
+import { unescapedPath } from '../../core/written-disks.ts';
 
 /** Databases keep their lasting files this near to the top, as in `18/docker/PG_VERSION`. */
 const SAMPLE_DEPTH = 3;
@@ -76,9 +77,7 @@ export async function mountPoints(): Promise<string[]> {
   return (await readFile('/proc/self/mounts', 'utf8'))
     .split('\n')
     .flatMap((line) => line.split(' ')[1] ?? [])
-    .map((point) =>
-      point.replaceAll(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))),
-    );
+    .map(unescapedPath);
 }
 
 /** In seconds with nine decimals; '' if it is unknown. It identifies a directory, whose inode number is reused. */

@@ -19,6 +19,7 @@ export function nextDescription(
   if (!supports(level, 'diskUsers')) delete next.isWaitingForRoom;
   if (next.conditions !== undefined)
     next.conditions = next.conditions.flatMap((one) => nextCondition(one, level));
+  if (!supports(level, 'lostDirectories')) delete next.deletedMounts;
   if (!supports(level, 'lostDirectories') && next.volumes?.lost !== undefined) {
     const { lost: _unknown, ...rest } = next.volumes;
     next.volumes = rest;
