@@ -95,7 +95,7 @@ export const checkoutActs: Acts = {
       turn.touch(['web']);
       turn.disturb();
       // After a move of the checkout, the container has the directory of another.
-      if ((await turn.on(server).try(`docker exec ${id} cat /site/page.txt`)).ok) return;
+      if ((await turn.on(server).sh(`docker exec ${id} ls /site`)) !== '') return;
       const output = await turn.manager.sh(
         'for _ in $(seq 30); do swarmd status | grep -A9 /site && break; sleep 2; done',
       );
