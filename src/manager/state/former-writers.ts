@@ -7,13 +7,13 @@ import { expandedSource } from '../../model/placement/local-volumes.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { isDesired, mayHaveStarted } from '../../model/task-state.ts';
 import { isTemplate } from '../../model/task-template.ts';
-import { writtenData } from '../../model/volumes/written-data.ts';
+import { inheritableData } from '../../model/volumes/written-data.ts';
 import type { StateView } from './view.ts';
 import { patternOf, writerIndex } from './writer-index.ts';
 
 export interface FormerWriter {
   readonly task: Task;
-  /** A key of `writtenData` of the new spec. */
+  /** A key of `inheritableData` of the new spec. */
   readonly data: string;
   /** What the task writes of that pattern, with its template expanded. */
   readonly written: string;
@@ -21,7 +21,7 @@ export interface FormerWriter {
 }
 
 function dataLike(spec: TaskSpec, data: string): string[] {
-  return [...writtenData(spec).keys()].filter((one) => patternOf(one) === patternOf(data));
+  return [...inheritableData(spec).keys()].filter((one) => patternOf(one) === patternOf(data));
 }
 
 /**
@@ -31,7 +31,7 @@ function dataLike(spec: TaskSpec, data: string): string[] {
  */
 export function formerWriters(view: StateView, name: string, spec: TaskSpec): FormerWriter[] {
   const found: FormerWriter[] = [];
-  for (const [data, isLocal] of writtenData(spec)) {
+  for (const [data, isLocal] of inheritableData(spec)) {
     for (const id of view.derived(writerIndex).writersOf(data)) {
       const service = view.get('service', id);
       const isRemoved = service?.pendingDelete !== false;
@@ -63,7 +63,7 @@ export function awaitedPredecessor(view: StateView, { takesOverFrom, spec }: Ser
     .find(
       (old) =>
         !old.pendingDelete &&
-        writtenData(spec.task)
+        inheritableData(spec.task)
           .keys()
           .some((data) => dataLike(old.spec.task, data).length > 0),
     );

@@ -2,7 +2,7 @@
 import type { ServiceId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { mayHaveStarted } from '../../model/task-state.ts';
-import { writtenData } from '../../model/volumes/written-data.ts';
+import { inheritableData } from '../../model/volumes/written-data.ts';
 import type { Change } from './actions.ts';
 import type { DerivedState, StateView } from './view.ts';
 
@@ -20,7 +20,7 @@ export class WriterIndex implements DerivedState {
     for (const task of view.all('task')) this.#count(task, 1);
   }
 
-  /** @param data a key of `writtenData`. */
+  /** @param data a key of `inheritableData`. */
   writersOf(data: string): Iterable<ServiceId> {
     return this.#counts.get(patternOf(data))?.keys() ?? [];
   }
@@ -33,7 +33,7 @@ export class WriterIndex implements DerivedState {
 
   #count(task: Task, step: number): void {
     if (!mayHaveStarted(task)) return;
-    for (const data of writtenData(task.spec).keys().map(patternOf)) {
+    for (const data of inheritableData(task.spec).keys().map(patternOf)) {
       const counts = this.#counts.getOrInsertComputed(data, () => new Map());
       const count = (counts.get(task.serviceId) ?? 0) + step;
       if (count > 0) counts.set(task.serviceId, count);

@@ -7,6 +7,7 @@ import type { TaskSpec } from '../spec.ts';
 import { allMounts } from '../pod.ts';
 import { traitsOf } from '../workload/traits.ts';
 import { boundPath, isOfSystem } from './directories.ts';
+import { classifyMount } from './mounts.ts';
 import type { BoundData } from './whereabouts.ts';
 
 const NONE: ReadonlyMap<string, boolean> = new Map();
@@ -31,6 +32,20 @@ export function writtenData(spec: TaskSpec): ReadonlyMap<string, boolean> {
           .map((path) => [path, true] as const),
       ]),
   );
+}
+
+const knownOfSuccessors = new WeakMap<TaskSpec, ReadonlyMap<string, boolean>>();
+
+/** The {@link writtenData} and the local volumes that are named after the node: all that a later task may write too. */
+export function inheritableData(spec: TaskSpec): ReadonlyMap<string, boolean> {
+  if (allMounts(spec).length === 0) return NONE;
+  return knownOfSuccessors.getOrInsertComputed(spec, () => {
+    const ofNode = allMounts(spec).filter((mount) => {
+      const { nameDependsOn, locality, isWritten } = classifyMount(mount);
+      return nameDependsOn === 'node' && locality === 'node' && isWritten;
+    });
+    return new Map([...writtenData(spec), ...ofNode.map(({ source = '' }) => [source, true] as const)]);
+  });
 }
 
 /** The directories and written host paths of a project's task. Editors replace single files, so those are left out. */

@@ -368,14 +368,15 @@ it("a task that was released while its volume's node was down waits there for an
 const local = (source: string): ServiceSpec['task'] =>
   makeTaskSpec({ container: { mounts: [{ type: 'volume', source, target: '/data' }] } });
 
-for (const [kind, source, next = source] of [
-  ['global', 'data-{{.Task.Slot}}'],
-  ['global-job', 'data-{{.Task.Slot}}'],
-  ['global', 'data-{{.Node.Hostname}}'],
-  ['replicated', 'data-{{.Node.ID}}'],
-  ['replicated', 'data-{{.Task.Slot}}', 'data-1'],
+const WAYS = ['created again', 'renamed', 'updated'];
+for (const [kind, ways, source, next = source] of [
+  ['global', WAYS, 'data-{{.Task.Slot}}'],
+  ['global-job', ['created again', 'renamed'], 'data-{{.Task.Slot}}'],
+  ['global', WAYS, 'data-{{.Node.Hostname}}'],
+  ['replicated', WAYS, 'data-{{.Node.ID}}'],
+  ['replicated', ['created again', 'updated'], 'data-{{.Task.Slot}}', 'data-1'],
 ] as const)
-  for (const way of kind === 'global-job' ? ['created again'] : ['created again', 'updated'])
+  for (const way of ways)
     it(`a ${kind} service that is ${way} waits for its slow writer of ${source}`, () => {
       const cluster = currentCluster();
       const started = new Set<string>();
@@ -388,7 +389,7 @@ for (const [kind, source, next = source] of [
       cluster.settle();
       cluster.stopsAtOnce = false;
       if (way === 'updated') update({ task: local(next) })(cluster);
-      else recreate(cluster, { task: local(next) });
+      else recreate(cluster, { task: local(next), ...(way === 'renamed' && { name: 'other' }) });
       cluster.advance(120_000);
       assert.equal(started.size, 1);
       cluster.finishStopping();
