@@ -7,7 +7,7 @@
 import type { TaskId } from '../../model/ids.ts';
 import type { EndpointRecord, StatusReport } from '../../model/session/messages.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
-import { announcesVolumes } from '../../model/task-state.ts';
+import { announcesVolumes, hasEnded } from '../../model/task-state.ts';
 import type { WorkerState } from './local-task.ts';
 import { updatesSafely } from '../../model/workload/safe-update.ts';
 import { messagesLength } from '../../model/status/termination-messages.ts';
@@ -25,7 +25,8 @@ export function post(queue: StatusQueue, taskId: TaskId, status: TaskStatus): St
 
 /**
  * Whether a status is reported without the batching delay: an update's next step waits for it, and no operation in flight
- * could add to the batch. `running` is delayed, so that an immediate exit can still replace it.
+ * could add to the batch. The removal of an ended task adds nothing, and may itself wait for the update, to save a log.
+ * `running` is delayed, so that an immediate exit can still replace it.
  */
 export function isUrgent(
   { tasks }: WorkerState,
@@ -43,7 +44,7 @@ export function isUrgent(
   return (
     (state === 'ready' || state === 'shutdown') &&
     state === task?.desiredState &&
-    tasks.values().every(({ busy }) => busy === null)
+    tasks.values().every((local) => local.busy === null || hasEnded(local))
   );
 }
 

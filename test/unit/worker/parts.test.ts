@@ -335,6 +335,21 @@ test('a status is urgent if the task is ready or shut down as desired, and the n
     assert.equal(urgent('running', state), false, state);
 });
 
+test('the removal of an ended task delays no report that an update waits for', () => {
+  const [task, old] = [makeTask({ desiredState: 'ready' }), makeTask()];
+  const event = { kind: 'assignments', complete: true, put: [task, old], remove: [] } as const;
+  const worker = reconcile(initialWorkerState(), event, 0).state;
+  const isUrgentBeside = (state: TaskStatus['state']): boolean => {
+    const tasks = new Map(worker.tasks);
+    for (const [id, local] of tasks)
+      if (id === task.id) tasks.set(id, { ...local, busy: null });
+      else tasks.set(id, { ...local, busy: 'remove', status: { ...local.status, state } });
+    return isUrgent({ ...worker, tasks }, new Map(), task.id, { ...task.status, state: 'ready' });
+  };
+  assert.equal(isUrgentBeside('shutdown'), true);
+  assert.equal(isUrgentBeside('starting'), false);
+});
+
 test('the start of a routed task is reported at once while no other task of its service serves', () => {
   const task = makeTask({ endpointSpec: { mode: 'vip', ports: [], routedPorts: [80] } });
   const event = { kind: 'assignments', complete: true, put: [task], remove: [] } as const;
