@@ -33,8 +33,8 @@ export function containerNamed(spec: TaskSpec, name: string): ContainerSpec | un
   return name === '' ? spec.container : podContainers(spec).find((one) => one.name === name)?.container;
 }
 
-export function allMounts(spec: TaskSpec): Mount[] {
-  return containersOf(spec).flatMap(({ mounts }) => mounts);
+export function allMounts(spec: TaskSpec): readonly Mount[] {
+  return isPod(spec) ? containersOf(spec).flatMap(({ mounts }) => mounts) : spec.container.mounts;
 }
 
 /** Applies `change` to every container of the spec. The main container's name is ''. */

@@ -94,14 +94,28 @@ export function isInDoubt(view: StateView, operation: VolumeOperation): boolean 
 
 /** What the task must wait for before it is assigned to the node; null if nothing. */
 export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string | null {
+  return (
+    restoreHold(view, task) ??
+    claimHold(view, task, nodeId) ??
+    dataHold(view, task, nodeId) ??
+    sharerHold(view, task)
+  );
+}
+
+function restoreHold(view: StateView, task: Task): string | null {
+  if (view.count('volumeOperation') === 0) return null;
   for (const one of unsettledOperations(view, task.serviceAnnotations.labels[STACK_LABEL] ?? '')) {
     if (one.whole?.isMixed) return mixtureText(one.stack, one.whole);
     if (isHoldInForce(one)) return `the restore of stack ${one.stack} is in progress`;
   }
-  const ofClaim = claimHold(view, task, nodeId);
-  if (ofClaim !== null) return ofClaim;
+  return null;
+}
+
+function dataHold(view: StateView, task: Task, nodeId: NodeId): string | null {
+  const hasManaged = view.count('managedVolume') > 0;
+  if (!hasManaged && localVolumes(task).length === 0) return null;
   const ofFormerNode = nodeNamedHold(view, task, nodeId);
-  const keys = view.count('managedVolume') === 0 ? [] : mountKeysOn(view, task, nodeId);
+  const keys = hasManaged ? mountKeysOn(view, task, nodeId) : [];
   for (const volume of keys.flatMap((key) => liveVolumes(view, key))) {
     const operation = openOperationOf(view, volume.id);
     // On every node, since the owner's machine may have a new id.
@@ -136,7 +150,11 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
     const { name, failures } = outdated;
     return `the outdated ${name} on its node ${failures.cleanup ? `could not be set aside; see "swarmd volume inspect ${name}"` : 'is being set aside'}`;
   }
-  // It may only share with a task that mounts one.
+  return null;
+}
+
+/** A task that an operation has replaced may only share with a task that mounts the volume. */
+function sharerHold(view: StateView, task: Task): string | null {
   const cause = task.origin?.kind === 'volume' ? view.get('volumeOperation', task.origin.operationId) : null;
   return cause && isHoldInForce(cause) ? `a ${cause.kind} is in progress` : null;
 }

@@ -28,7 +28,7 @@ export class WaitingTasks implements DerivedState {
     if (was !== is) was?.delete(id);
     is?.set(id, after as Task);
     if (is === this.pending && after?.status.nominatedNodeId !== undefined) this.nominated.set(id, after);
-    else if (was === this.pending) this.nominated.delete(id);
+    else if (before?.status.nominatedNodeId !== undefined) this.nominated.delete(id);
   }
 
   #mapOf(task: Task | null): Map<string, Task> | undefined {

@@ -3,7 +3,7 @@
  * nodes with older engines, and a worker rejects such a task, so no setting is dropped unnoticed.
  */
 import { containersOf } from '../pod.ts';
-import type { ContainerSpec, Mount, TaskSpec } from '../spec.ts';
+import type { Mount, TaskSpec } from '../spec.ts';
 
 export interface EngineRequirement {
   /** The setting, as named in messages. */
@@ -21,13 +21,11 @@ export const SUBPATH_MAJOR = 26;
  */
 export function engineRequirements(spec: TaskSpec, mountsSubpaths = false): readonly EngineRequirement[] {
   if (spec.runtime !== 'docker') return [];
-  return containersOf(spec).flatMap((container) => containerRequirements(container, mountsSubpaths));
-}
-
-function containerRequirements(container: ContainerSpec, mountsSubpaths: boolean): EngineRequirement[] {
-  const requirements = container.mounts.flatMap((mount) => mountRequirements(mount, mountsSubpaths));
-  if (container.healthCheck?.startIntervalMs !== undefined) {
-    requirements.push({ what: 'a health check start interval', major: 25 });
+  const requirements: EngineRequirement[] = [];
+  for (const { mounts, healthCheck } of containersOf(spec)) {
+    for (const mount of mounts) requirements.push(...mountRequirements(mount, mountsSubpaths));
+    if (healthCheck?.startIntervalMs !== undefined)
+      requirements.push({ what: 'a health check start interval', major: 25 });
   }
   return requirements;
 }

@@ -7,7 +7,7 @@
 import { parseConstraints } from './constraint.ts';
 import type { VolumeId } from '../ids.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../objects.ts';
-import { allMounts, isPod } from '../pod.ts';
+import { allMounts } from '../pod.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../spec.ts';
 import { serviceOfPrefix } from '../stack/project.ts';
 import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../task-template.ts';
@@ -43,8 +43,7 @@ function hasSlotInName({ nameDependsOn }: MountClass): boolean {
 }
 
 function mountsOf(stated: TaskSpec): readonly Mount[] {
-  const spec = asVolumes(stated);
-  return isPod(spec) ? allMounts(spec) : spec.container.mounts;
+  return allMounts(asVolumes(stated));
 }
 
 /** Whether creating the task attaches a plugin's volume to its node: the engine mounts it to copy the image's files. */

@@ -262,6 +262,7 @@ const constraintFilter: Filter = {
 const taintFilter: Filter = {
   name: 'taints',
   prepare({ spec: { placement } }, { taints = [] } = {}) {
+    if (taints.length === 0) return null;
     const { tolerations } = placement;
     const isExclusive = matchesExclusive(taints, tolerations);
     if (!isExclusive && barringTaint(taints, tolerations) === undefined) return null;
@@ -395,6 +396,19 @@ export const classFilters: ReadonlySet<Filter> = new Set([
   pluginFilter,
   platformFilter,
   affinityFilter,
+]);
+
+/** Filters whose result for a node stays the same, whatever tasks are placed. */
+export const steadyFilters: ReadonlySet<Filter> = new Set([
+  ...levelFilters,
+  runtimeFilter,
+  podFilter,
+  engineFilter,
+  engineRuntimeFilter,
+  pluginFilter,
+  constraintFilter,
+  taintFilter,
+  platformFilter,
 ]);
 
 /** Filters that decide which nodes a spread limit waits for: those that could run the task if they had room. */

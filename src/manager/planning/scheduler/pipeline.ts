@@ -2,6 +2,7 @@
 import type { Task } from '../../../model/objects.ts';
 import { requiredOf } from '../../../model/placement/requirements.ts';
 import { untolerated } from '../../../model/placement/taints.ts';
+import type { FilterName } from '../../../model/status/codes.ts';
 import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affinity.ts';
 import {
   classFilters,
@@ -12,6 +13,7 @@ import {
   type FilterInputs,
   filters,
   type NodeCheck,
+  steadyFilters,
 } from './filters.ts';
 import { type PreparedLimit, prepareReplicaLimit, prepareSpreadLimit } from './limits.ts';
 import type { NodeInfo } from './node-info.ts';
@@ -22,6 +24,8 @@ export interface Pipeline {
   accepts(info: NodeInfo): boolean;
   /** Like `accepts`, without the spread limits, which a node may meet again after a placement elsewhere. */
   mayAccept(info: NodeInfo): boolean;
+  /** Like `mayAccept`, for a node that has just got such a task. */
+  acceptsAnother(info: NodeInfo): boolean;
   /**
    * Like `accepts`, without resources and host ports, which other tasks can give up. It expects the tasks for
    * which room is kept to arrive.
@@ -46,6 +50,8 @@ export interface Pipeline {
   /** Why the node fails this filter, if the filter can say more than its explanation. */
   describe(filter: Filter, info: NodeInfo): string | undefined;
 }
+
+const SELECTIVE: ReadonlySet<FilterName> = new Set(['constraints', 'platform', 'taints']);
 
 /** Prepares the filters for a task, or a group of tasks with the same spec. For `replaced` see {@link prepareTerms}. */
 export function preparePipeline(
@@ -86,6 +92,7 @@ export function preparePipeline(
   }
   const accepts = allOf(active);
   let suits: NodeCheck | undefined;
+  let acceptsAnother: NodeCheck | undefined;
   return {
     accepts,
     suits: (info) => {
@@ -98,7 +105,13 @@ export function preparePipeline(
       spreadLimits.length === 0
         ? accepts
         : allOf(active.filter(({ filter }) => filter.name !== 'spread-limit')),
-    isSelective: active.some(({ filter }) => ['constraints', 'platform', 'taints'].includes(filter.name)),
+    acceptsAnother: (info) => {
+      acceptsAnother ??= allOf(
+        active.filter(({ filter }) => !steadyFilters.has(filter) && filter.name !== 'spread-limit'),
+      );
+      return acceptsAnother(info);
+    },
+    isSelective: active.some(({ filter }) => SELECTIVE.has(filter.name)),
     isCoupled: terms.length + limits.length > 0,
     rejectsClass: (info) =>
       active.some(({ filter, check }) => classFilters.has(filter) && !check(info)) ||
@@ -118,9 +131,8 @@ export function preparePipeline(
 }
 
 function allOf(active: readonly ActiveFilter[]): NodeCheck {
-  const checks = active.map((entry) => entry.check);
   return (info) => {
-    for (const check of checks) if (!check(info)) return false;
+    for (const { check } of active) if (!check(info)) return false;
     return true;
   };
 }

@@ -65,10 +65,13 @@ export interface Shortlist {
   successor(used: NodeInfo): NodeInfo | undefined;
 }
 
+/** It has a copy of each part of its key, so that a comparison reads no other object. */
 interface Candidate {
   readonly info: NodeInfo;
   readonly away: number;
   readonly faults: number;
+  readonly pressure: number;
+  readonly idPrefix: number;
   unmet: number;
   first: number;
   second: number;
@@ -87,10 +90,11 @@ function compare(a: Candidate, b: Candidate): number {
   return (
     a.away - b.away ||
     a.faults - b.faults ||
-    a.info.pressure - b.info.pressure ||
+    a.pressure - b.pressure ||
     a.unmet - b.unmet ||
     a.first - b.first ||
     a.second - b.second ||
+    a.idPrefix - b.idPrefix ||
     compareIds(a.info, b.info)
   );
 }
@@ -99,7 +103,7 @@ function compare(a: Candidate, b: Candidate): number {
 function compareBranches(a: Branch, b: Branch): number {
   const ofA = a.best as Candidate;
   const ofB = b.best as Candidate;
-  return ofA.info.pressure - ofB.info.pressure || a.tasks - b.tasks || compare(ofA, ofB);
+  return ofA.pressure - ofB.pressure || a.tasks - b.tasks || compare(ofA, ofB);
 }
 
 function replacedOn(info: NodeInfo, { replaced }: RankedGroup): number {
@@ -122,21 +126,32 @@ function candidateOf(info: NodeInfo, group: RankedGroup): Candidate {
   const failures = recentFailures(info, group.version, group.nowMs);
   const faults = failures >= FAILURES_MIN ? failures : 0;
   const away = isHome(group.home, info.node) ? 0 : 1;
-  return measure({ info, away, faults, unmet: 0, first: 0, second: 0 }, group);
+  const { pressure, idPrefix } = info;
+  return measure({ info, away, faults, pressure, idPrefix, unmet: 0, first: 0, second: 0 }, group);
 }
 
 type Order<T> = (a: T, b: T) => number;
 
+/** Descends to a leaf and climbs back. A node that got a task belongs near the leaves, so this halves the comparisons. */
 function siftDown<T>(heap: T[], start: number, order: Order<T>): void {
   let at = start;
   const item = heap[at] as T;
-  for (;;) {
-    let child = 2 * at + 1;
-    if (child >= heap.length) break;
+  for (let child = 2 * at + 1; child < heap.length; child = 2 * at + 1) {
     if (child + 1 < heap.length && order(heap[child + 1] as T, heap[child] as T) < 0) child++;
-    if (order(item, heap[child] as T) <= 0) break;
     heap[at] = heap[child] as T;
     at = child;
+  }
+  siftUp(heap, item, at, start, order);
+}
+
+/** Puts `item` into the gap at `from`, or as far up towards `top` as it belongs. */
+function siftUp<T>(heap: T[], item: T, from: number, top: number, order: Order<T>): void {
+  let at = from;
+  while (at > top) {
+    const above = (at - 1) >> 1;
+    if (order(heap[above] as T, item) <= 0) break;
+    heap[at] = heap[above] as T;
+    at = above;
   }
   heap[at] = item;
 }
@@ -154,14 +169,7 @@ function removeTop<T>(heap: T[], order: Order<T>): void {
 }
 
 function insert<T>(heap: T[], item: T, order: Order<T>): void {
-  let at = heap.push(item) - 1;
-  while (at > 0) {
-    const above = (at - 1) >> 1;
-    if (order(heap[above] as T, item) <= 0) break;
-    heap[at] = heap[above] as T;
-    at = above;
-  }
-  heap[at] = item;
+  siftUp(heap, item, heap.length, 0, order);
 }
 
 /** Builds the tree. Only accepted nodes become candidates, and branches without candidates are pruned. */

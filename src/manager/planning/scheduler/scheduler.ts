@@ -65,6 +65,7 @@ export const REASON_REFRESH_MS = 30_000;
 
 const AWAITS_GANG = codedMessage({ code: 'AwaitsGang' });
 const AWAITS_PLACE = codedMessage({ code: 'AwaitsPlace' });
+const NO_TASKS: ReadonlySet<Task> = new Set();
 
 /** A plan under construction. */
 interface Draft {
@@ -89,6 +90,8 @@ interface Draft {
   /** The groups that earlier plans found unschedulable. */
   readonly cached: ReadonlyMap<string, UnschedulableResult>;
   readonly preempt: Preempt | undefined;
+  /** Whether an earlier plan has nominated a node for any pending task. */
+  readonly hasNominations: boolean;
   assigned: number;
   /** How often this plan has kept room for a nominated task. */
   held: number;
@@ -131,7 +134,7 @@ export function planScheduling(
   placeSharing?: SharingPlanner,
   preemptor?: PreemptionPlanner,
 ): Plan & { readonly arrivals: Arrivals } {
-  const { pending } = view.derived(waitingTasks);
+  const { pending, nominated } = view.derived(waitingTasks);
   if (pending.size === 0) return { ...emptyPlan, arrivals: new Map() };
   const usage = view.derived(clusterUsage);
   const draft: Draft = {
@@ -149,6 +152,7 @@ export function planScheduling(
     delayed: [],
     cached: new Map(usage.unschedulable),
     preempt: preemptor?.(view, context),
+    hasNominations: nominated.size > 0,
     assigned: 0,
     held: 0,
     wakeAt: null,
@@ -205,7 +209,7 @@ function planTier(draft: Draft, pending: Iterable<Task>, placeSharing?: SharingP
   const alone: Task[] = [];
   for (const task of pending) (isShared(task) ? shared : alone).push(task);
   const { preassigned, free } = groupTasks(view, alone);
-  for (const groups of [preassigned, free])
+  for (const groups of draft.hasNominations ? [preassigned, free] : [])
     for (const tasks of groups.values()) draft.held += holdRoom(usage, tasks, 'keepRoom');
   for (const [key, tasks] of preassigned) placeOrPreempt(draft, key, tasks, placePreassigned);
   // These need the most room on one node, so they go before the rest.
@@ -222,11 +226,11 @@ function planTier(draft: Draft, pending: Iterable<Task>, placeSharing?: SharingP
 }
 
 function placeOrPreempt(draft: Draft, key: string, tasks: readonly Task[], place: typeof placeGroup): void {
-  holdRoom(draft.usage, tasks, 'releaseRoom');
+  if (draft.hasNominations) holdRoom(draft.usage, tasks, 'releaseRoom');
   const known = draft.unplaced.length;
   place(draft, key, tasks);
+  if (draft.unplaced.length === known) return;
   const refused = draft.unplaced.splice(known);
-  if (refused.length === 0) return;
   const request = { tasks: refused.flatMap((group) => group.tasks), holders: refused[0]?.binding?.nodes };
   const room = makeRoom(draft, key, [request], false);
   for (const group of refused) {
@@ -264,10 +268,9 @@ function placePreassigned(draft: Draft, key: string, tasks: readonly Task[]): vo
 
 function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
   const first = group[0] as Task;
-  const replaced = draft.replaced.get(first.serviceId) ?? replacedTasks(draft.view, first.serviceId);
-  draft.replaced.set(first.serviceId, replaced);
+  const replaced = draft.replaced.getOrInsertComputed(first.serviceId, (id) => replacedTasks(draft.view, id));
   const binding = volumeBinding(draft.view, first, draft.context);
-  const waiting = new Set(awaitingPlaces(draft, group, replaced, binding));
+  const waiting = awaitingPlaces(draft, group, replaced, binding);
   for (const task of waiting) setWaitingMessage(draft, task, AWAITS_PLACE);
   const tasks = waiting.size === 0 ? group : group.filter((task) => !waiting.has(task));
   if (tasks.length === 0) return;
@@ -285,7 +288,7 @@ function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
     const changesOthers = assign(draft, task, info, pipeline);
     if (index === tasks.length - 1) return;
     if (changesOthers) ranking.othersChanged();
-    else ranking.placed(pipeline.mayAccept(info));
+    else ranking.placed(pipeline.acceptsAnother(info));
   }
 }
 
@@ -396,9 +399,9 @@ function awaitingPlaces(
   tasks: readonly Task[],
   replaced: ReadonlyMap<string, number>,
   binding: VolumeBinding | null,
-): readonly Task[] {
+): ReadonlySet<Task> {
   const { view, usage } = draft;
-  if (tasks.every(({ update }) => update === undefined)) return [];
+  if (tasks.every(({ update }) => update === undefined)) return NO_TASKS;
   const first = tasks[0] as Task;
   const now = preparePipeline(first, usage, replaced);
   const blocked = tasks.flatMap((task) => {
@@ -407,7 +410,7 @@ function awaitingPlaces(
     const home = usage.get(old.nodeId);
     return home === undefined || now.accepts(home) ? [] : [{ task, old, home }];
   });
-  if (blocked.length === 0) return [];
+  if (blocked.length === 0) return NO_TASKS;
   const chosen = new Set<NodeInfo>();
   usage.attempt(() => {
     // A displaced task must not be subtracted a second time.
@@ -424,10 +427,10 @@ function awaitingPlaces(
       chosen.add(info);
       usage.place(info, task);
       if (pipeline.placed(info)) ranking.othersChanged();
-      else ranking.placed(pipeline.mayAccept(info));
+      else ranking.placed(pipeline.acceptsAnother(info));
     }
   });
-  return blocked.filter(({ home }) => chosen.has(home)).map(({ task }) => task);
+  return new Set(blocked.filter(({ home }) => chosen.has(home)).map(({ task }) => task));
 }
 
 function setWaitingMessage(draft: Draft, { id, meta, status }: Task, wait: CodedMessage): void {

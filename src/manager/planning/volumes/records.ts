@@ -129,7 +129,9 @@ export function recordEmptyStart(record: VolumeLocation, task: Task): Action {
 
 /** The record changes for placing a task on a node. */
 export function recordPlacement(view: StateView, task: Task, node: ClusterNode, nowMs: number): Action[] {
-  const named = localVolumes(task).flatMap((volume) => {
+  const volumes = localVolumes(task);
+  if (volumes.length === 0) return recordOutdatedCopy(view, task, node);
+  const named = volumes.flatMap((volume) => {
     const before = view.get('volume', volume.id);
     const isKept = before !== undefined && isInForce(view, before);
     const hasData =

@@ -33,7 +33,7 @@ function inOtherStack({ from, into }: Renaming, name: string): string | undefine
 
 const NO_ID = '' as ServiceId;
 
-const mountsOf = ({ task }: ServiceSpec): Mount[] => allMounts(asVolumes(task));
+const mountsOf = ({ task }: ServiceSpec): readonly Mount[] => allMounts(asVolumes(task));
 
 /** A chart names its workloads after the release. Then it is the only one with that image and path. */
 function counterpart(renaming: Renaming, spec: ServiceSpec, path: string): ServiceSpec | undefined {
