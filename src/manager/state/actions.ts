@@ -131,14 +131,14 @@ export type ApplyResult =
   | { readonly ok: false; readonly refusal: Refusal };
 
 /** What one applied batch changed, in order. `before` or `after` is null for creation and deletion. */
-export type Change = {
-  [T in TableName]: {
+export type Change<Of extends TableName = TableName> = {
+  [T in Of]: {
     readonly table: T;
     readonly id: string;
     readonly before: Tables[T] | null;
     readonly after: Tables[T] | null;
   };
-}[TableName];
+}[Of];
 
 /** The outputs of failed tasks among the actions, by task; undefined if there is none. */
 export function outputsIn(actions: readonly Action[]): Map<string, readonly string[]> | undefined {

@@ -12,7 +12,8 @@ export function budgetGroupOf({ spec, pendingDelete }: Service): string | undefi
 }
 
 /** Obtain with `view.derived(budgetGroups)`. */
-export class BudgetGroups implements DerivedState {
+export class BudgetGroups implements DerivedState<'service'> {
+  readonly tables = ['service'] as const;
   readonly #members = new SetMap<ServiceId>();
 
   constructor(view: StateView) {
@@ -24,8 +25,7 @@ export class BudgetGroups implements DerivedState {
     return this.#members.get(budgetGroupOf(service) ?? '');
   }
 
-  changed(change: Change): void {
-    if (change.table !== 'service') return;
+  changed(change: Change<'service'>): void {
     if (change.before !== null) this.#put(change.before, false);
     if (change.after !== null) this.#put(change.after, true);
   }

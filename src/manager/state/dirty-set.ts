@@ -105,12 +105,12 @@ const SUBJECTS_PER_ITERATION_MAX = 2_000;
 const TASKS_PER_ITERATION = 20_000;
 
 /** The first of `ids`, as many as one iteration takes. */
-function firstTurn<T>(ids: Iterable<T>, tasksOf: (id: T) => Iterable<Task>, tasksMax: number): T[] {
+function firstTurn<T>(ids: Iterable<T>, tasksOf: (id: T) => readonly Task[], tasksMax: number): T[] {
   const turn: T[] = [];
   let tasks = 0;
   for (const id of ids) {
     if (tasks >= tasksMax || turn.length === SUBJECTS_PER_ITERATION_MAX) break;
-    tasks += [...tasksOf(id)].length;
+    tasks += tasksOf(id).length;
     turn.push(id);
   }
   return turn;

@@ -36,7 +36,8 @@ export function servesRoutes(view: StateView, node: ClusterNode): boolean {
 }
 
 /** Counts the services with routes, and with ports in ingress mode. One that is being removed still drains. */
-class Fronts implements DerivedState {
+class Fronts implements DerivedState<'service'> {
+  readonly tables = ['service'] as const;
   routed = 0;
   published = 0;
   /** Those that have a port at which nodes take their tasks' calls to the router. */
@@ -50,8 +51,7 @@ class Fronts implements DerivedState {
     return this.routed > 0 && this.published === 0;
   }
 
-  changed({ table, before, after }: Change): void {
-    if (table !== 'service') return;
+  changed({ before, after }: Change<'service'>): void {
     if (before !== null) this.#count(before, -1);
     if (after !== null) this.#count(after, 1);
   }

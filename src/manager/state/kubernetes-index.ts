@@ -10,7 +10,8 @@ type Groups = Map<string, Map<string, KubernetesObject>>;
 const nameKey = ({ namespace, kind, name }: ObjectName): string => `${namespace}/${kind}/${name}`;
 
 /** Obtain with `view.derived(kubernetesIndex)`. */
-export class KubernetesIndex implements DerivedState {
+export class KubernetesIndex implements DerivedState<'kubernetesObject'> {
+  readonly tables = ['kubernetesObject'] as const;
   readonly #byStack: Groups = new Map();
   readonly #byNamespace: Groups = new Map();
   /** By namespace, and then by stack. */
@@ -22,8 +23,7 @@ export class KubernetesIndex implements DerivedState {
     for (const object of view.all('kubernetesObject')) this.#note(object, true);
   }
 
-  changed(change: Change): void {
-    if (change.table !== 'kubernetesObject') return;
+  changed(change: Change<'kubernetesObject'>): void {
     if (change.before !== null) this.#note(change.before, false);
     if (change.after !== null) this.#note(change.after, true);
   }

@@ -5,27 +5,42 @@
 
 /** A list node. */
 export class Link<T> {
-  readonly key: string;
+  readonly group: Group<T>;
   value: T;
   previous: Link<T> = this;
   next: Link<T> = this;
-  isFirst = false;
 
-  constructor(key: string, value: T) {
-    this.key = key;
+  constructor(group: Group<T>, value: T) {
+    this.group = group;
     this.value = value;
   }
 }
 
-export class Multimap<T> {
-  readonly #firsts = new Map<string, Link<T>>();
+interface Group<T> {
+  readonly key: string;
+  first: Link<T> | null;
+  /** Kept until the group changes, because most planners read a service's tasks and change none. */
+  values: readonly T[] | null;
+}
 
-  /** A copy of a group's values, in insertion order. */
-  of(key: string): T[] {
-    const first = this.#firsts.get(key);
-    if (first === undefined) return [];
+const NONE: readonly never[] = [];
+
+function newGroup<T>(key: string): Group<T> {
+  return { key, first: null, values: null };
+}
+
+export class Multimap<T> {
+  readonly #groups = new Map<string, Group<T>>();
+
+  /** A group's values, in insertion order. Later changes do not affect the result. */
+  of(key: string): readonly T[] {
+    const group = this.#groups.get(key);
+    if (!group?.first) return NONE;
+    if (group.values !== null) return group.values;
+    const { first } = group;
     const values = [first.value];
     for (let link = first.next; link !== first; link = link.next) values.push(link.value);
+    group.values = values;
     return values;
   }
 
@@ -34,17 +49,23 @@ export class Multimap<T> {
    * @returns the new link; null if `key` is empty or `value` is null, which removes the entry.
    */
   move(link: Link<T> | null, key: string, value: T | null): Link<T> | null {
-    if (link?.key === key && value !== null) {
-      link.value = value;
-      return link;
+    if (link !== null) {
+      link.group.values = null;
+      if (link.group.key === key && value !== null) {
+        link.value = value;
+        return link;
+      }
+      this.#leave(link);
     }
-    if (link !== null) this.#leave(link);
-    return key === '' || value === null ? null : this.#join(new Link(key, value));
+    return key === '' || value === null ? null : this.#join(key, value);
   }
 
-  #join(link: Link<T>): Link<T> {
-    const first = this.#firsts.get(link.key);
-    if (first === undefined) this.#makeFirst(link);
+  #join(key: string, value: T): Link<T> {
+    const group = this.#groups.getOrInsertComputed(key, newGroup<T>);
+    const link = new Link(group, value);
+    const { first } = group;
+    group.values = null;
+    if (first === null) group.first = link;
     else {
       link.next = first;
       link.previous = first.previous;
@@ -55,14 +76,10 @@ export class Multimap<T> {
   }
 
   #leave(link: Link<T>): void {
-    link.previous.next = link.next;
-    link.next.previous = link.previous;
-    if (link.next === link) this.#firsts.delete(link.key);
-    else if (link.isFirst) this.#makeFirst(link.next);
-  }
-
-  #makeFirst(link: Link<T>): void {
-    link.isFirst = true;
-    this.#firsts.set(link.key, link);
+    const { group, previous, next } = link;
+    previous.next = next;
+    next.previous = previous;
+    if (next === link) this.#groups.delete(group.key);
+    else if (group.first === link) group.first = next;
   }
 }

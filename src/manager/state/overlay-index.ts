@@ -12,7 +12,8 @@ export function needsPeers({ status, description: { overlay } }: ClusterNode): b
   return status.state !== 'down' && (overlay?.isBehindNat === true || overlay?.isolated !== undefined);
 }
 
-export class OverlayIndex implements DerivedState {
+export class OverlayIndex implements DerivedState<'node'> {
+  readonly tables = ['node'] as const;
   #needingPeers = 0;
   #dead = 0;
 
@@ -29,8 +30,7 @@ export class OverlayIndex implements DerivedState {
     return this.#dead > 0;
   }
 
-  changed(change: Change): void {
-    if (change.table !== 'node') return;
+  changed(change: Change<'node'>): void {
     this.#count(change.before, -1);
     this.#count(change.after, 1);
   }

@@ -27,9 +27,9 @@ function payloadTotal(view: StateView): DerivedState & { characters: number } {
   for (const table of COUNTED) for (const object of view.all(table)) characters += payloadLength(object);
   return {
     characters,
-    changed({ table, before, after }) {
-      if (COUNTED.includes(table))
-        this.characters += payloadLength(after ?? {}) - payloadLength(before ?? {});
+    tables: COUNTED,
+    changed({ before, after }) {
+      this.characters += payloadLength(after ?? {}) - payloadLength(before ?? {});
     },
   };
 }

@@ -1,7 +1,7 @@
 /** The interface of every planner: state in, actions out. */
 import type { Random } from '../../base/random.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
-import type { ClusterNode, Service } from '../../model/objects.ts';
+import type { ClusterNode, Service, TableName, Tables } from '../../model/objects.ts';
 import type { Placement, PlacementStrategy } from '../../model/spec.ts';
 import type { Action } from './actions.ts';
 import type { StateView } from './view.ts';
@@ -43,21 +43,27 @@ export function serviceIds(view: StateView): ReadonlySet<ServiceId> {
 }
 
 /** The services to plan. */
-export function* servicesOf(view: StateView, { scope }: PlanContext): Generator<Service> {
-  if (scope === undefined) return yield* view.all('service');
-  for (const id of scope.services) {
-    const service = view.get('service', id);
-    if (service !== undefined) yield service;
-  }
+export function servicesOf(view: StateView, { scope }: PlanContext): Iterable<Service> {
+  return objectsOf(view, 'service', scope?.services);
 }
 
 /** The nodes to plan. */
-export function* nodesOf(view: StateView, { scope }: PlanContext): Generator<ClusterNode> {
-  if (scope === undefined) return yield* view.all('node');
-  for (const id of scope.nodes) {
-    const node = view.get('node', id);
-    if (node !== undefined) yield node;
+export function nodesOf(view: StateView, { scope }: PlanContext): Iterable<ClusterNode> {
+  return objectsOf(view, 'node', scope?.nodes);
+}
+
+function objectsOf<T extends TableName>(
+  view: StateView,
+  table: T,
+  ids?: ReadonlySet<string>,
+): Iterable<Tables[T]> {
+  if (ids === undefined) return view.all(table);
+  const objects: Tables[T][] = [];
+  for (const id of ids) {
+    const object = view.get(table, id);
+    if (object !== undefined) objects.push(object);
   }
+  return objects;
 }
 
 /** A log line for the driver to write; `message` is constant. */

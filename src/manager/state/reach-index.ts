@@ -55,7 +55,8 @@ export function offerOf({
 }
 
 /** Obtain with `view.derived(reachIndex)`. */
-export class ReachIndex implements DerivedState {
+export class ReachIndex implements DerivedState<'grant' | 'network' | 'kubernetesObject'> {
+  readonly tables = ['grant', 'network', 'kubernetesObject'] as const;
   readonly #view: StateView;
   /** How many services are derived in each stack. */
   readonly #services = new Map<string, number>();
@@ -68,7 +69,7 @@ export class ReachIndex implements DerivedState {
     for (const object of view.all('kubernetesObject')) this.#count(object, 1);
   }
 
-  changed(change: Change): void {
+  changed(change: Change<'grant' | 'network' | 'kubernetesObject'>): void {
     if (change.table === 'grant' || change.table === 'network') this.#isStale = true;
     if (change.table !== 'kubernetesObject' || change.before?.service === change.after?.service) return;
     this.#count(change.before, -1);

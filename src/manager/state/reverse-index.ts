@@ -20,7 +20,6 @@ export function reverseIndex<T extends TableName>(
       if (object !== null) for (const key of keysOf(object)) ids.set(key, object.id, isMember);
     };
     const changed = (change: Change): void => {
-      if (change.table !== table) return;
       const before = change.before as Tables[T] | null;
       const after = change.after as Tables[T] | null;
       if (members?.every((member) => before?.[member] === after?.[member]) === true) return;
@@ -28,7 +27,7 @@ export function reverseIndex<T extends TableName>(
       put(after, true);
     };
     for (const object of view.all(table)) put(object, true);
-    return { ids, changed };
+    return { ids, tables: [table], changed };
   };
 }
 

@@ -42,7 +42,8 @@ function oldestFirst(a: RouteClaim, b: RouteClaim): number {
 }
 
 /** Obtain with `view.derived(routeIndex)`. */
-export class RouteIndex implements DerivedState {
+export class RouteIndex implements DerivedState<'service'> {
+  readonly tables = ['service'] as const;
   /** By host and key, oldest service first. */
   readonly #claims = new Map<string, Map<string, RouteClaim[]>>();
   readonly #services = new Set<ServiceId>();
@@ -96,8 +97,7 @@ export class RouteIndex implements DerivedState {
     return servedBeside(route, setters.sort(oldestFirst)[0]?.route);
   }
 
-  changed({ table, before, after }: Change): void {
-    if (table !== 'service') return;
+  changed({ before, after }: Change<'service'>): void {
     if (before !== null && before.spec === after?.spec && before.pendingDelete === after.pendingDelete)
       return;
     if (before !== null) this.#remove(before);

@@ -55,10 +55,11 @@ function offerOf(view: StateView): Offer {
   };
 }
 
-class OfferCache implements DerivedState {
+class OfferCache implements DerivedState<'cluster' | 'node'> {
+  readonly tables = ['cluster', 'node'] as const;
   offer: Offer | undefined;
 
-  changed({ table, before, after }: Change): void {
+  changed({ table, before, after }: Change<'cluster' | 'node'>): void {
     if (table === 'cluster') this.offer = undefined;
     if (table !== 'node' || this.offer === undefined) return;
     const [old, current] = [before, after].map((node) => [

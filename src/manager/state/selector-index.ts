@@ -27,7 +27,8 @@ const labelKeys = (stack: string, labels: Labels): string[] =>
   Object.entries(labels).map((label) => JSON.stringify([stack, ...label]));
 
 /** The selector services by their labels. One that is being removed selects nothing. */
-class SelectorIndex implements DerivedState {
+class SelectorIndex implements DerivedState<'service'> {
+  readonly tables = ['service'] as const;
   /** A trie, so that a lookup follows only the labels that the subject has. */
   readonly #root = newBranch();
   /** How many selector services a stack has on a network, by both. */
@@ -52,8 +53,7 @@ class SelectorIndex implements DerivedState {
     return this.#onNetwork.has(`${stack}/${networkId}`);
   }
 
-  changed({ table, before, after }: Change): void {
-    if (table !== 'service') return;
+  changed({ before, after }: Change<'service'>): void {
     if (before !== null) this.#put(before, false);
     if (after !== null) this.#put(after, true);
   }

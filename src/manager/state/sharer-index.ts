@@ -14,7 +14,8 @@ export function groupSpec(service: Service): TaskSpec {
 }
 
 /** Obtain with `view.derived(sharerIndex)`. */
-export class SharerIndex implements DerivedState {
+export class SharerIndex implements DerivedState<'service'> {
+  readonly tables = ['service'] as const;
   readonly #view: StateView;
   readonly #byProvider = new SetMap<ServiceId>();
 
@@ -70,8 +71,7 @@ export class SharerIndex implements DerivedState {
     return false;
   }
 
-  changed(change: Change): void {
-    if (change.table !== 'service') return;
+  changed(change: Change<'service'>): void {
     if (change.before !== null) this.#put(change.before, false);
     if (change.after !== null) this.#put(change.after, true);
   }

@@ -52,6 +52,8 @@ export class Store implements StateView {
   /** Memoizes whether an incoming task spec equals its service's. */
   readonly #compared = new WeakMap<object, { readonly with: object; readonly isSame: boolean }>();
   readonly #derived = new Map<(view: StateView) => DerivedState, DerivedState>();
+  /** By table, the derived data that follows it. A cache. */
+  readonly #followers = new Map<TableName, readonly DerivedState[]>();
   #tentative = false;
   readonly #features: FeatureTable;
 
@@ -82,11 +84,11 @@ export class Store implements StateView {
     return id === undefined ? undefined : this.get(table, id);
   }
 
-  tasksOfService(id: ServiceId): Iterable<Task> {
+  tasksOfService(id: ServiceId): readonly Task[] {
     return this.#tables.tasksByService.of(id);
   }
 
-  tasksOfNode(id: NodeId): Iterable<Task> {
+  tasksOfNode(id: NodeId): readonly Task[] {
     return this.#tables.tasksByNode.of(id);
   }
 
@@ -99,12 +101,14 @@ export class Store implements StateView {
     if (known !== undefined) return known;
     const created = create(this);
     this.#derived.set(create, created);
+    this.#followers.clear();
     return created;
   }
 
   /** Drops all derived data, which only the leader needs to maintain. */
   forgetDerived(): void {
     this.#derived.clear();
+    this.#followers.clear();
   }
 
   /** Applies the entry at `index`, and returns its result and its changes in order. */
@@ -207,7 +211,7 @@ export class Store implements StateView {
 
   /** Replaces the contents with a checkpoint's. */
   load(contents: StoreContents): void {
-    this.#derived.clear();
+    this.forgetDerived();
     this.#checked = null;
     this.#tables = this.#emptyTables();
     for (const table of tableNames) {
@@ -219,8 +223,11 @@ export class Store implements StateView {
   }
 
   #emptyTables(): IndexedTables {
+    const followersOf = (table: TableName): DerivedState[] =>
+      [...this.#derived.values()].filter(({ tables }) => tables?.includes(table) ?? true);
     return new IndexedTables((change, isUndone) => {
-      for (const derived of this.#derived.values()) derived.changed(change, isUndone);
+      for (const derived of this.#followers.getOrInsertComputed(change.table, followersOf))
+        derived.changed(change, isUndone);
     });
   }
 

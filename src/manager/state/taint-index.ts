@@ -5,7 +5,8 @@ import { type Taint, taintText } from '../../model/placement/taints.ts';
 import type { Change } from './actions.ts';
 import type { DerivedState, StateView } from './view.ts';
 
-export class TaintIndex implements DerivedState {
+export class TaintIndex implements DerivedState<'node'> {
+  readonly tables = ['node'] as const;
   readonly #byText = new Map<string, Taint>();
   readonly #nodeCounts = new Map<string, number>();
 
@@ -17,8 +18,7 @@ export class TaintIndex implements DerivedState {
     return [...this.#byText.values()];
   }
 
-  changed(change: Change): void {
-    if (change.table !== 'node') return;
+  changed(change: Change<'node'>): void {
     this.#count(change.before, -1);
     this.#count(change.after, 1);
   }

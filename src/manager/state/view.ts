@@ -6,9 +6,11 @@ import type { Change, Outcome } from './actions.ts';
 export type NamedTable = 'service' | 'network' | 'secret' | 'config';
 
 /** Data derived from the state and maintained incrementally. */
-export interface DerivedState {
+export interface DerivedState<T extends TableName = TableName> {
+  /** It gets only the changes of these tables. Absent: of all. */
+  readonly tables?: readonly T[];
   /** @param isUndone whether this rolls back a change of a tentative plan. */
-  changed(change: Change, isUndone: boolean): void;
+  changed(change: Change<T>, isUndone: boolean): void;
 }
 
 /** A consistent, read-only state. Iteration order is not part of it: planners order by slot, name or id. */
@@ -19,9 +21,9 @@ export interface StateView {
   all<T extends TableName>(table: T): Iterable<Tables[T]>;
   count(table: TableName): number;
   byName<T extends NamedTable>(table: T, name: string): Tables[T] | undefined;
-  tasksOfService(id: ServiceId): Iterable<Task>;
+  tasksOfService(id: ServiceId): readonly Task[];
   /** Tasks assigned to a node. */
-  tasksOfNode(id: NodeId): Iterable<Task>;
+  tasksOfNode(id: NodeId): readonly Task[];
   /** The outcome of a recently applied batch with this idempotency key. */
   outcome(key: string): Outcome | undefined;
   /** The data that `create` derives from the state. It is built on the first call, and maintained from then on. */

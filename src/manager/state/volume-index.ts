@@ -47,7 +47,8 @@ class ByName<K, V> {
 }
 
 /** Get it by `view.derived(volumeIndex)`. */
-export class VolumeIndex implements DerivedState {
+export class VolumeIndex implements DerivedState<'volume' | 'node'> {
+  readonly tables = ['volume', 'node'] as const;
   /** Records by id, grouped so that the records of a group imply the same location. */
   readonly #groups = new ByName<string, Map<string, VolumeLocation>>();
   /** Records of required data by id, under `NAME NODE`. */
@@ -77,7 +78,7 @@ export class VolumeIndex implements DerivedState {
     return this.#required.get(`${name} ${nodeId}`);
   }
 
-  changed(change: Change): void {
+  changed(change: Change<'volume' | 'node'>): void {
     if (change.table === 'volume') this.#recordChanged(change.before, change.after);
     else if (change.table === 'node') this.#nodeChanged(change.before, change.after);
   }

@@ -15,7 +15,8 @@ function isConnected({ spec, endpoint }: Service): boolean {
 }
 
 /** Obtain with `view.derived(connectedServices)`. */
-export class ConnectedServices implements DerivedState {
+export class ConnectedServices implements DerivedState<'network' | 'service'> {
+  readonly tables = ['network', 'service'] as const;
   /** Services with allocated or requested ports. */
   readonly withPorts = new Map<string, Service>();
   /** Services that changed, or whose networks may have. The allocator removes those that it finds fully allocated. */
@@ -40,7 +41,7 @@ export class ConnectedServices implements DerivedState {
       this.dirty.set(service.id, service);
   }
 
-  changed({ table, id, before, after }: Change): void {
+  changed({ table, id, before, after }: Change<'network' | 'service'>): void {
     if (table === 'network') for (const one of [before, after]) if (one !== null) this.markUsersOf(one);
     if (table !== 'service') return;
     const known = this.#services.get(id);

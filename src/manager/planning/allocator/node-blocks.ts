@@ -12,11 +12,11 @@ export interface NodeBlock {
   readonly name: string;
 }
 
-class NodeBlockCache implements DerivedState {
+class NodeBlockCache implements DerivedState<'node'> {
+  readonly tables = ['node'] as const;
   blocks: readonly NodeBlock[] | null = null;
 
-  changed({ table, before, after }: Change): void {
-    if (table !== 'node') return;
+  changed({ before, after }: Change<'node'>): void {
     const isSame =
       before?.status.address === after?.status.address &&
       before?.description.hostname === after?.description.hostname;

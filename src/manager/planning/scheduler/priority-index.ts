@@ -5,7 +5,8 @@ import type { Change } from '../../state/actions.ts';
 import type { DerivedState, StateView } from '../../state/view.ts';
 
 /** Obtain with `view.derived(priorityIndex)`. */
-export class PriorityIndex implements DerivedState {
+export class PriorityIndex implements DerivedState<'service'> {
+  readonly tables = ['service'] as const;
   readonly #serviceCounts = new Map<number, number>();
 
   constructor(view: StateView) {
@@ -20,8 +21,7 @@ export class PriorityIndex implements DerivedState {
     return this.#serviceCounts.keys().some((other) => other < priority);
   }
 
-  changed(change: Change): void {
-    if (change.table !== 'service') return;
+  changed(change: Change<'service'>): void {
     if (change.before !== null) tally(this.#serviceCounts, priorityOf(change.before), -1);
     if (change.after !== null) tally(this.#serviceCounts, priorityOf(change.after), 1);
   }

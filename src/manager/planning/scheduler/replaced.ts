@@ -15,18 +15,20 @@ import { clusterUsage } from './usage.ts';
 import { volumeBinding } from '../volumes/binding.ts';
 import { startsFirst } from '../../../model/workload/update-policy.ts';
 
+const NONE: ReadonlyMap<string, number> = new Map();
+
 /** Counts the service's tasks that are being replaced, by node id. Skips the task `without`. */
 export function replacedTasks(
   view: StateView,
   serviceId: ServiceId,
   without?: TaskId,
 ): ReadonlyMap<string, number> {
-  const counts = new Map<string, number>();
   const service = view.get('service', serviceId);
-  if (service?.spec.mode.kind !== 'replicated') return counts;
+  if (service?.spec.mode.kind !== 'replicated') return NONE;
   const isUpdating = service.updateStatus !== undefined && service.updateStatus.completedAt === undefined;
-  const tasks = [...view.tasksOfService(serviceId)];
-  if (!tasks.some(holdsPlace) || !(isUpdating || startsFirst(service.spec))) return counts;
+  const tasks = view.tasksOfService(serviceId);
+  if (!tasks.some(holdsPlace) || !(isUpdating || startsFirst(service.spec))) return NONE;
+  const counts = new Map<string, number>();
   const active = tasks.filter(isDesired);
   const renewed = new Set(
     active.filter(({ specVersion }) => specVersion === service.specVersion).map(({ slot }) => slot),

@@ -60,7 +60,8 @@ export function compare(a: Position, b: Position): number {
 }
 
 /** The records in order, and the size of each budget. */
-export class AuditIndex implements DerivedState {
+export class AuditIndex implements DerivedState<'audit'> {
+  readonly tables = ['audit'] as const;
   readonly bytes: Record<AuditBudget, number> = {
     change: 0,
     reveal: 0,
@@ -84,8 +85,7 @@ export class AuditIndex implements DerivedState {
     return this.#sorted;
   }
 
-  changed(change: Change): void {
-    if (change.table !== 'audit') return;
+  changed(change: Change<'audit'>): void {
     const { before, after } = change;
     if (before !== null) this.bytes[before.budget] -= sizeOf(before);
     if (after !== null) this.bytes[after.budget] += sizeOf(after);

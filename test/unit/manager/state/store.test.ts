@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { NodeId, TaskId } from '../../../../src/model/ids.ts';
+import type { NodeId, ServiceId, TaskId } from '../../../../src/model/ids.ts';
 import { taskStateRank } from '../../../../src/model/task-state.ts';
 import type { Action, Batch } from '../../../../src/manager/state/actions.ts';
 import {
@@ -326,3 +326,43 @@ function strip(value: unknown): unknown {
     JSON.stringify(value, (key, inner) => (key === 'meta' || key === 'index' ? undefined : inner)),
   );
 }
+
+describe('store: reading', () => {
+  const task = (id: string): Action => ({
+    kind: 'create',
+    table: 'task',
+    object: aTask(id, 's1', 'running'),
+  });
+
+  it('tells derived data of the tables that it names, or else of all', () => {
+    const store = storeWith(create(aService('s1')));
+    const seen: string[] = [];
+    store.derived(() => ({ tables: ['task'], changed: ({ id }) => void seen.push(`tasks ${id}`) }));
+    store.apply(2, { at: 20, actions: [create(aService('s2')), task('t1')] });
+    store.derived(() => ({ changed: ({ id }) => void seen.push(`all ${id}`) }));
+    store.apply(3, { at: 30, actions: [create(aService('s3')), task('t2')] });
+    store.forgetDerived();
+    store.apply(4, { at: 40, actions: [task('t3')] });
+    assert.deepEqual(seen, ['tasks t1', 'all s3', 'tasks t2', 'all t2']);
+  });
+
+  it("lists a service's current tasks, and leaves an earlier list as it was", () => {
+    const store = storeWith(task('t1'));
+    const read = () => store.tasksOfService('s1' as ServiceId);
+    const lists = [read()];
+    const changes: Action[] = [
+      task('t2'),
+      { kind: 'patch-task', id: 't2' as TaskId, patch: { desiredState: 'shutdown' }, expect: null },
+      { kind: 'delete', table: 'task', id: 't1', expect: null },
+      { kind: 'delete', table: 'task', id: 't2', expect: null },
+    ];
+    for (const action of changes) {
+      store.apply(store.index + 1, { at: 20, actions: [action] });
+      lists.push(read());
+    }
+    assert.deepEqual(
+      lists.map((tasks) => tasks.map(({ id, desiredState }) => `${id} ${desiredState}`).join(', ')),
+      ['t1 running', 't1 running, t2 running', 't1 running, t2 shutdown', 't2 shutdown', ''],
+    );
+  });
+});

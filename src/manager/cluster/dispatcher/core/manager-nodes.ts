@@ -3,15 +3,15 @@ import type { ClusterNode } from '../../../../model/objects.ts';
 import type { Change } from '../../../state/actions.ts';
 import type { DerivedState, StateView } from '../../../state/view.ts';
 
-class ManagerIndex implements DerivedState {
+class ManagerIndex implements DerivedState<'node'> {
+  readonly tables = ['node'] as const;
   readonly nodes = new Map<string, ClusterNode>();
 
   constructor(view: StateView) {
     for (const node of view.all('node')) if (node.manager !== undefined) this.nodes.set(node.id, node);
   }
 
-  changed({ table, id, after }: Change): void {
-    if (table !== 'node') return;
+  changed({ id, after }: Change<'node'>): void {
     if (after?.manager === undefined) this.nodes.delete(id);
     else this.nodes.set(id, after);
   }
