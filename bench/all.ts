@@ -66,7 +66,7 @@ export const benchmarks: ProgramTable = {
     push: ['push', 'deploying by `git push`, beside `up`', 'root, Engine 25+, PostgreSQL, micromamba'],
     regress: [
       'regress/run',
-      'this checkout beside the last release',
+      'this checkout beside releases',
       'root, engine, restic, git history, npm registry',
     ],
     soak: ['soak/run', 'growth of memory and disk over 3,000 deploys', 'root, engine'],

@@ -6,7 +6,6 @@
  * and a container engine, which it starts on a private host. Running containers are counted on the engine
  * every 100 ms, by a label that distinguishes old from new; services have no network. Cleans up after itself.
  */
-import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connectApi } from '../src/http/client.ts';
 import { defaultUpdateConfig } from '../src/model/defaults.ts';
@@ -16,15 +15,13 @@ import { BUSYBOX_IMAGE } from '../test/e2e/lib/images.ts';
 import { canRunEngine, type EngineBed, openEngineBed } from './lib/bed.ts';
 import { memoryOf, msText, print, printHeading, printTable, ratioText, spreadOf } from './lib/results.ts';
 import { createContainers, removeContainers } from './lib/raw-engine.ts';
+import { ROUND_LABEL, TIMEOUT_MS, timeRound } from './lib/rounds.ts';
 import { benchServiceSpec } from './lib/services.ts';
 import { initSwarm, leaveSwarm, removeSwarmService } from './lib/swarm-mode.ts';
 
-const LOOK_EVERY_MS = 100;
-const TIMEOUT_MS = 300_000;
 const PARALLELISM = 5;
 /** Containers at a time with which the engine is fastest on two cores; see replicas.ts. */
 const AT_ONCE = 2;
-const LABEL = 'bench.round';
 
 type Order = 'stop-first' | 'start-first';
 const orders: readonly Order[] = ['stop-first', 'start-first'];
@@ -48,46 +45,18 @@ const steps = (sizes: Sizes): readonly string[] => [
   ...orders.map((order) => `replace ${sizes.rolling} by ${PARALLELISM}, ${order}`),
 ];
 
-/** Running containers of a round, and all others that carry the label. */
-async function count(engine: Engine, round: string): Promise<{ ofRound: number; others: number }> {
-  const filters = encodeURIComponent(JSON.stringify({ label: [LABEL] }));
-  const list = await engine.callJson<{ State: string; Labels: Record<string, string> }[]>({
-    method: 'GET',
-    path: `/containers/json?all=1&filters=${filters}`,
-  });
-  const running = list.filter(({ State, Labels }) => State === 'running' && Labels[LABEL] === round).length;
-  return { ofRound: running, others: list.filter(({ State }) => State === 'running').length - running };
-}
-
-async function timed(
-  engine: Engine,
-  round: string,
-  wanted: number,
-  change: () => Promise<void>,
-): Promise<number> {
-  const startedMs = performance.now();
-  await change();
-  for (;;) {
-    const { ofRound, others } = await count(engine, round);
-    const elapsedMs = performance.now() - startedMs;
-    if (ofRound === wanted && others === 0) return elapsedMs;
-    if (elapsedMs > TIMEOUT_MS) throw new Error(`${ofRound} of ${wanted} after ${TIMEOUT_MS} ms`);
-    await delay(LOOK_EVERY_MS);
-  }
-}
-
 async function measure(engine: Engine, side: Side, sizes: Sizes): Promise<number[]> {
   const { replicas, rolling } = sizes;
   const times = [
-    await timed(engine, 'a', replicas, () => side.apply('many', replicas, 'a', 'stop-first')),
-    await timed(engine, 'a', replicas * 2, () => side.apply('many', replicas * 2, 'a', 'stop-first')),
-    await timed(engine, 'a', 0, () => side.remove('many')),
+    await timeRound(engine, 'a', replicas, () => side.apply('many', replicas, 'a', 'stop-first')),
+    await timeRound(engine, 'a', replicas * 2, () => side.apply('many', replicas * 2, 'a', 'stop-first')),
+    await timeRound(engine, 'a', 0, () => side.remove('many')),
   ];
-  await timed(engine, 'b', rolling, () => side.apply('rolling', rolling, 'b', 'stop-first'));
+  await timeRound(engine, 'b', rolling, () => side.apply('rolling', rolling, 'b', 'stop-first'));
   for (const order of orders) {
-    times.push(await timed(engine, order, rolling, () => side.apply('rolling', rolling, order, order)));
+    times.push(await timeRound(engine, order, rolling, () => side.apply('rolling', rolling, order, order)));
   }
-  await timed(engine, 'none', 0, () => side.remove('rolling'));
+  await timeRound(engine, 'none', 0, () => side.remove('rolling'));
   return times;
 }
 
@@ -126,7 +95,7 @@ async function measureSwarmd(bed: EngineBed, sizes: Sizes, index: number): Promi
   const signal = AbortSignal.timeout(5 * TIMEOUT_MS);
   const specOf = (name: string, replicas: number, round: string, order: Order): ServiceSpec => {
     const spec = benchServiceSpec({ name, image: BUSYBOX_IMAGE, replicas });
-    const container = { ...spec.task.container, labels: { [LABEL]: round } };
+    const container = { ...spec.task.container, labels: { [ROUND_LABEL]: round } };
     const update = { ...defaultUpdateConfig, parallelism: PARALLELISM, order };
     return { ...spec, update, task: { ...spec.task, container } };
   };
@@ -174,7 +143,7 @@ async function measureSwarmMode(engine: Engine, sizes: Sizes): Promise<number[]>
       async apply(name, replicas, round, order) {
         const json = {
           Name: name,
-          TaskTemplate: { ContainerSpec: { Image: BUSYBOX_IMAGE, Labels: { [LABEL]: round } } },
+          TaskTemplate: { ContainerSpec: { Image: BUSYBOX_IMAGE, Labels: { [ROUND_LABEL]: round } } },
           Mode: { Replicated: { Replicas: replicas } },
           UpdateConfig: { Parallelism: PARALLELISM, Order: order },
         };

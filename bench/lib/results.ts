@@ -98,3 +98,9 @@ export function cpuSeconds(pid: number): number {
   // Clock ticks are hundredths of a second on Linux.
   return (Number(fields[11]) + Number(fields[12])) / 100;
 }
+
+/** CPU milliseconds that this process has used since `start`, in user and kernel mode. */
+export function cpuMsSince(start: NodeJS.CpuUsage): number {
+  const { user, system } = process.cpuUsage(start);
+  return (user + system) / 1_000;
+}

@@ -1,8 +1,7 @@
 /** Decides which costs have grown since the release. */
 import type { Figure } from './suite.ts';
 
-/** Runs of the same code differ by less than this on a quiet machine. */
-export const RATIO_MAX = 1.25;
+export const RATIO_MAX = 1.1;
 
 export interface Comparison {
   readonly name: string;

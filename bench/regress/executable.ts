@@ -1,4 +1,5 @@
-/** The executable's idle memory, and the time of `service ls`. The node has no container engine. */
+/** The executable's size, start and idle memory, and the time of `service ls`. The node has no container engine. */
+import { statSync } from 'node:fs';
 import { openPlainBed } from '../lib/bed.ts';
 import { EMPTY_NODE, initReady, measureStart, timeCommands } from '../lib/footprint.ts';
 import { storeIdleServices } from '../lib/services.ts';
@@ -14,7 +15,7 @@ async function measure({ executable }: Subject): Promise<readonly Figure[]> {
   try {
     const daemon = bed.daemon('manager');
     daemon.command = [executable];
-    const { anonymous } = await measureStart(
+    const { readyMs, anonymous } = await measureStart(
       () => initReady(bed, daemon),
       () => daemon.pid,
       IDLE_MS,
@@ -27,6 +28,8 @@ async function measure({ executable }: Subject): Promise<readonly Figure[]> {
     const times = await timeCommands(commands, COMMANDS);
     const medianMs = (name: string): number => times.get(name)?.median ?? Number.NaN;
     return [
+      { name: 'the executable', unit: 'MiB', value: statSync(executable).size / 2 ** 20 },
+      { name: 'from `init` until the node is ready', unit: 'ms', value: readyMs },
       { name: 'service ls', unit: 'times an empty Node', value: medianMs('list') / medianMs('node') },
       { name: "an idle manager's own memory", unit: 'MiB', value: anonymous / 2 ** 20 },
     ];
@@ -35,4 +38,4 @@ async function measure({ executable }: Subject): Promise<readonly Figure[]> {
   }
 }
 
-export const suite: Suite = { missing: () => [], measure };
+export const suite: Suite = { since: '0.1.0', missing: () => [], measure };

@@ -5,6 +5,7 @@ import type { Suite } from './suite.ts';
 const TASKS = 60_000;
 
 export const suite: Suite = {
+  since: '0.2.0',
   missing: () => [],
   async measure({ executable }) {
     const { readMs, writeMs, placedMs } = await measureTakeover([executable], TASKS);

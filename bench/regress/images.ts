@@ -7,6 +7,7 @@ import type { Suite } from './suite.ts';
 const MEGABYTES = 60;
 
 export const suite: Suite = {
+  since: '0.2.0',
   missing: () => missingFor('images', thisMachine),
   async measure({ executable }) {
     const samples = await timeSpread({ executable, ways: ['cluster'], megabytes: MEGABYTES, runs: 3 });

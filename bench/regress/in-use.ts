@@ -6,6 +6,7 @@ import type { Suite } from './suite.ts';
 const ROUNDS = 10;
 
 export const suite: Suite = {
+  since: '0.3.0',
   missing: missingForUsage,
   async measure({ executable }) {
     const { inUse, rested } = await measureUsage(executable, ROUNDS);

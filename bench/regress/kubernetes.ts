@@ -5,6 +5,7 @@ import type { Suite } from './suite.ts';
 const OTHERS = 150;
 
 export const suite: Suite = {
+  since: '0.3.0',
   missing: () => [],
   async measure({ executable }) {
     const costs = await measureWrites([executable], OTHERS, false);

@@ -10,6 +10,7 @@ import type { Suite } from './suite.ts';
 const SIZE = { warmUp: 2_000, writes: 1_500 };
 
 export const suite: Suite = {
+  since: '0.2.0',
   missing: () => [],
   async measure({ tree }) {
     const directory = await mkdtemp(join(tmpdir(), 'swarmd-bench-raft-'));

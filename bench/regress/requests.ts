@@ -6,6 +6,7 @@ const NODES = 100;
 const LOAD: Load = { services: 1_000, replicas: 10, atOnce: 32 };
 
 export const suite: Suite = {
+  since: '0.2.0',
   missing: () => [],
   async measure({ executable }) {
     const managers = await startSwarmd([executable], NODES);

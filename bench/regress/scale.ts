@@ -6,6 +6,7 @@ import type { Suite } from './suite.ts';
 const SETTINGS = { nodes: 300, poolNodes: 100, isShort: true };
 
 export const suite: Suite = {
+  since: '0.2.0',
   missing: () => [],
   async measure({ executable }) {
     const { nodes, tasks, costs } = await runSize({ ...SETTINGS, command: [executable] });

@@ -17,6 +17,7 @@ const REST_MS = 20_000;
 const IDLE_MS = 40_000;
 
 export const suite: Suite = {
+  since: '0.4.0',
   missing: () => [],
   async measure({ executable }) {
     const cluster = Object.assign(new LocalCluster(), { command: [executable] });

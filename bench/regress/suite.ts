@@ -1,4 +1,5 @@
 /** What `npm run bench -- regress` asks of each benchmark that it runs. */
+import type { Release } from '../../test/support/release.ts';
 
 /** A version of swarmd. */
 export interface Subject {
@@ -16,6 +17,8 @@ export interface Figure {
 }
 
 export interface Suite {
+  /** The first release that it can measure. */
+  readonly since: Release;
   /** What this machine lacks to run it. */
   missing(): readonly string[];
   /** Measures once, and leaves no process or file behind. Every subject gives the same figures. */

@@ -6,9 +6,9 @@ const figures = (...values: number[]) => values.map((value) => ({ name: 'time', 
 const verdict = (release: number[], checkout: number[]) =>
   compare(figures(...release), figures(...checkout)).map(({ ratio, isWorse }) => [ratio, isWorse]);
 
-it('reports a cost that has grown by more than a quarter in every run', () => {
-  assert.deepEqual(verdict([4], [5]), [[1.25, false]]);
-  assert.deepEqual(verdict([4], [6]), [[1.5, true]]);
+it('reports a cost that has grown by more than a tenth in every run', () => {
+  assert.deepEqual(verdict([10], [11]), [[1.1, false]]);
+  assert.deepEqual(verdict([8], [9]), [[1.125, true]]);
   assert.deepEqual(verdict([4, 8], [9, 4]), [[1, false]]);
   assert.deepEqual(verdict([0], [0]), [[1, false]]);
   assert.deepEqual(verdict([0], [1]), [[Infinity, true]]);
