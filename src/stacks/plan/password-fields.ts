@@ -5,10 +5,18 @@
 import { Buffer } from 'node:buffer';
 import { isObject } from '../../base/is-object.ts';
 import { SEARCHED_LENGTH_MIN } from '../../model/access/value-search.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import type { FieldChange } from '../../model/stack/api.ts';
 import type { PasswordField, StackDefinition } from '../../model/stack/definition.ts';
 import { PASSWORD_FIELDS_MAX } from '../../model/stack/limits.ts';
-import { changedFields, differences, isCommandField, isCredentialName, textOf } from './fields.ts';
+import {
+  changedFields,
+  differences,
+  isCommandField,
+  isCredentialName,
+  serviceFields,
+  textOf,
+} from './fields.ts';
 
 /** A value of the files after interpolation, and a password in it. */
 export interface FilledPassword {
@@ -92,4 +100,13 @@ export function withoutPasswords(
 ): FieldChange[] {
   const hasPassword = passwordTest(fields, name);
   return changes.map((change) => (hasPassword(change) ? { path: change.path, masked: true } : change));
+}
+
+/** The changed settings of a service, as every diff shows them. `fields` are those of its stack. */
+export function shownServiceFields(
+  before: ServiceSpec,
+  after: ServiceSpec,
+  fields: readonly PasswordField[] | undefined,
+): FieldChange[] {
+  return withoutPasswords(serviceFields(before, after), after.name, fields);
 }

@@ -6,9 +6,13 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ObjectChange, StackTarget } from '../../../model/stack/api.ts';
 import { isLive } from '../../../model/task-state.ts';
-import { payloadFields, serviceFields } from '../../../stacks/plan/fields.ts';
+import { payloadFields } from '../../../stacks/plan/fields.ts';
 import { fileIdsOf, fileKinds, splitVersion, type StackFile } from '../../../stacks/plan/file-versions.ts';
-import { passwordFieldsAfter, withoutPasswords } from '../../../stacks/plan/password-fields.ts';
+import {
+  passwordFieldsAfter,
+  shownServiceFields,
+  withoutPasswords,
+} from '../../../stacks/plan/password-fields.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { unresolveSpec } from '../../../stacks/plan/resolve.ts';
 import { restartedAfter } from '../../planning/dependencies/restarts.ts';
@@ -53,11 +57,7 @@ export function describeChanges(
     const [was, is] = [namedSpec(view, spec), withNamesOf(named.get(name), change.spec)];
     // The plan may keep the stored container although the files have further keys (ignored-keys.ts).
     const { container } = (change.spec.task.container === spec.task.container ? was : is).task;
-    const fields = withoutPasswords(
-      serviceFields(was, { ...is, task: { ...is.task, container } }),
-      name,
-      hidden,
-    );
+    const fields = shownServiceFields(was, { ...is, task: { ...is.task, container } }, hidden);
     const restarts = all?.restarts ?? restartsOf(view, change.existing, nextOf(name));
     const rewritten = taskNames(view, change.existing, (task) => getsNewFiles(view, nextOf(name), task));
     const rewrites = [...new Set(rewritten).difference(new Set(restarts))];

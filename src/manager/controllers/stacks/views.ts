@@ -10,8 +10,7 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import { withPins } from '../../../model/stack/project.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { withheld } from '../../../model/payloads.ts';
-import { serviceFields } from '../../../stacks/plan/fields.ts';
-import { withoutPasswords } from '../../../stacks/plan/password-fields.ts';
+import { shownServiceFields } from '../../../stacks/plan/password-fields.ts';
 import { sourceOf } from '../follow/source-view.ts';
 import type { Outcome } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -82,7 +81,13 @@ export function listStacks(view: StateView): StackView[] {
 }
 
 export function inspectStack(view: StateView, stack: string): StackView {
-  return { ...viewOf(view, stack, findStack(view, stack)), ...manifestsOf(view, stack) };
+  const { passwordFields } = view.get('stack', stack) ?? {};
+  return {
+    ...viewOf(view, stack, findStack(view, stack)),
+    ...manifestsOf(view, stack),
+    // A client that compares specs itself must hide the same settings as the managers.
+    ...compact({ passwordFields }),
+  };
 }
 
 function viewOf(view: StateView, name: string, objects: StackObjects): StackView {
@@ -196,11 +201,7 @@ export function repeatedResult(view: StateView, { objectId: stack, index }: Outc
     before.delete(spec.name);
     if (old === undefined) return change('service', spec.name, 'create');
     if (isSameService(old, spec)) return change('service', spec.name, 'keep');
-    const fields = withoutPasswords(
-      serviceFields(old, spec),
-      spec.name,
-      view.get('stack', stack)?.passwordFields,
-    );
+    const fields = shownServiceFields(old, spec, view.get('stack', stack)?.passwordFields);
     return { ...change('service', spec.name, 'update'), fields };
   });
   const removed = Array.from(before.keys(), (name) => change('service', name, 'remove'));

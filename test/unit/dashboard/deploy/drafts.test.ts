@@ -2,6 +2,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type ErrorCode, SwarmdError } from '../../../../src/base/errors.ts';
+import { LEVEL_0_5 } from '../../../../src/base/feature-level.ts';
+import type { StackChanges } from '../../../../src/model/stack/api.ts';
+import { toDefinition } from '../../../../src/stacks/compose/definition.ts';
 import { readPackage } from '../../../../src/stacks/compose/package/package.ts';
 import { applyOnce, newKey } from '../../../../src/dashboard/browser/pages/deploy/apply.ts';
 import { changesBetween, isVariable } from '../../../../src/dashboard/browser/pages/deploy/changes.ts';
@@ -23,6 +26,7 @@ import {
 } from '../../../../src/dashboard/browser/pages/deploy/package/options.ts';
 import type { StackDefinition } from '../../../../src/model/stack/definition.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
+import { load } from '../../../support/fixtures/stack-files.ts';
 
 const file = (name: string, text: string) => ({ file: name, content: new TextEncoder().encode(text) });
 const throughJson = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
@@ -152,16 +156,37 @@ describe('applying', () => {
       StackDefinition,
       StackDefinition,
     ];
-    const changes = changesBetween(before, after);
+    const changes = changesBetween(before, after, {});
     assert.deepEqual(
       changes.map(({ name, fields }) => [name, fields.map(isVariable)]),
       [['shop_web', [true]]],
     );
     const external = { ...after, networks: [], external: { ...after.external, networks: ['shop_default'] } };
-    assert.deepEqual([changesBetween(after, external), changesBetween(external, after)], [[], []]);
+    assert.deepEqual([changesBetween(after, external, {}), changesBetween(external, after, {})], [[], []]);
     assert.deepEqual(
-      changesBetween(null, after).map(({ action }) => action),
+      changesBetween(null, after, {}).map(({ action }) => action),
       ['create', 'create'],
     );
+  });
+
+  it('hides the same password in the changes of a revision as the managers do', async () => {
+    const cluster = new StackCluster(LEVEL_0_5);
+    const deploy = (TOKEN: string): Promise<StackChanges> => {
+      const text = 'services: {web: {image: web, command: [login, "${TOKEN}"]}}';
+      const plan = load(text, { stack: 'shop', env: { TOKEN } });
+      const definition = { ...toDefinition(plan), passwordFields: plan.passwordFields ?? [] };
+      return cluster.apply({ stack: 'shop', definition, revision: null, prune: false });
+    };
+    const definitionOf = async (revision: number): Promise<StackDefinition> =>
+      (await cluster.call('stack.revision', { stack: 'shop', revision })).definition;
+    await deploy('first-value');
+    const { changes } = await deploy('second-value');
+    const view = await cluster.call('stack.inspect', { stack: 'shop' });
+    const hidden = [{ path: ['task', 'container', 'args'], masked: true }];
+    for (const list of [changes, changesBetween(await definitionOf(1), await definitionOf(2), view)])
+      assert.deepEqual(
+        list.flatMap(({ fields }) => fields),
+        hidden,
+      );
   });
 });

@@ -1,10 +1,14 @@
 /** Compares two revisions of a stack. */
-import type { FieldChange, ObjectChange } from '../../../../model/stack/api.ts';
+import type { FieldChange, ObjectChange, StackView } from '../../../../model/stack/api.ts';
 import type { StackDefinition } from '../../../../model/stack/definition.ts';
-import { serviceFields } from '../../../../stacks/plan/fields.ts';
+import { shownServiceFields } from '../../../../stacks/plan/password-fields.ts';
 
 /** Networks, secrets and configs never change: another content has another name. */
-export function changesBetween(before: StackDefinition | null, after: StackDefinition): ObjectChange[] {
+export function changesBetween(
+  before: StackDefinition | null,
+  after: StackDefinition,
+  { passwordFields }: Pick<StackView, 'passwordFields'>,
+): ObjectChange[] {
   const changes: ObjectChange[] = [];
   for (const kind of ['service', 'network', 'secret', 'config'] as const) {
     const own = (one: StackDefinition | null): Set<string> =>
@@ -19,7 +23,7 @@ export function changesBetween(before: StackDefinition | null, after: StackDefin
   }
   const services = new Map(before?.services.map((spec) => [spec.name, spec]));
   for (const spec of after.services) {
-    const fields = serviceFields(services.get(spec.name) ?? spec, spec);
+    const fields = shownServiceFields(services.get(spec.name) ?? spec, spec, passwordFields);
     if (fields.length > 0) changes.push({ kind: 'service', name: spec.name, action: 'update', fields });
   }
   return changes;

@@ -95,8 +95,12 @@ interface RevisionChangesProps {
 export function RevisionChanges({ stack, from, to }: RevisionChangesProps): JSX.Element {
   const query = useRead(JSON.stringify([stack, from, to]), async (signal) => {
     const read = (revision: number) => call('stack.revision', { stack, revision }, { signal });
-    const [before, after] = await Promise.all([from === 0 ? null : read(from), read(to)]);
-    return changesBetween(before?.definition ?? null, after.definition);
+    const [before, after, view] = await Promise.all([
+      from === 0 ? null : read(from),
+      read(to),
+      call('stack.inspect', { stack }, { signal }),
+    ]);
+    return changesBetween(before?.definition ?? null, after.definition, view);
   });
   return <Loaded query={query}>{(changes) => <ChangeList changes={changes} />}</Loaded>;
 }

@@ -3,9 +3,11 @@ import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { ServiceView } from '../../../../model/api.ts';
 import { keepScaledReplicas } from '../../../../model/autoscale.ts';
+import { STACK_LABEL } from '../../../../model/meta.ts';
+import type { StackView } from '../../../../model/stack/api.ts';
 import { defaultAmong } from '../../../../model/volumes/policy.ts';
 import { keepRetention } from '../../../../model/volumes/retention.ts';
-import { serviceFields } from '../../../../stacks/plan/fields.ts';
+import { shownServiceFields } from '../../../../stacks/plan/password-fields.ts';
 import { usePlan } from '../../api/actions.ts';
 import { useQuery } from '../../api/query.ts';
 import { href, useParameter } from '../../app/location.ts';
@@ -128,10 +130,15 @@ function RollbackChanges({
 }): JSX.Element {
   const targets = useQuery('backup-target.list', previousSpec.volumePolicies ? {} : null).data ?? [];
   const restored = keepRetention(keepScaledReplicas(previousSpec, spec), [spec], defaultAmong(targets));
-  const fields = serviceFields(spec, restored);
-  return (
-    <ChangeList
-      changes={fields.length === 0 ? [] : [{ kind: 'service', name: spec.name, action: 'update', fields }]}
-    />
-  );
+  const stack = spec.labels[STACK_LABEL];
+  const query = useQuery('stack.inspect', stack === undefined ? null : { stack });
+  const list = ({ passwordFields }: Pick<StackView, 'passwordFields'>): JSX.Element => {
+    const fields = shownServiceFields(spec, restored, passwordFields);
+    return (
+      <ChangeList
+        changes={fields.length === 0 ? [] : [{ kind: 'service', name: spec.name, action: 'update', fields }]}
+      />
+    );
+  };
+  return stack === undefined ? list({}) : <Loaded query={query}>{list}</Loaded>;
 }
