@@ -5,11 +5,13 @@
  * - An unreachable node produces one notice; the others continue.
  * - With `follow`, later tasks are followed too, and a node that reconnects is resumed without losing or repeating
  *   lines.
+ * - A service's name also stands for a later service of that name, but its id does not.
  * - Tasks that have had the same container have one log, which is read through the latest of them.
  */
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
 import { FanIn } from '../../../base/fan-in.ts';
+import { type Caller, OWN_CALLER } from '../../../model/access/caller.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../model/api.ts';
 import type { NodeId, TaskId } from '../../../model/ids.ts';
 import { mayHaveLogs, revisionOf } from '../../../model/logs/search.ts';
@@ -19,6 +21,7 @@ import { byCreation } from '../../../model/slots/slot.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { containerIdOf } from '../../../model/slots/kept-container.ts';
 import type { RpcConnection, RpcStream } from '../../../rpc/types.ts';
+import { CallerScope } from '../../access/caller-scope.ts';
 import type { ChangeListener } from '../../state/state-machine.ts';
 import type { StateView } from '../../state/view.ts';
 import { hostnameOf } from '../../state/hostname.ts';
@@ -36,14 +39,15 @@ export interface LogSources {
 /** Interval between attempts to resume a disconnected node. */
 export const NODE_RETRY_MS = 1_000;
 
-/** Streams batches until all tasks are read (with `follow`, indefinitely) or `signal` aborts. */
+/** Streams batches until all tasks are read (with `follow`, indefinitely) or `signal` aborts. Throws unless `ref` is in scope. */
 export async function* serviceLogs(
   sources: LogSources,
   params: ServiceLogsParams,
   signal: AbortSignal,
+  caller: Caller = OWN_CALLER,
 ): AsyncGenerator<ServiceLogBatch> {
   const { view } = sources;
-  const selects = withContainer(view, selectTasks(view, params.ref), params);
+  const selects = withContainer(view, selectTasks(new CallerScope(caller, view), params.ref), params);
   const stop = new AbortController();
   const batches = new FanIn<ServiceLogBatch>();
   const onAbort = (): void => {
@@ -113,10 +117,16 @@ function withContainer(
 }
 
 /** Selects the tasks of a service, those that it selects, or one task. */
-function selectTasks(view: StateView, ref: string): (task: Task) => boolean {
-  const source = findLogSource(view, ref);
+function selectTasks(scope: CallerScope, ref: string): (task: Task) => boolean {
+  const source = scope.find('service or task', ref, findLogSource);
   if ('serviceId' in source) return (task) => task.id === source.id;
-  return (task) => task.serviceId === source.id || selectsTask(source.spec, task);
+  const isOfName = (task: Task): boolean =>
+    source.spec.name === ref && task.serviceAnnotations.name === ref && scope.ownsTask(task);
+  const former = new Set([...scope.view.all('task')].filter(isOfName).map(({ id }) => id));
+  return (task) =>
+    task.serviceId === source.id ||
+    selectsTask(source.spec, task) ||
+    (isOfName(task) && !former.has(task.id));
 }
 
 interface OpenTask {

@@ -252,10 +252,7 @@ export class TaskAccess {
     };
     const either = AbortSignal.any([signal, ended]);
     if (params.kept === true) yield* searchLogs(sources, params, caller, either);
-    else {
-      const ref = logSourceId({ caller, view: sources.view }, params.ref);
-      yield* serviceLogs(sources, { ...params, ref }, either);
-    }
+    else yield* serviceLogs(sources, params, either, caller);
     if (ended.aborted && !signal.aborted)
       throw new SwarmdError('UNAVAILABLE', 'the leader changed while logs were being read; try again');
   }

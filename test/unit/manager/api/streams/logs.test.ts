@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { STACK_LABEL } from '../../../../../src/model/meta.ts';
+import type { Annotations } from '../../../../../src/model/spec.ts';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 import { SwarmdError } from '../../../../../src/base/errors.ts';
 import { NODE_RETRY_MS, serviceLogs } from '../../../../../src/manager/api/streams/logs.ts';
@@ -11,7 +13,7 @@ import { aCluster, aNode, aService, aServiceSpec, aTask } from '../../../../supp
 import { aConnection, FakeStream, MemoryLog, peerOf } from '../../../../support/fixtures/manager.ts';
 import { waitFor } from '../../../../support/wait.ts';
 import { TaskAccess } from '../../../../../src/manager/api/streams/task-access.ts';
-import { LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
+import { type Caller, LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
 
 const quick = { timeoutMs: 30_000, everyMs: 1 };
 
@@ -253,6 +255,46 @@ describe('service logs', () => {
     await all;
     assert.deepEqual(batches.flatMap(textsOf), ['one', 'two'], 'no notice about the abort');
     assert.equal(it.listeners.size, 0);
+  });
+
+  it('follows a name to the next service that has it, if the caller may read that, but not an id', async () => {
+    const team: Caller = { ...LOCAL_ADMIN, role: 'viewer', stacks: ['shop'] };
+    for (const [ref, caller, expected] of [
+      ['api', LOCAL_ADMIN, ['first', 'neighbour', 'second', 'last']],
+      ['api', team, ['first', 'second', 'last']],
+      ['first', team, ['first', 'last']],
+    ] as const) {
+      const it = setUp();
+      const addTask = (id: string, serviceId: string, { name, labels }: Annotations): void => {
+        const object = aTask(id, serviceId, 'running', {
+          nodeId: 'n1' as NodeId,
+          serviceAnnotations: { name, labels },
+        });
+        it.log.apply([{ kind: 'create', table: 'task', object }]);
+      };
+      let present: string | null = null;
+      const replace = (id: string, stack: string): Annotations => {
+        const spec = aServiceSpec('api', { labels: { [STACK_LABEL]: stack } });
+        if (present !== null) it.log.apply([{ kind: 'delete', table: 'service', id: present, expect: null }]);
+        it.log.apply([{ kind: 'create', table: 'service', object: aService(id, { spec }) }]);
+        present = id;
+        addTask(`${id}.task`, id, spec);
+        return spec;
+      };
+      replace('earlier', 'shop');
+      const spec = replace('first', 'shop');
+      const params = { ref, follow: true, tail: null, sinceMs: null };
+      const all = it.collect(serviceLogs(it.sources, params, it.abort.signal, caller));
+      const stream = await it.stream('n1');
+      replace('neighbour', 'blog');
+      replace('second', 'shop');
+      addTask('last.task', 'first', spec);
+      const asked = (): string[] => wishes(stream).map(({ taskId }) => taskId.replace('.task', ''));
+      await waitFor('the last task', () => asked().includes('last'), quick);
+      assert.deepEqual(asked(), expected);
+      it.abort.abort();
+      await all;
+    }
   });
 
   it('a reader that leaves ends the sources', async () => {
