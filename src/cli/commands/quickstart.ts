@@ -154,10 +154,11 @@ async function waitAndShow(
   dataDir: string,
 ): Promise<number> {
   const services = await api.call('service.list', { stack: STACK });
-  for (const { id, spec } of services) {
+  for (const service of services) {
+    const { spec } = service;
     printLine(cli, `Waiting for ${spec.name} …`);
     const wait = { quiet: false, watchMaxMs: 0, timeoutMs: READY_MS };
-    const outcome = await waitForService(cli, api, id, wait);
+    const outcome = await waitForService(cli, api, service, wait);
     if (outcome.kind !== 'converged') return reportOutcome(cli, outcome, true, spec.name);
   }
   // List again: the managers allocate dynamic ports shortly after a service is created.

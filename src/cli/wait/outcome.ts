@@ -30,6 +30,10 @@ export function superseded(name: string): WaitOutcome {
   return { kind: 'superseded', message: supersededText(`service ${name}`) };
 }
 
+export function removed(name: string): WaitOutcome {
+  return { kind: 'superseded', message: `service ${name} was removed meanwhile` };
+}
+
 /** @param strict whether an automatic rollback counts as failure. */
 function exitCodeOf(outcome: WaitOutcome, strict: boolean): number {
   switch (outcome.kind) {

@@ -3,6 +3,7 @@
  * model/status/rollout-verdict.ts says whether a rollout is done; this file decides when the command stops looking.
  */
 import { sleep } from '../../base/clock.ts';
+import { hasCode } from '../../base/errors.ts';
 import type { ServiceView } from '../../model/api.ts';
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import { portProblem } from '../../model/status/port-wait.ts';
@@ -24,7 +25,7 @@ import { printLine } from '../output/format.ts';
 import { ProgressScreen } from '../output/progress-screen.ts';
 import { type Problem, progressView, type ProgressView } from '../output/progress.ts';
 import { FailureOutput } from './failure-output.ts';
-import { superseded, type WaitOutcome } from './outcome.ts';
+import { removed, superseded, type WaitOutcome } from './outcome.ts';
 import { OwnChange } from './own-change.ts';
 import { pollDelayMs } from './poll.ts';
 import { ProgressDeadline } from './progress-deadline.ts';
@@ -108,15 +109,19 @@ function withoutKnownUpdate(service: ServiceView, { before, isRollback }: WaitOp
   return isOver && (isOld || isRequested) ? rest : service;
 }
 
-/** Prints progress until the service `ref` converges, fails or times out. */
+/** Prints progress until the service converges, fails or times out. Only a name also stands for a later service. */
 export async function waitForService(
   cli: CliEnv,
   api: ApiConnection,
-  ref: string,
+  service: Service | string,
   options: WaitOptions,
 ): Promise<WaitOutcome> {
   const { output = new FailureOutput(cli, api) } = options;
-  const outcome = await pollUntilOutcome(cli, api, ref, { ...options, output });
+  const [ref, name] = typeof service === 'string' ? [service, service] : [service.id, service.spec.name];
+  const outcome = await pollUntilOutcome(cli, api, ref, { ...options, output }).catch((error: unknown) => {
+    if (hasCode(error, 'NOT_FOUND')) return removed(name);
+    throw error;
+  });
   switch (outcome.kind) {
     case 'converged':
     case 'interrupted':

@@ -1,5 +1,4 @@
 /** Waits for several services at once, with one line of progress for each. */
-import { SwarmdError } from '../../base/errors.ts';
 import { formatDuration } from '../../model/quantities.ts';
 import { conditionsOf, waitingFor } from '../../model/status/conditions.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
@@ -36,26 +35,18 @@ export async function waitForServices(
         converged = convergedText(result);
         if (!options.quiet) progress.update(ref, wait ?? pendingText(result), wait !== undefined);
       };
-      try {
-        const outcome = await waitForService(cli, api, ref, {
-          ...options,
-          quiet: true,
-          onPoll,
-          givenUp,
-        });
-        if (outcome.kind !== 'converged' && outcome.kind !== 'interrupted') givenUp.add(ref);
-        if (!options.quiet) progress.finish(ref, outcomeText(outcome, converged));
-        const isNameless =
-          outcome.kind === 'rolled-back' || outcome.kind === 'paused' || outcome.kind === 'rollback-paused';
-        const named = isNameless ? { ...outcome, message: `service ${ref}: ${outcome.message}` } : outcome;
-        return { ref, outcome: named };
-      } catch (error) {
-        if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') throw error;
-        return {
-          ref,
-          outcome: { kind: 'superseded', message: `service ${ref} was removed meanwhile` } as const,
-        };
-      }
+      const outcome = await waitForService(cli, api, ref, {
+        ...options,
+        quiet: true,
+        onPoll,
+        givenUp,
+      });
+      if (outcome.kind !== 'converged' && outcome.kind !== 'interrupted') givenUp.add(ref);
+      if (!options.quiet) progress.finish(ref, outcomeText(outcome, converged));
+      const isNameless =
+        outcome.kind === 'rolled-back' || outcome.kind === 'paused' || outcome.kind === 'rollback-paused';
+      const named = isNameless ? { ...outcome, message: `service ${ref}: ${outcome.message}` } : outcome;
+      return { ref, outcome: named };
     }),
   );
 }

@@ -75,7 +75,7 @@ function update(edit: Edit): Command {
     await cluster.update('shop_w', edit);
     const own = afterChange(before, cluster.service('shop_w'));
     const wait = { quiet: true, watchMaxMs: Infinity, timeoutMs: null, ...own };
-    return reportOutcome(cli, await waitForService(cli, api, before.id, wait), false, 'shop_w');
+    return reportOutcome(cli, await waitForService(cli, api, before, wait), false, 'shop_w');
   };
 }
 
@@ -106,6 +106,15 @@ for (const [name, [command, other]] of Object.entries(SUPERSEDED))
     assert.match(printed, /Error: superseded/);
     assert.equal(exitCode, 1);
   });
+
+test('a wait names the service that was removed and created again meanwhile', async () => {
+  const { exitCode, printed } = await race(update(withImage('stuck')), async (cluster) => {
+    await cluster.call('service.remove', { ref: 'shop_w' });
+    await cluster.run(1);
+    await cluster.apply(files('b'));
+  });
+  assert.deepEqual([exitCode, printed], [1, 'Error: service shop_w was removed meanwhile\n']);
+});
 
 const UNHARMED: Record<string, readonly [Command, Act?]> = {
   'the same deployment': [deploy(files('b')), (cluster) => cluster.apply(files('b'))],

@@ -92,8 +92,9 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
       isRun,
       ...afterChange(undefined, service),
     };
-    const outcome = flags.bool('detach') === true ? null : await waitForService(cli, api, service.id, wait);
-    if (flags.has('route')) await reportRoutes(cli, api, { service: service.id }, quiet);
+    const outcome = flags.bool('detach') === true ? null : await waitForService(cli, api, service, wait);
+    if (flags.has('route') && outcome?.kind !== 'superseded')
+      await reportRoutes(cli, api, { service: service.id }, quiet);
     return outcome === null ? 0 : reportOutcome(cli, outcome, strict, service.spec.name);
   });
 }

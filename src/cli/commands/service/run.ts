@@ -33,7 +33,7 @@ export function registerServiceRun(parent: SwarmdCommand, run: Run): void {
         own.isSuperseded(now) ||
         (now.jobIteration !== started.jobIteration && now.scheduleStatus?.lastRun?.dueAt === undefined);
       const wait = { quiet, watchMaxMs: 0, timeoutMs, isRun: true, isSuperseded };
-      const outcome = await waitForService(cli, api, id, wait);
+      const outcome = await waitForService(cli, api, started, wait);
       return reportOutcome(cli, outcome, false, ref);
     });
   });

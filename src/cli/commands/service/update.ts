@@ -124,7 +124,7 @@ async function waitUnlessDetached(
   const isRun = flags.bool('force') === true;
   const quiet = flags.bool('quiet') === true;
   const wait = { quiet, watchMaxMs: Infinity, timeoutMs, isRun, ...afterChange(before, written) };
-  const outcome = await waitForService(cli, api, written.id, wait);
+  const outcome = await waitForService(cli, api, written, wait);
   return reportOutcome(cli, outcome, strict, ref);
 }
 
@@ -154,7 +154,7 @@ async function rollback(cli: CliEnv, command: SwarmdCommand, ref: string): Promi
     const quiet = flags.bool('quiet') === true;
     const { isSuperseded } = afterChange(service, written);
     const wait = { quiet, watchMaxMs: Infinity, timeoutMs, isRollback: true, isSuperseded };
-    const outcome = flags.bool('detach') === true ? null : await waitForService(cli, api, service.id, wait);
+    const outcome = flags.bool('detach') === true ? null : await waitForService(cli, api, service, wait);
     const { name, labels, task } = service.spec;
     const stack = labels[STACK_LABEL];
     if (stack !== undefined && sharedBundles(task).size > 0)
@@ -246,7 +246,7 @@ async function scale(cli: CliEnv, command: SwarmdCommand, args: readonly string[
     if (detach === true || dryRun === true) return exitCode;
     for (const { before, written } of scaled) {
       const wait = { quiet, watchMaxMs: Infinity, timeoutMs, ...afterChange(before, written) };
-      const outcome = await waitForService(cli, api, written.id, wait);
+      const outcome = await waitForService(cli, api, written, wait);
       exitCode = Math.max(exitCode, reportOutcome(cli, outcome, false, written.spec.name));
       if (outcome.kind === 'interrupted') break;
     }
