@@ -1,4 +1,7 @@
 /** Formats what a deployment changes: as the lines of `stack deploy`, and as a diff in the terms of a compose file. */
+import { deepEqual } from '../base/deep-equal.ts';
+import type { FileReference } from '../model/container-spec.ts';
+import type { SecretId } from '../model/ids.ts';
 import { naturalCompare } from './format.ts';
 import { routeText } from '../stacks/compose/export/routes.ts';
 import { composeKeyAt, keyOf } from '../stacks/compose/field-names.ts';
@@ -138,6 +141,40 @@ const ITEM_TEXTS: Readonly<Record<string, (item: never) => string>> = {
   configs: ({ name }: { readonly name: string }) => name,
 };
 
+function itemTextOf(field: string): ((item: never) => string) | undefined {
+  return Object.hasOwn(ITEM_TEXTS, field) ? ITEM_TEXTS[field] : undefined;
+}
+
+/** The members of a list's item, by their compose keys where those differ. */
+function itemDetails(field: string, item: object): Map<string, unknown> {
+  if (field !== 'secrets' && field !== 'configs')
+    return new Map(Object.entries(item).map(([key, value]) => [snakeCase(key), value]));
+  const { file, variable, directory, onChange, ...rest } = item as FileReference<SecretId>;
+  const { name, mode, ...owner } = file;
+  return new Map(
+    Object.entries({
+      [variable === true ? 'x-variable' : 'target']: name,
+      ...owner,
+      mode: `0${mode.toString(8)}`,
+      'x-directory': directory,
+      'x-on-change': onChange,
+      ...rest,
+    }),
+  );
+}
+
+/** A list whose items have the same short forms as those of `other`, with the details in which they differ. */
+function detailedText(field: string, items: readonly object[], other: readonly object[]): string {
+  const texts = items.map((item, at) => {
+    const others = itemDetails(field, other[at] ?? item);
+    const details = [...itemDetails(field, item)]
+      .filter(([key, value]) => value !== undefined && !deepEqual(value, others.get(key)))
+      .map(([key, value]) => `${key}: ${valueText([key], value, false)}`);
+    return `${itemTextOf(field)?.(item as never)}${details.length === 0 ? '' : ` (${details.join(', ')})`}`;
+  });
+  return `[${texts.join(', ')}]`;
+}
+
 function valueText(path: readonly string[], value: unknown, isShort: boolean): string {
   const field = path.at(-1) ?? '';
   if (value === undefined) return '(not set)';
@@ -152,7 +189,7 @@ function valueText(path: readonly string[], value: unknown, isShort: boolean): s
     if (isShort && field.endsWith('Bytes') && value > 0) return formatBytes(value);
     if (field === 'nanoCpus') return String(value / 1e9);
   }
-  const itemText = Object.hasOwn(ITEM_TEXTS, field) ? ITEM_TEXTS[field] : undefined;
+  const itemText = itemTextOf(field);
   if (isShort && itemText !== undefined && Array.isArray(value))
     return `[${value.map((item) => itemText(item as never)).join(', ')}]`;
   return JSON.stringify(value);
@@ -162,8 +199,12 @@ function valueText(path: readonly string[], value: unknown, isShort: boolean): s
 export function fieldValues({ path, old, new: next }: FieldChange): string[] {
   const texts = (isShort: boolean): string[] => [old, next].map((value) => valueText(path, value, isShort));
   const short = texts(true);
-  // The short form omits details, which may be all that changed.
-  return short[0] === short[1] ? texts(false) : short;
+  if (short[0] !== short[1]) return short;
+  // The short form omits details, which are all that changed.
+  const field = path.at(-1) ?? '';
+  if (itemTextOf(field) === undefined || !Array.isArray(old) || !Array.isArray(next)) return texts(false);
+  const [was, is] = [old as object[], next as object[]];
+  return [detailedText(field, was, is), detailedText(field, is, was)];
 }
 
 function fieldText(field: FieldChange): string {

@@ -2,10 +2,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
+import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import { withoutInternalLabels } from '../../../../src/presentation/diff-entries.ts';
-import { composePath } from '../../../../src/presentation/stack-changes.ts';
+import { composePath, fieldLines } from '../../../../src/presentation/stack-changes.ts';
+import { serviceFields } from '../../../../src/stacks/plan/fields.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
+import { load } from '../../../support/fixtures/stack-files.ts';
 
 const FIRST = `
 services:
@@ -322,4 +325,31 @@ test('a diff leaves out the labels that no file has', () => {
   const fields = labels.map((label) => ({ path: ['labels', label], new: 'x' }));
   const shown = withoutInternalLabels({ kind: 'service', name: 'web', action: 'update', fields });
   assert.deepEqual(shown.fields, fields.slice(0, 1));
+});
+
+test('a diff shows the details that are all that changed in an item of a list', () => {
+  const serviceOf = (settings: string): ServiceSpec => {
+    const declared = 'secrets: {a: {content: x}, b: {content: y}}\nnetworks: {n: {}}';
+    return load(`services: {web: {image: web, ${settings}}}\n${declared}`, { stack: 's' }).services[0]!;
+  };
+  for (const [before, after, line] of [
+    [
+      'secrets: [a, b]',
+      'secrets: [{source: a, x-variable: KEY}, b]',
+      'secrets: [s_a (target: a), s_b] -> [s_a (x-variable: KEY), s_b]',
+    ],
+    [
+      'secrets: [a]',
+      'secrets: [{source: a, mode: 0o400}]',
+      'secrets: [s_a (mode: 0444)] -> [s_a (mode: 0400)]',
+    ],
+    [
+      'networks: [n]',
+      'networks: {n: {aliases: [www]}}',
+      'networks: [s_n (aliases: ["web"])] -> [s_n (aliases: ["www","web"])]',
+    ],
+  ] as const) {
+    const fields = serviceFields(serviceOf(before), serviceOf(after));
+    assert.deepEqual(fieldLines({ kind: 'service', fields }), [line]);
+  }
 });
