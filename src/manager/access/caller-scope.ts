@@ -37,11 +37,14 @@ export class CallerScope {
   readonly view: StateView;
   /** Whether the caller gets environment values and the payloads of configs. */
   readonly seesValues: boolean;
+  readonly #isPast: boolean;
   #used: ReadonlySet<string> | null = null;
   #granted: readonly string[] | null = null;
   #messages: StoredMessages | null = null;
 
-  constructor(caller: Caller, view: StateView) {
+  /** @param isPast whether the caller's stacks are those that it had at the time of a past state. */
+  constructor(caller: Caller, view: StateView, isPast = false) {
+    this.#isPast = isPast;
     this.caller = caller;
     this.view = view;
     this.seesValues = includesRole(caller.role, 'deployer');
@@ -147,9 +150,11 @@ export class CallerScope {
 
   denial(kind: string, ref: string): SwarmdError {
     const { name, role, stacks } = this.caller;
+    const access =
+      stacks?.length === 0 ? 'access to no stack' : `access only to the stacks ${stacks?.join(', ')}`;
     return new SwarmdError(
       'PERMISSION_DENIED',
-      `${name} (${role}) may not reach ${kind} ${ref.slice(0, 200)}: it has access only to the stacks ${stacks?.join(', ')}`,
+      `${name} (${role}) may not reach ${kind} ${ref.slice(0, 200)}: ${this.#isPast ? 'at that time it had' : 'it has'} ${access}`,
       { details: { kind, ref: ref.slice(0, 200) } },
     );
   }

@@ -2,7 +2,7 @@
  * Records since when access has been held, and finds that for a caller (ADR 186).
  *
  * Invariant: new access reaches back to the oldest service of each stack that is deployed, and no further. So it covers
- * no log of a team that had the name before.
+ * no log, event, audit record or past state of a team that had the name before.
  */
 import { type Authority, type Caller, isInScope } from '../../model/access/caller.ts';
 import { authorityOfGroups, type OidcProvider, type OidcSettings } from '../../model/access/oidc.ts';
@@ -75,4 +75,23 @@ export function callerTenures(view: StateView, caller: Caller): readonly Tenure[
   return [...view.all('provider')].flatMap((provider) =>
     groups.flatMap((group) => tenuresOf(groupOf(provider, group))),
   );
+}
+
+/** Tests whether the caller has a stack, and already had it at a time. `view` is the present state. */
+export function tenureTest(
+  view: StateView,
+  caller: Caller,
+): (stack: string | undefined, atMs: number) => boolean {
+  const tenures = callerTenures(view, caller);
+  if (tenures === null) return () => true;
+  return (stack = '', atMs) => isInScope(caller, stack) && heldSince(tenures, stack) <= atMs;
+}
+
+/** The caller with only those of its stacks that it already had at a time. `view` is the present state. */
+export function callerAt(view: StateView, caller: Caller, atMs: number): Caller {
+  const tenures = callerTenures(view, caller);
+  if (tenures === null) return caller;
+  const hadStack = tenureTest(view, caller);
+  const patterns = new Set([...(caller.stacks ?? []), ...tenures.map(({ pattern }) => pattern)]);
+  return { ...caller, stacks: [...patterns].filter((pattern) => hadStack(pattern, atMs)) };
 }

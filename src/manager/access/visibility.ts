@@ -99,11 +99,12 @@ export function reachableTask({ caller, view }: CallContext, ref: string): Task 
 interface CallContext {
   readonly caller: Caller;
   readonly view: StateView;
+  readonly isPast?: true;
 }
 
 /** Runs a method under its rule. Its errors name no neighbour, unless the caller did. */
 export async function runVisibly(
-  { caller, view }: CallContext,
+  { caller, view, isPast }: CallContext,
   visibility: Visibility<unknown, unknown>,
   params: unknown,
   run: (params: unknown) => unknown,
@@ -116,7 +117,7 @@ export async function runVisibly(
     );
   }
   const rule = typeof visibility === 'string' ? {} : visibility;
-  const checked = rule.params?.(new CallerScope(caller, view), params) ?? params;
+  const checked = rule.params?.(new CallerScope(caller, view, isPast), params) ?? params;
   let result: unknown;
   try {
     result = await run(checked);

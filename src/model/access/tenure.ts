@@ -1,4 +1,4 @@
-/** Since when a token, certificate, trust rule or group has had its stacks. Kept logs from before are not its own (ADR 186). */
+/** Since when a token, certificate, trust rule or group has had its stacks. Their logs and history from before are not its own (ADR 186). */
 import { matchesPattern } from './caller.ts';
 
 /** The stacks of `pattern` are held since `at`, by the leader's clock. */

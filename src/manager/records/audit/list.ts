@@ -17,6 +17,7 @@ import {
   type StoredAuditRecord,
 } from '../../../model/audit/record.ts';
 import type { TableName } from '../../../model/objects.ts';
+import { tenureTest } from '../../access/tenures.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { StateView } from '../../state/view.ts';
 import { auditIndexOf, compare, cursorOf, parseCursor, type Position, unpack } from './records.ts';
@@ -77,6 +78,7 @@ function pageOf(context: ApiContext, query: AuditQuery, after: Position | null):
   const passedMs = earliestMs(timesOf(context));
   const expiredMs = passedMs - retentionOf(view).maxAgeMs;
   const expiredEnd = expiryEnd(view, passedMs);
+  const hadStack = tenureTest(view, caller);
   const step = newestFirst ? -1 : 1;
   let at = newestFirst
     ? binarySearch(all, (one) => after !== null && compare(one, after) >= 0) - 1
@@ -90,7 +92,8 @@ function pageOf(context: ApiContext, query: AuditQuery, after: Position | null):
     if (at < expiredEnd && stored.meta.createdAt < expiredMs) continue;
     scanned += stored.packed.length;
     const record = unpack(stored);
-    if (mayRead(caller, record) && matches(record, query)) records.push(record);
+    const isReadable = mayRead(caller, record) && hadStack(record.stack, stored.meta.createdAt);
+    if (isReadable && matches(record, query)) records.push(record);
   }
   return { records, cursor: cursorOf(last), more: all[at] !== undefined, end: cursorOf(all.at(-1) ?? START) };
 }

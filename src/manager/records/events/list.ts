@@ -10,6 +10,7 @@ import {
   type TimeRange,
 } from '../../../model/history/event-api.ts';
 import { eventFor, eventKinds, type HistoryEvent } from '../../../model/history/event.ts';
+import { tenureTest } from '../../access/tenures.ts';
 import type { NodeApiContext } from '../../calls/context.ts';
 import type { EventLog, HistoryGap } from '../history/event-log.ts';
 import { isVisible, matchesFilter } from './core/filter.ts';
@@ -22,6 +23,12 @@ export interface EventContext extends Pick<NodeApiContext, 'caller' | 'view' | '
 export function logOf({ events }: EventContext): EventLog {
   if (events !== undefined) return events;
   throw failedPrecondition('this manager keeps no history; see its log, or use another manager');
+}
+
+/** Tests whether the caller gets an event. Those of a stack from before the caller had it may be another team's. */
+export function readableEvents({ view, caller }: EventContext): (event: HistoryEvent) => boolean {
+  const hadStack = tenureTest(view, caller);
+  return (event) => isVisible(caller, event) && (event.kind === 'node' || hadStack(event.stack, event.atMs));
 }
 
 export function checkRange({ sinceMs = -Infinity, untilMs = Infinity }: TimeRange): void {
@@ -57,8 +64,8 @@ export async function listEvents(
   check(params);
   const log = logOf(context);
   const { sinceMs, untilMs = Infinity, limit = EVENT_PAGE_MAX, waitMs = 0, before, newest } = params;
-  const matches = (event: HistoryEvent): boolean =>
-    isVisible(context.caller, event) && matchesFilter(params, event);
+  const mayRead = readableEvents(context);
+  const matches = (event: HistoryEvent): boolean => mayRead(event) && matchesFilter(params, event);
   const startedMs = context.nowMs();
   let after = params.after === LATEST ? log.head() : params.after;
   const gaps = new Map<number, HistoryGap>();

@@ -10,7 +10,7 @@ import { stackOf } from './core/entry.ts';
 import { ID_PREFIX_MIN, isVisible } from './core/filter.ts';
 import { hostnameOf } from './core/nodes.ts';
 import { Story } from './core/story.ts';
-import { checkRange, type EventContext, logOf } from './list.ts';
+import { checkRange, type EventContext, logOf, readableEvents } from './list.ts';
 
 /** Events in memory at a time. */
 const PAGE_EVENTS = 5_000;
@@ -33,7 +33,7 @@ export async function timelineOf(
   const found = await resolve(context, ref, range, signal);
   const [{ kind, name }] = found;
   const ids = found.map(({ id }) => id);
-  const matches = (event: HistoryEvent): boolean => isVisible(context.caller, event);
+  const matches = readableEvents(context);
   const scope = new CallerScope(context.caller, context.view);
   const story = new Story();
   const gaps = new Map<number, Coverage['gaps'][number]>();
@@ -75,10 +75,11 @@ async function removed(
   const candidateOf = ({ kind, objectId: id, name }: HistoryEvent): Candidate => {
     return { kind: kind === 'node' ? kind : 'service', id, name, exists: false };
   };
+  const mayRead = readableEvents(context);
   const matches = (event: HistoryEvent): boolean =>
     event.action === 'removed' &&
     (event.kind === 'service' || event.kind === 'node') &&
-    isVisible(context.caller, event) &&
+    mayRead(event) &&
     test(candidateOf(event));
   const { events } = await logOf(context).read(
     { ...where, matches, limit: NAMESAKES_MAX, newest: true },

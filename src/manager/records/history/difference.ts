@@ -4,8 +4,8 @@ import type { ChangedObject, ChangedTasks, ClusterDifference } from '../../../mo
 import { type ClusterNode, STACK_LABEL, type Tables, type Task } from '../../../model/objects.ts';
 import type { FieldChange } from '../../../model/stack/api.ts';
 import { hasFailed, keepsRunning } from '../../../model/task-state.ts';
-import { changedFields, serviceFields } from '../../../stacks/plan/fields.ts';
-import { withoutPasswords } from '../../../stacks/plan/password-fields.ts';
+import { changedFields } from '../../../stacks/plan/fields.ts';
+import { shownServiceFields } from '../../../stacks/plan/password-fields.ts';
 import { namedSpec } from '../stacks/snapshot.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -19,6 +19,8 @@ export interface Selection {
   readonly hasValues: boolean;
   /** `stack` is undefined for the objects outside stacks. */
   hasStack(stack: string | undefined): boolean;
+  /** Whether it has the stack's objects that only the first state has. They may have been another team's. */
+  hasRemovals(stack: string | undefined): boolean;
 }
 
 function nodeSettings({ spec, status, description }: ClusterNode): object {
@@ -54,13 +56,11 @@ function fieldsOf(kind: Kind, id: string, views: readonly StateView[], isMasked:
   const unsaid = { dockerEcho: undefined, data: undefined };
   if (kind === 'service') {
     const specs = both(kind, ({ spec }, view) => namedSpec(view, isMasked ? maskServiceSpec(spec) : spec));
-    const { name, labels } = specs[1];
+    const { labels } = specs[1];
     const hidden = views.flatMap(
       (view) => view.get('stack', labels[STACK_LABEL] ?? '')?.passwordFields ?? [],
     );
-    return withoutPasswords(serviceFields(...specs), name, hidden).filter(
-      ({ path }) => path[0] !== 'dockerEcho',
-    );
+    return shownServiceFields(...specs, hidden).filter(({ path }) => path[0] !== 'dockerEcho');
   }
   if (kind === 'node') return changedFields(...both(kind, (node) => ({ ...nodeSettings(node), ...unsaid })));
   if (kind === 'network' && isMasked)
@@ -90,8 +90,12 @@ function changedObjects(
 ): ChangedObject[] {
   const [old, next] = [objectsOf(before, kind, selection), objectsOf(after, kind, selection)];
   const changes: ChangedObject[] = [];
-  for (const [id, object] of old)
-    if (!next.has(id)) changes.push({ ...identify(kind, object), action: 'remove', fields: [] });
+  for (const [id, object] of old) {
+    if (next.has(id)) continue;
+    const removed = identify(kind, object);
+    if (kind === 'cluster' || kind === 'node' || selection.hasRemovals(removed.stack))
+      changes.push({ ...removed, action: 'remove', fields: [] });
+  }
   for (const [id, object] of next) {
     const version = old.get(id)?.meta.version;
     if (version === object.meta.version) continue;
@@ -115,7 +119,9 @@ function changedTasks(before: StateView, after: StateView, selection: Selection)
   const count = (task: Task, old: Task | undefined, next: Task | undefined): void => {
     const { serviceId, serviceAnnotations } = task;
     const service = after.get('service', serviceId) ?? before.get('service', serviceId);
-    if (!selection.hasStack((service?.spec ?? serviceAnnotations).labels[STACK_LABEL])) return;
+    const stack = (service?.spec ?? serviceAnnotations).labels[STACK_LABEL];
+    const isRemoved = old !== undefined && after.get('service', serviceId)?.pendingDelete !== false;
+    if (!selection.hasStack(stack) || (isRemoved && !selection.hasRemovals(stack))) return;
     const zero = { runningBefore: 0, runningAfter: 0, started: 0, stopped: 0, failed: 0 };
     const own = counts.getOrInsert(serviceId, { serviceId, service: serviceAnnotations.name, ...zero });
     own.runningBefore += Number(existsAndRuns(old));

@@ -1,8 +1,9 @@
 /** The API's use of the history: a past state in place of the present one, and the difference of two states. */
 import { failedPrecondition, invalidArgument } from '../../../base/errors.ts';
-import { includesRole, isInScope } from '../../../model/access/caller.ts';
+import { includesRole } from '../../../model/access/caller.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { ClusterDifference } from '../../../model/history/past.ts';
+import { callerAt, tenureTest } from '../../access/tenures.ts';
 import type { NodeApiContext } from '../../calls/context.ts';
 import type { Store } from '../../state/store.ts';
 import { differenceOf } from './difference.ts';
@@ -23,13 +24,14 @@ async function viewAt({ history }: HistoryContext, atMs: number, signal: AbortSi
   return await history.viewAt(atMs, signal);
 }
 
-/** The context in which a read answers for a past time. The caller, and so the permissions, are those of now. */
+/** The context in which a read answers for a past time. The caller has those of its present stacks that it had then. */
 export async function contextAt(
   context: HistoryContext,
   atMs: number,
   signal: AbortSignal,
 ): Promise<HistoryContext> {
-  return { ...context, view: await viewAt(context, atMs, signal), nowMs: () => atMs, isPast: true };
+  const caller = callerAt(context.view, context.caller, atMs);
+  return { ...context, caller, view: await viewAt(context, atMs, signal), nowMs: () => atMs, isPast: true };
 }
 
 export async function diffHistory(
@@ -42,10 +44,12 @@ export async function diffHistory(
   const { caller } = context;
   const before = await viewAt(context, sinceMs, signal);
   const after = untilMs === undefined ? context.view : await viewAt(context, untilMs, signal);
+  const hadStack = tenureTest(context.view, caller);
   const difference = differenceOf(before, after, {
     hasNodes: stack === null,
     hasValues: includesRole(caller.role, 'deployer'),
-    hasStack: (name) => isInScope(caller, name) && (stack === null || name === stack),
+    hasStack: (name) => hadStack(name, untilMs ?? Infinity) && (stack === null || name === stack),
+    hasRemovals: (name) => hadStack(name, sinceMs),
   });
   return { sinceMs, untilMs: untilMs ?? context.nowMs(), ...difference };
 }

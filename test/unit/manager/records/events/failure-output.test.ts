@@ -4,10 +4,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../../../src/base/log.ts';
 import { timelineText } from '../../../../../src/cli/output/events.ts';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
+import { theCluster } from '../../../../../src/manager/calls/lookup.ts';
 import { KeptOutputs } from '../../../../../src/manager/cluster/dispatcher/kept-outputs.ts';
 import { parseReports } from '../../../../../src/manager/cluster/dispatcher/requests.ts';
 import { openHistory } from '../../../../../src/manager/records/history/assembly.ts';
@@ -15,9 +16,11 @@ import { encodeBatch, encodeCheckpoint } from '../../../../../src/manager/state/
 import { StoreStateMachine } from '../../../../../src/manager/state/state-machine.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
 import { contracts } from '../../../../../src/model/access/permissions.ts';
+import type { LeaderMethod } from '../../../../../src/model/api.ts';
 import type { EventListResult, Timeline } from '../../../../../src/model/history/event-api.ts';
 import { OUTPUT_WINDOW_MS, OUTPUTS_PER_WINDOW } from '../../../../../src/model/history/failure-output.ts';
 import type { NodeId } from '../../../../../src/model/ids.ts';
+import { createCertificateAuthority } from '../../../../../src/pki/certificate-authority.ts';
 import type { RaftMember } from '../../../../../src/raft/types.ts';
 import { TestCli } from '../../../../support/cli.ts';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
@@ -35,7 +38,7 @@ secrets:
 `;
 
 /** The leader runs `shop_web`. A follower applies its log, and records the history. */
-async function setUp(t: TestContext, level = LEVEL_0_3) {
+async function setUp(t: TestContext, level: number = LEVEL_0_3) {
   const [leader, follower, clock] = [
     new StackCluster(level),
     new StoreStateMachine(silentLogger),
@@ -65,10 +68,16 @@ async function setUp(t: TestContext, level = LEVEL_0_3) {
   };
   await leader.apply(target(FILE, { KEY: 'value-of-the-secret' }));
   const outputs = new KeptOutputs(leader.store, clock);
-  const read = (method: 'event.list' | 'event.timeline', params: object, caller: Caller) =>
-    runMethod({ ...leader.context, caller, events: history }, method, params, new AbortController().signal);
+  const read = (method: LeaderMethod, params: object, caller: Caller) =>
+    runMethod(
+      { ...leader.context, caller, events: history, history },
+      method,
+      params,
+      new AbortController().signal,
+    );
   return {
     clock,
+    leader,
     follower,
     async crash(output: unknown, exitCode = 1): Promise<void> {
       await leader.run(7);
@@ -88,7 +97,9 @@ async function setUp(t: TestContext, level = LEVEL_0_3) {
       const { events } = (await read('event.list', { actions: ['failed'] }, caller)) as EventListResult;
       return events.map(({ output }) => output);
     },
-    timeline: async () => (await read('event.timeline', { ref: 'shop_web' }, LOCAL_ADMIN)) as Timeline,
+    timeline: async (caller: Caller = LOCAL_ADMIN) =>
+      (await read('event.timeline', { ref: 'shop_web' }, caller)) as Timeline,
+    read,
   };
 }
 
@@ -118,6 +129,53 @@ test('an output is masked, and reaches those who may read the log of its stack',
   assert.deepEqual(await cluster.outputs(viewer('other')), []);
   for (const method of ['event.list', 'event.timeline'] as const)
     assert.equal(contracts[method].role, contracts['service.logs'].role);
+});
+
+test("a team that gets a removed stack's name reads none of its history, and the former team reads all", async (t) => {
+  const cluster = await setUp(t, LEVEL_0_5);
+  const { leader, read } = cluster;
+  const { certificatePem: rootCertificatePem } = await createCertificateAuthority({
+    clusterId: 'c',
+    nowMs: 0,
+  });
+  const object = { ...theCluster(leader.store), rootCertificatePem };
+  leader.log.apply([{ kind: 'update', table: 'cluster', object, expect: object.meta.version }]);
+  const token = async (name: string): Promise<Caller> => {
+    await leader.run(1);
+    const authority = { role: 'deployer', stacks: ['sh*'] } as const;
+    const { identity } = await leader.call('identity.create', { name, ...authority });
+    return { ...LOCAL_ADMIN, ...authority, name, identityId: identity.id };
+  };
+  const file = (value: string) => target(`services: {web: {image: web, environment: {TEAM: ${value}}}}`);
+  await leader.apply(file('former'));
+  await cluster.crash(['former']);
+  const [former, at] = [await token('a'), leader.log.nowMs];
+  await leader.run(1);
+  await leader.call('stack.remove', { stack: 'shop' });
+  await leader.run(7);
+  const successor = await token('b');
+  await assert.rejects(cluster.timeline(successor), { code: 'NOT_FOUND' });
+  await leader.apply(file('present'));
+  await cluster.crash(['present']);
+  assert.deepEqual(await cluster.outputs(former), [['former'], ['present']]);
+  assert.deepEqual(await cluster.outputs(successor), [['present']]);
+  cluster.clock.advance(leader.log.nowMs);
+  for (const [method, params, trace] of [
+    ['event.timeline', { ref: 'shop_web' }, /former/],
+    ['service.list', { at }, /former/],
+    ['task.list', { at }, /former/],
+    ['audit.list', {}, /stack\.remove/],
+    ['history.diff', { sinceMs: at }, /"remove"|"stopped":1/],
+  ] as const) {
+    assert.match(JSON.stringify(await read(method, params, former)), trace, method);
+    assert.doesNotMatch(JSON.stringify(await read(method, params, successor)), trace, method);
+  }
+  await assert.rejects(
+    read('service.inspect', { ref: 'shop_web', at }, successor),
+    /at that time it had access to no stack/,
+  );
+  const now = await read('service.inspect', { ref: 'shop_web', at: leader.log.nowMs - 1 }, successor);
+  assert.match(JSON.stringify(now), /present/);
 });
 
 test('a failure is recorded without an output that is malformed, or that older managers would get', async (t) => {
