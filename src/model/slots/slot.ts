@@ -7,7 +7,7 @@
 import { isCanary } from '../canary/status.ts';
 import type { NodeId } from '../ids.ts';
 import type { Service, Task } from '../objects.ts';
-import { hasLeftSlot, isActive, taskStateRank } from '../task-state.ts';
+import { hasLeftSlot, isActive, isCompleted, taskStateRank } from '../task-state.ts';
 import { isGlobal } from '../workload/service-mode.ts';
 
 /** One slot of a replicated service, or one node of a global one. */
@@ -52,6 +52,11 @@ export function replicaKey(task: Pick<Task, 'serviceId' | 'slot' | 'nodeId'>): s
 /** The key of the slot a task belongs to. */
 export function slotKey(service: Service, task: Task): string {
   if (isCanary(service, task)) return `${task.slot} canary`;
+  return placeIn(service, task);
+}
+
+/** Unlike {@link slotKey}, it is the same for a canary and the old task beside it. */
+export function placeIn(service: Service, task: Task): string {
   return isGlobal(service) ? task.nodeId : String(task.slot);
 }
 
@@ -68,7 +73,7 @@ function createSlot(key: string | number, tasks: Task[], ofNodes: boolean): Slot
     nodeId: ofNodes ? last.nodeId : '',
     tasks,
     active,
-    finished: active.length === 0 && last.finished === true ? last : null,
+    finished: active.length === 0 ? finalTask({ tasks }) : null,
   };
 }
 
@@ -90,4 +95,20 @@ export function groupSlots(service: Service, tasks: Iterable<Task>, ofCanaries: 
 
 export function isOccupied(slot: Slot): boolean {
   return slot.active.length > 0 || slot.finished !== null;
+}
+
+/** The tasks that occupy the slot: its active tasks, or else the one that has finished it. */
+export function occupantsOf({ active, finished }: Slot): readonly Task[] {
+  return finished === null ? active : [finished];
+}
+
+/** The slot's newest task, if it has ended and is not restarted. An older task may still be active. */
+export function finalTask({ tasks }: Pick<Slot, 'tasks'>): Task | null {
+  const last = tasks.at(-1);
+  return last?.finished === true ? last : null;
+}
+
+/** Whether a task has finished the slot with success, so that the slot lacks nothing. */
+export function isCompletedSlot(slot: Slot): slot is Slot & { readonly finished: Task } {
+  return slot.finished !== null && isCompleted(slot.finished);
 }

@@ -65,12 +65,24 @@ export type TaskReason = TaskCondition['reason'];
 
 type WaitingReason = Extract<TaskCondition, { type: 'Waiting' }>['reason'];
 
+const AVAILABLE_REASONS = [
+  'Running',
+  'Complete',
+  'ScaledToZero',
+  'Suspended',
+  'AwaitingSchedule',
+  'Selecting',
+] as const;
+const RECOVERED_REASONS = ['RecentFailures', 'RolledBack'] as const;
+
+/** Whether a service whose health has this reason has nothing left to do. */
+export function isSettledReason(reason: string): boolean {
+  return [...AVAILABLE_REASONS, ...RECOVERED_REASONS].some((one) => one === reason);
+}
+
 /** The overall health of a service. Its message is a predicate of the service's name: `runs 0 of 2 tasks`. */
 export type HealthCondition = (
-  | Condition<
-      'Available',
-      'Running' | 'Complete' | 'ScaledToZero' | 'Suspended' | 'AwaitingSchedule' | 'Selecting'
-    >
+  | Condition<'Available', (typeof AVAILABLE_REASONS)[number]>
   | Condition<
       'Progressing',
       | 'Starting'
@@ -84,7 +96,7 @@ export type HealthCondition = (
       | 'DependencyFailing'
     >
   /** The service runs, but had trouble recently. */
-  | Condition<'Recovered', 'RecentFailures' | 'RolledBack'>
+  | Condition<'Recovered', (typeof RECOVERED_REASONS)[number]>
   /** `Unavailable`: no task runs reliably. `Degraded`: some do, or the service is a job. */
   | Condition<'Degraded' | 'Unavailable', ProblemReason>
   | Condition<'Terminating', 'Removing'>

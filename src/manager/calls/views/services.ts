@@ -1,6 +1,7 @@
 /** The API's view of a service: its task counts and conditions. */
 import type { ServiceView } from '../../../model/api.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { isCompletedSlot } from '../../../model/slots/slot.ts';
 import { countsAsRunning } from '../../../model/slots/task-phase.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
@@ -114,7 +115,7 @@ export function taskCountsOf(
   if (goal === 'running' && (mayFinish || runsOnce(view, service))) {
     // The completed tasks of earlier changes are history.
     completed = slotsOf(view, service).filter(
-      ({ finished }) => finished?.status.state === 'complete' && isUpToDate(service, finished),
+      (slot) => isCompletedSlot(slot) && isUpToDate(service, slot.finished),
     ).length;
     wanted += completed;
   }

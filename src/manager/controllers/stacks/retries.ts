@@ -3,6 +3,7 @@
  * Invariant: no spec changes, so a retry makes no revision and keeps every rollback target.
  */
 import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
+import { isCompletedSlot } from '../../../model/slots/slot.ts';
 import { hasSucceededEarly } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
@@ -140,7 +141,6 @@ function hasStoppedSlot(view: StateView, service: Service): boolean {
   // A new task of a data container would replace all that share its volumes.
   const isShared = view.derived(sharerIndex).sharersOf(service.spec.name).length > 0;
   return slotsOf(view, service).some(
-    ({ finished }) =>
-      finished !== null && !isDirty(finished) && !(isShared && finished.status.state === 'complete'),
+    (slot) => slot.finished !== null && !isDirty(slot.finished) && !(isShared && isCompletedSlot(slot)),
   );
 }

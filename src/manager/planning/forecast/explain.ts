@@ -23,7 +23,7 @@ import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import { hasExited, holdsPlace, isDesired, isPending, isRejected } from '../../../model/task-state.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../../model/status/dependency-conditions.ts';
-import { byCreation } from '../../../model/slots/slot.ts';
+import { byCreation, occupantsOf } from '../../../model/slots/slot.ts';
 import { canarySlotsOf, slotsOf } from '../orchestrator/slots.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
@@ -55,9 +55,7 @@ export function explainService(view: StateView, service: Service, nowMs: number)
   const isShared = view.derived(sharerIndex).includes(service);
   const tasks = isJob(service.spec)
     ? tasksOfRun(view, service)
-    : [...slotsOf(view, service), ...canarySlotsOf(view, service)].flatMap((slot) =>
-        slot.active.length > 0 ? slot.active : slot.finished === null ? [] : [slot.finished],
-      );
+    : [...slotsOf(view, service), ...canarySlotsOf(view, service)].flatMap(occupantsOf);
   // A task that waits for its data is the next one: a further replica would fit where this one does not.
   const waiting = tasks.find((task) => isPending(task) && volumeBinding(view, task, { nowMs }) !== null);
   const waits = new WaitReader(view, { nowMs });

@@ -13,13 +13,12 @@ import { isGlobal } from '../../../model/workload/service-mode.ts';
 import {
   hasEnded,
   isActive,
-  isCompleted,
   isHeldBack,
   isPastScheduling,
   isRunning,
   runsToCompletion,
 } from '../../../model/task-state.ts';
-import { slotKey } from '../../../model/slots/slot.ts';
+import { isCompletedSlot, slotKey } from '../../../model/slots/slot.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { slotsOf, canarySlotsOf } from '../orchestrator/slots.ts';
 import { volumeWarnings } from '../volumes/records.ts';
@@ -243,9 +242,6 @@ function shortageOf(view: StateView, service: Service): ForecastShortage[] {
     (task) => isActive(task) && isRunning(task) && view.get('node', task.nodeId)?.status.state !== 'down',
   ).length;
   // A slot whose task completed and is not restarted is not a shortage.
-  const active = new Set(tasks.filter(isActive).map((task) => task.slot));
-  const over = tasks.filter((task) => task.finished === true && isCompleted(task));
-  const done = new Set(over.map((task) => task.slot)).difference(active).size;
-  const wanted = mode.replicas - done;
+  const wanted = mode.replicas - slotsOf(view, service).filter(isCompletedSlot).length;
   return running < wanted ? [{ service: name, wanted, running }] : [];
 }

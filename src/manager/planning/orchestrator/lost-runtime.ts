@@ -27,7 +27,7 @@ import { hasHome } from '../volumes/binding.ts';
 import { newMemo } from '../../state/memo.ts';
 import type { StateView } from '../../state/view.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
-import type { Slot } from '../../../model/slots/slot.ts';
+import { finalTask, type Slot } from '../../../model/slots/slot.ts';
 import { slotsOf } from './slots.ts';
 
 /** Neither room elsewhere nor a task's exit marks the node as dirty, so it is examined again at this interval. */
@@ -96,7 +96,7 @@ function nextStep(builder: PlanBuilder, view: StateView, task: Task, group: read
     const outcome = advanceHandover(builder, view, service, handover('engine-lost', task, next));
     return outcome === 'completed' ? null : 'wait';
   }
-  const isGivenUp = slot.tasks.at(-1)?.finished === true;
+  const isGivenUp = finalTask(slot) !== null;
   return !isGivenUp && reserveRoom(view, builder.context, group) ? 'place-first' : 'wait';
 }
 

@@ -22,7 +22,6 @@ import {
   mayHaveStarted,
 } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
-import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { isDue } from '../../state/deadline.ts';
 import { startsNoTask } from '../../../model/stack/stopped.ts';
@@ -31,7 +30,7 @@ import { withSelectorDraining } from '../../state/selected-ports.ts';
 import type { StateView } from '../../state/view.ts';
 import { slotInTurn } from '../orchestrator/identity.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
-import { slotKey } from '../../../model/slots/slot.ts';
+import { placeIn, slotKey } from '../../../model/slots/slot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { mayBeRunning } from '../orchestrator/slots.ts';
 import { formerTasks, goneAt, isExclusive, reachableVolume } from './claims.ts';
@@ -156,7 +155,7 @@ function emptySlotGate(context: GateContext): Gate {
   const hasLimits = updatePolicy(service).pacing === 'availability';
   let started: ReadonlyMap<string, readonly Task[]> | undefined;
   const startedBeside = (task: Task): readonly Task[] =>
-    (started ??= startedTasks(view, service)).get(placeOf(service, task)) ?? [];
+    (started ??= startedTasks(view, service)).get(placeIn(service, task)) ?? [];
   return (task) => {
     if (isExclusive(view, task)) return waitForAny(context, task, startedBeside(task), claimWait);
     const isLimited = hasLimits && task.update !== undefined && task.delayedStart !== undefined;
@@ -174,12 +173,7 @@ function startedTasks(view: StateView, service: Service): ReadonlyMap<string, re
   // On a lost node, a namesake's task counts only at the claim gate.
   const inherited = formerTasks(view, service).filter(({ nodeId }) => !isLost(view.get('node', nodeId)));
   const tasks = [...view.tasksOfService(service.id), ...inherited].filter(mayHaveStarted);
-  return Map.groupBy(tasks, (task) => placeOf(service, task));
-}
-
-/** Unlike `slotKey`, it is the same for a canary and the old task beside it. */
-export function placeOf(service: Service, task: Task): string {
-  return isGlobal(service) ? task.nodeId : String(task.slot);
+  return Map.groupBy(tasks, (task) => placeIn(service, task));
 }
 
 /** No task starts while another task claims its slot or its volumes. */

@@ -1,12 +1,13 @@
 /** The one place that releases a held task to start. It does so once all the gates of gates.ts are open. */
 import type { Service, Task } from '../../../model/objects.ts';
+import { placeIn } from '../../../model/slots/slot.ts';
 import { isHeldBack } from '../../../model/task-state.ts';
 import { claimIndex, ClaimIndex } from '../../state/claim-index.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { earlierTasks, rivalsOf } from './claims.ts';
-import { firstWait, gatesOf, placeOf } from './gates.ts';
+import { firstWait, gatesOf } from './gates.ts';
 import { replanAfter } from './wait.ts';
 import { runningState } from '../../../model/workload/service-mode.ts';
 
@@ -39,7 +40,7 @@ function releaseTasks(
       yield* rivalsOf(view, granted, service, task);
       yield* earlierTasks(view, service, task);
     },
-    releasedBeside: (task) => released.get(placeOf(service, task)),
+    releasedBeside: (task) => released.get(placeIn(service, task)),
   });
   const desiredState = runningState(service);
   for (const task of held) {
@@ -49,7 +50,7 @@ function releaseTasks(
       continue;
     }
     builder.actions.push({ kind: 'patch-task', id: task.id, patch: { desiredState }, expect: null });
-    released.set(placeOf(service, task), task);
+    released.set(placeIn(service, task), task);
     granted.add({ ...task, desiredState });
   }
 }

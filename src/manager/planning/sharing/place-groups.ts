@@ -7,6 +7,7 @@
  *   because its node is paused or restarting, nor while a budget holds it on a drained node.
  */
 import type { Task } from '../../../model/objects.ts';
+import { finalTask } from '../../../model/slots/slot.ts';
 import type { CodedError, CodedMessage } from '../../../model/status/codes.ts';
 import { codedMessage, plainError } from '../../../model/status/texts.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
@@ -137,7 +138,7 @@ function endedProvider({ view, groups }: Run, task: Task): Member | undefined {
     .flatMap((name) => view.byName('service', name) ?? [])
     .filter((service) => !isGlobal(service))
     .flatMap(({ spec }) => groups.providerOf(task, spec.name, '') ?? [])
-    .find((one) => one.tasks.at(-1)?.finished === true && usableTask(task, one) === undefined);
+    .find((one) => finalTask(one) !== null && usableTask(task, one) === undefined);
 }
 
 /**

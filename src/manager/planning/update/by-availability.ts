@@ -11,12 +11,12 @@
  */
 import type { Task } from '../../../model/objects.ts';
 import { handover } from '../../../model/slots/slot-state.ts';
-import { foundNoNode, hasEnded, isCompleted, isReleased } from '../../../model/task-state.ts';
+import { foundNoNode, hasEnded, isReleased } from '../../../model/task-state.ts';
 import { isZero } from '../../../model/workload/rollout-limits.ts';
 import { type UpdateLimits, updateLimits, updatePolicy } from '../../../model/workload/update-policy.ts';
 import { handoverOutcome } from '../orchestrator/handover.ts';
 import { isPrepared, reasonToKeep } from '../orchestrator/stop-first.ts';
-import type { Slot } from '../../../model/slots/slot.ts';
+import { isCompletedSlot, type Slot } from '../../../model/slots/slot.ts';
 import { awaitsTurn, isAvailable } from '../orchestrator/slots.ts';
 import { holdCheck } from '../replacement/held-rollouts.ts';
 import { mayOverlap } from '../replacement/replace.ts';
@@ -75,9 +75,7 @@ export function chooseByAvailability(
   const { ready, slots } = situation;
   const due = remaining.filter(({ slot }) => !isSpared(situation, slot));
   const down = due.filter(({ stage }) => stage === 'down');
-  const filled = slots.filter(
-    (slot) => ready.has(slot) || (slot.finished !== null && isCompleted(slot.finished)),
-  );
+  const filled = slots.filter((slot) => ready.has(slot) || isCompletedSlot(slot));
   const tally: StepTally = {
     steps: down.map(({ slot }) => ({ kind: 'begin', slot, order: 'stop-first' })),
     missing: desiredSlots(census) - filled.length,

@@ -13,7 +13,7 @@ import { isPinnedTo } from '../../../model/stack/project.ts';
 import { predatesRestart, taskEndpoint, needsNewCopy } from '../../../model/task-currency.ts';
 import type { StateView } from '../../state/view.ts';
 import { nodeVerdict, type NodeVerdict } from '../orchestrator/global.ts';
-import { isOccupied, type Slot } from '../../../model/slots/slot.ts';
+import { isOccupied, occupantsOf, type Slot } from '../../../model/slots/slot.ts';
 import { slotsOf } from '../orchestrator/slots.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from '../../../model/routes/task-ports.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
@@ -80,8 +80,7 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
 
 /** Whether the slot needs updating: an active task is outdated, or the task that finished the slot is. */
 export function isDirtySlot(slot: Slot, isDirty: (task: Task) => boolean): boolean {
-  if (slot.finished !== null) return isDirty(slot.finished);
-  return slot.active.some(isDirty);
+  return occupantsOf(slot).some(isDirty);
 }
 
 /** The slots that the updater may change. A global service's slots count only on nodes where it should run. */

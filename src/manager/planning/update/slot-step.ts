@@ -12,7 +12,7 @@ import { holdsPlace, isHeldBack, isReleased } from '../../../model/task-state.ts
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { advanceHandover, type HandoverOrder } from '../orchestrator/handover.ts';
 import { slotFacts } from '../orchestrator/slot-facts.ts';
-import type { Slot } from '../../../model/slots/slot.ts';
+import { occupantsOf, type Slot } from '../../../model/slots/slot.ts';
 import { awaitsTurn, mayServe } from '../orchestrator/slots.ts';
 import { needsPlace, reasonToKeep, requestPrepull } from '../orchestrator/stop-first.ts';
 import { isWorthKeeping } from '../replacement/held-rollouts.ts';
@@ -31,7 +31,7 @@ export function replaceSlot(
   { startedAt }: UpdateStatus,
   order: UpdateConfig['order'],
 ): void {
-  const old = slot.finished === null ? slot.active : [slot.finished];
+  const old = occupantsOf(slot);
   const isBeside = order === 'start-first' && old.every((task) => mayOverlap(view, service, task, 'update'));
   const isKept = !isBeside && old.some((task) => mayServe(view, task));
   // A safe update guards against a bad version, and a restart brings none.

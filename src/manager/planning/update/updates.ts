@@ -29,7 +29,7 @@ import {
   wakeBy,
   type PlanBuilder,
 } from '../orchestrator/plan-builder.ts';
-import type { Slot } from '../../../model/slots/slot.ts';
+import { finalTask, type Slot } from '../../../model/slots/slot.ts';
 import { chooseByAvailability } from './by-availability.ts';
 import { chooseByParallelism } from './by-parallelism.ts';
 import { type Census, countUpdated, desiredSlots, type OutdatedSlot, outdatedSlots } from './census.ts';
@@ -88,8 +88,8 @@ function planService(builder: PlanBuilder, view: StateView, service: Service): v
 
 /** Whether the slot has an up-to-date task that is active, or that has ended and is not restarted. */
 function wasTried(slot: Slot, isDirty: (task: Task) => boolean): boolean {
-  const last = slot.tasks.at(-1);
-  if (last?.finished === true && !isDirty(last)) return true;
+  const last = finalTask(slot);
+  if (last !== null && !isDirty(last)) return true;
   return slot.active.some((task) => !isDirty(task));
 }
 

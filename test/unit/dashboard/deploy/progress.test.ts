@@ -31,6 +31,13 @@ it('is deployed once the tasks are those of the new spec', () => {
   assert.equal(titleOf({}), 'Revision 2 is deployed');
 });
 
+it('does not count a task that is being stopped, like the table of tasks', () => {
+  const task = { serviceId: 'w', state: 'running', desiredState: 'shutdown', isCurrent: true } as TaskSummary;
+  assert.partialDeepStrictEqual(progressOf([WEB as ServiceSummary], [task], 0), [
+    { phase: 'working', ready: 0 },
+  ]);
+});
+
 it('does not wait for a global service on a node that takes no new task', () => {
   const cluster = currentCluster(3);
   cluster.create({ mode: { kind: 'global' } });

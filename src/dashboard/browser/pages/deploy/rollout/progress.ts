@@ -1,9 +1,11 @@
 /** How far the services of a stack have come towards their specs. */
 import type { StackView } from '../../../../../model/stack/api.ts';
+import { type HealthCondition, isSettledReason } from '../../../../../model/status/conditions.ts';
 import type { ServiceSummary, Severity, TaskSummary } from '../../../../../model/summary/api.ts';
 import { isFailing } from '../../../../../model/summary/severity.ts';
 import { isJob } from '../../../../../presentation/service-state.ts';
 import { naturalCompare } from '../../../../../presentation/format.ts';
+import { phaseOf } from '../../tasks/task-rows.ts';
 
 export interface Progress {
   readonly service: ServiceSummary;
@@ -14,10 +16,13 @@ export interface Progress {
 }
 
 const PHASES = ['failing', 'working', 'done'] as const;
-/** The reasons of services that have nothing left to do. */
-const SETTLED =
-  /^(?:Running|RecentFailures|Complete|ScaledToZero|Suspended|Selecting|AwaitingSchedule|RolledBack)$/;
-const FAILED = /^(?:RollingBack|RolledBack|DependencyFail\w+)$/;
+/** These fail a deployment, whatever their severity. */
+const FAILED: ReadonlySet<string> = new Set<HealthCondition['reason']>([
+  'RollingBack',
+  'RolledBack',
+  'DependencyFailing',
+  'DependencyFailed',
+]);
 
 /**
  * What is wrong comes first. `tasks` are those that have not ended.
@@ -31,8 +36,7 @@ export function progressOf(
   const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
   const rows = services.map((service): Progress => {
     const { id, mode, reason, running, desired, completed, skipped = 0, changedAt, problems } = service;
-    const isUp = ({ state, isCurrent, isUnreachable }: TaskSummary): boolean =>
-      state === 'running' && isCurrent && !isUnreachable;
+    const isUp = (task: TaskSummary): boolean => task.isCurrent && phaseOf(task) === 'running';
     const ready = isJob(service)
       ? completed
       : mode === 'selector'
@@ -41,10 +45,10 @@ export function progressOf(
     const total = isJob(service) ? completed + Math.max(running, desired) : desired - skipped;
     const isAtLimit = service.state === 'at its limit' && problems.length > 0;
     // As for `up`, a global service without a node fails no deployment.
-    const hasFailed = FAILED.test(reason)
+    const hasFailed = FAILED.has(reason)
       ? reason !== 'RolledBack' || changedAt >= sinceMs
       : isFailing(service) && !isAtLimit && reason !== 'ScaledToZero';
-    const isDone = (SETTLED.test(reason) || isAtLimit) && (reason !== 'Running' || ready >= total);
+    const isDone = (isSettledReason(reason) || isAtLimit) && (reason !== 'Running' || ready >= total);
     return { service, phase: hasFailed ? 'failing' : isDone ? 'done' : 'working', ready, total };
   });
   return rows.sort(
