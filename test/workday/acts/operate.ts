@@ -3,10 +3,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { open, writeValues } from '../checkouts.ts';
 import { compose, deployed, deployWith, needsName, ship, upCommand, wayAt } from '../deployments.ts';
 import { isCurrent, isFollowed, isProject } from '../model.ts';
-import { containersOf, parseFacts } from '../observation.ts';
+import { containersOf, nameOf, parseFacts } from '../observation.ts';
 import { domainOf, factsOf, rolesOf, serviceOf } from '../project.ts';
 import { ALERT_WITHIN_MS } from '../promises.ts';
 import type { Acts, Turn } from '../turn.ts';
+import { WITNESS_IMAGE } from '../world/images.ts';
 
 async function type(turn: Turn, words: string): Promise<string> {
   return await (await open(turn)).must(compose(turn.env, words));
@@ -68,6 +69,68 @@ export const operateActs: Acts = {
       );
     },
     weight: 1,
+  },
+  'follow-logs-over-down': {
+    weight: 1,
+    needsCalm: true,
+    when: (env) => isProject(env) && isCurrent(env) && !isFollowed(env) && env.release.storage === 'named',
+    // Silence would say that the new version prints nothing.
+    async play(turn, env) {
+      const at = await open(turn);
+      const followers = [compose(env, 'logs -f web'), `swarmd service logs -f ${nameOf(env, 'web')}`].map(
+        (command) => ({ command, file: `~/follower${turn.fresh()}` }),
+      );
+      const awaitStart = async (): Promise<void> => {
+        const line = `web ${env.release.code} has started`;
+        for (const { command, file } of followers) {
+          const { ok } = await at.try(`timeout 30 sh -c "until grep -q '${line}' ${file}; do sleep 1; done"`);
+          turn.expect('wrong result', ok, `"${command}" does not show "${line}"`, command);
+        }
+      };
+      for (const { command, file } of followers)
+        await at.sh(`timeout 600 ${command} </dev/null >${file} 2>&1 & echo $! >${file}.pid`);
+      await awaitStart();
+      await at.must(compose(env, 'down --remove-orphans'));
+      env.state = 'down';
+      turn.touch();
+      await ship(turn, { code: turn.fresh() });
+      await awaitStart();
+      for (const { command, file } of followers) {
+        const { ok, output } = await at.try(`cat ${file}; kill $(cat ${file}.pid)`);
+        const isQuiet = ok && !output.includes('no output of task');
+        turn.expect(
+          'wrong result',
+          isQuiet,
+          `"${command}" has ended or warned:\n${output}`,
+          `${command} warns`,
+        );
+      }
+    },
+  },
+  'schedule-a-service': {
+    weight: 1,
+    needsCalm: true,
+    when: (env) => isProject(env) && isCurrent(env) && !isFollowed(env) && !env.head.override,
+    // A schedule needs a new service. Whether `up` refuses or not, the file in the anonymous volume must stay.
+    async play(turn, env) {
+      const at = await open(turn);
+      const declare = (more = ''): Promise<string> => {
+        const spooler = `{image: ${WITNESS_IMAGE}, command: witness worker, volumes: [/spool]${more}}`;
+        return at.sh(`echo 'services: {spooler: ${spooler}}' >compose.override.yaml`);
+      };
+      await declare();
+      await deployWith(turn, at, upCommand(env), wayAt(turn, at));
+      await at.must(compose(env, 'exec -T spooler touch /spool/letter'));
+      await declare(', deploy: {x-schedule: "0 3 1 1 *"}');
+      await at.try(upCommand(env));
+      await declare();
+      await deployWith(turn, at, upCommand(env), wayAt(turn, at));
+      const { output } = await at.try(compose(env, 'exec -T spooler ls /spool'));
+      turn.expect('wrong result', output.includes('letter'), 'the schedule has emptied the anonymous volume');
+      await at.sh('rm compose.override.yaml');
+      await deployWith(turn, at, upCommand(env, '--remove-orphans'), wayAt(turn, at));
+      env.previous = null;
+    },
   },
   'await-schedule': {
     when: ({ release }) => release.schedule,

@@ -119,6 +119,29 @@ export const valueActs: Acts = {
       await deployWith(turn, at, upCommand(env), wayAt(turn, at));
     },
   },
+  'secret-in-second-copy': {
+    weight: 1,
+    needsCalm: true,
+    when: (env) => env.branch === 'main',
+    // Someone tries a tool for a moment. Only a secret has its password, and no node has reported its volume yet.
+    async play(turn) {
+      const { manager } = turn;
+      const name = `wiki${turn.fresh()}`;
+      const db = `{image: ${WITNESS_IMAGE}, command: witness worker, secrets: [root], volumes: [pages:/data]}`;
+      const file = `{services: {db: ${db}}, secrets: {root: {file: root.txt}}, volumes: {pages: {}}}`;
+      const copy = async (owner: string): Promise<Terminal> => {
+        const path = `/srv/${owner}/${name}`;
+        await manager.sh(
+          `mkdir -p ${path}; cd ${path}; echo '${file}' >compose.yaml; echo of-${owner} >root.txt`,
+        );
+        return turn.on(manager.machine, path);
+      };
+      const [first, second] = [await copy('ann'), await copy('bob')];
+      await first.must('swarmd up; swarmd compose down');
+      await refused(turn, second, 'swarmd up', 'root');
+      await first.must('swarmd up; swarmd compose down -v');
+    },
+  },
   'password-in-command': {
     weight: 1,
     needsCalm: true,
