@@ -8,7 +8,7 @@ import { formatBytes } from '../../model/quantities.ts';
 import type { FileAges } from '../../model/volumes/objects.ts';
 import { RESERVED_BYTES } from '../verified-files.ts';
 import { loadLibc } from '../../system/libc.ts';
-import { indexedFiles } from './paths/git-index.ts';
+import { indexedFiles, type IndexedFiles } from './paths/git-index.ts';
 import { mountPoints, readsBirthTimes } from './paths/identity.ts';
 import { runJob } from './trees/run-job.ts';
 
@@ -99,14 +99,8 @@ export async function fileAges(
 ): Promise<{ files?: FileAges }> {
   const files = await runJob('date', path, [3], signal);
   if (files.count === 0 || files.oldestAt === 0 || !(await readsBirthTimes())) return {};
-  // A damaged index must not fail a backup.
-  const inGit = hostPath === undefined ? null : await indexedFiles(hostPath).catch(() => null);
-  const digest = await runJob(
-    'digest',
-    path,
-    [inGit ?? new Map(), DIGEST_ENTRIES_MAX, DIGEST_BYTES_MAX],
-    signal,
-  );
+  const inGit: IndexedFiles = hostPath === undefined ? new Map() : await indexedFiles(hostPath);
+  const digest = await runJob('digest', path, [inGit, DIGEST_ENTRIES_MAX, DIGEST_BYTES_MAX], signal);
   return { files: { ...files, ...compact({ digest }) } };
 }
 

@@ -3,6 +3,7 @@
  * there, because the checkout's settings can make git run commands.
  */
 import { hash } from 'node:crypto';
+import type { BigIntStats } from 'node:fs';
 import { lstat, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pathInside } from '../../../model/volumes/directories.ts';
@@ -28,10 +29,20 @@ export function blobId(content: Buffer): string {
   return hash('sha1', Buffer.concat([Buffer.from(`blob ${content.length}\0`), content]));
 }
 
-/** The files below `directory` that git has. It is empty if the index has another format than the default. */
+/** Whether git has the file as it is now. `name` is its path from the directory. */
+export function isUnwritten(files: IndexedFiles, name: string, { size, mtimeNs }: BigIntStats): boolean {
+  const known = files.get(name);
+  return known?.mtimeNs === mtimeNs && known.size === Number(size);
+}
+
+/** The files below `directory` that git has. It is empty if the index cannot be read, or has an unusual format. */
 export async function indexedFiles(directory: string): Promise<IndexedFiles> {
-  const checkout = await checkoutAround(directory);
-  return checkout === null ? new Map() : filesBelow(directory, checkout);
+  try {
+    const checkout = await checkoutAround(directory);
+    return checkout === null ? new Map() : filesBelow(directory, checkout);
+  } catch {
+    return new Map();
+  }
 }
 
 /** The same, but empty if the checkout has work of its own, which may be a service's. */

@@ -5,6 +5,7 @@ import { isDatabaseFile, isPlaceholder } from '../../../model/volumes/databases.
 import { pathInside } from '../../../model/volumes/directories.ts';
 import { handleOf, pathOfHandle } from '../../../system/file-handles.ts';
 import { unescapedPath } from '../../core/written-disks.ts';
+import { indexedFiles, isUnwritten } from './git-index.ts';
 
 /** Databases keep their lasting files this near to the top, as in `18/docker/PG_VERSION`. */
 const SAMPLE_DEPTH = 3;
@@ -48,7 +49,10 @@ export async function findDirectory(
 }
 
 /** Some of the directory's files, relative to it: those of databases first, and then those nearest to the top. */
-export async function sampleFiles(directory: string): Promise<string[]> {
+export async function sampleFiles(
+  directory: string,
+  isSkipped?: (name: string) => Promise<boolean>,
+): Promise<string[]> {
   const [pending, files] = [[''], [] as string[]];
   const visit = async (parent: string): Promise<void> => {
     const entries = await opendir(join(directory, parent)).catch(() => null);
@@ -56,7 +60,7 @@ export async function sampleFiles(directory: string): Promise<string[]> {
     for await (const entry of entries ?? []) {
       const name = join(parent, entry.name);
       if (entry.isDirectory()) pending.push(name);
-      else if (!isPlaceholder(name)) files.push(name);
+      else if (!isPlaceholder(name) && !(await isSkipped?.(name))) files.push(name);
       if (++count === SAMPLE_ENTRIES_MAX) break;
     }
   };
@@ -71,6 +75,17 @@ export async function sampleFiles(directory: string): Promise<string[]> {
     isDatabaseFile(name) ? 'marks' : 'others',
   );
   return [...marks.slice(0, SAMPLE_FILES_MAX / 2), ...others].slice(0, SAMPLE_FILES_MAX);
+}
+
+/** Whether the directory is part of a checkout, and a sample finds no file that git lacks. */
+export async function isAllInGit(directory: string): Promise<boolean> {
+  const known = await indexedFiles(await realpath(directory).catch(() => directory));
+  if ([...known.keys()].every(isPlaceholder)) return false;
+  const written = await sampleFiles(directory, async (name) => {
+    const stats = await lstat(join(directory, name), { bigint: true }).catch(() => null);
+    return stats === null || isUnwritten(known, name, stats);
+  });
+  return written.length === 0;
 }
 
 export async function mountPoints(): Promise<string[]> {

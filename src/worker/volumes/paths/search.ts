@@ -7,7 +7,7 @@ import { basename, dirname, join } from 'node:path';
 import { isDatabaseFile, isServerDirectory, SERVER_FILE } from '../../../model/volumes/databases.ts';
 import { isHostName } from '../../../model/volumes/directories.ts';
 import type { BoundData, Whereabouts } from '../../../model/volumes/whereabouts.ts';
-import { findDirectory, type Identity, idOf, mountPoints, sampleFiles } from './identity.ts';
+import { findDirectory, type Identity, idOf, isAllInGit, mountPoints, sampleFiles } from './identity.ts';
 
 /** What a node remembers of a directory on which a task has started. */
 export interface Sighting extends Identity, BoundData {
@@ -16,6 +16,8 @@ export interface Sighting extends Identity, BoundData {
   readonly stackCreatedAt?: number;
   /** A sample; null while the directory is too new to count as empty. */
   readonly files: readonly string[] | null;
+  /** No service has written there, so the files of any commit may take its place. */
+  readonly isAllInGit?: boolean;
 }
 
 export interface Purpose {
@@ -50,7 +52,7 @@ export async function search(
   if (isVacant && !(await mountPoints()).includes(seen.mountPoint)) return { name, path, loss: 'unmounted' };
   const { files } = seen;
   if (purpose.isAfterRemoval || (isHostName(name) && !files?.some(isDatabaseFile))) return stated;
-  if (files === null ? !isVacant : await hasFiles(path, files)) return stated;
+  if (files === null || seen.isAllInGit ? !isVacant : await hasFiles(path, files)) return stated;
   if (!isVacant && !files?.some(isDatabaseFile) && (await isRebuilt(seen, path))) return stated;
   return { name, path, loss: id === null || isVacant ? 'deleted' : 'replaced' };
 }
@@ -72,8 +74,10 @@ async function hasLostServer({ files }: Sighting, path: string): Promise<boolean
 /** Whether the directory at `path` takes the place of `original`, which still exists. */
 async function isLeftFor(original: string, path: string, { isAfterRemoval }: Purpose): Promise<boolean> {
   const files = await sampleFiles(original);
+  const isFilled = (await sampleFiles(path)).length > 0;
+  if (isFilled && (await isAllInGit(original))) return true;
   // Who swaps two directories of one parent means to, even for an older copy.
-  const isSwapped = dirname(original) === dirname(path) && (await sampleFiles(path)).length > 0;
+  const isSwapped = isFilled && dirname(original) === dirname(path);
   if (!isSwapped && !(await hasFiles(path, files))) return false;
   if (isAfterRemoval) return true;
   // The service went on writing after the copy was put there.

@@ -11,7 +11,7 @@ import { REPORTED_VOLUMES_MAX, type TaskWithVolumes } from '../../../model/place
 import type { BoundData, LostData, Whereabouts } from '../../../model/volumes/whereabouts.ts';
 import { boundData } from '../../../model/volumes/written-data.ts';
 import { decodeWorkerFile, encodeWorkerFile } from '../../store.ts';
-import { findDirectory, identityOf, sampleFiles } from './identity.ts';
+import { findDirectory, identityOf, isAllInGit, sampleFiles } from './identity.ts';
 import { search, type Sighting } from './search.ts';
 
 /** A directory is sampled at every report until it has files, or is this old. From then on this is the interval. */
@@ -21,6 +21,11 @@ type Owner = Pick<Sighting, 'stack' | 'stackCreatedAt'>;
 
 function ownerOf({ serviceAnnotations, stackCreatedAt }: TaskWithVolumes): Owner {
   return { stack: serviceAnnotations.labels[STACK_LABEL] ?? '', ...compact({ stackCreatedAt }) };
+}
+
+async function sampleOf(directory: string): Promise<{ files: string[]; isAllInGit: boolean }> {
+  const files = await sampleFiles(directory);
+  return { files, isAllInGit: files.length > 0 && (await isAllInGit(directory)) };
 }
 
 export class Sightings {
@@ -135,14 +140,14 @@ export class Sightings {
       'found' in now &&
       (isDue || !seen.files?.length) &&
       (await findDirectory(seen, [now.found]));
-    const files = own ? await sampleFiles(own) : null;
+    const sample = own ? await sampleOf(own) : null;
     // A start, a restore or a person has decided meanwhile.
     if (this.#seen.get(name) !== seen) return;
     if ('loss' in now) this.#lost.set(name, now);
     else this.#lost.delete(name);
-    if (files === null || (files.length === 0 && !isDue)) return;
+    if (sample === null || (sample.files.length === 0 && !isDue)) return;
     this.#sampledMs.set(name, this.#clock.monotonicMs());
-    await this.#put({ ...seen, ...ownerOf(task), files });
+    await this.#put({ ...seen, ...ownerOf(task), ...sample });
   }
 
   async #search(data: BoundData, purpose: Parameters<typeof search>[2]): Promise<Whereabouts> {
@@ -155,11 +160,18 @@ export class Sightings {
   async #adopt({ stack, stackCreatedAt }: Owner, { name, path }: BoundData, found: string): Promise<void> {
     const identity = await identityOf(found);
     if (identity === null) return await this.forget(name);
-    const [sample, before] = [await sampleFiles(found), this.#seen.get(name)];
-    const files = sample.length > 0 || (before?.id === identity.id && before.files !== null) ? sample : null;
+    const [sample, before] = [await sampleOf(found), this.#seen.get(name)];
+    const isKnown = sample.files.length > 0 || (before?.id === identity.id && before.files !== null);
     this.#lost.delete(name);
     this.#sampledMs.set(name, this.#clock.monotonicMs());
-    await this.#put({ name, path, stack, ...compact({ stackCreatedAt }), ...identity, files });
+    await this.#put({
+      name,
+      path,
+      stack,
+      ...compact({ stackCreatedAt }),
+      ...identity,
+      ...(isKnown ? sample : { files: null }),
+    });
   }
 
   async #put(seen: Sighting): Promise<void> {

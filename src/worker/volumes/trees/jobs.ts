@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { ALL_IN_GIT, type FileAges } from '../../../model/volumes/objects.ts';
-import type { IndexedFiles } from '../paths/git-index.ts';
+import { type IndexedFiles, isUnwritten } from '../paths/git-index.ts';
 import { syncFileSystemOf, touchAccessTime } from './calls.ts';
 import { copy } from './copy.ts';
 import { isGone, opened, pathOf, type Tree } from './walk.ts';
@@ -77,9 +77,7 @@ export const jobs = {
     let [entries, bytes] = [0, 0];
     try {
       for (const { at, names, stats } of tree()) {
-        const known = inGit.get(pathOf(names).toString());
-        if (stats.isDirectory() || (known?.mtimeNs === stats.mtimeNs && known.size === Number(stats.size)))
-          continue;
+        if (stats.isDirectory() || isUnwritten(inGit, pathOf(names).toString(), stats)) continue;
         const size = stats.isFile() ? Number(stats.size) : 0;
         if (++entries > entriesMax || (bytes += size) > bytesMax) return undefined;
         hash.update(JSON.stringify([names, size, stats.isSymbolicLink() && readlinkSync(at)]));

@@ -13,11 +13,11 @@ import { Sightings } from '../../../../src/worker/volumes/paths/sightings.ts';
 const CREATED_AT = 1;
 
 /** Starts a task on app/data, runs the script, and restarts the daemon. */
-async function scene(t, script: string, files = 'PG_VERSION rows README') {
+async function scene(t, script: string, files = 'PG_VERSION rows README', setup = ':') {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'swarmd-sightings-')));
   t.after(() => rmSync(root, { recursive: true }));
   const sh = (text: string) => execSync(`set -e; ${text}`, { cwd: root });
-  sh(`mkdir -p app/data; cd app/data; mkdir -p $(dirname ${files}); touch -d 2020-01-01 ${files}`);
+  sh(`mkdir -p app/data; cd app/data; mkdir -p $(dirname ${files}); touch -d 2020-01-01 ${files}; ${setup}`);
   const data = { name: 'shop_bind.data', path: join(root, 'app/data') };
   const clock = { monotonicMs: () => 0 };
   const task = { serviceAnnotations: { labels: {} }, stackCreatedAt: CREATED_AT };
@@ -83,6 +83,19 @@ test('a directory that is set aside after down stays aside', async (t) => {
 test('a database that is deleted after a move is lost too', async (t) => {
   const { hasHandles, start } = await scene(t, 'mv app old; rm old/data/*');
   assert.equal(await start(), hasHandles ? 'emptied' : 'deleted');
+});
+
+test('a clone of any commit takes the place of a directory in which no service has written', async (t) => {
+  const clone = 'mkdir -p new/data; touch new/data/b.css; mv app old; mv new app';
+  const add = 'git init -q ..; git add a.css';
+  for (const [script, setup, expected] of [
+    [clone, add, 'app/data'],
+    [`${clone}; rm -rf old`, add, 'app/data'],
+    [`${clone}; rm -rf old`, `${add}; touch upload`, 'replaced'],
+    [`${clone}; rm -rf old`, `${add}; echo written >a.css`, 'replaced'],
+    ['rm -rf app', add, 'deleted'],
+  ])
+    assert.equal(await (await scene(t, script, 'a.css', setup)).start(), expected, `${setup}; ${script}`);
 });
 
 test('a program may empty its cache', async (t) => {
