@@ -25,6 +25,7 @@ export class FakeDisk<T> {
   /** Of every volume's directory. */
   createdAt = '1';
   /** Of every volume. */
+  sizeBytes = SIZE_BYTES;
   files: FileAges = { count: 100, oldestAt: 1, newestAt: 1 };
   freeBytes = 1e12;
   hookFailures: string[] = [];
@@ -123,7 +124,7 @@ export class FakeVolumeNodes<T = string> {
           const { name, labels } = item.volume;
           if (capture.mode === 'stop') requireUnused(item.volume);
           const snapshot = save(item, found(disk.volumes.get(name), `volume ${name}`));
-          const sizeBytes = disk.volumes.get(name) === '' ? 0 : SIZE_BYTES;
+          const sizeBytes = disk.volumes.get(name) === '' ? 0 : disk.sizeBytes;
           return {
             snapshot,
             sizeBytes,

@@ -209,7 +209,7 @@ export class Run extends Job {
         snapshot,
         sizeBytes,
       });
-      this.note(`every file of ${name} is new since its last capture, so its last copy is kept as ${keptAs}`);
+      this.note(`${name} may have lost files since its last capture, so its last copy is kept as ${keptAs}`);
       return { ...rest, refill: { ...refill, keptAs } };
     } catch (error) {
       if (this.signal.aborted || hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'CANCELLED')) throw error;

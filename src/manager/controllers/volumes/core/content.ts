@@ -31,7 +31,10 @@ export function afterCapture(
   // A fresh clone or a pull may replace every file of a bound directory, and lose nothing.
   const isKept =
     files !== undefined && before?.digest !== undefined && [digest, ALL_IN_GIT].includes(before.digest);
-  const haveLasted = files && before && (isKept || files.oldestAt <= before.newestAt);
+  // As after `git clean`. A commit of what was written leaves the size as it is.
+  const isCleaned =
+    digest === ALL_IN_GIT && !isKept && sizeBytes < (lastGoodBackup(view, id)?.sizeBytes ?? 0);
+  const haveLasted = files && before && (isKept || (!isCleaned && files.oldestAt <= before.newestAt));
   const found = {
     createdAt,
     // Everything that it has may be excluded.
@@ -61,9 +64,9 @@ export function afterCapture(
   const isRepeated = !isWorse && before?.haveLasted === false;
   const backup = isRepeated ? undefined : lastGoodBackup(view, id, policyOf(view, volume)?.backup?.to);
   const kept = compact({ keptBackup: backup?.id });
-  if (isGuarded && !isRewritten && before?.haveLasted && before.count >= REFILLED_FILES_MIN)
+  if (isGuarded && !isRewritten && !isCleaned && before?.haveLasted && before.count >= REFILLED_FILES_MIN)
     return { content: { ...known, loss: 'Refilled' }, ...kept };
-  const at = files?.newestAt ?? nowMs;
+  const at = isCleaned ? nowMs : (files?.newestAt ?? nowMs);
   const isRoutine = last && !isWorse && (isRepeated || at - last.at < REFILL_ROUTINE_DAYS * 86_400_000);
   const refill = isRoutine
     ? { ...last, at }

@@ -1,6 +1,7 @@
 /** The events of volumes and backup targets. They quote no error, which may have a target's address or a file's name. */
 import type { VolumeCondition } from '../../../../model/status/conditions.ts';
 import {
+  ALL_IN_GIT,
   type BackupTarget,
   hasEnded,
   type ManagedVolume,
@@ -51,6 +52,13 @@ function conditionEvents(
   }
 }
 
+function refillText(volume: string, { content }: ManagedVolume): string {
+  if (content?.hasData === false) return `${volume} was found empty, and its backups go on`;
+  return content?.files?.digest === ALL_IN_GIT
+    ? `${volume} now has only the files that git has, so what was written there may have been deleted`
+    : `every file of ${volume} is new, so it may have been emptied`;
+}
+
 export function volumeEvents(entry: Entry, before: ManagedVolume | null, after: ManagedVolume | null): void {
   if (before === null || after === null) return;
   conditionEvents(entry, subjectOf(after), before, after, () => volumeRisks(entry.view, after, entry.at));
@@ -61,9 +69,7 @@ export function volumeEvents(entry: Entry, before: ManagedVolume | null, after: 
   }
   if (refill === undefined || refill.alertedAt === before.refill?.alertedAt) return;
   const parts = [
-    after.content?.hasData === false
-      ? `volume ${name} on ${hostname} was found empty, and its backups go on`
-      : `every file of volume ${name} on ${hostname} is new, so it may have been emptied`,
+    refillText(`volume ${name} on ${hostname}`, after),
     ...(refill.keptAs ? [`its last copy is kept as volume ${refill.keptAs}`] : []),
     ...(keptBackup ? [`backup ${keptBackup} is kept`] : []),
     `if this recurs within ${REFILL_ROUTINE_DAYS} days, it counts as its program's normal work`,

@@ -84,6 +84,26 @@ for (const [before, digest, expected] of [
     assert.deepEqual([reasons(rig), rig.volume().refill], [expected, undefined]);
   });
 
+for (const [what, lostBytes, isAlerted] of [
+  ['cleaned by git', 1, true],
+  ['committed', 0, false],
+] as const)
+  test(`a directory with written files that is ${what} ${isAlerted ? 'keeps its backup, with an' : 'raises no'} alert`, async () => {
+    const rig = await VolumeRig.start(POLICIES.restore);
+    rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+    const disk = rig.nodes.disk(N1);
+    disk.files = { ...disk.files, digest: 'written' };
+    await rig.pass(200_000, 10_000);
+    disk.files = { ...disk.files, digest: ALL_IN_GIT };
+    disk.sizeBytes -= lostBytes;
+    await rig.pass(200_000, 10_000);
+    const { refill, keptBackup } = rig.volume();
+    assert.deepEqual(
+      [reasons(rig), refill !== undefined, keptBackup !== undefined],
+      [[], isAlerted, isAlerted],
+    );
+  });
+
 test('a refill that loses most files raises an alert although a harmless one came before, but only once', async () => {
   const rig = await VolumeRig.start(POLICIES.restore);
   rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
