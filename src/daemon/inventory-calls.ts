@@ -13,7 +13,7 @@ import { UNOWNED_MODE } from '../model/volumes/whereabouts.ts';
 import type { RpcHandlers } from '../rpc/types.ts';
 import { requestText } from '../worker/images/engine.ts';
 import { boundPaths, everWrittenPaths } from '../worker/runtime/docker/bound-paths.ts';
-import { databasesAmong, onFormerDirectories } from '../worker/runtime/docker/data-inventory.ts';
+import { databasesAmong, onFormerFiles } from '../worker/runtime/docker/data-inventory.ts';
 import {
   composeBinds,
   engineInventory,
@@ -50,7 +50,9 @@ export function withInventoryCalls(
       const bound = await boundPaths(dataDir, query.stack, ofCompose);
       const all = { ...held, boundPaths: bound };
       const looksAtFiles = data !== undefined && seesProcessesOf(engineHost ?? '');
-      const found = looksAtFiles ? await withData(engine(signal), nodeId, query, all, data.sightings) : all;
+      const found = looksAtFiles
+        ? await withData(engine(signal), { nodeId, dataDir }, query, all, data.sightings)
+        : all;
       if (query.trees === undefined) return found;
       const { sameTrees } = await import('../worker/runtime/docker/same-trees.ts');
       return { ...found, sameTrees: await sameTrees(query.trees, signal) };
@@ -95,7 +97,7 @@ export function withInventoryCalls(
 
 async function withData(
   request: EngineRequest,
-  nodeId: string,
+  node: { readonly nodeId: string; readonly dataDir: string },
   { stack, stackCreatedAt }: { readonly stack: string; readonly stackCreatedAt?: number },
   held: EngineInventory,
   sightings: Sightings,
@@ -108,7 +110,7 @@ async function withData(
       ...(held.boundPaths ?? []),
       ...misplaced.flatMap((one) => ('found' in one ? one.found : [])),
     ]),
-    onFormerDirectories(request, { nodeId, stack }, misplaced),
+    onFormerFiles(request, { ...node, stack }, misplaced),
   ]);
   return {
     ...held,

@@ -71,13 +71,13 @@ export function problemsOfDeletedMounts({ nodes, services }: Facts): ClusterProb
     if (mount === undefined) return [];
     const restart = commandFor('service update --force', { name });
     return problem(
-      'DirectoryDeleted',
+      'BindDeleted',
       'degraded',
       subjectOf('service', id, name, stack),
-      `has no files in ${mount.target}`,
+      `does not see your files at ${mount.target}`,
       {
-        why: `the directory that it binds on ${mount.node} was deleted, and a running container does not see a new one at the same path`,
-        fix: `once the directory is back, run "${restart}"`,
+        why: `what it binds there was deleted or replaced on ${mount.node}, and a container keeps the earlier mount until it restarts`,
+        fix: `once the right files are in place, run "${restart}"`,
         next: commandFor('service inspect', { name }),
       },
     );

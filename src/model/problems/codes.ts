@@ -74,7 +74,7 @@ export const PROBLEM_CODES = [
   'ClusterBackupFailed',
   'DataAtRisk',
   'DataNotFound',
-  'DirectoryDeleted',
+  'BindDeleted',
   'ReservedPort',
   'BackupFailed',
   'RestoreFailed',

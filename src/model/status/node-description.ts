@@ -28,7 +28,7 @@ export interface NodeVolumes {
   readonly lost?: readonly LostData[];
 }
 
-/** A running container of the service has a deleted directory at `target`. */
+/** A running container of the service has a deleted directory or data file at `target`. */
 export interface DeletedMount {
   readonly serviceId: string;
   readonly target: string;

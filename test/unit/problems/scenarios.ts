@@ -456,7 +456,7 @@ export const SCENARIOS = {
       await rig.update('--replicas 1', 70);
     },
   },
-  DirectoryDeleted: {
+  BindDeleted: {
     level: 'degraded',
     async play(rig) {
       await rig.create('--mount type=bind,source=/srv/shop/site,target=/site');

@@ -25,7 +25,7 @@ export function withRecreationNotes(
       printError(
         cli,
         options.atomic
-          ? `warning: ${name} keeps its former image or directory, which --atomic could not bring back; to use the new one, leave out --atomic`
+          ? `warning: ${name} keeps its former image or files, which --atomic could not bring back; to use the new ones, leave out --atomic`
           : `note: would replace the containers of ${name}`,
       );
     }

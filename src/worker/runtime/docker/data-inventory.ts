@@ -1,10 +1,11 @@
 /** What a node can tell of a stack's data only by looking at its own files (ADR 170). */
 import type Dockerode from 'dockerode';
+import { resolve } from 'node:path';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { isServerDirectory } from '../../../model/volumes/databases.ts';
 import { isOfSystem, pathInside } from '../../../model/volumes/directories.ts';
 import type { Whereabouts } from '../../../model/volumes/whereabouts.ts';
-import { idInContainer, idOf, sampleFiles } from '../../volumes/paths/identity.ts';
+import { holdsFormer, sampleFiles } from '../../volumes/paths/identity.ts';
 import { NODE_LABEL } from './container-options.ts';
 import { type EngineRequest, find } from './inventory.ts';
 import type { EngineVolume } from './volumes.ts';
@@ -30,12 +31,12 @@ export async function databasesAmong(
 }
 
 /**
- * The stack's running containers that have another directory than a new container would get. After a fresh clone,
- * a container still has the old checkout's files, although its path is the same.
+ * The stack's running containers that have another directory or file than a new container would get. A container keeps
+ * what it has mounted, also after a fresh clone, or after an editor has replaced a single file.
  */
-export async function onFormerDirectories(
+export async function onFormerFiles(
   request: EngineRequest,
-  { nodeId, stack }: { readonly nodeId: string; readonly stack: string },
+  { nodeId, stack, dataDir }: Readonly<Record<'nodeId' | 'stack' | 'dataDir', string>>,
   misplaced: readonly Whereabouts[],
 ): Promise<string[]> {
   const filters = encodeURIComponent(
@@ -50,15 +51,12 @@ export async function onFormerDirectories(
       ({ Type, Source }) =>
         Type === 'bind' &&
         !isOfSystem(Source) &&
-        !misplaced.some(({ path }) => pathInside(path, Source) !== null),
+        ![{ path: resolve(dataDir) }, ...misplaced].some(({ path }) => pathInside(path, Source) !== null),
     );
     let pid: number | undefined;
     for (const { Source, Destination } of binds) {
-      const now = await idOf(Source);
-      if (now === null) continue;
       pid ??= (await find<Dockerode.ContainerInspectInfo>(request, `/containers/${Id}/json`))?.State.Pid ?? 0;
-      const seen = await idInContainer(pid, Destination);
-      if (seen !== null && seen !== now && !ids.includes(Id)) ids.push(Id);
+      if (!ids.includes(Id) && (await holdsFormer(pid, Source, Destination))) ids.push(Id);
     }
   }
   return ids;

@@ -1,9 +1,9 @@
-/** Finds the containers that still mount a directory that was deleted. They see it empty, whatever is at its path now. */
+/** Finds the containers that still mount what was deleted. They do not see what is at its path now. */
 import { readFile } from 'node:fs/promises';
 import { cleanPath } from '../../../model/access/grant.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { DeletedMount } from '../../../model/status/node-description.ts';
-import { boundPath } from '../../../model/volumes/directories.ts';
+import { boundPath, directoryAmong } from '../../../model/volumes/directories.ts';
 import { unescapedPath } from '../../core/written-disks.ts';
 import { idInContainer } from './identity.ts';
 
@@ -15,14 +15,14 @@ export async function deletedMounts(tasks: readonly Task[]): Promise<DeletedMoun
     const pid = status.container?.pid ?? 0;
     if (binds.length === 0 || status.state !== 'running' || pid === 0) continue;
     const deleted = await deletedTargets(pid);
-    // An editor replaces a single file whenever it saves, and the container can still read the earlier one.
-    for (const { target } of binds)
-      if (
-        !found.has(serviceId) &&
-        deleted.has(cleanPath(target)) &&
-        (await idInContainer(pid, target)) !== null
-      )
-        found.set(serviceId, { serviceId, target });
+    for (const mount of binds.filter(({ target }) => deleted.has(cleanPath(target)))) {
+      const { target } = mount;
+      // Editors replace a file at each save. That does harm only if the service writes to the earlier one.
+      const isWritten =
+        !mount.readOnly && directoryAmong(spec.placement.directories ?? [], mount) !== undefined;
+      if (isWritten || (await idInContainer(pid, target)) !== null)
+        found.getOrInsert(serviceId, { serviceId, target });
+    }
   }
   return [...found.values()];
 }

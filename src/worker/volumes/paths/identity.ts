@@ -111,12 +111,30 @@ export function readsBirthTimes(): Promise<boolean> {
   ));
 }
 
-/** Null if the path has a link, which this process would resolve among the host's files. */
+/** Null unless the container has a directory there. */
 export async function idInContainer(pid: number, path: string): Promise<string | null> {
+  const at = await pathInContainer(pid, path);
+  return at === null ? null : await idOf(at);
+}
+
+/** Whether the container has another file or directory than a new mount of `source` would give it. */
+export async function holdsFormer(pid: number, source: string, target: string): Promise<boolean> {
+  const at = await pathInContainer(pid, target);
+  const [now, held] = await Promise.all(
+    [source, at ?? ''].map((path) => stat(path, { bigint: true }).catch(() => null)),
+  );
+  // A mount keeps its inode in use, so no other file gets that number.
+  return (
+    !!now && !!held && (now.isFile() || now.isDirectory()) && (now.ino !== held.ino || now.dev !== held.dev)
+  );
+}
+
+/** Null if the path has a link, which this process would resolve among the host's files. */
+async function pathInContainer(pid: number, path: string): Promise<string | null> {
   let at = `/proc/${pid}/root`;
   for (const name of path.split('/').filter(Boolean)) {
     at += `/${name}`;
-    if (!(await lstat(at).catch(() => null))?.isDirectory()) return null;
+    if ((await lstat(at).catch(() => null))?.isSymbolicLink() !== false) return null;
   }
-  return await idOf(at);
+  return at;
 }
