@@ -3,6 +3,7 @@ import { abandonAdvice, fallbackAdvice } from '../model/placement/local-volumes.
 import type { ServiceSpec } from '../model/spec.ts';
 import type { StackInventory } from '../model/stack/project.ts';
 import { overlaps } from '../model/volumes/directories.ts';
+import type { Directory } from '../model/volumes/home.ts';
 import { type FoundData, lossAdvice, lossText, type Whereabouts } from '../model/volumes/whereabouts.ts';
 import { boundData } from '../model/volumes/written-data.ts';
 import type { Findings } from '../stacks/plan/project/data-checks.ts';
@@ -31,7 +32,7 @@ export function dataRisks(facts: RiskFacts): Findings {
     return `${lossText(one)}; ${lossAdvice(one, restore)}`;
   });
   return {
-    errors: [...lost, ...renamed.errors, ...errors, ...secondServers(facts)],
+    errors: [...lost, ...deletedFiles(facts), ...renamed.errors, ...errors, ...secondServers(facts)],
     warnings: [
       ...movedData(facts).map(
         ({ name, path, found }) =>
@@ -41,6 +42,19 @@ export function dataRisks(facts: RiskFacts): Findings {
       ...warnings,
     ],
   };
+}
+
+/** The deployment would create a directory in the place of a data file, as Compose does. */
+function deletedFiles(facts: RiskFacts): string[] {
+  const directoriesOf = (specs: readonly ServiceSpec[]): Map<string, Directory> =>
+    new Map(specs.flatMap(({ task }) => task.placement.directories ?? []).map((one) => [one.path, one]));
+  const deployed = directoriesOf(facts.deployed);
+  return [...directoriesOf(facts.services).values()]
+    .filter(({ path, isFile }) => !isFile && deployed.get(path)?.isFile && facts.isVacant(path))
+    .map(
+      ({ name, path }) =>
+        `the file ${path} was deleted; to keep all the data, put it back; ${fallbackAdvice('backup', `swarmd volume restore ${name}`)}; to start empty, create an empty file there`,
+    );
 }
 
 function misplacedData({ services, inventory }: RiskFacts): Whereabouts[] {

@@ -1,5 +1,5 @@
 /** The checks of a volume's backups (ADR 147). */
-import { toSwarmdError } from '../../base/errors.ts';
+import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
 
 /** The last scheduled check or `volume verify`. */
 export interface BackupCheck {
@@ -22,4 +22,13 @@ export const REPAIRED_TEXT =
 export function damagedPath(error: unknown): string | undefined {
   const path = toSwarmdError(error).details['damagedPath'];
   return typeof path === 'string' ? path : undefined;
+}
+
+/** The volume's own files are missing, which says nothing about its backups. */
+export function sourceMissing(message: string): SwarmdError {
+  return new SwarmdError('NOT_FOUND', message, { details: { isSourceMissing: true } });
+}
+
+export function isSourceMissing(error: unknown): boolean {
+  return toSwarmdError(error).details['isSourceMissing'] === true;
 }

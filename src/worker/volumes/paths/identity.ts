@@ -123,10 +123,9 @@ export async function holdsFormer(pid: number, source: string, target: string): 
   const [now, held] = await Promise.all(
     [source, at ?? ''].map((path) => stat(path, { bigint: true }).catch(() => null)),
   );
+  if (!now || !held || !(held.isFile() ? now.isFile() : now.isDirectory())) return false;
   // A mount keeps its inode in use, so no other file gets that number.
-  return (
-    !!now && !!held && (now.isFile() || now.isDirectory()) && (now.ino !== held.ino || now.dev !== held.dev)
-  );
+  return now.ino !== held.ino || now.dev !== held.dev;
 }
 
 /** Null if the path has a link, which this process would resolve among the host's files. */

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { failedPrecondition } from '../../../../src/base/errors.ts';
-import { LEVEL_0_3, LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4, LEVEL_0_5 } from '../../../../src/base/feature-level.ts';
 import { pinsOf, reportedInventory, type StackInventory } from '../../../../src/model/stack/project.ts';
 import { volumeFates } from '../../../../src/stacks/plan/project/deletion.ts';
 import {
@@ -453,6 +453,17 @@ test('a real bind that may have been written is not replaced unasked', async (t)
   assert.deepEqual(seen('db'), { '/d': at('data'), '/h/a': 'a' });
   assert.match(await up({ db: ['./data:/d'] }), /note: \.\/data is not used: its data is in \//);
   assert.deepEqual(seen('db'), { '/d': at('data') });
+});
+
+test('a data file that was deleted does not become a directory', async (t) => {
+  const { at, write, upLocally } = await project(t, { 'app.db': 'rows' }, LEVEL_0_5);
+  const binds = { db: ['./app.db:/app.db'] };
+  await upLocally(binds);
+  rmSync(at('app.db'));
+  assert.match(await upLocally(binds, 1), /the file \S+app.db was deleted; .*volume restore/);
+  assert.ok(!existsSync(at('app.db')));
+  write({ 'app.db': '' });
+  await upLocally(binds);
 });
 
 test('what cannot be sent is refused, and nothing is stored', async (t) => {

@@ -37,6 +37,7 @@ test('a container is outdated if a bound directory or file is another than the o
     directory: ['new', 'old'],
     file: ['new/conf', 'old/conf'],
     same: ['new/conf', 'new/conf'],
+    unusable: ['new', 'old/conf'],
     missing: ['gone', 'old'],
     linked: ['new/conf', 'link/conf'],
     own: ['node/conf', 'old/conf'],
