@@ -36,8 +36,9 @@ function servicesOf(project: Project): object {
       : { environment: { ...variables, API_KEY: '${API_KEY}' } };
   const password = { DB_PASSWORD: '${DB_PASSWORD}' };
   const afterDb = { [project.db]: { condition: healthchecks ? 'service_healthy' : 'service_started' } };
+  const file = site === 'conf' && project.bindsFile ? '/page.txt' : '';
   const binds = [
-    site && `./${site}:/site${site === 'conf' ? ':ro' : ''}`,
+    site && `./${site}${file}:/site${file}${site === 'conf' ? ':ro' : ''}`,
     project.logs && './storage:/storage',
   ].filter(Boolean);
   return {

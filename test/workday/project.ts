@@ -20,6 +20,8 @@ export interface Project {
   /** The bound directory that has the page. Only `conf` is bound read-only. */
   readonly site: 'conf' | 'content' | 'data' | null;
   readonly page: number;
+  /** Of `conf`, it binds only the page. */
+  readonly bindsFile: boolean;
   /** A bound directory with the subdirectory `logs`, and perhaps a file. */
   readonly logs: 'skeleton' | 'with-file' | null;
   /** The name of the database's service. */
@@ -69,6 +71,7 @@ export const SIMPLEST: Project = {
   greeting: 1,
   site: null,
   page: 1,
+  bindsFile: false,
   logs: null,
   db: 'db',
   database: 'witness',
@@ -122,6 +125,7 @@ export function drawProject(dice: Dice): Project {
     migration: dice.oneIn(2),
     schedule: dice.oneIn(6),
     override: dice.oneIn(3),
+    bindsFile: dice.oneIn(2),
   };
 }
 

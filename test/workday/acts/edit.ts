@@ -1,7 +1,7 @@
 /** Someone edits the project, and deploys it in the usual way. */
 import { edit, open } from '../checkouts.ts';
-import { compose, deployed, deployWith, ship, usualCommand } from '../deployments.ts';
-import { type Environment, isCurrent, isFollowed, isProject } from '../model.ts';
+import { compose, deployed, deployWith, ship, upCommand, usualCommand } from '../deployments.ts';
+import { type Environment, isCurrent, isFollowed, isProject, LAPTOPS } from '../model.ts';
 import { isBuilt, type Project, type Values } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
 
@@ -39,6 +39,15 @@ export const editActs: Acts = {
     weight: 4,
     when: ({ head }) => head.site !== null,
     play: (turn) => ship(turn, { page: turn.fresh() }),
+  },
+  'pull-page': {
+    weight: 4,
+    when: (env) => env.head.site !== null && env.release.way === 'node' && isCurrent(env),
+    // Unlike the shell, git replaces the file.
+    async play(turn, env) {
+      await edit(turn, await open(turn, turn.dice.pick(LAPTOPS)), { page: turn.fresh() });
+      await deployWith(turn, await open(turn, turn.model.servers[0]), upCommand(env), 'node');
+    },
   },
   'edit-port': {
     weight: 1,

@@ -38,7 +38,10 @@ async function inspect({ name, engine }: Machine, id: string): Promise<Container
       service: config.Labels['com.docker.swarm.service.name'] ?? '',
       image: config.Image,
       mounts: Object.fromEntries(
-        mounts.map((one) => [one.Destination, { volume: one.Name ?? '', source: one.Source }]),
+        mounts.map((one) => [
+          one.Destination.replace('/page.txt', ''),
+          { volume: one.Name ?? '', source: one.Source },
+        ]),
       ),
       // A report ends with one of these, unless the container ended in the middle.
       facts: 'overlap' in facts || 'logs' in facts ? facts : null,
