@@ -181,7 +181,10 @@ test('everything serves again after one command', async (t) => {
     if (t.passed) return;
     const { daemon } = site[0] as Machine;
     for (const noun of ['volume', 'service']) t.diagnostic(await daemon.run(noun, 'ls').catch(String));
-    t.diagnostic(daemon.log().slice(-8_000));
+    for (const { host, daemon: own } of site) t.diagnostic(`${host.name}:\n${own.log().slice(-8_000)}`);
+    const { volumes } = await daemon.call('volume.list', { name: null });
+    for (const { id } of volumes.flatMap(({ managed }) => managed?.[0]?.operations[0] ?? []))
+      t.diagnostic(JSON.stringify(await daemon.call('volume.operation', { ref: id })));
   });
 
   await step(t, 'a project and a chart run, and write all the time', async () => {
