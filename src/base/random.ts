@@ -24,10 +24,11 @@ export function systemRandom(): Random {
 
 /** A uniform integer in 0 .. bound-1. `bound` is 1 .. 2^32. Free of modulo bias. */
 export function randomBelow(random: Random, bound: number): number {
-  const limit = 4_294_967_296 - (4_294_967_296 % bound);
+  // Above 2^31, `%` calls the C library. That took a twentieth of the planning of a new task.
+  const limit = Math.floor(4_294_967_296 / bound) * bound;
   for (;;) {
     const value = random.uint32();
-    if (value < limit) return value % bound;
+    if (value < limit) return value - Math.floor(value / bound) * bound;
   }
 }
 

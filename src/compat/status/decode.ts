@@ -155,10 +155,17 @@ const WAITS = (Object.keys(WAIT_TEXTS) as PlainWait[]).map((code) => ({
 }));
 const NODE_REMOVED = messageText({ code: 'NodeRemoved' });
 
-/** Most messages are not sentences, and have no code in any version. For those it allocates nothing. */
+/** Thousands of new tasks have the same message, and the leader asks several times for each. */
+let lastMessage: { readonly text: string; readonly message: TaskMessage } | undefined;
+
+/** Most messages are not sentences, and have no code in any version. */
 export function decodeMessage(text: string): TaskMessage {
-  const message = plainMessageIn(text);
-  return text.includes('warning: ') ? { ...message, warnings: decodeWarnings(text) } : message;
+  if (lastMessage?.text !== text) {
+    const plain = plainMessageIn(text);
+    const message = text.includes('warning: ') ? { ...plain, warnings: decodeWarnings(text) } : plain;
+    lastMessage = { text, message };
+  }
+  return lastMessage.message;
 }
 
 function plainMessageIn(text: string): TaskMessage {

@@ -15,8 +15,7 @@ export type PatchAction = Extract<Action, { kind: 'patch-task' }>;
 
 /** Applies a patch. The observed state never decreases, and the desired state only in a recall. */
 export function patchedTask(task: Task, patch: TaskPatch, meta: Meta): Task {
-  // V8 takes nearly twice as long for a literal with two spreads.
-  const next: { -readonly [Member in keyof Task]: Task[Member] } = Object.assign({}, task, patch, { meta });
+  const next = { ...task, ...patch, meta };
   const { desiredState, status } = patch;
   const isRecall =
     patch.outage === 'over' &&

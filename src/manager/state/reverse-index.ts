@@ -22,13 +22,23 @@ export function reverseIndex<T extends TableName>(
     const changed = (change: Change): void => {
       const before = change.before as Tables[T] | null;
       const after = change.after as Tables[T] | null;
-      if (members?.every((member) => before?.[member] === after?.[member]) === true) return;
+      if (members !== undefined && !differsIn(members, before, after)) return;
       put(before, false);
       put(after, true);
     };
     for (const object of view.all(table)) put(object, true);
     return { ids, tables: [table], changed };
   };
+}
+
+function differsIn<T extends object>(
+  members: readonly (keyof T)[],
+  before: T | null,
+  after: T | null,
+): boolean {
+  if (before === null || after === null) return true;
+  for (const member of members) if (before[member] !== after[member]) return true;
+  return false;
 }
 
 /** Finds the objects of a table that have a key, ordered by id. */

@@ -42,18 +42,13 @@ import {
 export function planUnreachable(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
   const nodeIds = context.scope?.nodes ?? new Set<NodeId>();
-  // Nodes are far fewer than tasks, so each is read once.
-  const lost = new Map<string, boolean>();
-  const isLostNode = (id: string): boolean => isLost(view.get('node', id));
-  const isConcerned = (task: Task): boolean =>
-    isUnreachable(task) || lost.getOrInsertComputed(task.nodeId, isLostNode);
   for (const id of nodeIds) {
     builder.subject = id;
-    for (const task of view.tasksOfNode(id)) if (isConcerned(task)) mark(builder, view, task);
+    for (const task of view.tasksOfNode(id)) mark(builder, view, task);
   }
   for (const service of eachService(builder, view))
     for (const task of view.tasksOfService(service.id))
-      if (isConcerned(task) && !nodeIds.has(task.nodeId as NodeId)) mark(builder, view, task);
+      if (!nodeIds.has(task.nodeId as NodeId)) mark(builder, view, task);
   return finishPlan(builder);
 }
 
