@@ -43,9 +43,10 @@ function turn(
   return store.tentatively(nowMs, (apply, conclude) => {
     const attention = store.derived(dirtySetOf);
     const scope = attention.begin(nowMs);
+    const context = { nowMs, random, ...(scope && { scope }) };
     for (const planner of planners) {
       const startedMs = performance.now();
-      const { actions } = planner.plan(store, { nowMs, random, ...(scope && { scope }) });
+      const { actions } = planner.plan(store, context);
       const refusal = actions.length === 0 ? null : (planner.concludes ? conclude : apply)(actions);
       if (refusal !== null) throw new Error(`${planner.name}: ${JSON.stringify(refusal)}`);
       byPlanner.set(planner.name, (byPlanner.get(planner.name) ?? 0) + performance.now() - startedMs);

@@ -38,4 +38,4 @@ async function measure({ executable }: Subject): Promise<readonly Figure[]> {
   }
 }
 
-export const suite: Suite = { since: '0.1.0', missing: () => [], measure };
+export const suite: Suite = { since: '0.2.0', missing: () => [], measure };

@@ -7,11 +7,12 @@
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { errorMessage } from '../../src/base/errors.ts';
-import { isAtLeast, type Release, releases, releaseTree } from '../../test/support/release.ts';
+import { shellQuote } from '../../src/base/shell-word.ts';
+import { commandOf, isAtLeast, type Release, releases, releaseTree } from '../../test/support/release.ts';
 import { projectRoot } from '../../tools/imports/check.ts';
 import { buildExecutable } from '../lib/bed.ts';
 import { numberText, print, printHeading, printTable } from '../lib/results.ts';
@@ -42,6 +43,14 @@ async function measure(name: string, subject: Subject): Promise<readonly Figure[
   await once(child, 'close');
   if (received[0] === undefined) throw new Error(`${subject.name} was not measured`);
   return received[0];
+}
+
+/** For a release that had no executable: a script that starts its sources. */
+function fromSources(name: Release, directory: string): Subject {
+  const [tree, executable] = [releaseTree(name), join(directory, name)];
+  const command = commandOf(tree).map(shellQuote);
+  writeFileSync(executable, `#!/bin/sh\nexec ${command.join(' ')} "$@"\n`, { mode: 0o755 });
+  return { name, tree, executable };
 }
 
 /** Prints the suite's table. Returns whether every cost is within the bound. */
@@ -90,7 +99,11 @@ async function main(versions: readonly Release[], names: readonly string[]): Pro
     executable: await buildExecutable(join(directory, name), tree),
   });
   const subjects = new Map<Release, Subject>();
-  for (const one of versions) subjects.set(one, await build(one, releaseTree(one, { withTools: true })));
+  for (const one of versions)
+    subjects.set(
+      one,
+      one === '0.1.0' ? fromSources(one, directory) : await build(one, releaseTree(one, { withTools: true })),
+    );
   const checkout = await build('checkout', projectRoot);
   const failed: string[] = [];
   for (const name of names)

@@ -1,13 +1,11 @@
 /** The CPU time of the subject's tree for some shapes of bench/scheduler.ts, and the events of bench/control-loop.ts. */
 import { live } from '../lib/cluster-life.ts';
 import { loadPlanningCode } from '../lib/planning-code.ts';
-import { spreadOf } from '../lib/results.ts';
 import { shapeName, shapes, timeScheduling } from '../lib/scheduling.ts';
 import type { Suite } from './suite.ts';
 
-/** A leader's code is compiled long before a large service comes. */
-const WARM_UP_ROUNDS = 3;
-const ROUNDS = 11;
+/** The best round counts: in others, the compiler or the collection of an earlier cluster takes up to as long again. */
+const ROUNDS = 20;
 const SHAPES = shapes.filter(({ nodes, tasks }) => nodes === 1_000 && tasks > 1);
 const CLUSTER = { nodes: 1_000, services: 100, replicas: 100, scale: 1_000 };
 
@@ -17,7 +15,7 @@ export const suite: Suite = {
   async measure({ tree }) {
     const code = await loadPlanningCode(tree);
     const samples = new Map<string, number[]>();
-    for (let round = 0; round < WARM_UP_ROUNDS + ROUNDS; round++) {
+    for (let round = 0; round < ROUNDS; round++) {
       for (const shape of SHAPES)
         samples
           .getOrInsert(`services, nodes, tasks: ${shapeName(shape)}`, [])
@@ -27,7 +25,7 @@ export const suite: Suite = {
     return [...samples].map(([name, times]) => ({
       name,
       unit: 'ms',
-      value: spreadOf(times.slice(WARM_UP_ROUNDS)).median,
+      value: Math.min(...times),
     }));
   },
 };
