@@ -77,6 +77,15 @@ export function managedVolume(view: StateView, name: string, nodeId: string): Ma
   return here.find(({ removed }) => removed !== true) ?? here.sort((a, b) => b.epoch - a.epoch)[0];
 }
 
+/** The removed volumes whose name this one has taken, latest first. */
+export function predecessorsOf(view: StateView, volume: ManagedVolume): ManagedVolume[] {
+  return managedVolumesNamed(view, volume.name)
+    .filter(
+      ({ id, removed, stack }) => id !== volume.id && removed === true && [stack, ''].includes(volume.stack),
+    )
+    .sort((a, b) => b.epoch - a.epoch);
+}
+
 /** Newest first. */
 export function backupsOf(view: StateView, volumeId: string): VolumeBackup[] {
   return backups(view, volumeId).sort((a, b) => (b.index ?? 0) - (a.index ?? 0) || b.at - a.at);

@@ -20,13 +20,14 @@ import {
 } from '../../model/volumes/objects.ts';
 import { type EffectiveBackup, type CopiesPolicy } from '../../model/volumes/policy.ts';
 import {
-  restoredBackup,
   backupsOf,
   lastGoodBackup,
   liveVolumesOn,
   managedVolume,
   managedVolumesNamed,
   openOperationOf,
+  predecessorsOf,
+  restoredBackup,
 } from './managed-volumes.ts';
 import { dataOf, type TaskData } from './task-data.ts';
 import type { StateView } from './view.ts';
@@ -125,8 +126,12 @@ function directoryLoss(
   const lost = node?.description.volumes?.lost?.find(({ name }) => name === place.name);
   if (node === undefined || lost === undefined || !isNodeUp(node)) return undefined;
   const [volume] = liveVolumesOn(view, place.name, place.nodeId);
-  const backup = volume && lastGoodBackup(view, volume.id);
-  const restore = backup ? fallbackAdvice('backup', restoreCommand(view, volume, backup)) : '';
+  // After a move of the checkout, the backups are those of the volume at the former path.
+  const known = volume ?? managedVolume(view, place.name, place.nodeId);
+  const [backup] = (known ? [known, ...predecessorsOf(view, known)] : []).flatMap(
+    ({ id }) => lastGoodBackup(view, id) ?? [],
+  );
+  const restore = known && backup ? fallbackAdvice('backup', restoreCommand(view, known, backup)) : '';
   return {
     type: 'VolumeLost',
     reason: volume === undefined ? 'NotFound' : 'Missing',

@@ -24,11 +24,12 @@ export function damagedPath(error: unknown): string | undefined {
   return typeof path === 'string' ? path : undefined;
 }
 
-/** The volume's own files are missing, which says nothing about its backups. */
-export function sourceMissing(message: string): SwarmdError {
-  return new SwarmdError('NOT_FOUND', message, { details: { isSourceMissing: true } });
+/** A capture finds that the volume's own files are gone, which says nothing about its backups. */
+export function volumeDeleted(name: string, message: string): SwarmdError {
+  return new SwarmdError('NOT_FOUND', message, { details: { deletedVolume: name } });
 }
 
-export function isSourceMissing(error: unknown): boolean {
-  return toSwarmdError(error).details['isSourceMissing'] === true;
+export function deletedVolume(error: unknown): string | undefined {
+  const name = toSwarmdError(error).details['deletedVolume'];
+  return typeof name === 'string' ? name : undefined;
 }

@@ -5,6 +5,7 @@
 import { backoffMs } from '../../../base/backoff.ts';
 import { sleep } from '../../../base/clock.ts';
 import { errorMessage, toSwarmdError } from '../../../base/errors.ts';
+import { deletedVolume } from '../../../model/volumes/checks.ts';
 import {
   hasEnded,
   type ManagedVolume,
@@ -262,6 +263,7 @@ export class VolumeController {
       const fault = {
         message,
         isUntouched: run.isUntouched,
+        deletedVolume: deletedVolume(error),
         isPauseTooShort: toSwarmdError(error).details['isPauseTooShort'] === true,
         ownerEpoch: hasData ? laterEpoch(error, fromNode) : undefined,
       };

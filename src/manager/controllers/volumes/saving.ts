@@ -3,7 +3,7 @@ import { compact } from '../../../base/compact.ts';
 import { errorMessage, failedPrecondition, hasCode } from '../../../base/errors.ts';
 import { newId, type NodeId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
-import { damagedPath, isSourceMissing } from '../../../model/volumes/checks.ts';
+import { damagedPath, deletedVolume } from '../../../model/volumes/checks.ts';
 import { holdsTasks, type ManagedVolume } from '../../../model/volumes/objects.ts';
 import type { CaptureItem, RemoteItem } from '../../../model/volumes/steps.ts';
 import { volumePath } from '../../../model/volumes/target.ts';
@@ -44,8 +44,7 @@ export async function backUp(run: Run): Promise<void> {
   } catch (error) {
     if (
       !hasCode(error, 'NOT_FOUND', 'CORRUPT') ||
-      isSourceMissing(error) ||
-      damagedPath(error) !== undefined ||
+      (deletedVolume(error) ?? damagedPath(error)) !== undefined ||
       run.volumes.every(({ id }) => backupsOf(view, id).length === 0)
     )
       throw error;

@@ -9,7 +9,7 @@ import {
   toSwarmdError,
 } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
-import { damagedPath, sourceMissing } from '../../../model/volumes/checks.ts';
+import { damagedPath, volumeDeleted } from '../../../model/volumes/checks.ts';
 import type { Captured, CaptureItem, Steps, VolumeRef } from '../../../model/volumes/steps.ts';
 import {
   BTRFS_MAGIC,
@@ -90,7 +90,7 @@ export class Capture {
     for (const item of this.#params.items) {
       const { name } = item.volume;
       const found = await paths.open(item.volume, held, signal);
-      if (found === null) throw sourceMissing(`volume ${name} does not exist on its node`);
+      if (found === null) throw volumeDeleted(name, `volume ${name} does not exist on its node`);
       if (found.directory === null)
         throw failedPrecondition(`volume ${name} cannot be read: ${found.unmovable}`);
       await paths.settleKind(item.volume, found);

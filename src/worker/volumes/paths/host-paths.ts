@@ -3,7 +3,7 @@ import type { Stats } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { errorMessage, failedPrecondition, hasCode, ignoreMissing } from '../../../base/errors.ts';
-import { sourceMissing } from '../../../model/volumes/checks.ts';
+import { volumeDeleted } from '../../../model/volumes/checks.ts';
 import { isBindName, isHostName, movedNoteOf } from '../../../model/volumes/directories.ts';
 import type { VolumeRef } from '../../../model/volumes/steps.ts';
 import { everWrittenPaths } from '../../runtime/docker/bound-paths.ts';
@@ -77,14 +77,18 @@ export class HostPaths {
     const { name, runtime } = volume;
     const found = await this.#storeOf(runtime).find(name, signal);
     const now = await this.#whereabouts(volume, signal);
-    if (now !== null && 'loss' in now) throw sourceMissing(`volume ${name} is not read: ${lossText(now)}`);
+    if (now !== null && 'loss' in now) {
+      const message = `volume ${name} is not read: ${lossText(now)}`;
+      throw now.loss === 'unmounted' ? failedPrecondition(message) : volumeDeleted(name, message);
+    }
     const path = placeOf(now) ?? found?.device;
     if (path === undefined) return found;
     const isRequested = volume.path === undefined || isHostName(name);
     const place = await this.#locate(volume, path, isRequested ? 'read on request' : 'read', signal);
     const { hostPath, isFile, stats } = place;
     if (stats?.isFile() !== isFile)
-      throw sourceMissing(
+      throw volumeDeleted(
+        name,
         `the ${isFile ? 'file' : 'directory'} ${path} of volume ${name} does not exist on its node`,
       );
     const opened = held.use(await pin(isFile ? dirname(hostPath) : hostPath));

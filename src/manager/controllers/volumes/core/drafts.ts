@@ -22,6 +22,7 @@ import {
   managedVolume,
   managedVolumesNamed,
   managedVolumesOn,
+  predecessorsOf,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import {
@@ -45,7 +46,7 @@ import {
 import { refillNotes } from './content.ts';
 import { finalNotes } from './final-backup.ts';
 import { skippedHookNote } from './hooks.ts';
-import { type BackupChoice, findBackup, predecessorsOf, recoveryBackup } from './lookup.ts';
+import { type BackupChoice, findBackup, recoveryBackup } from './lookup.ts';
 import { nodeRefusal } from './records.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
 import { dataOf, homeOf } from '../../../state/task-data.ts';

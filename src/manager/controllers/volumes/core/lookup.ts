@@ -3,12 +3,13 @@ import { failedPrecondition, SwarmdError } from '../../../../base/errors.ts';
 import type { Random } from '../../../../base/random.ts';
 import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
 import {
-  restoredBackup,
   backupsOf,
   backupsOfCapture,
   lastGoodBackup,
   managedVolume,
   managedVolumesNamed,
+  predecessorsOf,
+  restoredBackup,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { accountsFor, newVolume, nodesWith, presentVolume, recordsAt } from './adoption.ts';
@@ -64,15 +65,6 @@ export interface BackupChoice {
   /** A prefix of a backup's id, of its snapshot's, or of that of the stack's backup to which it belongs. */
   readonly backupId?: string | undefined;
   readonly target?: string | undefined;
-}
-
-/** The removed volumes whose name this one has taken, latest first. */
-export function predecessorsOf(view: StateView, volume: ManagedVolume): ManagedVolume[] {
-  return managedVolumesNamed(view, volume.name)
-    .filter(
-      ({ id, removed, stack }) => id !== volume.id && removed === true && [stack, ''].includes(volume.stack),
-    )
-    .sort((a, b) => b.epoch - a.epoch);
 }
 
 /** A volume that is named after its node may have had another name before the cluster's recovery. */

@@ -127,6 +127,8 @@ export interface Fault {
   readonly message: string;
   readonly isCancelled?: boolean;
   readonly isPauseTooShort?: boolean;
+  /** The name of the volume whose files the capture did not find. */
+  readonly deletedVolume?: string | undefined;
   /** The destination is known to be as it was. */
   readonly isUntouched?: boolean;
   /** The owner has the data at this later epoch, which a recovered cluster has forgotten. */
@@ -168,6 +170,10 @@ export function planFailure(
   const changes = volumesOf(view, operation).flatMap((before) => {
     // Upkeep deletes it once its node is tidy.
     if (operation.isNew === true) return changeVolume(before, { removed: true });
+    const { finalBackup, ...unwanted } = before;
+    // People delete a checkout after `down`. Its last backup could never succeed.
+    if (finalBackup?.unmounted && fault.deletedVolume === before.name)
+      return put('managedVolume', { ...unwanted, failures: {} });
     let volume =
       fault.isCancelled && operation.cause === 'user'
         ? before

@@ -2,9 +2,8 @@
 import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../model/volumes/objects.ts';
 import type { Action } from '../../../state/actions.ts';
 import { clusterSupports } from '../../../state/feature-levels.ts';
-import { backupsOf, lastGoodBackup } from '../../../state/managed-volumes.ts';
+import { backupsOf, lastGoodBackup, predecessorsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { predecessorsOf } from './lookup.ts';
 import { put, volumesOf } from './records.ts';
 
 /** The backup that the volume gets, unless it is another volume's. */

@@ -8,6 +8,7 @@ import { put } from '../../../../../src/manager/controllers/volumes/core/records
 import { dataChecks } from '../../../../../src/manager/controllers/volumes/core/reports.ts';
 import { openOperations } from '../../../../../src/manager/state/managed-volumes.ts';
 import type { DefaultSettings } from '../../../../../src/model/api/backup-targets.ts';
+import { volumeDeleted } from '../../../../../src/model/volumes/checks.ts';
 import type { VolumePolicy } from '../../../../../src/model/volumes/policy.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import {
@@ -310,6 +311,28 @@ for (const [count, kept] of [
     await rig.pass(5_000);
     assert.equal(rig.volume().failures.backup?.count, kept);
   });
+
+test('data that is deleted after its service gets no final backup, and its neighbour does', async () => {
+  const rig = await start();
+  await setDefault(rig);
+  rig.cluster.remove();
+  rig.nodes.before = (_node, { params }) => {
+    if (params.items?.some(({ volume }) => volume.name === 'data')) throw volumeDeleted('data', 'it is gone');
+  };
+  await rig.pass(600_000, 10_000);
+  const shown = (name) => [
+    rig.volume(name).failures,
+    rig.volume(name).finalBackup,
+    rig.backups(name)[0].isFinal,
+  ];
+  assert.deepEqual(
+    [shown('data'), shown('cache')],
+    [
+      [{}, undefined, undefined],
+      [{}, undefined, true],
+    ],
+  );
+});
 
 test("a volume is unprotected while an image's VOLUME hides a part of it", async () => {
   const rig = await start();

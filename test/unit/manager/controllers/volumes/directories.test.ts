@@ -10,6 +10,7 @@ import { put } from '../../../../../src/manager/controllers/volumes/core/records
 import { dataOfStack } from '../../../../../src/manager/controllers/volumes/stacks/data.ts';
 import { startUpdate } from '../../../../../src/manager/planning/update/start.ts';
 import { dataNamed, listData } from '../../../../../src/manager/state/data-list.ts';
+import { serviceVolumeConditions } from '../../../../../src/manager/state/volume-conditions.ts';
 import { STACK_LABEL } from '../../../../../src/model/meta.ts';
 import { hostVolume } from '../../../../../src/model/placement/host-paths.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
@@ -136,6 +137,19 @@ test('until it has moved, another checkout replaces it, and does not displace it
     assert.deepEqual(rig.volume(name).directory, other);
     assert.equal(rig.view.get('managedVolume', id)?.removed, true);
   }
+});
+
+test('if it is lost after a move of its checkout, the advice names the backup from the former path', async () => {
+  const rig = await started();
+  await rig.run({ kind: 'backup', name, target: 'offsite' });
+  await change(rig, taskOf(at(N1, '/srv/other/data')));
+  const lost = [{ name, path: '/srv/other/data', loss: 'deleted' }];
+  rig.changeNode(N1, ({ description }) => ({
+    description: { ...description, volumes: { ...description.volumes, lost } },
+  }));
+  const [{ hint }] = serviceVolumeConditions(rig.view, rig.cluster.service(), rig.cluster.nowMs);
+  assert.match(hint, /"swarmd volume restore shop_bind.data/);
+  assert.equal((await rig.run({ kind: 'restore', name })).error, '');
 });
 
 test('it stays while another service binds its parent, and a host path always does', async () => {
