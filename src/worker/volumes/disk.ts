@@ -97,9 +97,9 @@ export async function fileAges(
   hostPath: string | undefined,
   signal: AbortSignal,
 ): Promise<{ files?: FileAges }> {
-  const files = await runJob('date', path, [3], signal);
-  if (files.count === 0 || files.oldestAt === 0 || !(await readsBirthTimes())) return {};
   const inGit: IndexedFiles = hostPath === undefined ? new Map() : await indexedFiles(hostPath);
+  const files = await runJob('date', path, [inGit, 3], signal);
+  if (files.count === 0 || files.oldestAt === 0 || !(await readsBirthTimes())) return {};
   const digest = await runJob('digest', path, [inGit, DIGEST_ENTRIES_MAX, DIGEST_BYTES_MAX], signal);
   return { files: { ...files, ...compact({ digest }) } };
 }

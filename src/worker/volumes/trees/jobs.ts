@@ -61,15 +61,22 @@ export const jobs = {
     return Number(blocks * BLOCK_BYTES);
   },
 
-  date(tree: Tree, depthMax: number): FileAges {
-    const ages = { count: 0, oldestAt: Infinity, newestAt: 0 };
-    for (const { stats } of tree({ depthMax, isLenient: true })) {
+  date(tree: Tree, inGit: IndexedFiles, depthMax: number): FileAges {
+    const none = (): Record<'count' | 'oldestAt' | 'newestAt', number> => ({
+      count: 0,
+      oldestAt: Infinity,
+      newestAt: 0,
+    });
+    const [tracked, others] = [none(), none()];
+    for (const { names, stats } of tree({ depthMax, isLenient: true })) {
       if (!stats.isFile()) continue;
+      const ages = inGit.size > 0 && inGit.has(pathOf(names).toString()) ? tracked : others;
       ages.count++;
       ages.oldestAt = Math.min(ages.oldestAt, Number(stats.birthtimeMs));
       ages.newestAt = Math.max(ages.newestAt, Number(stats.birthtimeMs));
     }
-    return ages;
+    // The files of a checkout outlast a database that is deleted beside them.
+    return others.count > 0 ? others : tracked;
   },
 
   digest(tree: Tree, inGit: IndexedFiles, entriesMax: number, bytesMax: number): string | undefined {

@@ -27,6 +27,21 @@ test('ages are the birth times of files, and not of directories', async () => {
   assert.deepEqual(ages, oldestAt === 0 ? {} : { count: 2, oldestAt, newestAt });
 });
 
+test('beside the files of a checkout, only the others have ages', async () => {
+  await using root = await mkdtempDisposable(join(tmpdir(), 'ages-'));
+  const count = async (command: string) => {
+    execFileSync('sh', ['-ec', command], { cwd: root.path });
+    const site = join(root.path, 'site');
+    return jobs.date(
+      treeAt(site, () => {}),
+      await indexedFiles(site),
+      3,
+    ).count;
+  };
+  assert.equal(await count('mkdir site; touch site/a site/b; git init -q; git add .'), 2);
+  assert.equal(await count('touch site/app.db'), 1);
+});
+
 test('a digest covers names, contents and links at any depth, and only a small tree has one', async () => {
   const digestOf = async (name: string, content: string, link: string, bytesMax = 5) => {
     await using root = await mkdtempDisposable(join(tmpdir(), 'digest-'));

@@ -56,7 +56,7 @@ function refillText(volume: string, { content }: ManagedVolume): string {
   if (content?.hasData === false) return `${volume} was found empty, and its backups go on`;
   return content?.files?.digest === ALL_IN_GIT
     ? `${volume} now has only the files that git has, so what was written there may have been deleted`
-    : `every file of ${volume} is new, so it may have been emptied`;
+    : `every file written to ${volume} is new, so it may have been emptied`;
 }
 
 export function volumeEvents(entry: Entry, before: ManagedVolume | null, after: ManagedVolume | null): void {
