@@ -36,6 +36,7 @@ export class Reasons {
   /** The dashboard's own signal, not a request's: all viewers share the results. */
   readonly #signal: AbortSignal;
   readonly #ttlMs: number;
+  readonly #timeoutMs: number;
   /** Cached results, by query, service and cause. */
   #known: ReadonlyMap<string, CachedResult> = new Map();
 
@@ -44,11 +45,13 @@ export class Reasons {
     clock: Pick<Clock, 'monotonicMs'>,
     signal: AbortSignal,
     ttlMs: number = CACHE_TTL_MS,
+    timeoutMs: number = QUERY_TIMEOUT_MS,
   ) {
     this.#api = api;
     this.#clock = clock;
     this.#signal = signal;
     this.#ttlMs = ttlMs;
+    this.#timeoutMs = timeoutMs;
   }
 
   async find(problems: readonly ClusterProblem[]): Promise<Found> {
@@ -81,7 +84,7 @@ export class Reasons {
     const nowMs = this.#clock.monotonicMs();
     const known = this.#known.get(key);
     if (known !== undefined && known.untilMs > nowMs) return known;
-    const signal = AbortSignal.any([this.#signal, AbortSignal.timeout(QUERY_TIMEOUT_MS)]);
+    const signal = AbortSignal.any([this.#signal, AbortSignal.timeout(this.#timeoutMs)]);
     // A removed task or an unreachable node simply adds nothing.
     return { untilMs: nowMs + this.#ttlMs, text: query(this.#api, ref, signal).catch(() => '') };
   }

@@ -25,6 +25,8 @@ const LABELS = { broken: 'Broken', troubled: 'Degraded', notice: 'Note' } as con
 const SHOWN = { findings: 6, subjects: 3, alternatives: 2 };
 /** Every open page asks the managers for reasons, so it keeps them long. A new cause is read at once. */
 const REASONS_TTL_MS = 120_000;
+/** The page shows its findings meanwhile, and first has to load the code that masks an output. */
+const REASONS_TIMEOUT_MS = 20_000;
 
 interface FindingsProps {
   /** Which problems the page is about. */
@@ -51,6 +53,7 @@ function useReasons(problems: readonly ClusterProblem[]): readonly Finding[] {
         { monotonicMs: () => performance.now() },
         stop.signal,
         REASONS_TTL_MS,
+        REASONS_TIMEOUT_MS,
       ),
   );
   const { data } = useRead(useAt().at === undefined ? 'reasons' : null, () => reasons.find(problems), [
