@@ -120,7 +120,6 @@ async function write(acknowledged: string[], signal: AbortSignal): Promise<void>
 }
 
 async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void> {
-  await startCluster(release);
   const hasUp = release !== '0.1.0';
   if (hasUp) await deployProject(managers[0]);
   if (hasUp) await deployManifests(managers[0], release);
@@ -148,13 +147,15 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
     ...managers.filter((_, at) => !follows[at]),
   ];
   for (const [done, daemon] of order.entries()) {
-    const stoppedAt = performance.now();
+    const signalledAt = performance.now();
+    const elapsed = (): string => `${((performance.now() - signalledAt) / 1_000).toFixed(1)} s`;
     await stopForRestart(daemon);
+    const stopTime = elapsed();
     daemon.command = swarmdCommand;
     await daemon.start('daemon');
     await waitForNodes((versions) => versions.filter((one) => one === version).length === done + 1);
     // A node that is away for more than 30 seconds loses its tasks by design.
-    t.diagnostic(`restart ${done + 1} took ${((performance.now() - stoppedAt) / 1_000).toFixed(1)} s`);
+    t.diagnostic(`restart ${done + 1} took ${elapsed()}, the stop ${stopTime}`);
     const wanted = acknowledged.length + WRITES_BETWEEN_STEPS;
     await waitFor('writes in the mixed cluster', () => acknowledged.length >= wanted);
     if (hasUp && daemon === worker) {
@@ -201,6 +202,11 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
 export function testUpgradesFrom(releases: readonly Release[]): void {
   afterEach(() => bed.remove());
   for (const release of releases)
-    test(`from ${release}, no task is moved or restarted, no request fails and no acknowledged write is lost`, (t) =>
-      upgradeUnderLoad(t, release));
+    test(`from ${release}, no task is moved or restarted, no request fails and no acknowledged write is lost`, async (t) => {
+      await startCluster(release);
+      await upgradeUnderLoad(t, release).catch((error: unknown) => {
+        for (const daemon of [...managers, worker]) t.diagnostic(daemon.log().slice(-8_000));
+        throw error;
+      });
+    });
 }
