@@ -1,4 +1,5 @@
 /** The problems of services, stacks, routes and the dashboard's host. */
+import { shellWord } from '../base/shell-word.ts';
 import { isOpen } from '../model/follow/attempt.ts';
 import { problemLines, shortCommit } from '../model/follow/source.ts';
 import type { ProblemCode, RouteCode } from '../model/problems/codes.ts';
@@ -61,15 +62,15 @@ export function problemsOfInsidePorts({ services, routes, dashboard }: Facts): C
 export function problemsOfDeletedMounts({ nodes, services }: Facts): ClusterProblem[] {
   const found = new Map(
     nodes.flatMap(({ name: node, state, deletedMounts = [] }) =>
-      state === 'ready'
-        ? deletedMounts.map(({ serviceId, target }) => [serviceId, { node, target }] as const)
-        : [],
+      state === 'ready' ? deletedMounts.map((mount) => [mount.serviceId, { ...mount, node }] as const) : [],
     ),
   );
   return services.flatMap(({ id, name, stack }) => {
     const mount = found.get(id);
     if (mount === undefined) return [];
     const restart = commandFor('service update --force', { name });
+    const read = `${commandFor('exec', { name })} cat ${shellWord(mount.target)}`;
+    const rescue = mount.isFile ? `to keep what it has written, first save the output of "${read}"; ` : '';
     return problem(
       'BindDeleted',
       'degraded',
@@ -77,7 +78,7 @@ export function problemsOfDeletedMounts({ nodes, services }: Facts): ClusterProb
       `does not see your files at ${mount.target}`,
       {
         why: `what it binds there was deleted or replaced on ${mount.node}, and a container keeps the earlier mount until it restarts`,
-        fix: `once the right files are in place, run "${restart}"`,
+        fix: `${rescue}once the right files are in place, run "${restart}"`,
         next: commandFor('service inspect', { name }),
       },
     );

@@ -53,7 +53,7 @@ function deletedFiles(facts: RiskFacts): string[] {
     .filter(({ path, isFile }) => !isFile && deployed.get(path)?.isFile && facts.isVacant(path))
     .map(
       ({ name, path }) =>
-        `the file ${path} was deleted; to keep all the data, put it back; ${fallbackAdvice('backup', `swarmd volume restore ${name}`)}; to start empty, create an empty file there`,
+        `the file ${path} was deleted; if its service still runs, "swarmd status" says how to get it back; ${fallbackAdvice('backup', `swarmd volume restore ${name}`)}; to start empty, create an empty file there`,
     );
 }
 

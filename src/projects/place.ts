@@ -42,7 +42,7 @@ const NO_ROOM =
   "warning: other nodes get no copy of the project's read-only files, because the cluster has no room for more secrets; remove unused secrets and configs";
 
 export interface PlacedPlan extends StackPlan {
-  /** The services whose containers have a former image or directory. Their specs may not show that. */
+  /** The services whose containers have a former image or former files. Their specs may not show that. */
   readonly outdated?: ReadonlySet<string>;
 }
 

@@ -317,7 +317,9 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) =>
       'object' in action &&
       action.table === 'managedVolume' &&
-      (action.object.content?.files?.digest ?? action.object.refill?.hasShrunk) !== undefined,
+      (action.object.content?.files?.digest ??
+        action.object.content?.files?.untracked ??
+        action.object.refill?.hasShrunk) !== undefined,
   },
   {
     name: 'the revision of a `compose run`',

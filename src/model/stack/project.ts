@@ -240,7 +240,7 @@ export interface EngineInventory {
   readonly volumes: readonly HeldVolume[];
   readonly images: readonly HeldImage[];
   readonly usedImages?: readonly UsedImage[];
-  /** The ids of the stack's containers whose image has lost its name to another image. Absent before 0.4. */
+  /** The ids of the stack's containers whose image or bound files have been replaced. Absent before 0.4. */
   readonly outdatedContainers?: readonly string[];
   /** The IPv4 addresses of the stack's running containers, with their prefix lengths. */
   readonly addresses: readonly string[];

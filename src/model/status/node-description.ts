@@ -32,6 +32,7 @@ export interface NodeVolumes {
 export interface DeletedMount {
   readonly serviceId: string;
   readonly target: string;
+  readonly isFile?: true;
 }
 
 /** What a node reports about itself when it connects. */

@@ -3,6 +3,7 @@ import * as z from 'zod';
 import type { StepName, StepProgress, Steps } from '../volumes/steps.ts';
 
 const size = z.number().min(0);
+const ages = { count: size, oldestAt: size, newestAt: size };
 const snapshot = z.string().regex(/^\w[\w-]{0,63}$/);
 const texts = z.array(z.string());
 const kept = z.object({ keptAs: texts });
@@ -18,7 +19,11 @@ const results: { readonly [N in StepName]: z.ZodType<Steps[N]['result']> } = {
         addedBytes: size,
         createdAt: z.string().max(64),
         files: z
-          .object({ count: size, oldestAt: size, newestAt: size, digest: z.string().max(64).exactOptional() })
+          .object({
+            ...ages,
+            untracked: z.object(ages).exactOptional(),
+            digest: z.string().max(64).exactOptional(),
+          })
           .exactOptional(),
         labels: z.record(z.string(), z.string()),
       }),

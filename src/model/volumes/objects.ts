@@ -79,15 +79,20 @@ export interface StandbyCopy extends Capture {
 }
 
 /** The range of the birth times of a volume's files, by its node's clock. */
-export interface FileAges {
+export interface Ages {
   readonly count: number;
   readonly oldestAt: number;
   readonly newestAt: number;
+}
+
+export interface FileAges extends Ages {
+  /** Of the files that git does not track, at any depth, if it tracks others there. Since feature level 10. */
+  readonly untracked?: Ages;
   /** Of the names and contents of the files that git lacks, if those are small. Since feature level 10. */
   readonly digest?: string;
 }
 
-/** The digest of a directory in a checkout, if git has each of its files as it is. */
+/** The digest of a directory in a checkout, if each of its files is as at `origin`. */
 export const ALL_IN_GIT = '';
 
 /** A volume whose files are all replaced again within this time has a program that does so. */

@@ -3,7 +3,7 @@ import { repositoryOf } from '../../model/image-reference.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { asVolumes, isProjectPathName } from '../../model/volumes/directories.ts';
 import { isNamedVolume } from '../../model/volumes/mounts.ts';
-import { writtenData, writtenPath } from '../../model/volumes/written-data.ts';
+import { inheritableData, writtenPath } from '../../model/volumes/written-data.ts';
 import { allMounts } from '../../model/pod.ts';
 
 /** A key of `writtenData` for each path in the container. */
@@ -35,15 +35,15 @@ export function heirOf(
   services: readonly ServiceSpec[],
   deployed: readonly ServiceSpec[],
 ): ServiceSpec | undefined {
-  const own = writtenData(orphan.task);
+  const own = inheritableData(orphan.task);
   if (own.size === 0) return undefined;
   const targets = dataByTarget(orphan);
   const earlier = new Map(deployed.map((spec) => [spec.name, spec]));
   const isVersion = services.some(({ name }) => earlier.has(name));
   return services.find((spec) => {
     const before = earlier.get(spec.name);
-    const taken = [...writtenData(spec.task).keys()].filter(
-      (data) => own.has(data) && !(before && writtenData(before.task).has(data)),
+    const taken = [...inheritableData(spec.task).keys()].filter(
+      (data) => own.has(data) && !(before && inheritableData(before.task).has(data)),
     );
     if (taken.length === 0) return false;
     const hasPath = [...dataByTarget(spec)].some(

@@ -8,7 +8,7 @@ import { formatBytes } from '../../model/quantities.ts';
 import type { FileAges } from '../../model/volumes/objects.ts';
 import { RESERVED_BYTES } from '../verified-files.ts';
 import { loadLibc } from '../../system/libc.ts';
-import { indexedFiles, type IndexedFiles } from './paths/git-index.ts';
+import { checkoutFiles, NO_CHECKOUT } from './paths/git-index.ts';
 import { mountPoints, readsBirthTimes } from './paths/identity.ts';
 import { runJob } from './trees/run-job.ts';
 
@@ -97,11 +97,12 @@ export async function fileAges(
   hostPath: string | undefined,
   signal: AbortSignal,
 ): Promise<{ files?: FileAges }> {
-  const inGit: IndexedFiles = hostPath === undefined ? new Map() : await indexedFiles(hostPath);
-  const files = await runJob('date', path, [inGit, 3], signal);
+  const files = await runJob('date', path, [3], signal);
   if (files.count === 0 || files.oldestAt === 0 || !(await readsBirthTimes())) return {};
-  const digest = await runJob('digest', path, [inGit, DIGEST_ENTRIES_MAX, DIGEST_BYTES_MAX], signal);
-  return { files: { ...files, ...compact({ digest }) } };
+  const { tracked, pushed } = hostPath === undefined ? NO_CHECKOUT : await checkoutFiles(hostPath);
+  const untracked = tracked.size === 0 ? undefined : await runJob('date', path, [Infinity, tracked], signal);
+  const digest = await runJob('digest', path, [pushed, DIGEST_ENTRIES_MAX, DIGEST_BYTES_MAX], signal);
+  return { files: { ...files, ...compact({ untracked, digest }) } };
 }
 
 /** The free bytes, less a reserve for the tasks, which is a tenth of a small file system. */

@@ -3,7 +3,7 @@ import type { ServiceView } from '../../../model/api.ts';
 import type { InDeployment } from '../../../model/api/services.ts';
 import type { NetworkId } from '../../../model/ids.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
-import { writtenData } from '../../../model/volumes/written-data.ts';
+import { inheritableData } from '../../../model/volumes/written-data.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { specWarnings } from '../../../model/workload/warnings.ts';
 import { withEcho } from '../convert/echo.ts';
@@ -48,7 +48,7 @@ async function inDeployment(
   request: DockerRequest,
   spec: ServiceSpec,
 ): Promise<InDeployment> {
-  const ids = writtenData(spec.task).size > 0 ? deployments.get(request.connection) : undefined;
+  const ids = inheritableData(spec.task).size > 0 ? deployments.get(request.connection) : undefined;
   return ids && (await hasFeature(swarm, 'takeovers', request.signal)) ? { deployedWith: ids } : {};
 }
 

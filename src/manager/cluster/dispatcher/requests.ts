@@ -175,7 +175,9 @@ const description = openObject<NodeDescription>({
   ),
   certificateAuthority: truncated(ROOT_DIGEST_DIGITS).catch('').optional(),
   goneContainers: list(text).optional(),
-  deletedMounts: ifValid(z.array(z.object({ serviceId: text, target: text })).max(ENTRIES_MAX)),
+  deletedMounts: ifValid(
+    validItems(z.object({ serviceId: text, target: text, isFile: z.literal(true).exactOptional() })),
+  ),
   warnings: list(longText),
   warningCodes: ifValid(validItems(reportedWarning)),
   slowness: ifValid(validItems(z.object({ kind: z.enum(SLOWNESS_KINDS), delayMs: amount }))),

@@ -163,7 +163,7 @@ export function yieldsToRebuild(
   return isTrusted && clusterTags.length > 0 && imageNamed(pushed, name) === undefined;
 }
 
-/** The names of the services that have a replica whose image has lost its name to another image. */
+/** The names of the services that have a replica whose image or bound files have been replaced. */
 export function outdatedServices({ inventory, tasks }: Pick<ImageFacts, 'inventory' | 'tasks'>): Set<string> {
   const outdated = new Set(inventory.nodes.flatMap(({ outdatedContainers = [] }) => outdatedContainers));
   const latest = new Map(tasks.toSorted(byCreation).map((task) => [replicaKey(task), task]));

@@ -2,10 +2,10 @@
 import type Dockerode from 'dockerode';
 import { resolve } from 'node:path';
 import { STACK_LABEL } from '../../../model/objects.ts';
-import { isServerDirectory } from '../../../model/volumes/databases.ts';
+import { isDatabaseFile, isServerDirectory } from '../../../model/volumes/databases.ts';
 import { isOfSystem, pathInside } from '../../../model/volumes/directories.ts';
 import type { Whereabouts } from '../../../model/volumes/whereabouts.ts';
-import { holdsFormer, sampleFiles } from '../../volumes/paths/identity.ts';
+import { formerMount, sampleFiles } from '../../volumes/paths/identity.ts';
 import { NODE_LABEL } from './container-options.ts';
 import { type EngineRequest, find } from './inventory.ts';
 import type { EngineVolume } from './volumes.ts';
@@ -32,7 +32,8 @@ export async function databasesAmong(
 
 /**
  * The stack's running containers that have another directory or file than a new container would get. A container keeps
- * what it has mounted, also after a fresh clone, or after an editor has replaced a single file.
+ * what it has mounted, also after a fresh clone, or after an editor has replaced a single file. One that may have
+ * written to such a file is left out, because a restart would delete what it wrote.
  */
 export async function onFormerFiles(
   request: EngineRequest,
@@ -53,11 +54,17 @@ export async function onFormerFiles(
         !isOfSystem(Source) &&
         ![{ path: resolve(dataDir) }, ...misplaced].some(({ path }) => pathInside(path, Source) !== null),
     );
-    let pid: number | undefined;
-    for (const { Source, Destination } of binds) {
-      pid ??= (await find<Dockerode.ContainerInspectInfo>(request, `/containers/${Id}/json`))?.State.Pid ?? 0;
-      if (!ids.includes(Id) && (await holdsFormer(pid, Source, Destination))) ids.push(Id);
+    const info = binds[0] && (await find<Dockerode.ContainerInspectInfo>(request, `/containers/${Id}/json`));
+    if (!info) continue;
+    const { Pid, StartedAt } = info.State;
+    let [isOutdated, hasOnlyCopy] = [false, false];
+    for (const { Source, Destination, RW } of binds) {
+      const held = await formerMount(Pid, Source, Destination);
+      if (held === null) continue;
+      isOutdated = true;
+      hasOnlyCopy ||= RW && held.isFile() && (isDatabaseFile(Source) || held.mtimeMs > Date.parse(StartedAt));
     }
+    if (isOutdated && !hasOnlyCopy) ids.push(Id);
   }
   return ids;
 }

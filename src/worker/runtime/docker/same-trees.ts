@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { SENT_BYTES_MAX, SENT_FILES_MAX } from '../../../model/stack/bundle.ts';
 import type { SameTree, TreeQuery } from '../../../model/stack/project.ts';
 import { treeDigest } from '../../../model/stack/tree-digest.ts';
-import { blobId, checkedOutFiles } from '../../volumes/paths/git-index.ts';
+import { blobId, checkoutFiles } from '../../volumes/paths/git-index.ts';
 
 /** A path differs if it cannot be read, or has more than a project can send. */
 export async function sameTrees(queries: readonly TreeQuery[], signal: AbortSignal): Promise<SameTree[]> {
@@ -32,8 +32,8 @@ async function isCheckedOut({ path, names }: TreeQuery, files: readonly TreeFile
   const sent = new Set(names);
   // Someone may have committed a service's files on the node, and not pushed them.
   if (files.length === 0 || !files.every(({ name }) => sent.has(name))) return false;
-  const known = await checkedOutFiles(path);
-  return files.every(({ name, data }) => known.get(name)?.id === blobId(Buffer.from(data, 'latin1')));
+  const { pushed } = await checkoutFiles(path);
+  return files.every(({ name, data }) => pushed.get(name)?.id === blobId(Buffer.from(data, 'latin1')));
 }
 
 async function filesOf({ path, skipped }: TreeQuery, signal: AbortSignal): Promise<TreeFile[] | null> {

@@ -3,15 +3,15 @@ import { readFile } from 'node:fs/promises';
 import { cleanPath } from '../../../model/access/grant.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { DeletedMount } from '../../../model/status/node-description.ts';
-import { boundPath, directoryAmong } from '../../../model/volumes/directories.ts';
+import { boundPath, directoryAmong, isOfSystem } from '../../../model/volumes/directories.ts';
 import { unescapedPath } from '../../core/written-disks.ts';
 import { idInContainer } from './identity.ts';
 
-/** Of each service, the first such mount. It never rejects. */
+/** One for each service, by preference a file, which a restart would lose. It never rejects. */
 export async function deletedMounts(tasks: readonly Task[]): Promise<DeletedMount[]> {
   const found = new Map<string, DeletedMount>();
   for (const { serviceId, spec, status } of tasks) {
-    const binds = spec.container.mounts.filter((mount) => boundPath(mount) !== undefined);
+    const binds = spec.container.mounts.filter((mount) => !isOfSystem(boundPath(mount) ?? '/'));
     const pid = status.container?.pid ?? 0;
     if (binds.length === 0 || status.state !== 'running' || pid === 0) continue;
     const deleted = await deletedTargets(pid);
@@ -20,8 +20,9 @@ export async function deletedMounts(tasks: readonly Task[]): Promise<DeletedMoun
       // Editors replace a file at each save. That does harm only if the service writes to the earlier one.
       const isWritten =
         !mount.readOnly && directoryAmong(spec.placement.directories ?? [], mount) !== undefined;
-      if (isWritten || (await idInContainer(pid, target)) !== null)
-        found.getOrInsert(serviceId, { serviceId, target });
+      const isFile = (await idInContainer(pid, target)) === null;
+      if (isFile && isWritten) found.set(serviceId, { serviceId, target, isFile });
+      else if (!isFile) found.getOrInsert(serviceId, { serviceId, target });
     }
   }
   return [...found.values()];

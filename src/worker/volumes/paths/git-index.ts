@@ -35,21 +35,27 @@ export function isUnwritten(files: IndexedFiles, name: string, { size, mtimeNs }
   return known?.mtimeNs === mtimeNs && known.size === Number(size);
 }
 
-/** The files below `directory` that git has. It is empty if the index cannot be read, or has an unusual format. */
-export async function indexedFiles(directory: string): Promise<IndexedFiles> {
-  try {
-    const checkout = await checkoutAround(directory);
-    return checkout === null ? new Map() : filesBelow(directory, checkout);
-  } catch {
-    return new Map();
-  }
+export interface CheckoutFiles {
+  readonly tracked: IndexedFiles;
+  /** The same, but none if the checkout has work of its own, which may be a service's. */
+  readonly pushed: IndexedFiles;
 }
 
-/** The same, but empty if the checkout has work of its own, which may be a service's. */
-export async function checkedOutFiles(directory: string): Promise<IndexedFiles> {
-  const checkout = await checkoutAround(directory);
-  const isShared = checkout && isCommitted(checkout.index) && (await isPushed(join(checkout.root, '.git')));
-  return isShared ? filesBelow(directory, checkout) : new Map();
+export const NO_CHECKOUT: CheckoutFiles = { tracked: new Map(), pushed: new Map() };
+
+/** The files below `directory`. There are none if the index cannot be read, or has another format than the default. */
+export async function checkoutFiles(directory: string): Promise<CheckoutFiles> {
+  try {
+    const checkout = await checkoutAround(directory);
+    if (checkout === null) return NO_CHECKOUT;
+    const { root, index } = checkout;
+    const below = pathInside(root, directory);
+    const tracked = new Map(entriesOf(index, below ? `${below}/` : ''));
+    const isShared = tracked.size > 0 && isCommitted(index) && (await isPushed(join(root, '.git')));
+    return { tracked, pushed: isShared ? tracked : NO_CHECKOUT.pushed };
+  } catch {
+    return NO_CHECKOUT;
+  }
 }
 
 interface Checkout {
@@ -65,15 +71,6 @@ async function checkoutAround(directory: string): Promise<Checkout | null> {
     return stats.isFile() && stats.size <= INDEX_BYTES_MAX ? { root, index: await readFile(path) } : null;
   }
   return null;
-}
-
-function filesBelow(directory: string, { root, index }: Checkout): IndexedFiles {
-  return new Map(
-    entriesOf(index).flatMap(([name, file]) => {
-      const inside = pathInside(directory, join(root, name));
-      return inside === null ? [] : [[inside, file] as const];
-    }),
-  );
 }
 
 /** The extension TREE starts with the root's number of entries, which `git add` sets to -1 until the next commit. */
@@ -96,17 +93,22 @@ async function isPushed(gitDirectory: string): Promise<boolean> {
   return own !== undefined && own === (await commitOf(`refs/remotes/origin/${branch}`));
 }
 
-function* entriesOf(index: Buffer): Generator<readonly [name: string, file: IndexedFile]> {
+/** Those whose names start with `prefix`, without it. */
+function* entriesOf(index: Buffer, prefix: string): Generator<readonly [name: string, file: IndexedFile]> {
   if (index.toString('latin1', 0, 4) !== 'DIRC' || ![2, 3].includes(index.readUInt32BE(4))) return;
   for (let left = index.readUInt32BE(8), at = HEADER_BYTES; left > 0; left--) {
     const start = at + NAME_AT + (index.readUInt16BE(at + FLAGS_AT) & HAS_MORE_FLAGS ? 2 : 0);
     const end = index.indexOf(0, start);
     if (end < 0) return;
-    const numberAt = (offset: number): number => index.readUInt32BE(at + offset);
-    const id = index.toString('hex', at + ID_AT, at + FLAGS_AT);
-    const mtimeNs = BigInt(numberAt(MTIME_AT)) * 1_000_000_000n + BigInt(numberAt(MTIME_AT + 4));
-    yield [index.toString('utf8', start, end), { id, size: numberAt(SIZE_AT), mtimeNs }];
+    const name = index.toString('utf8', start, end);
+    if (name.startsWith(prefix)) yield [name.slice(prefix.length), fileAt(index, at)];
     // Null bytes fill the entry up to a multiple of eight.
     at += (end - at + 8) & ~7;
   }
+}
+
+function fileAt(index: Buffer, at: number): IndexedFile {
+  const numberAt = (offset: number): number => index.readUInt32BE(at + offset);
+  const mtimeNs = BigInt(numberAt(MTIME_AT)) * 1_000_000_000n + BigInt(numberAt(MTIME_AT + 4));
+  return { id: index.toString('hex', at + ID_AT, at + FLAGS_AT), size: numberAt(SIZE_AT), mtimeNs };
 }

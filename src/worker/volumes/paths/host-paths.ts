@@ -10,6 +10,7 @@ import { everWrittenPaths } from '../../runtime/docker/bound-paths.ts';
 import { inodeOf, isEmpty, NEVER } from '../disk.ts';
 import type { Ledger } from '../ledger.ts';
 import type { ReadableVolume, StoredVolume, StoreOf } from '../stores/types.ts';
+import { idOf } from './identity.ts';
 import { type Resolved, resolveLinks, withRealPaths } from './links.ts';
 import { pin } from './pin.ts';
 import { pathRefusal, type PathUse } from './refusal.ts';
@@ -86,11 +87,12 @@ export class HostPaths {
     const isRequested = volume.path === undefined || isHostName(name);
     const place = await this.#locate(volume, path, isRequested ? 'read on request' : 'read', signal);
     const { hostPath, isFile, stats } = place;
-    if (stats?.isFile() !== isFile)
-      throw volumeDeleted(
-        name,
-        `the ${isFile ? 'file' : 'directory'} ${path} of volume ${name} does not exist on its node`,
-      );
+    if (stats?.isFile() !== isFile) {
+      const message = `the ${isFile ? 'file' : 'directory'} ${path} of volume ${name} does not exist on its node`;
+      // Without a sighting or a parent, its disk may only be unmounted.
+      const isDeleted = now !== null || (await idOf(dirname(hostPath))) !== null;
+      throw isDeleted ? volumeDeleted(name, message) : failedPrecondition(message);
+    }
     const opened = held.use(await pin(isFile ? dirname(hostPath) : hostPath));
     return {
       ...place,

@@ -1,11 +1,12 @@
 /** What identifies a directory, whatever its path (ADR 170). Device numbers do not, because a reboot may change them. */
+import type { BigIntStats } from 'node:fs';
 import { lstat, opendir, readFile, realpath, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { isDatabaseFile, isPlaceholder } from '../../../model/volumes/databases.ts';
 import { pathInside } from '../../../model/volumes/directories.ts';
 import { handleOf, pathOfHandle } from '../../../system/file-handles.ts';
 import { unescapedPath } from '../../core/written-disks.ts';
-import { indexedFiles, isUnwritten } from './git-index.ts';
+import { checkoutFiles, isUnwritten } from './git-index.ts';
 
 /** Databases keep their lasting files this near to the top, as in `18/docker/PG_VERSION`. */
 const SAMPLE_DEPTH = 3;
@@ -14,6 +15,8 @@ const DESCENTS_MAX = 64;
 /** Of one directory. */
 const SAMPLE_ENTRIES_MAX = 256;
 const SAMPLE_FILES_MAX = 32;
+/** Each is looked at every minute. */
+const TRACKED_FILES_MAX = 2_000;
 
 export interface Identity {
   /** The inode and the birth time. */
@@ -49,10 +52,7 @@ export async function findDirectory(
 }
 
 /** Some of the directory's files, relative to it: those of databases first, and then those nearest to the top. */
-export async function sampleFiles(
-  directory: string,
-  isSkipped?: (name: string) => Promise<boolean>,
-): Promise<string[]> {
+export async function sampleFiles(directory: string): Promise<string[]> {
   const [pending, files] = [[''], [] as string[]];
   const visit = async (parent: string): Promise<void> => {
     const entries = await opendir(join(directory, parent)).catch(() => null);
@@ -60,7 +60,7 @@ export async function sampleFiles(
     for await (const entry of entries ?? []) {
       const name = join(parent, entry.name);
       if (entry.isDirectory()) pending.push(name);
-      else if (!isPlaceholder(name) && !(await isSkipped?.(name))) files.push(name);
+      else if (!isPlaceholder(name)) files.push(name);
       if (++count === SAMPLE_ENTRIES_MAX) break;
     }
   };
@@ -77,15 +77,21 @@ export async function sampleFiles(
   return [...marks.slice(0, SAMPLE_FILES_MAX / 2), ...others].slice(0, SAMPLE_FILES_MAX);
 }
 
-/** Whether the directory is part of a checkout, and a sample finds no file that git lacks. */
-export async function isAllInGit(directory: string): Promise<boolean> {
-  const known = await indexedFiles(await realpath(directory).catch(() => directory));
-  if ([...known.keys()].every(isPlaceholder)) return false;
-  const written = await sampleFiles(directory, async (name) => {
-    const stats = await lstat(join(directory, name), { bigint: true }).catch(() => null);
-    return stats === null || isUnwritten(known, name, stats);
-  });
-  return written.length === 0;
+/** Whether each file of the directory is as at the checkout's `origin`. `sample` is from {@link sampleFiles}. */
+export async function isAllInGit(directory: string, sample: readonly string[]): Promise<boolean> {
+  if (sample.length === 0 || sample.some(isDatabaseFile)) return false;
+  const { pushed } = await checkoutFiles(await realpath(directory).catch(() => directory));
+  if (pushed.size === 0 || pushed.size > TRACKED_FILES_MAX) return false;
+  try {
+    for await (const entry of await opendir(directory, { recursive: true })) {
+      const path = join(entry.parentPath, entry.name);
+      if (entry.isDirectory() || isPlaceholder(path)) continue;
+      if (!isUnwritten(pushed, relative(directory, path), await lstat(path, { bigint: true }))) return false;
+    }
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 export async function mountPoints(): Promise<string[]> {
@@ -117,15 +123,15 @@ export async function idInContainer(pid: number, path: string): Promise<string |
   return at === null ? null : await idOf(at);
 }
 
-/** Whether the container has another file or directory than a new mount of `source` would give it. */
-export async function holdsFormer(pid: number, source: string, target: string): Promise<boolean> {
+/** The container's file or directory, if a new mount of `source` would give it another. */
+export async function formerMount(pid: number, source: string, target: string): Promise<BigIntStats | null> {
   const at = await pathInContainer(pid, target);
   const [now, held] = await Promise.all(
     [source, at ?? ''].map((path) => stat(path, { bigint: true }).catch(() => null)),
   );
-  if (!now || !held || !(held.isFile() ? now.isFile() : now.isDirectory())) return false;
+  if (!now || !held || !(held.isFile() ? now.isFile() : now.isDirectory())) return null;
   // A mount keeps its inode in use, so no other file gets that number.
-  return now.ino !== held.ino || now.dev !== held.dev;
+  return now.ino === held.ino && now.dev === held.dev ? null : held;
 }
 
 /** Null if the path has a link, which this process would resolve among the host's files. */

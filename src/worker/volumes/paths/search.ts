@@ -16,7 +16,7 @@ export interface Sighting extends Identity, BoundData {
   readonly stackCreatedAt?: number;
   /** A sample; null while the directory is too new to count as empty. */
   readonly files: readonly string[] | null;
-  /** No service has written there, so the files of any commit may take its place. */
+  /** Each file was as at the checkout's `origin`, so the files of any commit may take its place. */
   readonly isAllInGit?: boolean;
 }
 
@@ -75,7 +75,7 @@ async function hasLostServer({ files }: Sighting, path: string): Promise<boolean
 async function isLeftFor(original: string, path: string, { isAfterRemoval }: Purpose): Promise<boolean> {
   const files = await sampleFiles(original);
   const isFilled = (await sampleFiles(path)).length > 0;
-  if (isFilled && (await isAllInGit(original))) return true;
+  if (isFilled && (await isAllInGit(original, files))) return true;
   // Who swaps two directories of one parent means to, even for an older copy.
   const isSwapped = isFilled && dirname(original) === dirname(path);
   if (!isSwapped && !(await hasFiles(path, files))) return false;

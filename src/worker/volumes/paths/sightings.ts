@@ -25,7 +25,7 @@ function ownerOf({ serviceAnnotations, stackCreatedAt }: TaskWithVolumes): Owner
 
 async function sampleOf(directory: string): Promise<{ files: string[]; isAllInGit: boolean }> {
   const files = await sampleFiles(directory);
-  return { files, isAllInGit: files.length > 0 && (await isAllInGit(directory)) };
+  return { files, isAllInGit: await isAllInGit(directory, files) };
 }
 
 export class Sightings {

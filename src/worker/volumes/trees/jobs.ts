@@ -10,7 +10,7 @@ import {
   unlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { ALL_IN_GIT, type FileAges } from '../../../model/volumes/objects.ts';
+import { type Ages, ALL_IN_GIT } from '../../../model/volumes/objects.ts';
 import { type IndexedFiles, isUnwritten } from '../paths/git-index.ts';
 import { syncFileSystemOf, touchAccessTime } from './calls.ts';
 import { copy } from './copy.ts';
@@ -61,22 +61,15 @@ export const jobs = {
     return Number(blocks * BLOCK_BYTES);
   },
 
-  date(tree: Tree, inGit: IndexedFiles, depthMax: number): FileAges {
-    const none = (): Record<'count' | 'oldestAt' | 'newestAt', number> => ({
-      count: 0,
-      oldestAt: Infinity,
-      newestAt: 0,
-    });
-    const [tracked, others] = [none(), none()];
+  date(tree: Tree, depthMax: number, skipped?: IndexedFiles): Ages {
+    const ages = { count: 0, oldestAt: Infinity, newestAt: 0 };
     for (const { names, stats } of tree({ depthMax, isLenient: true })) {
-      if (!stats.isFile()) continue;
-      const ages = inGit.size > 0 && inGit.has(pathOf(names).toString()) ? tracked : others;
+      if (!stats.isFile() || skipped?.has(pathOf(names).toString())) continue;
       ages.count++;
       ages.oldestAt = Math.min(ages.oldestAt, Number(stats.birthtimeMs));
       ages.newestAt = Math.max(ages.newestAt, Number(stats.birthtimeMs));
     }
-    // The files of a checkout outlast a database that is deleted beside them.
-    return others.count > 0 ? others : tracked;
+    return { ...ages, oldestAt: Math.min(ages.oldestAt, ages.newestAt) };
   },
 
   digest(tree: Tree, inGit: IndexedFiles, entriesMax: number, bytesMax: number): string | undefined {

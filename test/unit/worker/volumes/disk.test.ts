@@ -7,9 +7,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ALL_IN_GIT } from '../../../../src/model/volumes/objects.ts';
 import { fileAges, NEVER } from '../../../../src/worker/volumes/disk.ts';
-import { indexedFiles } from '../../../../src/worker/volumes/paths/git-index.ts';
+import { checkoutFiles } from '../../../../src/worker/volumes/paths/git-index.ts';
 import { jobs } from '../../../../src/worker/volumes/trees/jobs.ts';
 import { treeAt } from '../../../../src/worker/volumes/trees/walk.ts';
+import { PUSH } from '../../../support/fixtures/push.ts';
 
 test('ages are the birth times of files, and not of directories', async () => {
   await using root = await mkdtempDisposable(join(tmpdir(), 'ages $x '));
@@ -27,19 +28,20 @@ test('ages are the birth times of files, and not of directories', async () => {
   assert.deepEqual(ages, oldestAt === 0 ? {} : { count: 2, oldestAt, newestAt });
 });
 
-test('beside the files of a checkout, only the others have ages', async () => {
+test('beside tracked files, the others have their own ages, at any depth', async () => {
   await using root = await mkdtempDisposable(join(tmpdir(), 'ages-'));
-  const count = async (command: string) => {
+  const site = join(root.path, 'site');
+  const untracked = async (command: string) => {
     execFileSync('sh', ['-ec', command], { cwd: root.path });
-    const site = join(root.path, 'site');
+    const { tracked } = await checkoutFiles(site);
     return jobs.date(
       treeAt(site, () => {}),
-      await indexedFiles(site),
-      3,
+      Infinity,
+      tracked,
     ).count;
   };
-  assert.equal(await count('mkdir site; touch site/a site/b; git init -q; git add .'), 2);
-  assert.equal(await count('touch site/app.db'), 1);
+  assert.equal(await untracked('mkdir -p site/1/2/3; touch site/a site.txt; git init -q; git add .'), 0);
+  assert.equal(await untracked('touch site/1/2/3/upload'), 1);
 });
 
 test('a digest covers names, contents and links at any depth, and only a small tree has one', async () => {
@@ -66,25 +68,27 @@ test('a digest covers names, contents and links at any depth, and only a small t
   assert.equal(await digestOf('page', 'hello', 'a', 4), undefined);
 });
 
-test('a digest leaves out what git has, however large, but not a file that was written since', async () => {
+test('a digest leaves out what is pushed, however large, but not a file that was written since', async () => {
   await using root = await mkdtempDisposable(join(tmpdir(), 'digest-'));
   const site = join(root.path, 'site');
   const sh = (command: string) => execFileSync('sh', ['-ec', command], { cwd: root.path });
   const digest = async () =>
     jobs.digest(
       treeAt(site, () => {}),
-      await indexedFiles(site),
+      (await checkoutFiles(site)).pushed,
       2,
       5,
     );
   sh('mkdir -p site/a; for f in a/é b c; do echo large file >site/$f; done; echo 1 >site/db; ln -s b site/l');
   assert.equal(await digest(), undefined);
   sh('git init -q; git add .');
+  assert.equal(await digest(), undefined);
+  sh(PUSH);
   assert.equal(await digest(), ALL_IN_GIT);
   sh('echo 2 >site/db; touch -d tomorrow site/db');
   const written = await digest();
   assert.ok(written);
-  sh('echo another commit >site/b; git add site/b');
+  sh(`echo another commit >site/b; git add site/b; ${PUSH}`);
   assert.equal(await digest(), written);
 });
 

@@ -9,6 +9,7 @@ import { isServerDirectory } from '../../../../src/model/volumes/databases.ts';
 import { handleOf, pathOfHandle } from '../../../../src/system/file-handles.ts';
 import { identityOf } from '../../../../src/worker/volumes/paths/identity.ts';
 import { Sightings } from '../../../../src/worker/volumes/paths/sightings.ts';
+import { PUSH } from '../../../support/fixtures/push.ts';
 
 const CREATED_AT = 1;
 
@@ -87,12 +88,13 @@ test('a database that is deleted after a move is lost too', async (t) => {
 
 test('a clone of any commit takes the place of a directory in which no service has written', async (t) => {
   const clone = 'mkdir -p new/data; touch new/data/b.css; mv app old; mv new app';
-  const add = 'git init -q ..; git add a.css';
+  const add = `git init -q ..; git add a.css; ${PUSH}`;
   for (const [script, setup, expected] of [
     [clone, add, 'app/data'],
     [`${clone}; rm -rf old`, add, 'app/data'],
     [`${clone}; rm -rf old`, `${add}; touch upload`, 'replaced'],
     [`${clone}; rm -rf old`, `${add}; echo written >a.css`, 'replaced'],
+    [`${clone}; rm -rf old`, `${add}; touch upload; git add upload`, 'replaced'],
     ['rm -rf app', add, 'deleted'],
   ])
     assert.equal(await (await scene(t, script, 'a.css', setup)).start(), expected, `${setup}; ${script}`);

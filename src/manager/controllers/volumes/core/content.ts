@@ -1,5 +1,6 @@
 /** Keeps a volume that was emptied, refilled, or deleted and created again, from displacing its copies and backups. */
 import {
+  type Ages,
   ALL_IN_GIT,
   hasBackupsAfterLoss,
   type ManagedVolume,
@@ -19,6 +20,22 @@ import { volumeArgument } from '../../../state/volume-commands.ts';
 /** Programs replace fewer files than this all at once in their normal work, as Redis does. */
 const REFILLED_FILES_MIN = 8;
 
+/** As after `git clean`, which the tracked files outlast. A commit of what was written leaves the size as it is. */
+function hasLostUntracked(
+  view: StateView,
+  volume: ManagedVolume,
+  now: Ages | undefined,
+  sizeBytes: number,
+): boolean {
+  const before = volume.content?.files?.untracked;
+  if (now === undefined || before === undefined || before.count === 0) return false;
+  if (now.count > 0) return now.oldestAt > before.newestAt;
+  const [latest] = [lastGoodBackup(view, volume.id) ?? [], volume.copies]
+    .flat()
+    .toSorted((a, b) => b.at - a.at);
+  return sizeBytes < (latest?.sizeBytes ?? 0);
+}
+
 export function afterCapture(
   view: StateView,
   volume: ManagedVolume,
@@ -27,20 +44,18 @@ export function afterCapture(
 ): Pick<ManagedVolume, 'content' | 'keptBackup' | 'refill'> {
   const { id, content: known, copies, isRewritten, refill: last } = volume;
   const before = known?.files;
-  const digest = clusterSupports(view, 'fileDigests') ? files?.digest : undefined;
-  // A fresh clone or a pull may replace every file of a bound directory, and lose nothing.
-  const isKept =
-    files !== undefined && before?.digest !== undefined && [digest, ALL_IN_GIT].includes(before.digest);
-  // As after `git clean`. A commit of what was written leaves the size as it is.
-  const isCleaned =
-    digest === ALL_IN_GIT && !isKept && sizeBytes < (lastGoodBackup(view, id)?.sizeBytes ?? 0);
+  const { digest, untracked } = (clusterSupports(view, 'fileDigests') && files) || {};
+  // A fresh clone, a pull or a copy may replace every file of a bound directory, and lose nothing.
+  const isSame = digest !== undefined && digest === before?.digest;
+  const isKept = isSame || (files !== undefined && before?.digest === ALL_IN_GIT);
+  const isCleaned = !isKept && hasLostUntracked(view, volume, untracked, sizeBytes);
   const haveLasted = files && before && (isKept || (!isCleaned && files.oldestAt <= before.newestAt));
   const found = {
     createdAt,
     // Everything that it has may be excluded.
     hasData: sizeBytes > 0 || (files !== undefined && excludedPaths(view, volume).length > 0),
     ...(files && {
-      files: { count: files.count, newestAt: files.newestAt, ...compact({ haveLasted, digest }) },
+      files: { count: files.count, newestAt: files.newestAt, ...compact({ haveLasted, digest, untracked }) },
     }),
   };
   if (!known?.hasData || copies.length + backupsOf(view, id).length === 0) return { content: found };

@@ -171,9 +171,10 @@ export function planFailure(
     // Upkeep deletes it once its node is tidy.
     if (operation.isNew === true) return changeVolume(before, { removed: true });
     const { finalBackup, ...unwanted } = before;
+    const { backup: _moot, ...failures } = before.failures;
     // People delete a checkout after `down`. Its last backup could never succeed.
     if (finalBackup?.unmounted && fault.deletedVolume === before.name)
-      return put('managedVolume', { ...unwanted, failures: {} });
+      return put('managedVolume', { ...unwanted, failures });
     let volume =
       fault.isCancelled && operation.cause === 'user'
         ? before

@@ -1,7 +1,6 @@
 /** The events of volumes and backup targets. They quote no error, which may have a target's address or a file's name. */
 import type { VolumeCondition } from '../../../../model/status/conditions.ts';
 import {
-  ALL_IN_GIT,
   type BackupTarget,
   hasEnded,
   type ManagedVolume,
@@ -54,7 +53,7 @@ function conditionEvents(
 
 function refillText(volume: string, { content }: ManagedVolume): string {
   if (content?.hasData === false) return `${volume} was found empty, and its backups go on`;
-  return content?.files?.digest === ALL_IN_GIT
+  return content?.files?.untracked?.count === 0
     ? `${volume} now has only the files that git has, so what was written there may have been deleted`
     : `every file written to ${volume} is new, so it may have been emptied`;
 }

@@ -84,25 +84,28 @@ for (const [before, digest, expected] of [
     assert.deepEqual([reasons(rig), rig.volume().refill], [expected, undefined]);
   });
 
-for (const [what, lostBytes, isAlerted] of [
-  ['cleaned by git', 1, true],
-  ['committed', 0, false],
+const [NONE, OLD, NEW] = [0, 1, 2].map((at) => ({ count: Math.min(at, 1), oldestAt: at, newestAt: at }));
+for (const [what, before, after, lostBytes, isAlerted] of [
+  ['cleaned by git', OLD, NONE, 1, true],
+  ['cleaned and written again', OLD, NEW, 0, true],
+  ['committed', OLD, NONE, 0, false],
+  ['written for the first time', NONE, NEW, 0, false],
+  ['first captured at this level', undefined, NEW, 1, false],
 ] as const)
-  test(`a directory with written files that is ${what} ${isAlerted ? 'keeps its backup, with an' : 'raises no'} alert`, async () => {
-    const rig = await VolumeRig.start(POLICIES.restore);
-    rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
-    const disk = rig.nodes.disk(N1);
-    disk.files = { ...disk.files, digest: 'written' };
-    await rig.pass(200_000, 10_000);
-    disk.files = { ...disk.files, digest: ALL_IN_GIT };
-    disk.sizeBytes -= lostBytes;
-    await rig.pass(200_000, 10_000);
-    const { refill, keptBackup } = rig.volume();
-    assert.deepEqual(
-      [reasons(rig), refill !== undefined, keptBackup !== undefined],
-      [[], isAlerted, isAlerted],
-    );
-  });
+  for (const [way, policy] of Object.entries(POLICIES))
+    test(`a checkout's directory that is ${what} raises ${isAlerted ? 'an' : 'no'} alert (${way})`, async () => {
+      const rig = await VolumeRig.start(policy);
+      rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+      const disk = rig.nodes.disk(N1);
+      disk.files = { ...disk.files, untracked: before };
+      await rig.pass(200_000, 10_000);
+      disk.files = { ...disk.files, untracked: after };
+      disk.sizeBytes -= lostBytes;
+      await rig.pass(200_000, 10_000);
+      const { refill, keptBackup } = rig.volume();
+      const isKept = (keptBackup ?? refill?.keptAs) !== undefined;
+      assert.deepEqual([reasons(rig), refill !== undefined, isKept], [[], isAlerted, isAlerted]);
+    });
 
 test('a refill that loses most files raises an alert although a harmless one came before, but only once', async () => {
   const rig = await VolumeRig.start(POLICIES.restore);

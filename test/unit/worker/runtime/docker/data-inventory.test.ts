@@ -38,15 +38,20 @@ test('a container is outdated if a bound directory or file is another than the o
     file: ['new/conf', 'old/conf'],
     same: ['new/conf', 'new/conf'],
     unusable: ['new', 'old/conf'],
+    written: ['new/conf', 'old/conf', true],
     missing: ['gone', 'old'],
     linked: ['new/conf', 'link/conf'],
     own: ['node/conf', 'old/conf'],
-  }).map(([Id, [from, to]]) => ({
+  }).map(([Id, [from, to, RW]]) => ({
     Id,
-    Mounts: [{ Type: 'bind', Source: join(root, from), Destination: join(root, to) }],
+    Mounts: [{ Type: 'bind', Source: join(root, from), Destination: join(root, to), RW }],
   }));
   const request = async (_method, path) =>
-    JSON.stringify(path.startsWith('/containers/json') ? containers : { State: { Pid: process.pid } });
+    JSON.stringify(
+      path.startsWith('/containers/json')
+        ? containers
+        : { State: { Pid: process.pid, StartedAt: '2020-01-01T00:00:00Z' } },
+    );
   const node = { nodeId: 'n1', stack: 'shop', dataDir: join(root, 'node') };
   assert.deepEqual(await onFormerFiles(request, node, []), ['directory', 'file']);
 });
