@@ -386,8 +386,8 @@ const levelFilters = [
 /** The filters of a cluster without older nodes. */
 export const currentFilters: readonly Filter[] = filters.filter((one) => !levelFilters.includes(one));
 
-/** Filters whose result is the same for all nodes of a class, except those that an affinity term singles out. */
-export const classFilters: ReadonlySet<Filter> = new Set([
+/** Filters that read only a node's class. */
+const ofClass = [
   taintFilter,
   runtimeFilter,
   podFilter,
@@ -395,21 +395,13 @@ export const classFilters: ReadonlySet<Filter> = new Set([
   engineRuntimeFilter,
   pluginFilter,
   platformFilter,
-  affinityFilter,
-]);
+];
+
+/** Filters whose result is the same for all nodes of a class, except those that an affinity term singles out. */
+export const classFilters: ReadonlySet<Filter> = new Set([...ofClass, affinityFilter]);
 
 /** Filters whose result for a node stays the same, whatever tasks are placed. */
-export const steadyFilters: ReadonlySet<Filter> = new Set([
-  ...levelFilters,
-  runtimeFilter,
-  podFilter,
-  engineFilter,
-  engineRuntimeFilter,
-  pluginFilter,
-  constraintFilter,
-  taintFilter,
-  platformFilter,
-]);
+export const steadyFilters: ReadonlySet<Filter> = new Set([...levelFilters, ...ofClass, constraintFilter]);
 
 /** Filters that decide which nodes a spread limit waits for: those that could run the task if they had room. */
 export const eligibilityFilters: readonly Filter[] = [

@@ -1205,6 +1205,17 @@ test('a global service requires its named volumes too', async (t) => {
   assert.doesNotMatch(await up(), /^[~+-] /m);
 });
 
+test('a renamed service also replaces one whose volume is named after its node', async (t) => {
+  const { write, up, start } = await site(t);
+  const service = { ...DATA, volumes: ['own:/data'] };
+  const volumes = { own: { name: 'data-{{.Node.Hostname}}' } };
+  write({ db: service }, volumes);
+  await up();
+  start();
+  write({ database: service }, volumes);
+  assert.match(await up(), /shop_db is removed: it has left the file, and shop_database takes over its data/);
+});
+
 test('a renamed service replaces the old one, and starts once that has stopped', async (t) => {
   const { cli, store, write, up, start } = await site(t);
   write({ db: DATA, dump: { image: 'other', volumes: ['data:/in'] } });
