@@ -181,6 +181,8 @@ test('everything serves again after one command', async (t) => {
     if (t.passed) return;
     const { daemon } = site[0] as Machine;
     for (const noun of ['volume', 'service']) t.diagnostic(await daemon.run(noun, 'ls').catch(String));
+    for (const stack of ['blog', 'shop'])
+      t.diagnostic(await daemon.run('stack', 'ps', '--no-trunc', stack).catch(String));
     for (const { host, daemon: own } of site) t.diagnostic(`${host.name}:\n${own.log().slice(-8_000)}`);
     const { volumes } = await daemon.call('volume.list', { name: null });
     for (const { id } of volumes.flatMap(({ managed }) => managed?.[0]?.operations[0] ?? []))
