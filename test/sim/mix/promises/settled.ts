@@ -4,8 +4,7 @@
  */
 import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import { listTasks } from '../../../../src/manager/api/services.ts';
-import type { ReadContext } from '../../../../src/manager/calls/context.ts';
-import { healthViewOf } from '../../../../src/manager/calls/views/services.ts';
+import { healthViewOf, type ReadContext } from '../../../../src/manager/calls/views/services.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
