@@ -1,5 +1,6 @@
 /** Finds the process that listens on a local TCP port, as far as /proc reveals it. */
-import { readdir, readFile, readlink } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
+import { openPaths, processIds } from './open-paths.ts';
 
 const LISTEN_STATE = '0A';
 
@@ -18,18 +19,10 @@ export async function portOwner(port: number): Promise<string | null> {
   const tables = await Promise.all(['tcp', 'tcp6'].map((name) => readText(`/proc/net/${name}`)));
   const sockets = new Set(listeningSockets(tables.join('\n'), port));
   if (sockets.size === 0) return null;
-  for (const pid of await names('/proc')) {
-    if (!/^\d+$/.test(pid)) continue;
-    for (const file of await names(`/proc/${pid}/fd`)) {
-      const target = await readlink(`/proc/${pid}/fd/${file}`).catch(() => '');
+  for (const pid of await processIds())
+    for await (const target of openPaths(pid))
       if (sockets.has(target)) return `${(await readText(`/proc/${pid}/comm`)).trim()} (process ${pid})`;
-    }
-  }
   return null;
-}
-
-function names(directory: string): Promise<string[]> {
-  return readdir(directory).catch(() => []);
 }
 
 function readText(path: string): Promise<string> {

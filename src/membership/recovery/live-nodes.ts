@@ -9,6 +9,7 @@
 import { readdir, readFile, readlink } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
+import { openPaths } from '../../system/open-paths.ts';
 
 function socketName(nodeId: string): string {
   return `\0swarmd-node-${nodeId}`;
@@ -62,10 +63,7 @@ async function nodeOfProcess(pid: string): Promise<string | null> {
 
 /** The directory whose lock the process holds open. The lock was opened under a temporary name. */
 async function lockedDirectory(pid: string): Promise<string | null> {
-  for (const fd of await readdir(`/proc/${pid}/fd`)) {
-    const path = await readlink(`/proc/${pid}/fd/${fd}`).catch(() => '');
-    if (/\/swarmd\.pid[^/]*$/.test(path)) return dirname(path);
-  }
+  for await (const path of openPaths(pid)) if (/\/swarmd\.pid[^/]*$/.test(path)) return dirname(path);
   return null;
 }
 
