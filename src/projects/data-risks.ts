@@ -26,11 +26,9 @@ export interface RiskFacts {
 export function dataRisks(facts: RiskFacts): Findings {
   const { errors, warnings } = replacedVolumes(facts);
   const renamed = renamedProject(facts);
-  const lost = misplacedData(facts).flatMap((one) => {
-    if (!('loss' in one)) return [];
-    const restore = fallbackAdvice('backup', `swarmd volume restore ${one.name}`);
-    return `${lossText(one)}; ${lossAdvice(one, restore)}`;
-  });
+  const lost = misplacedData(facts).flatMap((one) =>
+    'loss' in one ? `${lossText(one)}; ${lossAdvice(one)}` : [],
+  );
   return {
     errors: [...lost, ...deletedFiles(facts), ...renamed.errors, ...errors, ...secondServers(facts)],
     warnings: [

@@ -131,13 +131,13 @@ function directoryLoss(
   const [backup] = (known ? [known, ...predecessorsOf(view, known)] : []).flatMap(
     ({ id }) => lastGoodBackup(view, id) ?? [],
   );
-  const restore = known && backup ? fallbackAdvice('backup', restoreCommand(view, known, backup)) : '';
+  const restore = known && backup ? restoreCommand(view, known, backup) : null;
   return {
     type: 'VolumeLost',
     reason: volume === undefined ? 'NotFound' : 'Missing',
     // Viewers read this, and a path may have the value of a variable.
     message: lossText(lost, `of volume ${lost.name} on ${node.description.hostname}`),
-    hint: lossAdvice(lost, restore, nodeFlag(view, place)),
+    hint: lossAdvice(lost, nodeFlag(view, place), restore),
   };
 }
 

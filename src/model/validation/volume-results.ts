@@ -18,6 +18,7 @@ const results: { readonly [N in StepName]: z.ZodType<Steps[N]['result']> } = {
         sizeBytes: size,
         addedBytes: size,
         createdAt: z.string().max(64),
+        isPrefilled: z.literal(true).exactOptional(),
         files: z
           .object({
             ...ages,

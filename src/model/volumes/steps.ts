@@ -50,6 +50,8 @@ export interface Captured {
   readonly addedBytes: number;
   /** The birth time of the volume's directory, as text to compare; '' if the file system keeps none. */
   readonly createdAt: string;
+  /** A person or a build, and no task, has put the first files into the bound directory. */
+  readonly isPrefilled?: true;
   /** Absent without files or birth times. */
   readonly files?: FileAges;
   /** Those that the volume has now. */

@@ -1,5 +1,7 @@
 /** Where the data of a project's written path is, if a person has moved, replaced or deleted it (ADR 170). */
 
+import { fallbackAdvice } from '../placement/local-volumes.ts';
+
 export const LOSSES = ['deleted', 'emptied', 'replaced', 'unmounted'] as const;
 export type Loss = (typeof LOSSES)[number];
 
@@ -39,14 +41,18 @@ export function lossText(data: LostData, path: string = data.path): string {
 
 /**
  * The remedies. Giving the data up comes last.
- * @param restore how to use a backup; '' if there is none.
- * @param flags what `volume abandon` needs to find the node.
+ * @param flags what the commands need to find the node.
+ * @param restore the command that restores a backup; null if there is none.
  */
-export function lossAdvice({ name, loss }: LostData, restore: string, flags = ''): string {
+export function lossAdvice(
+  { name, loss }: LostData,
+  flags = '',
+  restore: string | null = `swarmd volume restore ${name}${flags}`,
+): string {
   return [
     ...(loss === 'unmounted'
       ? ['to keep all the data, mount that disk']
-      : ['to keep all the data, put it back', restore]),
+      : ['to keep all the data, put it back', restore && fallbackAdvice('backup', restore)]),
     `to use what is there now and lose the earlier data, run "swarmd volume abandon ${name}${flags}"`,
   ]
     .filter(Boolean)

@@ -24,6 +24,7 @@ export class FakeDisk<T> {
   readonly epochs = new Map<string, number>();
   /** Of every volume's directory. */
   createdAt = '1';
+  isPrefilled?: true;
   /** Of every volume. */
   sizeBytes = SIZE_BYTES;
   files: FileAges = { count: 100, oldestAt: 1, newestAt: 1 };
@@ -132,6 +133,7 @@ export class FakeVolumeNodes<T = string> {
             labels,
             files: disk.files,
             createdAt: `${disk.createdAt} ${disk.activated.get(item.volume.id)?.epoch}`,
+            ...(disk.isPrefilled && { isPrefilled: true }),
           };
         });
         return {

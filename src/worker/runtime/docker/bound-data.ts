@@ -4,7 +4,13 @@ import { SwarmdError } from '../../../base/errors.ts';
 import { cleanPath } from '../../../model/access/grant.ts';
 import type { Mount } from '../../../model/container-spec.ts';
 import type { TaskWithVolumes } from '../../../model/placement/local-volumes.ts';
-import { boundPath, directoryAmong, mapMounts, rebased } from '../../../model/volumes/directories.ts';
+import {
+  boundPath,
+  directoryAmong,
+  isHostName,
+  mapMounts,
+  rebased,
+} from '../../../model/volumes/directories.ts';
 import { type FoundData, lossAdvice, lossText } from '../../../model/volumes/whereabouts.ts';
 import { boundData } from '../../../model/volumes/written-data.ts';
 import type { Sightings } from '../../volumes/paths/sightings.ts';
@@ -43,7 +49,8 @@ export async function locateData(
       task.stackCreatedAt,
     );
     if ('loss' in now) {
-      const advice = lossAdvice(now, 'restore it if you have a backup', ` --node ${task.nodeId}`);
+      // A project's directory is on one node, but each node has its own host path.
+      const advice = lossAdvice(now, isHostName(name) ? ` --node ${task.nodeId}` : '');
       throw new SwarmdError('UNAVAILABLE', `waiting for its data: ${lossText(now)}; ${advice}`, {
         details: { waits: true },
       });

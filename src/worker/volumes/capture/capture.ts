@@ -167,6 +167,7 @@ export class Capture {
         directory,
         hostPath,
         isFile,
+        isPrefilled,
       } of this.#parts) {
         let { snapshot } = series.result;
         if (series.isLocal && remote !== undefined) {
@@ -182,6 +183,7 @@ export class Capture {
           labels,
           // Editors replace a file whenever they save it.
           createdAt: isFile ? '' : await birthTime(directory),
+          ...(isPrefilled && { isPrefilled }),
           ...(!isFile && (await fileAges(directory, hostPath, signal))),
         });
       }

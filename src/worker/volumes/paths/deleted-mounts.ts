@@ -1,9 +1,11 @@
-/** Finds the containers that still mount what was deleted. They do not see what is at its path now. */
-import { readFile } from 'node:fs/promises';
+/** Finds the containers that still use what was deleted. They do not see what is at its path now. */
+import { readFile, readlink } from 'node:fs/promises';
+import { basename } from 'node:path';
 import { cleanPath } from '../../../model/access/grant.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { DeletedMount } from '../../../model/status/node-description.ts';
 import { boundPath, directoryAmong, isOfSystem } from '../../../model/volumes/directories.ts';
+import { openPaths, processIds } from '../../../system/open-paths.ts';
 import { unescapedPath } from '../../core/written-disks.ts';
 import { idInContainer } from './identity.ts';
 
@@ -37,4 +39,20 @@ async function deletedTargets(pid: number): Promise<Set<string>> {
       return root.endsWith('//deleted') ? unescapedPath(target) : [];
     }),
   );
+}
+
+/** Whether a process of the container has one of the deleted files open. True if the node cannot tell. */
+export async function holdsDeleted(
+  { status }: Pick<Task, 'status'>,
+  files: readonly string[],
+): Promise<boolean> {
+  const namespaceOf = (pid: number | string): Promise<string | null> =>
+    readlink(`/proc/${pid}/ns/mnt`).catch(() => null);
+  const own = await namespaceOf(status.container?.pid ?? 0);
+  if (own === null) return true;
+  const names = new Set(files.map((file) => `${basename(file)} (deleted)`));
+  for (const pid of await processIds())
+    if ((await namespaceOf(pid)) === own)
+      for await (const path of openPaths(pid)) if (names.has(basename(path))) return true;
+  return false;
 }

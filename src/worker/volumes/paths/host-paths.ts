@@ -66,7 +66,7 @@ export class HostPaths {
     const now = await this.#whereabouts(volume, signal);
     // The restore would fill the disk below the mount point, and vanish with the next mount.
     if (now !== null && 'loss' in now && now.loss === 'unmounted')
-      throw failedPrecondition(`${lossText(now)}; ${lossAdvice(now, '')}`);
+      throw failedPrecondition(`${lossText(now)}; ${lossAdvice(now)}`);
     const path = placeOf(now);
     const place = path === null ? null : await this.#locate(volume, path, 'replace', signal);
     if (place !== null) await this.settleKind(volume, place);
@@ -98,6 +98,7 @@ export class HostPaths {
       ...place,
       ...(volume.path === undefined && found),
       ...(found?.boundAt !== undefined && { boundAt: found.boundAt }),
+      ...((await this.#sightings?.isPrefilled(name, hostPath)) && { isPrefilled: true }),
       directory: isFile ? join(opened.path, basename(hostPath)) : opened.path,
     };
   }

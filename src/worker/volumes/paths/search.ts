@@ -1,10 +1,15 @@
 /**
  * Decides which directory has the data that a node last saw under a name (ADR 170).
- * Invariant: the same directory counts, unless a database server's files have vanished. A program may empty its cache.
+ * Invariant: the same directory counts, unless its database has vanished. A program may empty its cache.
  */
 import { lstat, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { isDatabaseFile, isServerDirectory, SERVER_FILE } from '../../../model/volumes/databases.ts';
+import {
+  isDatabaseFile,
+  isOneFileDatabase,
+  isServerDirectory,
+  SERVER_FILE,
+} from '../../../model/volumes/databases.ts';
 import { isHostName } from '../../../model/volumes/directories.ts';
 import type { BoundData, Whereabouts } from '../../../model/volumes/whereabouts.ts';
 import { findDirectory, type Identity, idOf, isAllInGit, mountPoints, sampleFiles } from './identity.ts';
@@ -18,6 +23,8 @@ export interface Sighting extends Identity, BoundData {
   readonly files: readonly string[] | null;
   /** Each file was as at the checkout's `origin`, so the files of any commit may take its place. */
   readonly isAllInGit?: boolean;
+  /** It had files when the first task got it, as after a build. */
+  readonly isPrefilled?: boolean;
 }
 
 export interface Purpose {
@@ -35,7 +42,8 @@ export async function search(
   const stated = { name, path, found: path };
   const id = await idOf(path);
   const sameAt = async (found: string): Promise<Whereabouts> =>
-    !purpose.isAfterRemoval && (await hasLostServer(seen, found))
+    !purpose.isAfterRemoval &&
+    ((await hasLostServer(seen, found)) || (await lostDatabaseFiles(seen, found)).length > 0)
       ? { name, path, loss: 'emptied' }
       : { name, path, found };
   if (id === seen.id) return await sameAt(path);
@@ -69,6 +77,13 @@ async function hasLostServer({ files }: Sighting, path: string): Promise<boolean
   const mark = files?.find((name) => SERVER_FILE.test(name));
   if (mark === undefined || (await lstat(join(path, mark)).catch(() => null)) !== null) return false;
   return isServerDirectory(files ?? []) && !(await sampleFiles(path)).some((name) => SERVER_FILE.test(name));
+}
+
+/** The databases of one file each, such as SQLite's, if the directory has none left. */
+export async function lostDatabaseFiles({ files }: Sighting, path: string): Promise<string[]> {
+  const known = (files ?? []).filter(isOneFileDatabase);
+  if (known.length === 0 || (await hasFiles(path, known))) return [];
+  return (await sampleFiles(path)).some(isOneFileDatabase) ? [] : known;
 }
 
 /** Whether the directory at `path` takes the place of `original`, which still exists. */

@@ -8,16 +8,23 @@ import { syncDirectory, writeFileAtomically } from '../../../base/durable-files.
 import { Semaphore } from '../../../base/semaphore.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { REPORTED_VOLUMES_MAX, type TaskWithVolumes } from '../../../model/placement/local-volumes.ts';
+import { DATABASE_FILE, isOneFileDatabase } from '../../../model/volumes/databases.ts';
 import type { BoundData, LostData, Whereabouts } from '../../../model/volumes/whereabouts.ts';
 import { boundData } from '../../../model/volumes/written-data.ts';
 import { decodeWorkerFile, encodeWorkerFile } from '../../store.ts';
-import { findDirectory, identityOf, isAllInGit, sampleFiles } from './identity.ts';
-import { search, type Sighting } from './search.ts';
+import { holdsDeleted } from './deleted-mounts.ts';
+import { findDirectory, identityOf, idOf, isAllInGit, sampleFiles } from './identity.ts';
+import { lostDatabaseFiles, search, type Sighting } from './search.ts';
 
 /** A directory is sampled at every report until it has files, or is this old. From then on this is the interval. */
 const SAMPLE_MS = 60_000;
 
 type Owner = Pick<Sighting, 'stack' | 'stackCreatedAt'>;
+
+interface Use {
+  readonly task: TaskWithVolumes;
+  readonly data: BoundData;
+}
 
 function ownerOf({ serviceAnnotations, stackCreatedAt }: TaskWithVolumes): Owner {
   return { stack: serviceAnnotations.labels[STACK_LABEL] ?? '', ...compact({ stackCreatedAt }) };
@@ -38,6 +45,10 @@ export class Sightings {
   readonly #lost = new Map<string, LostData>();
   /** A hung file system keeps one check of each name waiting, and no more. */
   readonly #checking = new Set<string>();
+  /** Those whose database was deleted while a container had it open. */
+  readonly #held = new WeakSet<Sighting>();
+  /** At the last check. Before the first, it is unknown what has happened since a task ended. */
+  #exitedIds: ReadonlySet<string> | undefined;
 
   constructor(dataDir: string, clock: Pick<Clock, 'monotonicMs'>) {
     this.#file = join(dataDir, 'sightings.json');
@@ -107,28 +118,57 @@ export class Sightings {
     return this.#seen.get(name)?.path;
   }
 
-  /** Checks the directories of these live tasks. It never rejects, and its caller need not wait. */
-  async check(tasks: readonly TaskWithVolumes[]): Promise<void> {
-    const used = new Map(
-      tasks.flatMap((task) => boundData(task).map((data) => [data.name, { task, data }] as const)),
-    );
-    const running = new Set(
-      tasks
-        .filter(({ status }) => status.state === 'running')
-        .flatMap(boundData)
-        .map(({ name }) => name),
-    );
-    for (const name of this.#lost.keys()) if (!used.has(name)) this.#lost.delete(name);
-    const checks = Array.from(used.values(), async ({ task, data }) => {
-      if (this.#checking.has(data.name)) return;
-      this.#checking.add(data.name);
-      await this.#check(task, data, running.has(data.name)).catch(() => {});
-      this.#checking.delete(data.name);
-    });
-    await Promise.all(checks);
+  /** Whether a person or a build, and no task, has put the first files into the directory at `found`. */
+  async isPrefilled(name: string, found: string): Promise<boolean> {
+    const seen = this.#seen.get(name);
+    return seen !== undefined && (seen.id !== (await idOf(found)) || seen.isPrefilled === true);
   }
 
-  async #check(task: TaskWithVolumes, data: BoundData, isRunning: boolean): Promise<void> {
+  /**
+   * Checks the directories of the live tasks. It never rejects, and its caller need not wait.
+   * @param exited the tasks that have ended by themselves.
+   */
+  async check(tasks: readonly TaskWithVolumes[], exited: readonly TaskWithVolumes[]): Promise<void> {
+    const usesOf = (some: readonly TaskWithVolumes[]): Map<string, Use[]> =>
+      Map.groupBy(
+        some.flatMap((task) => boundData(task).map((data) => ({ task, data }))),
+        ({ data }) => data.name,
+      );
+    const known = this.#exitedIds;
+    this.#exitedIds = new Set(exited.map(({ id }) => id));
+    const used = usesOf(tasks);
+    const ended = usesOf(exited.filter(({ id }) => known?.has(id) === false));
+    const checks = Array.from(new Set([...used.keys(), ...ended.keys()]), async (name) => {
+      if (this.#checking.has(name)) return;
+      this.#checking.add(name);
+      const uses = used.get(name) ?? [];
+      const running = uses.map(({ task }) => task).filter(({ status }) => status.state === 'running');
+      const last = uses.at(-1);
+      try {
+        if (running.length > 0 || ended.has(name)) await this.#forgetOwnDeletions(name, running);
+        if (last !== undefined) await this.#check(last, running.length > 0);
+      } catch {
+        // The next report checks again.
+      }
+      this.#checking.delete(name);
+    });
+    await Promise.all(checks);
+    for (const name of this.#lost.keys()) if (!used.has(name)) this.#lost.delete(name);
+  }
+
+  /** A program may delete a database that it has closed, as an import does with its scratch file. */
+  async #forgetOwnDeletions(name: string, running: readonly TaskWithVolumes[]): Promise<void> {
+    const seen = this.#seen.get(name);
+    if (seen === undefined || this.#held.has(seen) || !seen.files?.some(isOneFileDatabase)) return;
+    const path = await findDirectory(seen, [seen.path]);
+    const gone = path === null ? [] : await lostDatabaseFiles(seen, path);
+    if (gone.length === 0) return;
+    for (const task of running) if (await holdsDeleted(task, gone)) return void this.#held.add(seen);
+    if (this.#seen.get(name) === seen)
+      await this.#put({ ...seen, files: seen.files.filter((one) => !DATABASE_FILE.test(one)) });
+  }
+
+  async #check({ task, data }: Use, isRunning: boolean): Promise<void> {
     const { name } = data;
     const seen = this.#seen.get(name);
     // An earlier release has started the task, or an earlier leader has assigned it.
@@ -162,13 +202,14 @@ export class Sightings {
     if (identity === null) return await this.forget(name);
     const [sample, before] = [await sampleOf(found), this.#seen.get(name)];
     const isKnown = sample.files.length > 0 || (before?.id === identity.id && before.files !== null);
+    const isPrefilled = before?.id === identity.id ? before.isPrefilled : sample.files.length > 0;
     this.#lost.delete(name);
     this.#sampledMs.set(name, this.#clock.monotonicMs());
     await this.#put({
       name,
       path,
       stack,
-      ...compact({ stackCreatedAt }),
+      ...compact({ stackCreatedAt, isPrefilled }),
       ...identity,
       ...(isKnown ? sample : { files: null }),
     });

@@ -17,6 +17,8 @@ export interface StoredVolume {
   readonly hostPath?: string;
   /** `directory` is a single file. */
   readonly isFile?: boolean;
+  /** A person or a build, and no task, has put the first files into the bound directory. */
+  readonly isPrefilled?: true;
   /** Why its directory cannot be replaced, or read. */
   readonly unmovable?: string;
 }

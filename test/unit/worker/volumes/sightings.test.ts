@@ -1,7 +1,7 @@
 /** A node finds a project's directory again, whatever a person has done to it. */
 import assert from 'node:assert/strict';
 import { execSync } from 'node:child_process';
-import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -31,6 +31,9 @@ async function scene(t, script: string, files = 'PG_VERSION rows README', setup 
   const shown = (one) => one.loss ?? one.found.slice(root.length + 1);
   return {
     hasHandles,
+    sh,
+    sightings,
+    path: data.path,
     start: async (path = 'app/data') =>
       shown(await sightings.forStart({ ...data, path: join(root, path) }, CREATED_AT)),
     afterDown: async () => shown(await sightings.forStart(data, CREATED_AT + 1)),
@@ -102,6 +105,62 @@ test('a clone of any commit takes the place of a directory in which no service h
 
 test('a program may empty its cache', async (t) => {
   assert.equal(await (await scene(t, 'rm app/data/*', 'a b')).start(), 'app/data');
+});
+
+test('an SQLite file that is deleted while no container runs is lost, unless another takes its place', async (t) => {
+  for (const [script, expected] of [
+    ['rm app/data/app.db', 'emptied'],
+    ['rm app/data/app.db-wal', 'app/data'],
+    ['mv app/data/app.db app/data/v2.sqlite', 'app/data'],
+  ]) {
+    const { start, afterDown } = await scene(t, script, 'app.db app.db-wal settings.json');
+    assert.deepEqual([await start(), await afterDown()], [expected, 'app/data'], script);
+  }
+});
+
+for (const [what, isOpen, states, expected] of [
+  ['that a container has open is lost', true, ['running'], 'emptied'],
+  ['stays lost if its program then exits', true, ['running', 'complete'], 'emptied'],
+  ['that a running program has closed is no loss', false, ['running'], 'app/data'],
+  ['of a job that has just ended is no loss', false, ['complete'], 'app/data'],
+] as const)
+  test(`a deleted SQLite file ${what}`, async (t) => {
+    const { sh, sightings, path, start } = await scene(t, ':', 'app.db');
+    const check = (state: string) => {
+      const task = {
+        id: 'task',
+        serviceAnnotations: { labels: {} },
+        spec: { placement: { directories: [{ name: 'shop_bind.data', path }] } },
+        status: { state, container: { pid: process.pid } },
+      };
+      return state === 'running' ? sightings.check([task], []) : sightings.check([], [task]);
+    };
+    await check('running');
+    if (isOpen) {
+      const fd = openSync(join(path, 'app.db'), 'r');
+      t.after(() => closeSync(fd));
+    }
+    sh('rm app/data/app.db');
+    for (const state of states) await check(state);
+    assert.deepEqual([await start(), sightings.lost.length], [expected, +(isOpen && states.length === 1)]);
+  });
+
+test('a directory is prefilled if it had files before a task got it', async (t) => {
+  const { sh, sightings, path } = await scene(t, ':', 'a.js');
+  const data = { name: 'shop_bind.data', path };
+  const start = () => sightings.adoptFor({ serviceAnnotations: { labels: {} } }, data, path);
+  const found = [];
+  for (const [before, after] of [
+    ['touch new/b.js', ':'],
+    [':', 'touch app/data/written'],
+  ]) {
+    sh(`mkdir new; ${before}; rm -r app/data; mv new app/data`);
+    await start();
+    sh(after);
+    await start();
+    found.push(await sightings.isPrefilled(data.name, path));
+  }
+  assert.deepEqual(found, [true, false]);
 });
 
 test('files that are all deep in the tree count too', async (t) => {

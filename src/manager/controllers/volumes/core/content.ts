@@ -39,7 +39,7 @@ function hasLostUntracked(
 export function afterCapture(
   view: StateView,
   volume: ManagedVolume,
-  { createdAt, sizeBytes, files }: Captured,
+  { createdAt, sizeBytes, files, isPrefilled }: Captured,
   nowMs: number,
 ): Pick<ManagedVolume, 'content' | 'keptBackup' | 'refill'> {
   const { id, content: known, copies, isRewritten, refill: last } = volume;
@@ -67,8 +67,8 @@ export function afterCapture(
     return { content: { ...known, hasLaterBackups: true }, ...compact({ keptBackup }) };
   }
   const lost = { ...known, ...(hasBackupsAfterLoss(volume) && ({ hasLaterBackups: true } as const)) };
-  if (isGuarded && !isKept && createdAt !== '' && ![createdAt, ''].includes(known.createdAt))
-    return { content: { ...lost, loss: 'Recreated' } };
+  const isRecreated = createdAt !== '' && ![createdAt, ''].includes(known.createdAt);
+  if (isGuarded && !isKept && isRecreated) return { content: { ...lost, loss: 'Recreated' } };
   if (isGuarded && !found.hasData) return { content: { ...lost, loss: 'Emptied' } };
   if (known.loss !== undefined) return { content: known };
   // Under the default policy it may be a cache, so nothing stops. Retention keeps the backup from before.
@@ -81,6 +81,9 @@ export function afterCapture(
   const kept = compact({ keptBackup: backup?.id });
   if (isGuarded && !isRewritten && !isCleaned && before?.haveLasted && before.count >= REFILLED_FILES_MIN)
     return { content: { ...known, loss: 'Refilled' }, ...kept };
+  // `rm -r dist`, and a build. The backup of an earlier loss matters more than the last build.
+  if (isRecreated && isPrefilled && !isCleaned && !hasShrunk && files !== undefined)
+    return { content: found, ...(last === undefined && kept) };
   const at = isCleaned ? nowMs : (files?.newestAt ?? nowMs);
   const isRoutine = last && !isWorse && (isRepeated || at - last.at < REFILL_ROUTINE_DAYS * 86_400_000);
   const refill = isRoutine

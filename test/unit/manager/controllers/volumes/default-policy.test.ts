@@ -1,6 +1,7 @@
 /** The default target's policy, exclusions, and what retention spares. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { SwarmdError } from '../../../../../src/base/errors.ts';
 import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { withDefault } from '../../../../../src/manager/controllers/backup-targets/default-target.ts';
@@ -111,6 +112,23 @@ test('a cache that empties itself stops no backup, and its earlier backup is kep
   assert.ok(rig.volume('cache').refill?.alertedAt);
   assert.deepEqual(findings(rig), []);
 });
+
+for (const [what, change, isAlerted] of [
+  ['a build creates again', { createdAt: '2', isPrefilled: true, count: 90 }, false],
+  ['a person creates again with few files', { createdAt: '2', isPrefilled: true, count: 2 }, true],
+  ['its service fills again', { createdAt: '2', count: 90 }, true],
+  ['is emptied and filled in place', { isPrefilled: true, count: 90 }, true],
+] as const)
+  test(`a directory that ${what} raises ${isAlerted ? 'an' : 'no'} alert, and its earlier backup is kept`, async () => {
+    const rig = await start();
+    rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+    await setDefault(rig, { keep: { last: 1 } });
+    const [full] = rig.backups();
+    const { count, ...facts } = change;
+    Object.assign(rig.nodes.disk(N1), facts, { files: { count, oldestAt: 2, newestAt: 2 } });
+    await rig.pass(2 * DAY_MS);
+    assert.deepEqual([rig.volume().refill !== undefined, rig.volume().keptBackup], [isAlerted, full?.id]);
+  });
 
 test('the default adds no outage to a service whose backups stop it', async () => {
   const rig = await start();
