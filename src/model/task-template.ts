@@ -84,14 +84,18 @@ export function hasPlaceholder(text: string): boolean {
   return /\{\{-?\s*\.(?:Service|Node|Task)\./.test(text);
 }
 
+/** What templates read of a task. */
+export type TemplatedTask = Pick<Task, 'serviceAnnotations' | 'slot' | 'firstOrdinal'> &
+  Readonly<Record<'id' | 'serviceId' | 'nodeId', string>>;
+
 /** `service.slot.taskID`, or `service.nodeID.taskID` for a task of a global service. */
-export function taskName(task: Task): string {
+export function taskName(task: TemplatedTask): string {
   return `${task.serviceAnnotations.name}.${placeOf(task)}.${task.id}`;
 }
 
 /** The template data of a task on a node. */
 export function taskTemplateData(
-  task: Task,
+  task: TemplatedTask,
   node: {
     readonly hostname: string;
     readonly platform: { readonly os: string; readonly architecture: string };

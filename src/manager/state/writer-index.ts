@@ -1,43 +1,46 @@
-/** An index of the services whose tasks may be writing each volume or host path. */
-import type { ServiceId } from '../../model/ids.ts';
+/** An index of the tasks that may be writing each volume or host path. */
+import type { ServiceId, TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { mayHaveStarted } from '../../model/task-state.ts';
-import { inheritableData } from '../../model/volumes/written-data.ts';
+import { dataOfTask } from '../../model/volumes/written-data.ts';
 import type { Change } from './actions.ts';
 import type { DerivedState, StateView } from './view.ts';
 
-/** Templates that differ only in their placeholders may expand to one name, as those of a slot and an ordinal do. */
-export function patternOf(data: string): string {
-  return data.replaceAll(/\{\{[^{}]*\}\}/g, '{{}}');
-}
-
 /** Obtain with `view.derived(writerIndex)`. */
 export class WriterIndex implements DerivedState {
-  /** The number of tasks, by pattern of data and service. */
-  readonly #counts = new Map<string, Map<ServiceId, number>>();
+  readonly #writers = new Map<string, Map<ServiceId, Map<TaskId, Task>>>();
 
   constructor(view: StateView) {
-    for (const task of view.all('task')) this.#count(task, 1);
+    for (const task of view.all('task')) this.#add(task);
   }
 
-  /** @param data a key of `inheritableData`. */
-  writersOf(data: string): Iterable<ServiceId> {
-    return this.#counts.get(patternOf(data))?.keys() ?? [];
+  /** @param data a key of `dataOfTask`. */
+  writersOf(data: string): Iterable<readonly [ServiceId, ReadonlyMap<TaskId, Task>]> {
+    return this.#writers.get(data) ?? [];
   }
 
   changed({ table, before, after }: Change): void {
     if (table !== 'task') return;
-    if (before !== null) this.#count(before, -1);
-    if (after !== null) this.#count(after, 1);
+    if (before !== null) this.#remove(before);
+    if (after !== null) this.#add(after);
   }
 
-  #count(task: Task, step: number): void {
+  #add(task: Task): void {
     if (!mayHaveStarted(task)) return;
-    for (const data of inheritableData(task.spec).keys().map(patternOf)) {
-      const counts = this.#counts.getOrInsertComputed(data, () => new Map());
-      const count = (counts.get(task.serviceId) ?? 0) + step;
-      if (count > 0) counts.set(task.serviceId, count);
-      else if (counts.delete(task.serviceId) && counts.size === 0) this.#counts.delete(data);
+    for (const data of dataOfTask(task).keys())
+      this.#writers
+        .getOrInsertComputed(data, () => new Map())
+        .getOrInsertComputed(task.serviceId, () => new Map())
+        .set(task.id, task);
+  }
+
+  #remove(task: Task): void {
+    if (!mayHaveStarted(task)) return;
+    for (const data of dataOfTask(task).keys()) {
+      const services = this.#writers.get(data);
+      const tasks = services?.get(task.serviceId);
+      if (tasks?.delete(task.id) && tasks.size === 0) services?.delete(task.serviceId);
+      if (services?.size === 0) this.#writers.delete(data);
     }
   }
 }

@@ -10,7 +10,7 @@ import type { ClusterNode, Task, VolumeLocation } from '../objects.ts';
 import { allMounts } from '../pod.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../spec.ts';
 import { serviceOfPrefix } from '../stack/project.ts';
-import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../task-template.ts';
+import { expandTemplate, SETTINGS_BUDGET, taskTemplateData, type TemplatedTask } from '../task-template.ts';
 import { classifyMount, followsSlot, type MountClass } from '../volumes/mounts.ts';
 import { asVolumes, type Directory } from '../volumes/directories.ts';
 import { traitsOf } from '../workload/traits.ts';
@@ -79,7 +79,7 @@ export function writtenVolumes(task: Task): readonly WrittenVolume[] {
 }
 
 /** The source of a mount as the task gets it on any host. An invalid template stays as it is. */
-export function expandedSource(source: string, task: Task): string {
+export function expandedSource(source: string, task: TemplatedTask): string {
   const name = expandTemplate(source, taskTemplateData(task, NO_NODE), {}, { left: SETTINGS_BUDGET });
   return name.ok ? name.value : source;
 }

@@ -1,9 +1,10 @@
 /** What a spec writes, in a form that is the same for every service that writes it. */
-import { writtenSources } from '../placement/local-volumes.ts';
+import { expandedSource, writtenSources } from '../placement/local-volumes.ts';
 import type { Mount } from '../container-spec.ts';
 import type { Task } from '../objects.ts';
 import { hostData } from '../placement/host-paths.ts';
-import type { TaskSpec } from '../spec.ts';
+import type { ServiceSpec, TaskSpec } from '../spec.ts';
+import { isTemplate, type TemplatedTask } from '../task-template.ts';
 import { allMounts } from '../pod.ts';
 import { traitsOf } from '../workload/traits.ts';
 import { boundPath, isOfSystem } from './directories.ts';
@@ -46,6 +47,41 @@ export function inheritableData(spec: TaskSpec): ReadonlyMap<string, boolean> {
     });
     return new Map([...writtenData(spec), ...ofNode.map(({ source = '' }) => [source, true] as const)]);
   });
+}
+
+/** The {@link inheritableData} with the task's own names. A node's volume has the same key on every node. */
+export function dataOfTask(task: TemplatedTask & Pick<Task, 'spec'>): ReadonlyMap<string, boolean> {
+  const stated = inheritableData(task.spec);
+  if (!stated.keys().some(isTemplate)) return stated;
+  return new Map(
+    stated
+      .entries()
+      .map(([data, isLocal]) => [expandedSource(data, isLocal ? { ...task, nodeId: '' } : task), isLocal]),
+  );
+}
+
+const namesOfSpecs = new WeakMap<ServiceSpec, Map<string, ReadonlySet<string>>>();
+
+/** The names that the service's replicas give to a key of its {@link inheritableData}. */
+function replicaNames(spec: ServiceSpec, data: string): ReadonlySet<string> {
+  if (!isTemplate(data)) return new Set([data]);
+  const { mode, identity } = spec;
+  const length = mode.kind === 'replicated' ? Math.max(1, mode.replicas) : 1;
+  const task = { id: '', serviceId: '', nodeId: '', serviceAnnotations: spec, ...identity };
+  return namesOfSpecs
+    .getOrInsertComputed(spec, () => new Map())
+    .getOrInsertComputed(
+      data,
+      () => new Set(Array.from({ length }, (_, index) => expandedSource(data, { ...task, slot: index + 1 }))),
+    );
+}
+
+/** The keys of the {@link inheritableData} of `other` that mean the data of `spec`, as `data-1` and `data-{{.Task.Slot}}` may. */
+export function sameData(spec: ServiceSpec, data: string, other: ServiceSpec): string[] {
+  const names = replicaNames(spec, data);
+  return [...inheritableData(other.task).keys()].filter(
+    (one) => !names.isDisjointFrom(replicaNames(other, one)),
+  );
 }
 
 /** The directories and written host paths of a project's task. Editors replace single files, so those are left out. */

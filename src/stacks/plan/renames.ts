@@ -3,7 +3,7 @@ import { repositoryOf } from '../../model/image-reference.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { asVolumes, isProjectPathName } from '../../model/volumes/directories.ts';
 import { isNamedVolume } from '../../model/volumes/mounts.ts';
-import { inheritableData, writtenPath } from '../../model/volumes/written-data.ts';
+import { inheritableData, sameData, writtenPath } from '../../model/volumes/written-data.ts';
 import { allMounts } from '../../model/pod.ts';
 
 /** A key of `writtenData` for each path in the container. */
@@ -35,19 +35,20 @@ export function heirOf(
   services: readonly ServiceSpec[],
   deployed: readonly ServiceSpec[],
 ): ServiceSpec | undefined {
-  const own = inheritableData(orphan.task);
-  if (own.size === 0) return undefined;
+  if (inheritableData(orphan.task).size === 0) return undefined;
   const targets = dataByTarget(orphan);
   const earlier = new Map(deployed.map((spec) => [spec.name, spec]));
   const isVersion = services.some(({ name }) => earlier.has(name));
   return services.find((spec) => {
     const before = earlier.get(spec.name);
     const taken = [...inheritableData(spec.task).keys()].filter(
-      (data) => own.has(data) && !(before && inheritableData(before.task).has(data)),
+      (data) =>
+        sameData(spec, data, orphan).length > 0 && !(before && sameData(spec, data, before).length > 0),
     );
     if (taken.length === 0) return false;
     const hasPath = [...dataByTarget(spec)].some(
-      ([target, data]) => taken.includes(data) && targets.get(target) === data,
+      ([target, data]) =>
+        taken.includes(data) && sameData(spec, data, orphan).includes(targets.get(target) ?? ''),
     );
     return isVersion
       ? hasPath || hasSameImage(spec, orphan)

@@ -62,7 +62,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
     used.add(number);
     if (created === undefined)
       created = addTask(builder, view, asScaled(view, service, kept), { slot: number, nodeId: '', ...turn });
-    else addTaskLike(builder, service, created, number);
+    else addTaskLike(builder, view, service, created, number);
   }
   // The new tasks dirty the service, so the next iteration creates more.
   if (reached < replicas) return;

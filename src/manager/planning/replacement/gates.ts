@@ -31,15 +31,9 @@ import type { StateView } from '../../state/view.ts';
 import { slotInTurn } from '../orchestrator/identity.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { placeIn, slotKey } from '../../../model/slots/slot.ts';
-import type { TaskSpec } from '../../../model/spec.ts';
 import { mayBeRunning } from '../orchestrator/slots.ts';
 import { formerTasks, goneAt, isExclusive, reachableVolume } from './claims.ts';
-import {
-  awaitedPredecessor,
-  type FormerWriter,
-  formerWriters,
-  writersBeside,
-} from '../../state/former-writers.ts';
+import { awaitedPredecessor, formerWriters } from '../../state/former-writers.ts';
 import { takesTurns, yieldsTo } from './held-rollouts.ts';
 import { recoveryWait } from './recovery.ts';
 import type { Remedy, Wait } from './wait.ts';
@@ -191,16 +185,11 @@ function formerWriterGate(context: GateContext): Gate {
       blocker: old,
       remedy: { kind: 'remove-service', service: old.spec.name },
     });
-  const bySpec = new Map<TaskSpec, readonly FormerWriter[]>();
-  return (task) => {
-    const writers = bySpec.getOrInsertComputed(task.spec, (spec) =>
-      formerWriters(view, service.spec.name, spec),
-    );
-    return waitForAny(context, task, writersBeside(writers, task), (_service, _task, blocker) => ({
-      reason: 'old-task',
-      blocker,
-    }));
-  };
+  const asOldTask = (_service: Service, _task: Task, blocker: Task): Wait => ({
+    reason: 'old-task',
+    blocker,
+  });
+  return (task) => waitForAny(context, task, formerWriters(view, task), asOldTask);
 }
 
 /** After a recovery of the cluster, a task that the state does not know may have a claim. */

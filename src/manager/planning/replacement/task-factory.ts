@@ -6,6 +6,7 @@ import { storedWith } from '../../../model/status/codes.ts';
 import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependency-status.ts';
 import type { TaskOrigin } from '../../../model/status/task-origin.ts';
 import { codedMessage, errorWithCode } from '../../../model/status/texts.ts';
+import { inheritableData } from '../../../model/volumes/written-data.ts';
 import { runningState } from '../../../model/workload/service-mode.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { startsNoTask } from '../../../model/stack/stopped.ts';
@@ -49,10 +50,9 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
     takesTurns(service) ||
     startsNoTask(spec) ||
     mayMeetClaim(view, service, template.task) ||
-    awaitedPredecessor(view, service) !== undefined ||
-    formerWriters(view, spec.name, template.task).length > 0;
+    awaitedPredecessor(view, service) !== undefined;
   const revision = view.get('stack', spec.labels[STACK_LABEL] ?? '')?.revision;
-  return {
+  return heldIfNeeded(view, {
     id: newId<TaskId>(context.random),
     meta: { version: 0, createdAt: context.nowMs, updatedAt: context.nowMs },
     serviceId: service.id,
@@ -71,7 +71,13 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
     // The slots of a job start at 0, so its slot 1 has the ordinal 1.
     ...(spec.mode.kind === 'replicated-job' && clusterSupports(view, 'workloads') && { firstOrdinal: 1 }),
     ...(spec.identity && { firstOrdinal: spec.identity.firstOrdinal ?? 0 }),
-  };
+  });
+}
+
+/** The names of a task's volumes may depend on its slot, and so may the writers that it must wait for. */
+function heldIfNeeded(view: StateView, task: Task): Task {
+  if (inheritableData(task.spec).size === 0 || formerWriters(view, task).next().done) return task;
+  return { ...task, desiredState: 'ready' };
 }
 
 /** The status of a new task. While the service holds new tasks, it says what they wait for, which also holds them. */
@@ -90,6 +96,7 @@ export function initialStatus(service: Service, at: number): TaskStatus {
 /** Adds a copy of `first` for another slot. It shares the nested objects, which saves memory with thousands of tasks. */
 export function addTaskLike(
   { actions, context }: PlanBuilder,
+  view: StateView,
   service: Service,
   first: Task,
   slot: number,
@@ -98,6 +105,6 @@ export function addTaskLike(
   actions.push({
     kind: 'create',
     table: 'task',
-    object: { ...first, id: newId<TaskId>(context.random), slot, ...named },
+    object: heldIfNeeded(view, { ...first, id: newId<TaskId>(context.random), slot, ...named }),
   });
 }

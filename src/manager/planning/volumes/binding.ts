@@ -55,7 +55,7 @@ import { doubtText } from '../../state/volume-doubts.ts';
 import { awaitsHostsText } from '../../../model/status/texts.ts';
 import { nodeFlag } from '../../state/volume-commands.ts';
 import { unclaimedBy } from '../../state/node-named.ts';
-import { formerWriters, writersBeside } from '../../state/former-writers.ts';
+import { formerWriters } from '../../state/former-writers.ts';
 
 const CHOICE = 'to choose, constrain the service to one of these nodes';
 
@@ -560,11 +560,7 @@ export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except
   }
   // A task that was released while this node was lost has not waited for the claims on it.
   if (!isReleased(task)) return undefined;
-  const [former] = writersBeside(
-    formerWriters(view, task.serviceAnnotations.name, task.spec),
-    task,
-    info.node.id,
-  );
+  const [former] = formerWriters(view, task, info.node.id);
   if (former?.nodeId === info.node.id) return former;
   return writtenVolumes(task)
     .values()

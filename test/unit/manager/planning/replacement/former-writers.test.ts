@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TaskSpec } from '../../../../../src/model/spec.ts';
+import { heirOf } from '../../../../../src/stacks/plan/renames.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
 
@@ -14,11 +15,14 @@ for (const [former, heir, waiting] of [
   ['data', 'data', [1, 2]],
   ['data-{{.Task.Slot}}', 'data-{{.Task.Slot}}', [1]],
   ['data-{{.Task.Slot}}', 'data-{{.Task.Ordinal}}', [2]],
+  ['data-{{.Task.Slot}}', 'data-1', [1, 2]],
+  ['data-2', 'data-{{.Task.Slot}}', [2]],
+  ['{{.Service.Name}}-data', 'web-data', [1, 2]],
   ['{{.Service.Name}}-data', '{{.Service.Name}}-data', []],
 ] as const)
   test(`the slots of ${heir} that wait for slot 1 of ${former} are [${waiting.join()}]`, () => {
     const cluster = currentCluster();
-    cluster.create({ mode: replicated(1), task: writing(former) });
+    cluster.create({ name: 'web', mode: replicated(1), task: writing(former) });
     cluster.settle();
     cluster.stopsAtOnce = false;
     const { spec } = cluster.service();
@@ -32,3 +36,37 @@ for (const [former, heir, waiting] of [
       waiting,
     );
   });
+
+test('a service that is removed and created again waits for its former task on a host path', () => {
+  const cluster = currentCluster();
+  const mounts = [{ type: 'bind', source: '/srv/db', target: '/data' }] as const;
+  cluster.create({ mode: replicated(1), task: makeTaskSpec({ container: { mounts } }) });
+  cluster.settle();
+  cluster.stopsAtOnce = false;
+  const { spec } = cluster.service();
+  cluster.remove();
+  cluster.settle();
+  cluster.create(spec, 'next');
+  cluster.settle();
+  const states = () => [...cluster.store.tasksOfService('next')].map(({ status }) => status.state);
+  assert.deepEqual(states(), ['ready']);
+  cluster.stopsAtOnce = true;
+  cluster.settle();
+  assert.deepEqual(states(), ['running']);
+});
+
+test('a renamed service is an heir if its volume has the same name, whichever is a template', () => {
+  const specOf = (name: string, source: string) => ({
+    name,
+    labels: {},
+    mode: replicated(2),
+    task: writing(source),
+  });
+  for (const [former, heir, isHeir] of [
+    ['data-{{.Task.Slot}}', 'data-2', true],
+    ['data-{{.Task.Slot}}', 'data-3', false],
+    ['{{.Service.Name}}-data', 'db-data', true],
+    ['{{.Service.Name}}-data', '{{.Service.Name}}-data', false],
+  ] as const)
+    assert.equal(heirOf(specOf('db', former), [specOf('database', heir)], []) !== undefined, isHeir, heir);
+});
