@@ -19,7 +19,7 @@ import type { ApiParams, ApiResult } from '../../model/api.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { rootDigest } from '../../pki/join-token.ts';
-import { tenuresFor } from '../access/tenures.ts';
+import { tenuresFor } from '../state/tenures.ts';
 import { widerReachWarnings } from '../admission/reach-grants.ts';
 import { commit } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';

@@ -31,7 +31,7 @@ import { reusingDiscovery } from '../access/oidc/discovered.ts';
 import { checkCa, countLive, SIGN_INS_LOCK } from '../access/oidc/settings.ts';
 import type { VerifyToken } from '../access/oidc/token-issuer.ts';
 import { commitRevocation } from '../access/revocation.ts';
-import { tenuresFor } from '../access/tenures.ts';
+import { tenuresFor } from '../state/tenures.ts';
 import { commit } from '../calls/commit.ts';
 import type { ApiContext, StackContext } from '../calls/context.ts';
 import { theCluster } from '../calls/lookup.ts';

@@ -25,7 +25,7 @@ import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { required } from '../../calls/required.ts';
 import { theCluster } from '../../calls/lookup.ts';
-import { groupTenuresFor } from '../tenures.ts';
+import { groupTenuresFor } from '../../state/tenures.ts';
 
 const PROVIDER_ID = 'oidc';
 /** About 256 bits. */

@@ -28,7 +28,7 @@ import { selectsTask } from '../../../model/network/selection.ts';
 import { type ClusterNode, type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { originOf } from '../../../model/stack/one-off.ts';
 import { CallerScope } from '../../access/caller-scope.ts';
-import { callerTenures } from '../../access/tenures.ts';
+import { callerTenures } from '../../state/tenures.ts';
 import { findLogSource, hasContainer, requireContainer } from '../../calls/task-lookup.ts';
 import { type LogSources, serviceLogs } from './logs.ts';
 

@@ -17,7 +17,7 @@ import {
   type StoredAuditRecord,
 } from '../../../model/audit/record.ts';
 import type { TableName } from '../../../model/objects.ts';
-import { tenureTest } from '../../access/tenures.ts';
+import { tenureTest } from '../../state/tenures.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { StateView } from '../../state/view.ts';
 import { auditIndexOf, compare, cursorOf, parseCursor, type Position, unpack } from './records.ts';

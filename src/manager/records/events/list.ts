@@ -10,7 +10,7 @@ import {
   type TimeRange,
 } from '../../../model/history/event-api.ts';
 import { eventFor, eventKinds, type HistoryEvent } from '../../../model/history/event.ts';
-import { tenureTest } from '../../access/tenures.ts';
+import { tenureTest } from '../../state/tenures.ts';
 import type { NodeApiContext } from '../../calls/context.ts';
 import type { EventLog, HistoryGap } from '../history/event-log.ts';
 import { isVisible, matchesFilter } from './core/filter.ts';

@@ -3,7 +3,7 @@ import { failedPrecondition, invalidArgument } from '../../../base/errors.ts';
 import { includesRole } from '../../../model/access/caller.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { ClusterDifference } from '../../../model/history/past.ts';
-import { callerAt, tenureTest } from '../../access/tenures.ts';
+import { callerAt, tenureTest } from '../../state/tenures.ts';
 import type { NodeApiContext } from '../../calls/context.ts';
 import type { Store } from '../../state/store.ts';
 import { differenceOf } from './difference.ts';

@@ -4,7 +4,7 @@ import { hash } from 'node:crypto';
 import { after, beforeEach, describe, it } from 'node:test';
 import { LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { identify } from '../../../../../src/manager/access/identity-records.ts';
-import { callerTenures } from '../../../../../src/manager/access/tenures.ts';
+import { callerTenures } from '../../../../../src/manager/state/tenures.ts';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import { RelyingParty } from '../../../../../src/manager/access/oidc/relying-party.ts';
 import { PROVIDER_CALLS_MAX } from '../../../../../src/manager/access/oidc/discovered.ts';

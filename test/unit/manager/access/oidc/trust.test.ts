@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, beforeEach, it } from 'node:test';
 import { LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { identify, recordOf } from '../../../../../src/manager/access/identity-records.ts';
-import { callerTenures } from '../../../../../src/manager/access/tenures.ts';
+import { callerTenures } from '../../../../../src/manager/state/tenures.ts';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import { anonymousCaller, LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
 import { heldSince } from '../../../../../src/model/access/tenure.ts';

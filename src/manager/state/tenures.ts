@@ -8,8 +8,8 @@ import { type Authority, type Caller, isInScope } from '../../model/access/calle
 import { authorityOfGroups, type OidcProvider, type OidcSettings } from '../../model/access/oidc.ts';
 import { heldSince, type Tenure, type WithTenures } from '../../model/access/tenure.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
-import { clusterSupports } from '../state/feature-levels.ts';
-import type { StateView } from '../state/view.ts';
+import { clusterSupports } from './feature-levels.ts';
+import type { StateView } from './view.ts';
 
 type Holder = Pick<Authority, 'stacks'> & WithTenures;
 
