@@ -122,7 +122,7 @@ export class Repository {
         const builds = this.commits.length % BUILT_EVERY === 0 ? [] : [packedBuild(latest.commit.id)];
         const built = await planning?.serve({ kind: 'build', builds }, () => Readable.from([]), signal);
         const [image] = (built ?? []) as readonly NamedImage[];
-        planning?.onLog?.('building\n');
+        await planning?.serve({ kind: 'log', text: 'building\n' }, () => Readable.from([]), signal);
         await sleep(clock, build.durationMs, signal);
         const isImageLate = level >= LEVEL_0_5 && this.commits.length % 2 === 0;
         const loss = isImageLate ? 'ImageUnavailable' : 'BuildInterrupted';
