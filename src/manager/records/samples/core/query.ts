@@ -67,7 +67,7 @@ export function usageSamples(context: QueryContext, params: UsageParams): UsageS
   const { store, view, caller, nowMs } = context;
   const { scope, members: count = 0, rankBy = 'cpu' } = params;
   const selection = new Selector(view, store.catalog, caller).select(scope);
-  const window = windowOf(store, params, nowMs);
+  const window = ownPart(windowOf(store, params, nowMs), selection);
   const memberTable = scope.kind === 'cluster' || scope.kind === 'stack' ? 'groups' : 'tasks';
   const ranked = count === 0 ? [] : rank(window, memberTable, selection.members(), rankBy === 'cpu' ? 0 : 1);
   const members = ranked.slice(0, count).map(({ key, series: { kind, id, name } }) => ({
@@ -106,6 +106,12 @@ export function trafficSamples(context: QueryContext, params: TrafficParams): Tr
     p95Ms: quantiles(0.95),
     p99Ms: quantiles(0.99),
   };
+}
+
+function ownPart(window: Window, selection: Selection): Window {
+  const { startMs, stepMs, points } = window;
+  const isOwn = (index: number): boolean => selection.isOwnAt?.(startMs + (index + 1) * stepMs) !== false;
+  return { ...window, points: points.map((steps, index) => (isOwn(index) ? steps : [])) };
 }
 
 function frameOf(

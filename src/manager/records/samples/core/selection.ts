@@ -4,6 +4,7 @@ import { type Caller, isInScope } from '../../../../model/access/caller.ts';
 import type { NodeId, ServiceId } from '../../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../../model/objects.ts';
 import type { UsageScope } from '../../../../model/samples/api.ts';
+import { tenureTest } from '../../../state/tenures.ts';
 import type { StateView } from '../../../state/view.ts';
 import type { Catalog, Entry } from './catalog.ts';
 import { stackOf } from './occurrences.ts';
@@ -16,6 +17,8 @@ export interface Selection {
   readonly table: 'tasks' | 'groups';
   /** Whether the total leaves out stacks that the caller may not see. */
   readonly isPartial: boolean;
+  /** Whether the total of a time is the caller's. An earlier team may have had a stack's name. */
+  isOwnAt?(atMs: number): boolean;
   members(): Entry[];
   hasMark(mark: Mark): boolean;
   /** What is in the scope now. */
@@ -27,11 +30,13 @@ export class Selector {
   readonly #view: StateView;
   readonly #catalog: Catalog;
   readonly #caller: Caller;
+  readonly #hadStack: ReturnType<typeof tenureTest>;
 
   constructor(view: StateView, catalog: Catalog, caller: Caller) {
     this.#view = view;
     this.#catalog = catalog;
     this.#caller = caller;
+    this.#hadStack = tenureTest(view, caller);
   }
 
   /** Throws PERMISSION_DENIED unless the scope is in the caller's stacks. */
@@ -85,6 +90,7 @@ export class Selector {
       keys: [seriesKey('stack', name)],
       table: 'groups',
       isPartial: false,
+      isOwnAt: (atMs) => this.#hadStack(name, atMs),
       members: () => services,
       hasMark: (mark) => mark.stack === name && this.#sees(mark),
       tasks: this.#tasksOf(services),
@@ -120,8 +126,13 @@ export class Selector {
     return this.#catalog.get('service', serviceId)?.series.stack ?? stack;
   }
 
-  #sees(series: Pick<Series, 'serviceId' | 'stack'>): boolean {
-    return this.#caller.stacks === null || isInScope(this.#caller, this.#stackOf(series));
+  /** A removed service is the caller's only if it was sampled after the caller got its stack (ADR 186). */
+  #sees(series: Pick<Series, 'serviceId' | 'stack'> & Partial<Pick<Mark, 'atMs'>>): boolean {
+    if (this.#caller.stacks === null) return true;
+    const { serviceId, atMs = 0 } = series;
+    const stack = this.#stackOf(series);
+    if (this.#view.get('service', serviceId) !== undefined) return isInScope(this.#caller, stack);
+    return this.#hadStack(stack, Math.max(atMs, this.#catalog.get('service', serviceId)?.describedMs ?? 0));
   }
 
   #denial(kind: string, ref: string): SwarmdError {

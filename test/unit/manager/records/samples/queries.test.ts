@@ -202,6 +202,26 @@ describe('a caller with stack patterns', () => {
     ]);
   });
 
+  it('reads nothing of a team that had the name of its stack', () => {
+    const cluster = new SampledCluster();
+    const { log } = cluster;
+    cluster.run();
+    log.apply([
+      ...['web1', 'web2'].map((id) => change(log, 'task', id, null)),
+      change(log, 'service', 'web', null),
+    ]);
+    const heir = { ...SHOP_VIEWER, tenures: [{ pattern: 'shop', at: log.nowMs + 1 }] };
+    const seen = [SHOP_VIEWER, heir].map((caller) => {
+      const { total, members } = cluster.usage({ kind: 'stack', name: 'shop' }, { members: 9 }, caller);
+      return [total.cpu, members.length, cluster.usage(CLUSTER, {}, caller).total.cpu].flat();
+    });
+    assert.deepEqual(seen, [
+      [3, 1, 3],
+      [null, 0, null],
+    ]);
+    assert.throws(() => cluster.traffic({ serviceId: 'web' }, heir), { code: 'PERMISSION_DENIED' });
+  });
+
   it("reads its own removed objects, and never a neighbour's", () => {
     const cluster = new SampledCluster();
     const { log } = cluster;
