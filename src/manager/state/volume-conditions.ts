@@ -37,7 +37,7 @@ import { policyOf, hasOwnProtection, captureOf, dataAt, policyStart } from './vo
 import { longerPause, policyAdvice } from './policy-advice.ts';
 import { formatDuration } from '../../model/quantities.ts';
 import { isLive } from '../../model/task-state.ts';
-import { lossAdvice, lossText } from '../../model/volumes/whereabouts.ts';
+import { lossAdvice, lossText } from '../../model/volumes/loss-texts.ts';
 import { boundData } from '../../model/volumes/written-data.ts';
 import { failoverCommand, nodeFlag, restoreCommand, volumeArgument } from './volume-commands.ts';
 

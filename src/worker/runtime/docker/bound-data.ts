@@ -11,7 +11,8 @@ import {
   mapMounts,
   rebased,
 } from '../../../model/volumes/directories.ts';
-import { type FoundData, lossAdvice, lossText } from '../../../model/volumes/whereabouts.ts';
+import { lossAdvice, lossText } from '../../../model/volumes/loss-texts.ts';
+import type { FoundData } from '../../../model/volumes/whereabouts.ts';
 import { boundData } from '../../../model/volumes/written-data.ts';
 import type { Sightings } from '../../volumes/paths/sightings.ts';
 import type { EngineVolume } from './volumes.ts';

@@ -15,7 +15,8 @@ import { type Resolved, resolveLinks, withRealPaths } from './links.ts';
 import { pin } from './pin.ts';
 import { pathRefusal, type PathUse } from './refusal.ts';
 import { DEFAULT_FILES, SOURCE_TREE_MARKS } from '../../../model/stack/file-names.ts';
-import { lossAdvice, lossText, type Whereabouts } from '../../../model/volumes/whereabouts.ts';
+import { lossAdvice, lossText } from '../../../model/volumes/loss-texts.ts';
+import type { Whereabouts } from '../../../model/volumes/whereabouts.ts';
 import type { Sightings } from './sightings.ts';
 
 type Ref = Omit<VolumeRef, 'id' | 'epoch'>;
