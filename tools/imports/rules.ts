@@ -253,7 +253,12 @@ export const importRules: readonly ImportRule[] = [
   },
   {
     files: ['manager/records/events/*.ts'],
-    mayImport: [...LEAVES, 'manager/access/caller-scope.ts', 'manager/calls/*.ts'],
+    mayImport: [
+      ...LEAVES,
+      'manager/access/caller-scope.ts',
+      'manager/state/tenures.ts',
+      'manager/calls/*.ts',
+    ],
     mayImportTypes: ['manager/records/history/event-log.ts'],
   },
   {
