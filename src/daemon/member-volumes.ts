@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { abortable } from '../base/abort.ts';
 import { errorMessage } from '../base/errors.ts';
-import { hasExited, isLive } from '../model/task-state.ts';
+import { isLive } from '../model/task-state.ts';
 import { ADMIT_READER_METHOD } from '../model/volumes/steps.ts';
 import { boundData } from '../model/volumes/written-data.ts';
 import type { RpcStreamHandler } from '../rpc/types.ts';
@@ -64,8 +64,7 @@ export class MemberVolumes {
       task !== null && assigned && isLive({ ...task, status }) ? { ...task, status } : [],
     );
     const seesFiles = seesProcessesOf(this.#options.engineHost ?? '');
-    const exited = tasks.flatMap(({ task, status }) => (task !== null && hasExited({ status }) ? task : []));
-    if (seesFiles) void sightings.check(live, exited);
+    if (seesFiles) void sightings.check(live);
     const local = await this.directories.report(tasks, async (data) => {
       const now = await sightings.inUse(data).catch(() => null);
       return now !== null && 'found' in now && now.found !== data.path;

@@ -66,6 +66,7 @@ async function restart(
   const services = inStartOrder({ ...project, services: chosen }).filter(
     (one) => chosen.includes(one) && !unasked.includes(one),
   );
+  requireData(chosen);
   await requireLastingVolumes(api, { ...project, services: replaced, tasks }, { force, stops: false });
   await warnOfNewContainers(cli, api, { services: chosen, tasks });
   await warnOfEditedFiles(cli, api, command, services);
@@ -106,6 +107,13 @@ async function restart(
     written,
     earlierTasks: tasks,
   });
+}
+
+/** The container would not start again, and it may have the last of its deleted files open. */
+function requireData(services: readonly ServiceView[]): void {
+  for (const one of services.flatMap(({ conditions = [] }) => conditions))
+    if (one.type === 'VolumeLost' && (one.reason === 'Missing' || one.reason === 'NotFound'))
+      throw failedPrecondition(`${one.message}, so nothing was restarted; ${one.hint}`);
 }
 
 /** Whether its update is under way, paused or waits for a dependency. A restart in place leaves it so. */

@@ -450,6 +450,7 @@ export class DockerRuntime implements Runtime {
     if (!isFailure) this.#exits.stopping(taskId);
     const graceMs = leftMs ?? ((info.Config as { StopTimeout?: number }).StopTimeout ?? 10) * 1_000;
     await this.#containers.stop(taskId, found.id, graceMs, signal);
+    void this.#admission?.sightings.stopped(taskId);
   }
 
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {

@@ -41,7 +41,7 @@ async function deletedTargets(pid: number): Promise<Set<string>> {
   );
 }
 
-/** Whether a process of the container has one of the deleted files open. True if the node cannot tell. */
+/** Whether a process of the container has one of the deleted files open. */
 export async function holdsDeleted(
   { status }: Pick<Task, 'status'>,
   files: readonly string[],
@@ -49,7 +49,7 @@ export async function holdsDeleted(
   const namespaceOf = (pid: number | string): Promise<string | null> =>
     readlink(`/proc/${pid}/ns/mnt`).catch(() => null);
   const own = await namespaceOf(status.container?.pid ?? 0);
-  if (own === null) return true;
+  if (own === null) return false;
   const names = new Set(files.map((file) => `${basename(file)} (deleted)`));
   for (const pid of await processIds())
     if ((await namespaceOf(pid)) === own)

@@ -23,6 +23,8 @@ export interface Sighting extends Identity, BoundData {
   readonly files: readonly string[] | null;
   /** Each file was as at the checkout's `origin`, so the files of any commit may take its place. */
   readonly isAllInGit?: boolean;
+  /** No program can have deleted its database file: none has run since the sample, or one still has the file open. */
+  readonly needsDatabase?: boolean;
   /** It had files when the first task got it, as after a build. */
   readonly isPrefilled?: boolean;
 }
@@ -42,8 +44,7 @@ export async function search(
   const stated = { name, path, found: path };
   const id = await idOf(path);
   const sameAt = async (found: string): Promise<Whereabouts> =>
-    !purpose.isAfterRemoval &&
-    ((await hasLostServer(seen, found)) || (await lostDatabaseFiles(seen, found)).length > 0)
+    !purpose.isAfterRemoval && (await hasLostDatabase(seen, found))
       ? { name, path, loss: 'emptied' }
       : { name, path, found };
   if (id === seen.id) return await sameAt(path);
@@ -70,6 +71,11 @@ async function isRebuilt(seen: Sighting, path: string): Promise<boolean> {
   const bornAt = (id: string | null): bigint => BigInt(id?.split(' ')[1] ?? 0);
   const parentAt = bornAt(await idOf(dirname(path)));
   return path === seen.path && parentAt > 0n && parentAt <= bornAt(seen.id);
+}
+
+async function hasLostDatabase(seen: Sighting, path: string): Promise<boolean> {
+  if (await hasLostServer(seen, path)) return true;
+  return seen.needsDatabase === true && (await lostDatabaseFiles(seen, path)).length > 0;
 }
 
 /** `git clean` leaves a directory that has a `.gitkeep`. */

@@ -8,7 +8,8 @@ import { syncDirectory, writeFileAtomically } from '../../../base/durable-files.
 import { Semaphore } from '../../../base/semaphore.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { REPORTED_VOLUMES_MAX, type TaskWithVolumes } from '../../../model/placement/local-volumes.ts';
-import { DATABASE_FILE, isOneFileDatabase } from '../../../model/volumes/databases.ts';
+import { isStartingOrRunning } from '../../../model/task-state.ts';
+import { isOneFileDatabase } from '../../../model/volumes/databases.ts';
 import type { BoundData, LostData, Whereabouts } from '../../../model/volumes/whereabouts.ts';
 import { boundData } from '../../../model/volumes/written-data.ts';
 import { decodeWorkerFile, encodeWorkerFile } from '../../store.ts';
@@ -20,11 +21,6 @@ import { lostDatabaseFiles, search, type Sighting } from './search.ts';
 const SAMPLE_MS = 60_000;
 
 type Owner = Pick<Sighting, 'stack' | 'stackCreatedAt'>;
-
-interface Use {
-  readonly task: TaskWithVolumes;
-  readonly data: BoundData;
-}
 
 function ownerOf({ serviceAnnotations, stackCreatedAt }: TaskWithVolumes): Owner {
   return { stack: serviceAnnotations.labels[STACK_LABEL] ?? '', ...compact({ stackCreatedAt }) };
@@ -45,10 +41,8 @@ export class Sightings {
   readonly #lost = new Map<string, LostData>();
   /** A hung file system keeps one check of each name waiting, and no more. */
   readonly #checking = new Set<string>();
-  /** Those whose database was deleted while a container had it open. */
-  readonly #held = new WeakSet<Sighting>();
-  /** At the last check. Before the first, it is unknown what has happened since a task ended. */
-  #exitedIds: ReadonlySet<string> | undefined;
+  /** The tasks that were starting or running at the last check, by the names of their directories. */
+  #started = new Map<string, TaskWithVolumes[]>();
 
   constructor(dataDir: string, clock: Pick<Clock, 'monotonicMs'>) {
     this.#file = join(dataDir, 'sightings.json');
@@ -124,52 +118,58 @@ export class Sightings {
     return seen !== undefined && (seen.id !== (await idOf(found)) || seen.isPrefilled === true);
   }
 
-  /**
-   * Checks the directories of the live tasks. It never rejects, and its caller need not wait.
-   * @param exited the tasks that have ended by themselves.
-   */
-  async check(tasks: readonly TaskWithVolumes[], exited: readonly TaskWithVolumes[]): Promise<void> {
-    const usesOf = (some: readonly TaskWithVolumes[]): Map<string, Use[]> =>
-      Map.groupBy(
-        some.flatMap((task) => boundData(task).map((data) => ({ task, data }))),
-        ({ data }) => data.name,
-      );
-    const known = this.#exitedIds;
-    this.#exitedIds = new Set(exited.map(({ id }) => id));
-    const used = usesOf(tasks);
-    const ended = usesOf(exited.filter(({ id }) => known?.has(id) === false));
-    const checks = Array.from(new Set([...used.keys(), ...ended.keys()]), async (name) => {
-      if (this.#checking.has(name)) return;
-      this.#checking.add(name);
-      const uses = used.get(name) ?? [];
-      const running = uses.map(({ task }) => task).filter(({ status }) => status.state === 'running');
-      const last = uses.at(-1);
-      try {
-        if (running.length > 0 || ended.has(name)) await this.#forgetOwnDeletions(name, running);
-        if (last !== undefined) await this.#check(last, running.length > 0);
-      } catch {
-        // The next report checks again.
-      }
-      this.#checking.delete(name);
+  /** Notes that the node has stopped the task's container. It never rejects, and its caller need not wait. */
+  async stopped(taskId: string): Promise<void> {
+    for (const [name, tasks] of this.#started)
+      if (tasks.every(({ id }) => id === taskId)) await this.#noteIdle(name).catch(() => {});
+  }
+
+  /** Checks the directories of these live tasks. It never rejects, and its caller need not wait. */
+  async check(tasks: readonly TaskWithVolumes[]): Promise<void> {
+    const used = new Map(
+      tasks.flatMap((task) => boundData(task).map((data) => [data.name, { task, data }] as const)),
+    );
+    const started = new Map<string, TaskWithVolumes[]>();
+    for (const task of tasks.filter(isStartingOrRunning))
+      for (const { name } of boundData(task)) started.getOrInsert(name, []).push(task);
+    const idle = [...this.#started.keys()].filter((name) => !started.has(name));
+    this.#started = started;
+    for (const name of this.#lost.keys()) if (!used.has(name)) this.#lost.delete(name);
+    await Promise.allSettled(idle.map((name) => this.#noteIdle(name)));
+    const checks = Array.from(used.values(), async ({ task, data }) => {
+      if (this.#checking.has(data.name)) return;
+      this.#checking.add(data.name);
+      const isRunning = started.get(data.name)?.some(({ status }) => status.state === 'running') === true;
+      await this.#check(task, data, isRunning).catch(() => {});
+      this.#checking.delete(data.name);
     });
     await Promise.all(checks);
-    for (const name of this.#lost.keys()) if (!used.has(name)) this.#lost.delete(name);
   }
 
-  /** A program may delete a database that it has closed, as an import does with its scratch file. */
-  async #forgetOwnDeletions(name: string, running: readonly TaskWithVolumes[]): Promise<void> {
+  /** Until the next start, no program can delete the databases that are there now. */
+  async #noteIdle(name: string): Promise<void> {
     const seen = this.#seen.get(name);
-    if (seen === undefined || this.#held.has(seen) || !seen.files?.some(isOneFileDatabase)) return;
+    const path = seen && !seen.needsDatabase && (await findDirectory(seen, [seen.path]));
+    const databases = path ? (await sampleFiles(path)).filter(isOneFileDatabase) : [];
+    if (seen === undefined || databases.length === 0 || this.#seen.get(name) !== seen) return;
+    const others = (seen.files ?? []).filter((one) => !isOneFileDatabase(one));
+    await this.#put({ ...seen, files: [...databases, ...others], isAllInGit: false, needsDatabase: true });
+  }
+
+  /** A program closes a database before it deletes it, so someone else has deleted one that is still open. */
+  async #noteHeld(name: string): Promise<void> {
+    const [seen, tasks = []] = [this.#seen.get(name), this.#started.get(name)];
+    if (tasks.length === 0 || !seen?.files?.some(isOneFileDatabase) || seen.needsDatabase) return;
     const path = await findDirectory(seen, [seen.path]);
     const gone = path === null ? [] : await lostDatabaseFiles(seen, path);
-    if (gone.length === 0) return;
-    for (const task of running) if (await holdsDeleted(task, gone)) return void this.#held.add(seen);
-    if (this.#seen.get(name) === seen)
-      await this.#put({ ...seen, files: seen.files.filter((one) => !DATABASE_FILE.test(one)) });
+    for (const task of gone.length === 0 ? [] : tasks)
+      if ((await holdsDeleted(task, gone)) && this.#seen.get(name) === seen)
+        await this.#put({ ...seen, needsDatabase: true });
   }
 
-  async #check({ task, data }: Use, isRunning: boolean): Promise<void> {
+  async #check(task: TaskWithVolumes, data: BoundData, isRunning: boolean): Promise<void> {
     const { name } = data;
+    await this.#noteHeld(name);
     const seen = this.#seen.get(name);
     // An earlier release has started the task, or an earlier leader has assigned it.
     if (seen === undefined) return isRunning ? await this.adoptFor(task, data, data.path) : undefined;
@@ -187,10 +187,11 @@ export class Sightings {
     else this.#lost.delete(name);
     if (sample === null || (sample.files.length === 0 && !isDue)) return;
     this.#sampledMs.set(name, this.#clock.monotonicMs());
-    await this.#put({ ...seen, ...ownerOf(task), ...sample });
+    await this.#put({ ...seen, ...ownerOf(task), ...sample, needsDatabase: false });
   }
 
   async #search(data: BoundData, purpose: Parameters<typeof search>[2]): Promise<Whereabouts> {
+    await this.#noteHeld(data.name);
     const seen = this.#seen.get(data.name);
     return seen === undefined
       ? { name: data.name, path: data.path, found: data.path }

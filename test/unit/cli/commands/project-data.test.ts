@@ -885,6 +885,22 @@ test('the first up of an unchanged file replaces no task on an older node, which
   assert.equal(taskOf('shop_web')?.restart.condition, 'on-failure');
 });
 
+test('a service whose directory is lost is not restarted', async (t) => {
+  const { cli, store, write, up, start, run } = await site(t, LEVEL_0_5);
+  write({ db: { volumes: ['./data:/data'] } });
+  await up();
+  start();
+  const node = store.get('node', cli.node.nodeId);
+  const lost = [{ name: 'shop_bind.data', path: `${cli.cwd}/data`, loss: 'emptied' }];
+  const description = { ...node.description, volumes: { engineId: 'e', local: [], other: [], lost } };
+  cli.node.log.apply([
+    { kind: 'update', table: 'node', object: { ...node, description }, expect: node.meta.version },
+  ]);
+  const { index } = store;
+  assert.match(await run(1, 'compose', 'restart'), /was deleted, so nothing was restarted; .* put it back/);
+  assert.equal(store.index, index);
+});
+
 test('services are joined through a directory only if one of the two writes it', async (t) => {
   const { cli, write, up, homes } = await site(t);
   const bind = (path: string, mode: string) => ({ volumes: [`${cli.cwd}/${path}:/d:${mode}`] });

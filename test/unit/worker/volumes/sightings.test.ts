@@ -107,42 +107,40 @@ test('a program may empty its cache', async (t) => {
   assert.equal(await (await scene(t, 'rm app/data/*', 'a b')).start(), 'app/data');
 });
 
-test('an SQLite file that is deleted while no container runs is lost, unless another takes its place', async (t) => {
-  for (const [script, expected] of [
-    ['rm app/data/app.db', 'emptied'],
-    ['rm app/data/app.db-wal', 'app/data'],
-    ['mv app/data/app.db app/data/v2.sqlite', 'app/data'],
-  ]) {
-    const { start, afterDown } = await scene(t, script, 'app.db app.db-wal settings.json');
-    assert.deepEqual([await start(), await afterDown()], [expected, 'app/data'], script);
-  }
-});
-
-for (const [what, isOpen, states, expected] of [
-  ['that a container has open is lost', true, ['running'], 'emptied'],
-  ['stays lost if its program then exits', true, ['running', 'complete'], 'emptied'],
-  ['that a running program has closed is no loss', false, ['running'], 'app/data'],
-  ['of a job that has just ended is no loss', false, ['complete'], 'app/data'],
+for (const [what, steps, expected] of [
+  ['while a container has it open is lost', 'open rm run', 'emptied'],
+  ['while a container has it open is lost before the next check', 'open rm', 'emptied'],
+  ['stays lost if its program then exits', 'open rm run close end', 'emptied'],
+  ['after its container was stopped is lost', 'stop rm', 'emptied'],
+  ['after its job has ended is lost', 'end rm', 'emptied'],
+  ['is no loss if another has taken its place', 'stop rm other', 'app/data'],
+  ['by a running program is no loss', 'rm run', 'app/data'],
+  ['by a program that then stops is no loss', 'rm stop end', 'app/data'],
+  ['by the next run of a job is no loss', 'end start rm', 'app/data'],
 ] as const)
-  test(`a deleted SQLite file ${what}`, async (t) => {
-    const { sh, sightings, path, start } = await scene(t, ':', 'app.db');
-    const check = (state: string) => {
-      const task = {
-        id: 'task',
-        serviceAnnotations: { labels: {} },
-        spec: { placement: { directories: [{ name: 'shop_bind.data', path }] } },
-        status: { state, container: { pid: process.pid } },
-      };
-      return state === 'running' ? sightings.check([task], []) : sightings.check([], [task]);
+  test(`an SQLite file that is deleted ${what}`, async (t) => {
+    const { sh, sightings, path, start, afterDown } = await scene(t, ':', 'app.db app.db-wal settings.json');
+    const data = { name: 'shop_bind.data', path };
+    const task = {
+      id: 'task',
+      serviceAnnotations: { labels: {} },
+      stackCreatedAt: CREATED_AT,
+      spec: { placement: { directories: [data] } },
+      status: { state: 'running', container: { pid: process.pid } },
     };
-    await check('running');
-    if (isOpen) {
-      const fd = openSync(join(path, 'app.db'), 'r');
-      t.after(() => closeSync(fd));
-    }
-    sh('rm app/data/app.db');
-    for (const state of states) await check(state);
-    assert.deepEqual([await start(), sightings.lost.length], [expected, +(isOpen && states.length === 1)]);
+    using open = new DisposableStack();
+    const acts = {
+      start: () => sightings.adoptFor(task, data, path),
+      run: () => sightings.check([task]),
+      stop: () => sightings.stopped(task.id),
+      end: () => sightings.check([]),
+      open: () => open.adopt(openSync(join(path, 'app.db'), 'r'), closeSync),
+      close: () => open.dispose(),
+      rm: () => sh('rm app/data/app.db'),
+      other: () => sh('touch app/data/v2.sqlite'),
+    };
+    for (const step of ['run', ...steps.split(' ')]) await acts[step]();
+    assert.deepEqual([await start(), await afterDown()], [expected, 'app/data']);
   });
 
 test('a directory is prefilled if it had files before a task got it', async (t) => {
