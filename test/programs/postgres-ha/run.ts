@@ -123,6 +123,15 @@ test('examples/postgres-ha keeps every acknowledged commit', async (t) => {
       ['an update switches over', update],
     ] as const)
       await step(t, name, () => disrupt(cluster, database).then(() => database.verify()));
+  } catch (error) {
+    for (const { host, daemon } of cluster.nodes) {
+      t.diagnostic(`${host.name}:\n${daemon.log().slice(-4_000)}`);
+      t.diagnostic(await daemon.run('stack', 'ps', '--no-trunc', 'pg').catch(String));
+    }
+    const logs = 'for id in $(docker -H $0 ps -q); do docker -H $0 logs --tail 25 $id 2>&1; done';
+    for (const { host, engine } of cluster.nodes)
+      t.diagnostic(await host.run(['sh', '-c', logs, `unix://${engine.socketPath}`]));
+    throw error;
   } finally {
     done.abort();
     await writer;
