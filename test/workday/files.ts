@@ -66,7 +66,11 @@ function servicesOf(project: Project): object {
       command: 'witness db',
       ...restart,
       ...healthcheck,
-      environment: { ...password, STOP_SECONDS: project.stopSeconds },
+      environment: {
+        ...password,
+        STOP_SECONDS: project.stopSeconds,
+        ...(project.database === 'one-file' && { DATABASE_FILE: 'app.db' }),
+      },
       volumes: [storageOf(project).mount],
     },
     ...(project.worker && { worker: { ...image, command: 'witness worker', ...restart, ...withKey({}) } }),

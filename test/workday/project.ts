@@ -26,8 +26,8 @@ export interface Project {
   readonly logs: 'skeleton' | 'with-file' | null;
   /** The name of the database's service. */
   readonly db: string;
-  /** What stores the rows. No seed draws `postgres`. */
-  readonly database: 'witness' | 'postgres';
+  /** What stores the rows. The witness looks like a server, or like SQLite with `one-file`. No seed draws `postgres`. */
+  readonly database: 'witness' | 'one-file' | 'postgres';
   readonly storage: 'named' | 'external' | 'anonymous' | 'bind' | 'absolute' | 'device';
   /** The key of its volume. */
   readonly volume: string;
@@ -95,7 +95,7 @@ export const CHOICES = {
   entrance: ['port', 'route'],
   site: [null, 'conf', 'content', 'data'],
   logs: [null, null, 'skeleton', 'with-file'],
-  database: ['witness', 'postgres'],
+  database: ['witness', 'one-file', 'postgres'],
   storage: ['named', 'bind', 'external', 'anonymous', 'absolute', 'device'],
 } as const;
 
@@ -126,6 +126,7 @@ export function drawProject(dice: Dice): Project {
     schedule: dice.oneIn(6),
     override: dice.oneIn(3),
     bindsFile: dice.oneIn(2),
+    database: dice.oneIn(4) ? 'one-file' : 'witness',
   };
 }
 

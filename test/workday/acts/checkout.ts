@@ -64,6 +64,18 @@ export const checkoutActs: Acts = {
     const isDeleted = holdsData(turn, at) && !(await turn.stage.observer.order(turn.env));
     if (isDeleted) turn.beginTrouble('deleted-data', ['db'], at.machine);
   }),
+  'delete-files': {
+    needsCalm: true,
+    weight: 2,
+    when: (env) => env.release.storage === 'bind' && env.release.way === 'node' && isCurrent(env),
+    // As with `rsync --delete`, the directory stays.
+    async play(turn, env) {
+      const at = await open(turn, turn.model.servers[0]);
+      if (!holdsData(turn, at) || env.directory === 'moved') return;
+      await at.sh('rm -r pgdata/*');
+      turn.beginTrouble('deleted-data', ['db'], at.machine);
+    },
+  },
   'change-owner': {
     weight: 1,
     when: (env) => env.release.way === 'laptop' && env.head.site !== null && isCurrent(env),

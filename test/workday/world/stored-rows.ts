@@ -4,7 +4,7 @@ import type { Project } from '../project.ts';
 
 /** A script that prints the rows in `directory`, and changes nothing there. PostgreSQL recovers a copy. */
 export function printRows({ database }: Project, directory: string): string {
-  if (database === 'witness') return `xargs <${directory}/rows`;
+  if (database !== 'postgres') return `xargs <${directory}/rows`;
   // Numbers in the server's log would pass for rows.
   const server = `setpriv --reuid=nobody ${POSTGRES_HOME}/bin/postgres --single -F -c log_min_messages=fatal -D $copy postgres`;
   return [

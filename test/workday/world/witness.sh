@@ -4,9 +4,9 @@ set -u
 CODE='' DEFECT=''
 [ ! -e /app/version ] || . /app/version
 
-open_rows() { echo "$SELF" >/data/writer && touch /data/rows /data/PG_VERSION; }
+open_rows() { echo "$SELF" >/data/writer && touch /data/rows && exec 3>>"/data/${DATABASE_FILE:-PG_VERSION}"; }
 list_rows() { cat /data/rows 2>/dev/null || true; }
-add_row() { echo "$1" >>/data/rows; }
+add_row() { [ -e /data/writer ] && echo "$1" >>/data/rows; }
 close_rows() { :; }
 keep_running() { wait; }
 [ ! -e /app/postgres.sh ] || . /app/postgres.sh
