@@ -5,26 +5,40 @@
 import type { Service, Task } from '../../model/objects.ts';
 import { isDesired } from '../../model/task-state.ts';
 import { dataOfTask, inheritableData, sameData } from '../../model/volumes/written-data.ts';
+import { newMemo } from './memo.ts';
 import type { StateView } from './view.ts';
 import { writerIndex } from './writer-index.ts';
 
+const known = newMemo<readonly (readonly Task[])[]>();
+
 /**
- * The tasks that may still write data of `task`, although their service is removed or no longer has that data.
+ * The tasks that may still write the data, by service, although that service is removed or no longer has the data.
  * A task that an update has yet to stop does not count: that update may itself wait for the new service.
+ */
+function leavingWriters(view: StateView, data: string): readonly (readonly Task[])[] {
+  return known(view, data, () =>
+    [...view.derived(writerIndex).writersOf(data)].flatMap(([id, writers]) => {
+      const [service, [first]] = [view.get('service', id), writers.values()];
+      if (service?.pendingDelete !== false) return [[...writers.values()]];
+      if (first === undefined || dataOfTask({ ...first, spec: service.spec.task }).has(data)) return [];
+      return [[...writers.values()].filter((task) => !isDesired(task))];
+    }),
+  );
+}
+
+/**
+ * The leaving writers of other services that `task` would meet.
  * @param nodeId where `task` would run; '' for any node.
  */
 export function* formerWriters(view: StateView, task: Task, nodeId = task.nodeId): Generator<Task> {
-  for (const [data, isLocal] of dataOfTask({ ...task, nodeId }))
-    for (const [id, writers] of view.derived(writerIndex).writersOf(data)) {
-      const [service, [first]] = [view.get('service', id), writers.values()];
-      if (id === task.serviceId || first === undefined) continue;
-      // The other gates order the tasks of one name on a volume.
-      if (first.serviceAnnotations.name === task.serviceAnnotations.name && !data.startsWith('/')) continue;
-      const isRemoved = service?.pendingDelete !== false;
-      if (!isRemoved && dataOfTask({ ...first, spec: service.spec.task }).has(data)) continue;
-      for (const old of writers.values())
-        if ((isRemoved || !isDesired(old)) && (!isLocal || nodeId === '' || nodeId === old.nodeId)) yield old;
-    }
+  for (const [data, isPerNode] of dataOfTask(task))
+    for (const writers of leavingWriters(view, data))
+      for (const old of writers) {
+        // The other gates order the tasks of one service, and those of one name on a volume.
+        const isNamesake = old.serviceAnnotations.name === task.serviceAnnotations.name;
+        if (old.serviceId === task.serviceId || (isNamesake && !data.startsWith('/'))) break;
+        if (!isPerNode || nodeId === '' || nodeId === old.nodeId) yield old;
+      }
 }
 
 /** The service that this one would replace, as long as it exists and has their data. It can start a task at any time. */

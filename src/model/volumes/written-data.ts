@@ -49,14 +49,18 @@ export function inheritableData(spec: TaskSpec): ReadonlyMap<string, boolean> {
   });
 }
 
-/** The {@link inheritableData} with the task's own names. A node's volume has the same key on every node. */
+/** Takes the place of a node's id. No volume has it in its name. */
+const ANY_NODE = '*';
+
+/** The {@link inheritableData} with the task's own names. What each node has for itself has one key on all nodes. */
 export function dataOfTask(task: TemplatedTask & Pick<Task, 'spec'>): ReadonlyMap<string, boolean> {
   const stated = inheritableData(task.spec);
-  if (!stated.keys().some(isTemplate)) return stated;
+  if (stated.size === 0 || !stated.keys().some(isTemplate)) return stated;
   return new Map(
-    stated
-      .entries()
-      .map(([data, isLocal]) => [expandedSource(data, isLocal ? { ...task, nodeId: '' } : task), isLocal]),
+    stated.entries().map(([data, isLocal]) => {
+      const name = expandedSource(data, { ...task, nodeId: ANY_NODE });
+      return [name, isLocal || name.includes(ANY_NODE)];
+    }),
   );
 }
 
@@ -67,12 +71,17 @@ function replicaNames(spec: ServiceSpec, data: string): ReadonlySet<string> {
   if (!isTemplate(data)) return new Set([data]);
   const { mode, identity } = spec;
   const length = mode.kind === 'replicated' ? Math.max(1, mode.replicas) : 1;
-  const task = { id: '', serviceId: '', nodeId: '', serviceAnnotations: spec, ...identity };
+  const task = { id: '', serviceId: '', nodeId: ANY_NODE, serviceAnnotations: spec, ...identity };
   return namesOfSpecs
     .getOrInsertComputed(spec, () => new Map())
     .getOrInsertComputed(
       data,
-      () => new Set(Array.from({ length }, (_, index) => expandedSource(data, { ...task, slot: index + 1 }))),
+      () =>
+        new Set(
+          Array.from({ length }, (_, index) =>
+            expandedSource(data, { ...task, slot: mode.kind === 'replicated' ? index + 1 : 0 }),
+          ),
+        ),
     );
 }
 

@@ -85,7 +85,8 @@ export function replacedData(
     const targets = dataByTarget(old);
     return [...dataByTarget(spec)].flatMap(([target, after]) => {
       const before = targets.get(target);
-      return before === undefined || sources.has(before)
+      const hasIt = (one: ServiceSpec): boolean => sameData(old, before ?? '', one).length > 0;
+      return before === undefined || sources.has(before) || services.some(hasIt)
         ? []
         : { service: spec.name, target, isGuess: old.name !== spec.name, before, after };
     });

@@ -6,7 +6,6 @@ import { storedWith } from '../../../model/status/codes.ts';
 import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependency-status.ts';
 import type { TaskOrigin } from '../../../model/status/task-origin.ts';
 import { codedMessage, errorWithCode } from '../../../model/status/texts.ts';
-import { inheritableData } from '../../../model/volumes/written-data.ts';
 import { runningState } from '../../../model/workload/service-mode.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { startsNoTask } from '../../../model/stack/stopped.ts';
@@ -76,7 +75,7 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
 
 /** The names of a task's volumes may depend on its slot, and so may the writers that it must wait for. */
 function heldIfNeeded(view: StateView, task: Task): Task {
-  if (inheritableData(task.spec).size === 0 || formerWriters(view, task).next().done) return task;
+  if (formerWriters(view, task).next().done) return task;
   return { ...task, desiredState: 'ready' };
 }
 

@@ -70,3 +70,22 @@ test('a renamed service is an heir if its volume has the same name, whichever is
   ] as const)
     assert.equal(heirOf(specOf('db', former), [specOf('database', heir)], []) !== undefined, isHeir, heir);
 });
+
+test("a job's first task waits for the former writer of its node's volume on shared storage", () => {
+  const cluster = currentCluster();
+  const task = writing('data-{{.Task.Slot}}');
+  cluster.create({ mode: { kind: 'global' }, task });
+  cluster.settle();
+  cluster.stopsAtOnce = false;
+  cluster.remove();
+  cluster.settle();
+  cluster.create(
+    { name: 'job', mode: { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 1 }, task },
+    'next',
+  );
+  cluster.settle();
+  assert.deepEqual(
+    Array.from(cluster.store.tasksOfService('next'), ({ desiredState }) => desiredState),
+    ['ready'],
+  );
+});
