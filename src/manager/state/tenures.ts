@@ -2,7 +2,7 @@
  * Records since when access has been held, and finds that for a caller (ADR 186).
  *
  * Invariant: new access reaches back to the oldest service of each stack that is deployed, and no further. So it covers
- * no log, event, audit record or past state of a team that had the name before.
+ * no log, chart, event, audit record or past state of a team that had the name before.
  */
 import { type Authority, type Caller, isInScope } from '../../model/access/caller.ts';
 import { authorityOfGroups, type OidcProvider, type OidcSettings } from '../../model/access/oidc.ts';

@@ -110,7 +110,7 @@ export function trafficSamples(context: QueryContext, params: TrafficParams): Tr
 
 function ownPart(window: Window, selection: Selection): Window {
   const { startMs, stepMs, points } = window;
-  const isOwn = (index: number): boolean => selection.isOwnAt?.(startMs + (index + 1) * stepMs) !== false;
+  const isOwn = (index: number): boolean => selection.isOwnAt?.(startMs + index * stepMs) !== false;
   return { ...window, points: points.map((steps, index) => (isOwn(index) ? steps : [])) };
 }
 
