@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { abortable } from '../base/abort.ts';
 import { errorMessage } from '../base/errors.ts';
+import type { Task } from '../model/objects.ts';
 import { isLive } from '../model/task-state.ts';
 import { ADMIT_READER_METHOD } from '../model/volumes/steps.ts';
 import { boundData } from '../model/volumes/written-data.ts';
@@ -60,11 +61,11 @@ export class MemberVolumes {
   /** The directories that are at home here, and those that tasks have lost. It never rejects. */
   async report(tasks: readonly LocalTask[]): Promise<DirectoryReport> {
     const { sightings } = this;
-    const live = tasks.flatMap(({ task, status, assigned }) =>
-      task !== null && assigned && isLive({ ...task, status }) ? { ...task, status } : [],
-    );
+    const [live, others]: [Task[], Task[]] = [[], []];
+    for (const { task, status, assigned } of tasks)
+      if (task !== null) (assigned && isLive({ ...task, status }) ? live : others).push({ ...task, status });
     const seesFiles = seesProcessesOf(this.#options.engineHost ?? '');
-    if (seesFiles) void sightings.check(live);
+    if (seesFiles) void sightings.check(live, others);
     const local = await this.directories.report(tasks, async (data) => {
       const now = await sightings.inUse(data).catch(() => null);
       return now !== null && 'found' in now && now.found !== data.path;

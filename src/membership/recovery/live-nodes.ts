@@ -6,10 +6,10 @@
  * /proc, which covers a PID namespace and also shows version 0.1.0 and locked managers. Anyone can fake either, but
  * that can only prevent a removal.
  */
-import { readdir, readFile, readlink } from 'node:fs/promises';
+import { readFile, readlink } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
-import { openPaths } from '../../system/open-paths.ts';
+import { openPaths, processIds } from '../../system/open-paths.ts';
 
 function socketName(nodeId: string): string {
   return `\0swarmd-node-${nodeId}`;
@@ -25,8 +25,8 @@ export function announceNode(nodeId: string): () => void {
 /** The subset of `nodeIds` that belong to running daemons. */
 export async function liveNodes(nodeIds: readonly string[]): Promise<Set<string>> {
   const running = new Set<string>();
-  for (const pid of await readdir('/proc')) {
-    if (!/^\d+$/.test(pid) || Number(pid) === process.pid) continue;
+  for (const pid of await processIds()) {
+    if (Number(pid) === process.pid) continue;
     const nodeId = await nodeOfProcess(pid).catch(() => null);
     if (nodeId !== null) running.add(nodeId);
   }

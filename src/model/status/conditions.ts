@@ -343,3 +343,10 @@ export function drainHoldsOf(tasks: readonly TaskView[]): string[] {
 export function isVolumeCondition(condition: { readonly type: string }): condition is VolumeCondition {
   return VOLUME_CONDITIONS.some((type) => type === condition.type);
 }
+
+/** Whether the condition says that a node no longer has a volume or a directory. */
+export function isMissingData(condition: Condition<string, string>): condition is VolumeCondition {
+  return (
+    condition.type === 'VolumeLost' && (condition.reason === 'NotFound' || condition.reason === 'Missing')
+  );
+}

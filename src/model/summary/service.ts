@@ -3,7 +3,7 @@ import type { ScaledView } from '../api.ts';
 import { type ClusterNode, type Service, STACK_LABEL, type Task } from '../objects.ts';
 import { closedNodeIds } from '../placement/closed-nodes.ts';
 import { insidePortsOf } from '../routes/inside.ts';
-import { isVolumeCondition, type VolumeCondition } from '../status/conditions.ts';
+import { isMissingData, isVolumeCondition, type VolumeCondition } from '../status/conditions.ts';
 import { isUpToDate } from '../task-currency.ts';
 import { isActive, isUnreachable } from '../task-state.ts';
 import type { Problem, ServiceSummary } from './api.ts';
@@ -24,9 +24,7 @@ export function riskProblem({ reason, message, hint, nodeId }: VolumeCondition):
 
 /** A service that fails without its data has one problem. The managers know its remedies better than the node. */
 function problemsOf(own: Problem | null, risks: readonly VolumeCondition[]): Problem[] {
-  const loss = risks.find(
-    ({ type, reason }) => type === 'VolumeLost' && (reason === 'NotFound' || reason === 'Missing'),
-  );
+  const loss = risks.find(isMissingData);
   if (own === null || loss === undefined || own.severity !== 'broken')
     return [...(own === null ? [] : [own]), ...risks.map(riskProblem)];
   const others = risks.filter((one) => one !== loss);

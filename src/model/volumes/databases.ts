@@ -9,9 +9,9 @@ export function isDatabaseFile(name: string): boolean {
   return SERVER_FILE.test(name) || DATABASE_FILE.test(name);
 }
 
-/** A journal comes and goes, and is of no use alone. */
+/** A journal comes and goes, and Windows leaves its thumbnails in any directory. */
 export function isOneFileDatabase(name: string): boolean {
-  return DATABASE_FILE.test(name) && !/-(?:wal|shm|journal)$/.test(name);
+  return DATABASE_FILE.test(name) && !/(?:-wal|-shm|-journal|Thumbs\.db)$/.test(name);
 }
 
 /** Whether a sample of a directory shows a server's files and no others. A checkout may contain such a directory. */

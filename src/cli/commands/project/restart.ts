@@ -6,6 +6,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { needsRunning } from '../../../model/placement/sharing.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
 import { drainingOf } from '../../../model/routes/task-ports.ts';
+import { isMissingData } from '../../../model/status/conditions.ts';
 import { isStarting, wholeMember } from '../../../model/status/restarts.ts';
 import { hasMessage } from '../../../model/status/task-codes.ts';
 import { hasRun, isLive } from '../../../model/task-state.ts';
@@ -111,9 +112,8 @@ async function restart(
 
 /** The container would not start again, and it may have the last of its deleted files open. */
 function requireData(services: readonly ServiceView[]): void {
-  for (const one of services.flatMap(({ conditions = [] }) => conditions))
-    if (one.type === 'VolumeLost' && (one.reason === 'Missing' || one.reason === 'NotFound'))
-      throw failedPrecondition(`${one.message}, so nothing was restarted; ${one.hint}`);
+  const loss = services.flatMap(({ conditions = [] }) => conditions).find(isMissingData);
+  if (loss !== undefined) throw failedPrecondition(`${loss.message}, so nothing was restarted; ${loss.hint}`);
 }
 
 /** Whether its update is under way, paused or waits for a dependency. A restart in place leaves it so. */

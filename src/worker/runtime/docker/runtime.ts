@@ -7,6 +7,7 @@
  * - Every engine call has a timeout.
  * - An unreachable engine is an outage (`details.waits`), and never fails a task.
  */
+import { abortable, timeLimit } from '../../../base/abort.ts';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
@@ -111,6 +112,7 @@ export interface DockerRuntimeDependencies {
 }
 
 /** Poll interval while a container is being removed. */
+const DISK_LOOK_MS = 500;
 const REMOVAL_POLL_MS = 100;
 /**
  * Events that the worker does not need. It already inspects after its own create and start, so reporting those would
@@ -449,8 +451,12 @@ export class DockerRuntime implements Runtime {
     if (info === null || !isUp(info) || isOfOtherTask(taskId, info)) return;
     if (!isFailure) this.#exits.stopping(taskId);
     const graceMs = leftMs ?? ((info.Config as { StopTimeout?: number }).StopTimeout ?? 10) * 1_000;
+    const sightings = this.#admission?.sightings;
+    // A hung disk must not keep the container running.
+    using limit = timeLimit(this.#clock, DISK_LOOK_MS, undefined, signal);
+    await abortable(limit.signal, async () => await sightings?.stopping(taskId)).catch(() => {});
     await this.#containers.stop(taskId, found.id, graceMs, signal);
-    void this.#admission?.sightings.stopped(taskId);
+    void sightings?.stopped(taskId);
   }
 
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {

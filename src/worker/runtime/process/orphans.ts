@@ -2,8 +2,9 @@
  * The process tasks that other nodes started on this machine. Their records may have been deleted with their data
  * directory, so they are found in /proc: a supervisor leads a session and holds its task's `exit` file open.
  */
-import { readdir, readFile, readlink, realpath } from 'node:fs/promises';
+import { readFile, readlink, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
+import { processIds } from '../../../system/open-paths.ts';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { isId } from '../../../model/ids.ts';
 import type { OrphanedTask } from '../docker/orphans.ts';
@@ -36,7 +37,7 @@ interface Supervisor {
 export async function orphanedProcesses(own: Own, clock: Clock): Promise<OrphanedTask[]> {
   const ownDirectory = await realpath(own.dataDir);
   const orphans: OrphanedTask[] = [];
-  for (const pid of (await readdir('/proc')).map(Number).filter(Number.isInteger)) {
+  for (const pid of (await processIds()).map(Number)) {
     const found = await supervisorAt(pid).catch(() => null);
     if (found === null || found.nodeId === own.nodeId) continue;
     orphans.push({

@@ -1,7 +1,8 @@
 /** Finds the processes of one run of a hook by a variable that they inherit, which works in any runtime and after a restart. */
-import { readdir, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
+import { processIds } from '../../../system/open-paths.ts';
 import { KILL_WAIT_MS, STOP_POLL_MS } from '../../runtime/process/session.ts';
 import { type ProcessStat, readStat, sendSignal } from '../../runtime/process/shim.ts';
 
@@ -9,8 +10,8 @@ export const hookVariable = (runId: string): string => `SWARMD_HOOK_ID=${runId}`
 
 /** With their descendants, which `su -` and `sudo` start without the variable. Parents come first. */
 async function processesOf(runId: string, known: readonly ProcessStat[]): Promise<ProcessStat[]> {
-  const all = (await readdir('/proc'))
-    .flatMap((name) => (/^\d+$/.test(name) ? (readStat(Number(name)) ?? []) : []))
+  const all = (await processIds())
+    .flatMap((pid) => readStat(Number(pid)) ?? [])
     .filter(({ state }) => !'ZX'.includes(state))
     .sort((a, b) => a.startTicks - b.startTicks || a.pid - b.pid);
   const found: ProcessStat[] = [];

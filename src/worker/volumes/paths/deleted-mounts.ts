@@ -41,18 +41,14 @@ async function deletedTargets(pid: number): Promise<Set<string>> {
   );
 }
 
-/** Whether a process of the container has one of the deleted files open. */
-export async function holdsDeleted(
-  { status }: Pick<Task, 'status'>,
-  files: readonly string[],
-): Promise<boolean> {
-  const namespaceOf = (pid: number | string): Promise<string | null> =>
-    readlink(`/proc/${pid}/ns/mnt`).catch(() => null);
-  const own = await namespaceOf(status.container?.pid ?? 0);
-  if (own === null) return false;
+/** Whether a process in the container of any of `pids` has one of the deleted files open. */
+export async function holdsDeleted(pids: readonly number[], files: readonly string[]): Promise<boolean> {
+  const namespaceOf = (pid: number | string): Promise<string> =>
+    readlink(`/proc/${pid}/ns/mnt`).catch(() => '');
+  const containers = new Set((await Promise.all(pids.map(namespaceOf))).filter(Boolean));
   const names = new Set(files.map((file) => `${basename(file)} (deleted)`));
-  for (const pid of await processIds())
-    if ((await namespaceOf(pid)) === own)
+  for (const pid of containers.size === 0 ? [] : await processIds())
+    if (containers.has(await namespaceOf(pid)))
       for await (const path of openPaths(pid)) if (names.has(basename(path))) return true;
   return false;
 }

@@ -14,7 +14,7 @@ const SAMPLE_DIRECTORIES_MAX = 16;
 const DESCENTS_MAX = 64;
 /** Of one directory. */
 const SAMPLE_ENTRIES_MAX = 256;
-const SAMPLE_FILES_MAX = 32;
+export const SAMPLE_FILES_MAX = 32;
 /** Each is looked at every minute. */
 const TRACKED_FILES_MAX = 2_000;
 

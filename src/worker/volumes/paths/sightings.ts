@@ -9,12 +9,13 @@ import { Semaphore } from '../../../base/semaphore.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { REPORTED_VOLUMES_MAX, type TaskWithVolumes } from '../../../model/placement/local-volumes.ts';
 import { isStartingOrRunning } from '../../../model/task-state.ts';
-import { isOneFileDatabase } from '../../../model/volumes/databases.ts';
+import { isDatabaseFile, isOneFileDatabase } from '../../../model/volumes/databases.ts';
+import { isHostName } from '../../../model/volumes/directories.ts';
 import type { BoundData, LostData, Whereabouts } from '../../../model/volumes/whereabouts.ts';
 import { boundData } from '../../../model/volumes/written-data.ts';
 import { decodeWorkerFile, encodeWorkerFile } from '../../store.ts';
 import { holdsDeleted } from './deleted-mounts.ts';
-import { findDirectory, identityOf, idOf, isAllInGit, sampleFiles } from './identity.ts';
+import { findDirectory, identityOf, idOf, isAllInGit, SAMPLE_FILES_MAX, sampleFiles } from './identity.ts';
 import { lostDatabaseFiles, search, type Sighting } from './search.ts';
 
 /** A directory is sampled at every report until it has files, or is this old. From then on this is the interval. */
@@ -41,8 +42,8 @@ export class Sightings {
   readonly #lost = new Map<string, LostData>();
   /** A hung file system keeps one check of each name waiting, and no more. */
   readonly #checking = new Set<string>();
-  /** The tasks that were starting or running at the last check, by the names of their directories. */
-  #started = new Map<string, TaskWithVolumes[]>();
+  /** By name, the tasks that may have a container on the directory, with its process id or 0. */
+  #started = new Map<string, Map<string, number>>();
 
   constructor(dataDir: string, clock: Pick<Clock, 'monotonicMs'>) {
     this.#file = join(dataDir, 'sightings.json');
@@ -92,6 +93,7 @@ export class Sightings {
 
   /** Notes that a task starts on the directory at `found`. */
   adoptFor(task: TaskWithVolumes, data: BoundData, found: string): Promise<void> {
+    this.#noteStarted(task, data.name);
     return this.#adopt(ownerOf(task), data, found);
   }
 
@@ -112,64 +114,78 @@ export class Sightings {
     return this.#seen.get(name)?.path;
   }
 
-  /** Whether a person or a build, and no task, has put the first files into the directory at `found`. */
+  /** Whether the directory at `found` had files before a task got it, as after a build. Never if a database is involved. */
   async isPrefilled(name: string, found: string): Promise<boolean> {
     const seen = this.#seen.get(name);
-    return seen !== undefined && (seen.id !== (await idOf(found)) || seen.isPrefilled === true);
+    if (seen === undefined || seen.files?.some(isDatabaseFile)) return false;
+    return seen.id !== (await idOf(found)) || seen.isPrefilled === true;
+  }
+
+  /** Call it before the node stops the task's container, which closes its files. */
+  async stopping(taskId: string): Promise<void> {
+    for (const [name, tasks] of this.#started) if (tasks.has(taskId)) await this.#noteHeld(name);
   }
 
   /** Notes that the node has stopped the task's container. It never rejects, and its caller need not wait. */
   async stopped(taskId: string): Promise<void> {
     for (const [name, tasks] of this.#started)
-      if (tasks.every(({ id }) => id === taskId)) await this.#noteIdle(name).catch(() => {});
+      if (tasks.has(taskId) && tasks.size === 1) await this.#noteIdle(name).catch(() => {});
   }
 
-  /** Checks the directories of these live tasks. It never rejects, and its caller need not wait. */
-  async check(tasks: readonly TaskWithVolumes[]): Promise<void> {
+  /** Checks the directories of the node's tasks. It never rejects, and its caller need not wait. */
+  async check(live: readonly TaskWithVolumes[], others: readonly TaskWithVolumes[]): Promise<void> {
     const used = new Map(
-      tasks.flatMap((task) => boundData(task).map((data) => [data.name, { task, data }] as const)),
+      live.flatMap((task) => boundData(task).map((data) => [data.name, { task, data }] as const)),
     );
-    const started = new Map<string, TaskWithVolumes[]>();
-    for (const task of tasks.filter(isStartingOrRunning))
-      for (const { name } of boundData(task)) started.getOrInsert(name, []).push(task);
-    const idle = [...this.#started.keys()].filter((name) => !started.has(name));
-    this.#started = started;
+    const running = new Set(
+      live
+        .filter(({ status }) => status.state === 'running')
+        .flatMap(boundData)
+        .map(({ name }) => name),
+    );
+    const before = this.#started;
+    this.#started = new Map();
+    for (const task of [...live, ...others].filter(isStartingOrRunning))
+      for (const { name } of boundData(task)) this.#noteStarted(task, name);
     for (const name of this.#lost.keys()) if (!used.has(name)) this.#lost.delete(name);
+    const idle = [...before.keys()].filter((name) => !this.#started.has(name));
     await Promise.allSettled(idle.map((name) => this.#noteIdle(name)));
     const checks = Array.from(used.values(), async ({ task, data }) => {
       if (this.#checking.has(data.name)) return;
       this.#checking.add(data.name);
-      const isRunning = started.get(data.name)?.some(({ status }) => status.state === 'running') === true;
-      await this.#check(task, data, isRunning).catch(() => {});
+      await this.#check(task, data, running.has(data.name)).catch(() => {});
       this.#checking.delete(data.name);
     });
     await Promise.all(checks);
   }
 
-  /** Until the next start, no program can delete the databases that are there now. */
+  #noteStarted({ id, status }: TaskWithVolumes, name: string): void {
+    this.#started.getOrInsertComputed(name, () => new Map()).set(id, status.container?.pid ?? 0);
+  }
+
+  /** Until the next start, no program can delete the databases that are there now. A source tree has caches and fixtures. */
   async #noteIdle(name: string): Promise<void> {
-    const seen = this.#seen.get(name);
+    const seen = isHostName(name) ? undefined : this.#seen.get(name);
     const path = seen && !seen.needsDatabase && (await findDirectory(seen, [seen.path]));
     const databases = path ? (await sampleFiles(path)).filter(isOneFileDatabase) : [];
     if (seen === undefined || databases.length === 0 || this.#seen.get(name) !== seen) return;
     const others = (seen.files ?? []).filter((one) => !isOneFileDatabase(one));
-    await this.#put({ ...seen, files: [...databases, ...others], isAllInGit: false, needsDatabase: true });
+    const files = [...databases, ...others].slice(0, SAMPLE_FILES_MAX);
+    await this.#put({ ...seen, files, isAllInGit: false, needsDatabase: true });
   }
 
   /** A program closes a database before it deletes it, so someone else has deleted one that is still open. */
   async #noteHeld(name: string): Promise<void> {
-    const [seen, tasks = []] = [this.#seen.get(name), this.#started.get(name)];
-    if (tasks.length === 0 || !seen?.files?.some(isOneFileDatabase) || seen.needsDatabase) return;
+    const [seen, tasks] = [this.#seen.get(name), this.#started.get(name)];
+    if (tasks === undefined || !seen?.files?.some(isOneFileDatabase) || seen.needsDatabase) return;
     const path = await findDirectory(seen, [seen.path]);
     const gone = path === null ? [] : await lostDatabaseFiles(seen, path);
-    for (const task of gone.length === 0 ? [] : tasks)
-      if ((await holdsDeleted(task, gone)) && this.#seen.get(name) === seen)
-        await this.#put({ ...seen, needsDatabase: true });
+    if (gone.length > 0 && (await holdsDeleted([...tasks.values()], gone)) && this.#seen.get(name) === seen)
+      await this.#put({ ...seen, needsDatabase: true });
   }
 
   async #check(task: TaskWithVolumes, data: BoundData, isRunning: boolean): Promise<void> {
     const { name } = data;
-    await this.#noteHeld(name);
     const seen = this.#seen.get(name);
     // An earlier release has started the task, or an earlier leader has assigned it.
     if (seen === undefined) return isRunning ? await this.adoptFor(task, data, data.path) : undefined;
@@ -181,7 +197,7 @@ export class Sightings {
       (isDue || !seen.files?.length) &&
       (await findDirectory(seen, [now.found]));
     const sample = own ? await sampleOf(own) : null;
-    // A start, a restore or a person has decided meanwhile.
+    // A start, a restore or a person has decided meanwhile, or the search has noted something.
     if (this.#seen.get(name) !== seen) return;
     if ('loss' in now) this.#lost.set(name, now);
     else this.#lost.delete(name);
@@ -203,7 +219,10 @@ export class Sightings {
     if (identity === null) return await this.forget(name);
     const [sample, before] = [await sampleOf(found), this.#seen.get(name)];
     const isKnown = sample.files.length > 0 || (before?.id === identity.id && before.files !== null);
-    const isPrefilled = before?.id === identity.id ? before.isPrefilled : sample.files.length > 0;
+    const isPrefilled =
+      before?.id === identity.id
+        ? before.isPrefilled
+        : sample.files.length > 0 && !before?.files?.some(isDatabaseFile);
     this.#lost.delete(name);
     this.#sampledMs.set(name, this.#clock.monotonicMs());
     await this.#put({

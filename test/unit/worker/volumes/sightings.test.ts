@@ -21,7 +21,7 @@ async function scene(t, script: string, files = 'PG_VERSION rows README', setup 
   sh(`mkdir -p app/data; cd app/data; mkdir -p $(dirname ${files}); touch -d 2020-01-01 ${files}; ${setup}`);
   const data = { name: 'shop_bind.data', path: join(root, 'app/data') };
   const clock = { monotonicMs: () => 0 };
-  const task = { serviceAnnotations: { labels: {} }, stackCreatedAt: CREATED_AT };
+  const task = { serviceAnnotations: { labels: {} }, status: {}, stackCreatedAt: CREATED_AT };
   await new Sightings(root, clock).adoptFor(task, data, data.path);
   const { mountPoint } = await identityOf(root);
   const hasHandles = pathOfHandle(handleOf(root), mountPoint) === root;
@@ -111,6 +111,9 @@ for (const [what, steps, expected] of [
   ['while a container has it open is lost', 'open rm run', 'emptied'],
   ['while a container has it open is lost before the next check', 'open rm', 'emptied'],
   ['stays lost if its program then exits', 'open rm run close end', 'emptied'],
+  ['just before a restart is lost', 'open rm signal close stop', 'emptied'],
+  ['by a program that is being stopped is no loss', 'drain rm stop', 'app/data'],
+  ['by a successor that has started first is no loss', 'surge stop rm', 'app/data'],
   ['after its container was stopped is lost', 'stop rm', 'emptied'],
   ['after its job has ended is lost', 'end rm', 'emptied'],
   ['is no loss if another has taken its place', 'stop rm other', 'app/data'],
@@ -131,9 +134,12 @@ for (const [what, steps, expected] of [
     using open = new DisposableStack();
     const acts = {
       start: () => sightings.adoptFor(task, data, path),
-      run: () => sightings.check([task]),
+      run: () => sightings.check([task], []),
+      drain: () => sightings.check([], [task]),
+      surge: () => sightings.adoptFor({ ...task, id: 'next' }, data, path),
+      signal: () => sightings.stopping(task.id),
       stop: () => sightings.stopped(task.id),
-      end: () => sightings.check([]),
+      end: () => sightings.check([], []),
       open: () => open.adopt(openSync(join(path, 'app.db'), 'r'), closeSync),
       close: () => open.dispose(),
       rm: () => sh('rm app/data/app.db'),
@@ -146,11 +152,13 @@ for (const [what, steps, expected] of [
 test('a directory is prefilled if it had files before a task got it', async (t) => {
   const { sh, sightings, path } = await scene(t, ':', 'a.js');
   const data = { name: 'shop_bind.data', path };
-  const start = () => sightings.adoptFor({ serviceAnnotations: { labels: {} } }, data, path);
+  const start = () => sightings.adoptFor({ serviceAnnotations: { labels: {} }, status: {} }, data, path);
   const found = [];
   for (const [before, after] of [
     ['touch new/b.js', ':'],
     [':', 'touch app/data/written'],
+    ['touch new/settings.json', 'touch app/data/app.db'],
+    ['touch new/settings.json', ':'],
   ]) {
     sh(`mkdir new; ${before}; rm -r app/data; mv new app/data`);
     await start();
@@ -158,7 +166,7 @@ test('a directory is prefilled if it had files before a task got it', async (t) 
     await start();
     found.push(await sightings.isPrefilled(data.name, path));
   }
-  assert.deepEqual(found, [true, false]);
+  assert.deepEqual(found, [true, false, false, false]);
 });
 
 test('files that are all deep in the tree count too', async (t) => {

@@ -81,9 +81,9 @@ export function afterCapture(
   const kept = compact({ keptBackup: backup?.id });
   if (isGuarded && !isRewritten && !isCleaned && before?.haveLasted && before.count >= REFILLED_FILES_MIN)
     return { content: { ...known, loss: 'Refilled' }, ...kept };
-  // `rm -r dist`, and a build. The backup of an earlier loss matters more than the last build.
+  // `rm -r dist`, and a build.
   if (isRecreated && isPrefilled && !isCleaned && !hasShrunk && files !== undefined)
-    return { content: found, ...(last === undefined && kept) };
+    return { content: found, ...kept };
   const at = isCleaned ? nowMs : (files?.newestAt ?? nowMs);
   const isRoutine = last && !isWorse && (isRepeated || at - last.at < REFILL_ROUTINE_DAYS * 86_400_000);
   const refill = isRoutine
