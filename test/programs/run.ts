@@ -41,12 +41,13 @@ async function everyHostResponds(path: string, expected: string, ...args: string
   }
 }
 
-/** Kills the only task of a service, and waits for its replacement. */
+/** Kills the only task of a service, and waits until it runs again. A pod restarts in place. */
 async function crash(service: string): Promise<void> {
   const [task] = await cluster.ready(service, 1);
+  const startedAt = await cluster.startedAt(task);
   await cluster.nodeOf(task).engine.call({ method: 'POST', path: `/containers/${containerOf(task)}/kill` });
-  await eventually('a replacement', async () =>
-    assert.notEqual((await cluster.ready(service, 1))[0]?.id, task?.id),
+  await eventually('a new start', async () =>
+    assert.ok((await cluster.startedAt((await cluster.ready(service, 1))[0])) > startedAt),
   );
 }
 
