@@ -32,11 +32,14 @@ function sql(node: EngineNode, query: string): Promise<string> {
   return inTask(node, 'db', 'psql', '-XAtc', query);
 }
 
-/** Waits until a primary streams to both standbys. */
+/** Waits until a primary streams to both standbys, and etcd names the one that may take over. That comes seconds later. */
 function settledPrimary({ nodes }: Cluster): Promise<EngineNode> {
   const query = "select sync_state from pg_stat_replication where state = 'streaming' order by 1";
-  const find = async (): Promise<EngineNode | undefined> =>
-    nodes[(await Promise.all(nodes.map((node) => sql(node, query)))).indexOf('async\nsync')];
+  const find = async (): Promise<EngineNode | undefined> => {
+    const primary = nodes[(await Promise.all(nodes.map((node) => sql(node, query)))).indexOf('async\nsync')];
+    const members = primary && (await inTask(primary, 'db', 'with-secrets', 'patronictl', 'list'));
+    return members?.includes('Sync Standby') ? primary : undefined;
+  };
   return waitFor('a primary with two standbys', find, SLOW);
 }
 
