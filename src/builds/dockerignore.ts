@@ -50,8 +50,9 @@ export function parseDockerignore(content: string): IgnoreRules {
     isException ? [text.replace(/\/\*\*$/, '').replace(/\/\*$/, '')] : [],
   );
   const arePlain = !stems.some((stem) => SPECIAL.test(stem) || stem.includes('^'));
+  // An alternative or a repetition in the regular expression can do without that start.
   const starts = patterns.flatMap(({ isException, text }) =>
-    isException ? [text.replace(/[*?[\\^].*$/s, '')] : [],
+    isException ? [/[|{]/.test(text) ? '' : text.replace(/[*?[\\^].*$/s, '')] : [],
   );
   return {
     judge: (path, parent) => judge(patterns, path, parent?.applied ?? new Set()),

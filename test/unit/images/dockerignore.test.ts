@@ -50,3 +50,8 @@ test('an invalid pattern is refused with its line', () => {
 test('a pattern with many wildcards is no trap', () => {
   assert.equal(parseDockerignore(`${'*a'.repeat(40)}b`).judge('a'.repeat(250)).isExcluded, false);
 });
+
+test('an exception with an alternative is looked for in every directory, as BuildKit does', () => {
+  const mayKeep = (exception: string) => parseDockerignore(`*\n!${exception}`).mayKeepBelow('b');
+  assert.deepEqual([mayKeep('a*|b/c'), mayKeep('a*/c')], [true, false]);
+});
