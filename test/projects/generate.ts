@@ -131,6 +131,8 @@ export function generateProject(seed: number): Project {
     steps: drawSteps(random, 'build' in file.services.app ? buildStep('FLAVOUR', `seed-${seed}`) : undefined),
     write(directory) {
       mkdirSync(join(directory, 'site'));
+      // Only swarmd gives a directory that it creates to the container's user.
+      if ('user' in file.services.app) mkdirSync(join(directory, 'uploads'));
       for (const [path, text] of Object.entries(files)) writeFileSync(join(directory, path), text);
     },
   };

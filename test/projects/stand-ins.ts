@@ -21,7 +21,10 @@ function entriesOf(model: ProjectModel): TarEntry[] {
     .map((program) => resolve(program.includes('/') ? '/' : '/bin', program));
   const names = services.flatMap(({ user = '' }) => user.split(':')).filter((name) => /^\D/.test(name));
   const accounts = [...new Set(['root', ...names])];
+  // Without these, swarmd would give a new volume to the container's user, and Docker would leave it to root.
+  const volumes = services.flatMap((one) => one.volumes ?? []).filter(({ type }) => type === 'volume');
   const entries: TarEntry[] = [
+    ...volumes.map(({ target }): TarEntry => ({ kind: 'folder', path: target.slice(1), mode: 0o777 })),
     ...rootEntries(),
     ...busyboxEntries().map((entry) => ({ ...entry, path: entry.path.replace('bin/', '.stand-in/') })),
     ...[STAND_IN, '/bin/sh', ...programs].map(
