@@ -4,9 +4,9 @@
  * Plain JavaScript and CommonJS (bin/package.json), so that a Node too old for swarmd can still run it and say so.
  */
 module.exports = function start(load) {
-  if (Number(process.versions.node.split('.')[0]) < 24) {
+  if (Number(process.versions.node.split('.')[0]) < 26) {
     process.stderr.write(
-      `swarmd needs Node 24 or newer and was started by Node ${process.versions.node}.\n` +
+      `swarmd needs Node 26 or newer and was started by Node ${process.versions.node}.\n` +
         'It brings its own Node for glibc Linux and macOS, as an optional dependency: install it without --omit=optional.\n' +
         'In a checkout, after `npm ci`, run `npx swarmd ...` or bin/swarmd.\n',
     );

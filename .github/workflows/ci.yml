@@ -25,7 +25,7 @@ jobs:
       matrix:
         shard: [1, 2, 3, 4]
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       # The tests make network namespaces and start engines, whose storage cannot lie on the container's own overlay.
       options: --privileged --init --cgroupns host --volume /tmp --volume /lib/modules:/lib/modules:ro
     env:

@@ -11,7 +11,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
     strategy:
       fail-fast: false
       matrix:

@@ -82,7 +82,7 @@ export async function startBed(size: Size): Promise<Bed> {
     return summary.services.every(({ stack, running, desired }) => stack === '' || running === desired);
   };
   // One process decodes for all workers. If it falls behind by seconds, they lose their sessions.
-  for (const specs = specsOf(size); specs.length > 0; ) {
+  for (const specs = specsOf(size); specs.length > 0;) {
     const services = specs.splice(0, 15).map((spec) => ({ spec, specVersion: null }));
     await api.call('service.deploy', { services, remove: [] }, forever);
     await waitFor('the tasks to run', haveStarted, { timeoutMs: 120_000, everyMs: 100 });

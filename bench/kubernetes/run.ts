@@ -55,7 +55,7 @@ async function watchDelay(client: ApiClient, add: (round: number) => Promise<unk
   await using lines = client.kubectl('get', 'pods', '--watch', '-o', 'name');
   for (let line = 0; line < known.size; line++) await lines.next();
   const untilNew = async (): Promise<void> => {
-    for (const size = known.size; known.size === size; ) known.add(String((await lines.next()).value));
+    for (const size = known.size; known.size === size;) known.add(String((await lines.next()).value));
   };
   return await timed(runs, (round) => Promise.all([add(round), untilNew()]));
 }

@@ -23,7 +23,7 @@ export async function closedLoop(
   const until = warmUntil + seconds * 1000;
   await Promise.all(
     Array.from({ length: clients }, async () => {
-      for (let now = performance.now(); now < until; ) {
+      for (let now = performance.now(); now < until;) {
         const from = now;
         try {
           await request(n++);
@@ -56,14 +56,14 @@ export async function fixedRate(
   const begin = performance.now();
   const clientCpu = cpuMeter();
   const total = perSecond * seconds;
-  for (let n = 0; n < total; ) {
+  for (let n = 0; n < total;) {
     const due = Math.min(total, Math.floor(((performance.now() - begin) / 1000) * perSecond));
     for (; n < due; n++) {
       const dueAt = begin + (n / perSecond) * 1000;
       const sent: Promise<void> = request(n)
         .then(
           () => void latencies.push(performance.now() - dueAt),
-          () => void errors++,
+          () => errors++,
         )
         .finally(() => open.delete(sent));
       open.add(sent);

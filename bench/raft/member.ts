@@ -52,7 +52,7 @@ function snapshot(): Uint8Array[] {
 function restore(data: Uint8Array): void {
   values.clear();
   const all = Buffer.from(data.buffer, data.byteOffset, data.byteLength);
-  for (let at = 0; at < all.length; ) {
+  for (let at = 0; at < all.length;) {
     const keyEnd = at + 5 + (all[at] as number);
     const end = keyEnd + all.readUInt32BE(at + 1);
     values.set(all.toString('latin1', at + 5, keyEnd), all.subarray(keyEnd, end));

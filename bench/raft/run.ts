@@ -147,7 +147,7 @@ const ATTEMPT_EVERY_MS = 2;
 async function firstWrite(targets: readonly Target[], begin: number): Promise<number> {
   let elapsed: number | null = null;
   const attempts: Promise<void>[] = [];
-  for (const deadline = begin + 60_000; elapsed === null; ) {
+  for (const deadline = begin + 60_000; elapsed === null;) {
     if (performance.now() > deadline) throw new Error('no write for a minute');
     for (const target of targets) {
       const noteFirst = (): void => void (elapsed ??= performance.now() - begin);

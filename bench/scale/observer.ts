@@ -44,7 +44,7 @@ export const observer: Observer<Question, Counts> = {
   resumes: true,
   describe: (index) => ({ networkRung: 'overlay', engineLabels: { pool: String(index % pools) } }),
   calls: { [SAMPLE_METHOD]: (params) => Promise.resolve(sample(params)) },
-  onSession: () => void sessions++,
+  onSession: () => sessions++,
   onAssignments({ type, more, put, remove }, nodeId) {
     records += put.length + remove.length;
     if (type === 'complete' && !more) synced.add(nodeId);

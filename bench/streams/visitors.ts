@@ -46,7 +46,10 @@ async function request(): Promise<void> {
     .catch(() => false);
   const nowMs = performance.now();
   counts.requests++;
-  if (!isServed) return void counts.failed++;
+  if (!isServed) {
+    counts.failed++;
+    return;
+  }
   counts.longestWaitMs = Math.max(counts.longestWaitMs, nowMs - startedMs);
   counts.gapMs = Math.max(counts.gapMs, nowMs - answeredMs);
   answeredMs = nowMs;

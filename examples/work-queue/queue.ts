@@ -73,7 +73,10 @@ async function storeResult(name: string): Promise<void> {
 
 async function onStatus({ name, state, reason, message, uuid }: LaunchStatus): Promise<void> {
   // An earlier launch of this range arrived after all: ask what became of it.
-  if (reason === 'duplicate-name') return void (await framework.reconcile([name]));
+  if (reason === 'duplicate-name') {
+    await framework.reconcile([name]);
+    return;
+  }
   if (state === 'finished' && results[name] === undefined) await storeResult(name);
   if (state === 'failed') failures.set(name, (failures.get(name) ?? 0) + 1);
   if (state === 'error' || failures.get(name) === FAILURES_MAX) throw new Error(`${name}: ${message}`);

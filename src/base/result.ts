@@ -2,8 +2,7 @@
 
 /** A value, or the reason why there is none. */
 export type Result<T, R = string> =
-  | { readonly ok: true; readonly value: T }
-  | { readonly ok: false; readonly reason: R };
+  { readonly ok: true; readonly value: T } | { readonly ok: false; readonly reason: R };
 
 export function ok<T>(value: T): { readonly ok: true; readonly value: T } {
   return { ok: true, value };

@@ -89,7 +89,7 @@ export async function* inTimeOrder<R extends Run>(sources: readonly TimedSource<
       }
       const runs: R[] = [];
       let emptied: Cursor<R> | null = null;
-      for (let weight = 0; emptied === null && weight < WEIGHT.most && readyMs() < unopenedMs(); ) {
+      for (let weight = 0; emptied === null && weight < WEIGHT.most && readyMs() < unopenedMs();) {
         const cursor = ready.pop() as Cursor<R>;
         const run = cursor.take(Math.min(readyMs(), unopenedMs()));
         runs.push(run);

@@ -5,7 +5,7 @@
  * 1. Once it has an id, it resumes only that framework, so it never recreates one that was removed.
  * 2. A call whose outcome is unknown ends its stream, so a `subscribed` event always follows a call that returned false.
  *
- * It runs in users' programs, and so uses nothing that Node 20 lacks.
+ * It uses nothing that Node 20 lacks, because programs that were written for 0.4.0 may run there.
  */
 import { Backoff } from '../base/backoff.ts';
 import { type Clock, systemClock, type Timer } from '../base/clock.ts';

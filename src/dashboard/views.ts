@@ -5,14 +5,7 @@
 
 /** An action on a service or a node. */
 export type ActionKind =
-  | 'scale'
-  | 'restart'
-  | 'rollback'
-  | 'run'
-  | 'drain'
-  | 'activate'
-  | 'promote'
-  | 'remove';
+  'scale' | 'restart' | 'rollback' | 'run' | 'drain' | 'activate' | 'promote' | 'remove';
 
 export interface ActionRequest {
   readonly kind: ActionKind;

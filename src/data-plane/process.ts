@@ -126,7 +126,9 @@ export class PlaneProcess {
 
   #enqueue(step: () => Promise<void>): void {
     this.#queued++;
-    this.#queue = this.#queue.then(step).then(() => void this.#queued--);
+    this.#queue = this.#queue.then(step).then(() => {
+      this.#queued--;
+    });
   }
 
   #send(message: PlaneMessage, socket = this.#daemon): void {

@@ -98,7 +98,7 @@ export function resolveName(
   isGone: (target: NameTarget) => boolean = () => false,
 ): Resolution {
   const aliases: AnswerRecord[] = [];
-  for (let { name } = question; aliases.length <= ALIASES_MAX; ) {
+  for (let { name } = question; aliases.length <= ALIASES_MAX;) {
     const canonical = canonicalName(name);
     const all = queriedTargets(names, client, name);
     const target = canonical.startsWith('_') ? undefined : all[0]?.selected?.externalName;

@@ -35,7 +35,7 @@ export function copyForCache(message: Buffer): Buffer {
 
 /** The offset after the name at `at`; NaN if the message is truncated. */
 function afterName(message: Buffer, at: number): number {
-  for (let end = at; end < message.length; ) {
+  for (let end = at; end < message.length;) {
     const length = message.readUInt8(end);
     if (length >= 0xc0) return end + 2;
     if (length === 0) return end + 1;

@@ -19,7 +19,7 @@ export async function fetchRoot(host: string, digest: string, signal?: AbortSign
   let certificate = socket.getPeerCertificate(true);
   socket.destroy();
   // A root is its own issuer.
-  for (const seen = new Set(); certificate?.raw !== undefined && !seen.has(certificate); ) {
+  for (const seen = new Set(); certificate?.raw !== undefined && !seen.has(certificate);) {
     if (rootDigest(certificate.raw) === digest) return new X509Certificate(certificate.raw).toString();
     seen.add(certificate);
     certificate = certificate.issuerCertificate;

@@ -52,7 +52,7 @@ export interface Value {
 /** The values that follow each other in `bytes`. Throws if one is cut off. */
 export function decode(bytes: Buffer): Value[] {
   const values: Value[] = [];
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     const first = bytes.readUInt8(start + 1);
     const digits = first < 0x80 ? 0 : first & 0x7f;
     const contentStart = start + 2 + digits;

@@ -31,7 +31,7 @@ export interface PlannedBackup extends ApiParams<'stack.backup'> {
 }
 
 async function untilDone({ api, clock, interrupt }: Cluster, started: VolumeOperationView): Promise<void> {
-  for (let operation = started; operation.phase !== 'done'; ) {
+  for (let operation = started; operation.phase !== 'done';) {
     if (operation.phase === 'failed') throw failedPrecondition(`the backup failed: ${operation.error}`);
     await sleep(clock, POLL_MS, interrupt);
     operation = await api.call('volume.operation', { ref: started.id });

@@ -71,7 +71,7 @@ export class Proposals {
     refusal: () => { readonly reason: RefusalReason; readonly leaderId: number | null },
   ): void {
     const queue = this.#takeQueue();
-    for (let start = 0; start < queue.length; ) {
+    for (let start = 0; start < queue.length;) {
       const end = batchEnd(queue, start);
       const batch = queue.slice(start, end);
       start = end;

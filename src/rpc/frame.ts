@@ -55,8 +55,7 @@ const kindsByCode = new Map(
 
 /** A record to send. A stream message may be given in the pieces of its encoding. */
 export type OutgoingRecord =
-  | RpcRecord
-  | { readonly kind: 'message'; readonly id: number; readonly value: readonly Uint8Array[] };
+  RpcRecord | { readonly kind: 'message'; readonly id: number; readonly value: readonly Uint8Array[] };
 
 /** A record ready to send. The body stays in pieces, so that it is copied only once, into the frame. */
 export interface EncodedRecord {

@@ -249,7 +249,7 @@ class BatchSocket implements DatagramSocket {
   }
 
   #sendBatch({ pointer }: Batch, count: number): void {
-    for (let sent = 0; sent < count; ) {
+    for (let sent = 0; sent < count;) {
       const from = sent === 0 ? pointer : pointer + BigInt(sent * HEADER_WORDS * 4);
       const now = this.#library.functions.sendmmsg(this.#fd, from, count - sent, MSG_DONTWAIT);
       // `sendmmsg` stops before a datagram that cannot be sent, and fails if that is the first; skip it.

@@ -148,7 +148,7 @@ export class NetlinkWriter {
 export function readAttributes(bytes: Buffer | undefined, offset = 0): ReadonlyMap<number, Buffer> {
   const found = new Map<number, Buffer>();
   if (bytes === undefined) return found;
-  for (let at = offset; at + 4 <= bytes.length; ) {
+  for (let at = offset; at + 4 <= bytes.length;) {
     const length = bytes.readUInt16LE(at);
     if (length < 4) break;
     found.set(bytes.readUInt16LE(at + 2) & NLA_TYPE_MASK, bytes.subarray(at + 4, at + length));
@@ -330,7 +330,7 @@ interface Reply extends NetlinkMessage {
 
 function readReplies(bytes: Buffer): Reply[] {
   const replies: Reply[] = [];
-  for (let at = 0; at + HEADER_BYTES <= bytes.length; ) {
+  for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
     const size = Math.max(bytes.readUInt32LE(at), HEADER_BYTES);
     const type = bytes.readUInt16LE(at + 4);
     const flags = bytes.readUInt16LE(at + 6);

@@ -73,7 +73,7 @@ async function* gathered(pieces: AsyncIterable<Uint8Array>): BorrowedChunks {
   using buffer = borrowChunk();
   let filled = 0;
   for await (const piece of pieces) {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const part = piece.subarray(at, at + buffer.bytes.length - filled);
       buffer.bytes.set(part, filled);
       at += part.length;

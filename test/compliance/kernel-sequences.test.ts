@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { callEngine } from '../../examples/voting/lib/engine-api.ts';
 import { projectRoot } from '../../tools/imports/check.ts';
 import { type KernelState, kernelStateOf } from '../support/kernel/state.ts';
@@ -157,7 +157,7 @@ test('property: a sequence of states gives the same kernel as the last state alo
       assert.deepEqual(node.state(), bare);
     }
   };
-  await fc.assert(fc.asyncProperty(states, each), {
+  await fc.assert(fc.property(states, each), {
     // Shrinking would take minutes.
     endOnFailure: true,
     numRuns: Number(RUNS),
@@ -167,7 +167,7 @@ test('property: a sequence of states gives the same kernel as the last state alo
 });
 
 test('changes by other programs are repaired by the next check', async () => {
-  const [state] = fc.sample(
+  const [state] = await fc.sample(
     routingStates.filter(
       ({ networks, endpoints }) => networks.length === 3 && endpoints.length > 5 && endpoints.length < 100,
     ),

@@ -23,7 +23,7 @@ export interface ScriptCase {
 export function parseScript(name: string, text: string): readonly ScriptCase[] {
   const lines = text.split('\n');
   const cases: ScriptCase[] = [];
-  for (let at = 0; at < lines.length; ) {
+  for (let at = 0; at < lines.length;) {
     const line = lines[at] as string;
     if (line.trim() === '' || line.startsWith('#')) {
       at++;

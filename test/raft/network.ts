@@ -96,7 +96,7 @@ export class Network {
 
   /** Delivers messages, persists and applies until no work is left. */
   settle(): void {
-    for (let busy = true; busy; ) {
+    for (let busy = true; busy;) {
       busy = false;
       for (const peer of this.peers.values()) {
         if (!peer.core.hasReady()) continue;

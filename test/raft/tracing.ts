@@ -87,7 +87,9 @@ export class TracedRun {
       checkQuorum: false,
       shareCommitInElections: false,
       quietHeartbeats: false,
-      tracer: (event: TraceEvent) => void (this.#isListening && this.events.push(event)),
+      tracer: (event: TraceEvent) => {
+        if (this.#isListening) this.events.push(event);
+      },
     };
   }
 

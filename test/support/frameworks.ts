@@ -103,7 +103,7 @@ export class FrameworkBed {
 
   /** Runs until nothing more is written. No time passes. */
   async settle(): Promise<void> {
-    for (let quiet = 0; quiet < 4; ) {
+    for (let quiet = 0; quiet < 4;) {
       const { index } = this.store;
       this.clock.advance(0);
       await setImmediate();

@@ -21,7 +21,7 @@ interface ReadSample {
 /** What stands between the braces of a sample. */
 export function readLabels(pairs: string): Record<string, string> {
   const labels: Record<string, string> = {};
-  for (let rest = pairs; rest !== ''; ) {
+  for (let rest = pairs; rest !== '';) {
     const match = LABEL.exec(rest);
     assert.ok(match !== null, `labels cannot be read: ${rest}`);
     const [whole, name = '', value = ''] = match;

@@ -46,12 +46,7 @@ export interface Environment {
 }
 
 export type TroubleKind =
-  | 'bad-release'
-  | 'sick-database'
-  | 'paused'
-  | 'deleted-data'
-  | 'drained'
-  | 'server-off';
+  'bad-release' | 'sick-database' | 'paused' | 'deleted-data' | 'drained' | 'server-off';
 
 /** Something that is wrong until the team ends it. There is one at a time. */
 export interface Trouble {

@@ -108,7 +108,9 @@ export class Connections {
       (await (await load()).choice.current(until(signal))).api;
     return {
       hostInUse: () => loaded?.choice.hostInUse ?? endpoint.host,
-      logIn: async (signal) => void (await manager(signal)),
+      logIn: async (signal) => {
+        await manager(signal);
+      },
       call: async (method, params, { signal }) => await (await load()).call(method, params, until(signal)),
       async *serviceLogs(params, { signal }) {
         yield* (await load()).serviceLogs(params, until(signal));

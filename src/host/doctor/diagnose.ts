@@ -33,8 +33,7 @@ export interface Report {
 }
 
 type Response<T> =
-  | { readonly value: T; readonly error: null }
-  | { readonly value: null; readonly error: SwarmdError };
+  { readonly value: T; readonly error: null } | { readonly value: null; readonly error: SwarmdError };
 type Request = <M extends ApiMethod>(
   method: M,
   params: ApiParams<M>,

@@ -41,7 +41,7 @@ export function identifyDeb(
 function arMembers(bytes: Buffer): Map<string, Buffer> {
   const members = new Map<string, Buffer>();
   if (bytes.toString('latin1', 0, AR_MAGIC.length) !== AR_MAGIC) return members;
-  for (let offset = AR_MAGIC.length; ; ) {
+  for (let offset = AR_MAGIC.length; ;) {
     const start = offset + AR_HEADER_BYTES;
     const [, name, digits] = /^([\w.-]+).*?(\d+) *`\n$/.exec(bytes.toString('latin1', offset, start)) ?? [];
     const size = Number(digits);

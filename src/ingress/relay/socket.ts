@@ -193,7 +193,7 @@ export class RelaySocket implements TcpSocket, EpollTarget {
   #forward(toTheEnd: boolean): void {
     const peer = this.#peer;
     if (peer === null || this.#ended) return;
-    for (let moved = 0; moved < EVENT_BYTES; ) {
+    for (let moved = 0; moved < EVENT_BYTES;) {
       if (peer.#hasPending) return;
       const bytes = peer.#pipe === null ? this.#read() : this.#readInto(peer.#pipe);
       if (bytes <= 0) {

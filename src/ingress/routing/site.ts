@@ -134,7 +134,7 @@ export class Site<R extends SiteRoute> {
     let node: Tree<R> | undefined = this.#routes;
     let route = routeAt(node, path, 0);
     let matched = 0;
-    for (let start = 0; start < path.length && node.children.size > 0; ) {
+    for (let start = 0; start < path.length && node.children.size > 0;) {
       const slash = path.indexOf('/', start + 1);
       const end = slash < 0 ? path.length : slash;
       node = node.children.get(decodeOnce(path.slice(start + 1, end)));

@@ -25,7 +25,7 @@ export async function proposeAll(
   joined: ReadonlySet<Action> = new Set(),
 ): Promise<Interruption | null> {
   let size = BATCH_ACTIONS_MAX;
-  for (let from = 0; from < actions.length; ) {
+  for (let from = 0; from < actions.length;) {
     const isJoined = (index: number): boolean => joined.has(actions[index] as Action);
     let least = from + 1;
     while (isJoined(least)) least++;

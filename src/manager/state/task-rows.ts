@@ -62,8 +62,7 @@ export const taskMembers = [
 
 /** Fails to compile when a task has a member that rows would lose. */
 type Missing = Exclude<keyof Task, (typeof taskMembers)[number]>;
-const nothingIsMissing: Missing extends never ? true : Missing = true;
-void nothingIsMissing;
+true satisfies Missing extends never ? true : Missing;
 
 /** JavaScript's bit operators work on 32 bits, and a shift by 32 wraps around to the first. */
 const MASK_BITS = 32;

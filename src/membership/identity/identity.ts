@@ -21,8 +21,7 @@ export const IDENTITY_FORMAT = 1;
  * - `observed`: a manager saw it, and no interface has it.
  */
 export type AddressSource =
-  | { readonly kind: 'own' | 'observed' }
-  | { readonly kind: 'interface' | 'name'; readonly name: string };
+  { readonly kind: 'own' | 'observed' } | { readonly kind: 'interface' | 'name'; readonly name: string };
 
 /** What `identity.json` holds. */
 export interface Identity {

@@ -45,13 +45,7 @@ function problemOf(text: string): string {
 
 /** Why a client is not let in. It is sent as `details.authentication`. */
 export type AuthenticationFailure =
-  | 'missing'
-  | 'malformed'
-  | 'foreign'
-  | 'unknown'
-  | 'expired'
-  | 'revoked'
-  | 'unverifiable';
+  'missing' | 'malformed' | 'foreign' | 'unknown' | 'expired' | 'revoked' | 'unverifiable';
 
 export function unauthenticated(reason: AuthenticationFailure, message: string): SwarmdError {
   return new SwarmdError('UNAUTHENTICATED', message, { details: { authentication: reason } });

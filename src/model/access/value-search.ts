@@ -61,7 +61,7 @@ export function withoutValues(
   const isOwn = insidePhrases(text, phrases);
   let result = '';
   let done = 0;
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     let length = at === 0 && mayStartInside ? remainderLength(text, indexes) : 0;
     for (const index of indexes) length = Math.max(length, matchLength(index, text, at, mayBeCut));
     const isNew = length > 0 && at + length > done && !isOwn(at, at + length);
@@ -83,7 +83,7 @@ function remainderLength(text: string, indexes: readonly ValueIndex[]): number {
   const all = indexes.map((index) =>
     reversedIndexes.getOrInsertComputed(index, () => ({ forms: index.forms.map(reversed).sort() })),
   );
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     let length = 0;
     for (const index of all) length = Math.max(length, matchLength(index, backwards, at, true));
     if (at + length === text.length) return length;

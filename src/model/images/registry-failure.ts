@@ -1,13 +1,7 @@
 /** Classifies what an engine reports of a registry, for which it has no codes. */
 
 export type RegistryFailure =
-  | 'busy'
-  | 'denied'
-  | 'platform'
-  | 'missing'
-  | 'invalid'
-  | 'unreachable'
-  | 'other';
+  'busy' | 'denied' | 'platform' | 'missing' | 'invalid' | 'unreachable' | 'other';
 
 /** Rate limits and server errors, as the classic and the containerd image store word them. */
 const REGISTRY_BUSY =

@@ -5,14 +5,7 @@
 import type { ValueType } from './values.ts';
 
 export type HelpSection =
-  | 'common'
-  | 'health'
-  | 'updates'
-  | 'resources'
-  | 'placement'
-  | 'jobs'
-  | 'network'
-  | 'containers';
+  'common' | 'health' | 'updates' | 'resources' | 'placement' | 'jobs' | 'network' | 'containers';
 
 export interface Flag {
   readonly name: string;

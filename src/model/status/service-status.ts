@@ -4,12 +4,7 @@ import type { JobConfig } from '../workload/job-config.ts';
 import type { Stored, UpdateMessage } from './codes.ts';
 
 export type UpdateState =
-  | 'updating'
-  | 'paused'
-  | 'completed'
-  | 'rollback_started'
-  | 'rollback_paused'
-  | 'rollback_completed';
+  'updating' | 'paused' | 'completed' | 'rollback_started' | 'rollback_paused' | 'rollback_completed';
 
 export interface UpdateStatus {
   readonly state: UpdateState;

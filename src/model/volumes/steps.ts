@@ -176,8 +176,7 @@ export interface StepProgress {
 
 /** The result comes last. */
 export type StepMessage =
-  | { readonly progress: StepProgress }
-  | { readonly result: Steps[StepName]['result'] };
+  { readonly progress: StepProgress } | { readonly result: Steps[StepName]['result'] };
 
 /** A node's side of the steps. */
 export type StepHandlers = {

@@ -82,10 +82,7 @@ export interface SoftState {
 
 /** Messages between the core and its driver's storage; never on the wire. */
 export type LocalMessageType =
-  | 'storage-append'
-  | 'storage-append-response'
-  | 'storage-apply'
-  | 'storage-apply-response';
+  'storage-append' | 'storage-append-response' | 'storage-apply' | 'storage-apply-response';
 
 /** Whether a proposal was accepted. A dropped one is not in the log and is safe to retry. */
 export type Outcome = 'ok' | 'dropped';

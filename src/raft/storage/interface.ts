@@ -87,7 +87,7 @@ export function* chunksOf(state: readonly Uint8Array[]): Generator<Uint8Array, u
   let parts: Uint8Array[] = [];
   let left = SNAPSHOT_CHUNK_BYTES;
   for (const piece of state) {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const part = piece.subarray(at, at + left);
       parts.push(part);
       at += part.length;

@@ -13,8 +13,7 @@ import { damageInTables, listTables } from './table-check.ts';
 type Database = Level<Uint8Array, Uint8Array> & Pick<LogDatabase, 'compactRange'>;
 /** One operation of a batch. */
 export type Operation =
-  | { type: 'put'; key: Uint8Array; value: Uint8Array }
-  | { type: 'del'; key: Uint8Array };
+  { type: 'put'; key: Uint8Array; value: Uint8Array } | { type: 'del'; key: Uint8Array };
 
 /** A paged iterator; an empty page marks the end. */
 interface Pages<T> {

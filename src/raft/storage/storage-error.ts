@@ -10,7 +10,7 @@ const LOST_FILE = /IO error: .*\/(?!LOCK)[^/]*: (No such file or directory|Inval
 function chain(error: unknown): { readonly codes: readonly string[]; readonly text: string } {
   const codes: string[] = [];
   const texts: string[] = [];
-  for (let each = error; each !== undefined && each !== null; ) {
+  for (let each = error; each !== undefined && each !== null;) {
     const code = systemErrorCode(each);
     if (code !== undefined) codes.push(code);
     texts.push(errorMessage(each));

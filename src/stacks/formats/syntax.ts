@@ -94,7 +94,7 @@ const JSON_EXTRAS: readonly (readonly [start: RegExp, problem: string])[] = [
 /** The first thing that is no JSON token; otherwise what the parser said, where it said so. */
 function jsonProblem(text: string, message: string): { readonly at: number; readonly problem: string } {
   let at = 0;
-  for (JSON_TOKEN.lastIndex = 0; JSON_TOKEN.test(text); ) at = JSON_TOKEN.lastIndex;
+  for (JSON_TOKEN.lastIndex = 0; JSON_TOKEN.test(text);) at = JSON_TOKEN.lastIndex;
   const rest = text.slice(at, at + 20).split('\n', 1)[0] ?? '';
   // Neither that text nor the parser's excerpt is quoted: it may be the value of a secret.
   if (rest !== '')

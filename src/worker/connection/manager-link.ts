@@ -290,7 +290,7 @@ export class ManagerLink {
 
   /** Requests a session. A leader with other assignments asks for some digests; if it asks again, it gets all. */
   async #open(connection: RpcConnection, relayTo: string | null, address: string): Promise<OpenedSession> {
-    for (let listed: readonly number[] = []; ; ) {
+    for (let listed: readonly number[] = []; ;) {
       try {
         return await this.#request(connection, relayTo, address, listed);
       } catch (error) {

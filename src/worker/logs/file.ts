@@ -132,7 +132,7 @@ export class LogWriter {
 
   /** A disk that is nearly full takes a part, and refuses the next write. */
   async #write(bytes: Buffer, position: number): Promise<void> {
-    for (let done = 0; done < bytes.length; )
+    for (let done = 0; done < bytes.length;)
       done += (await this.#file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;
   }
 }
@@ -185,7 +185,7 @@ async function* blocksOf(file: FileHandle, scan: Scan): AsyncGenerator<Block> {
     const head = await readAt(file, 0, SPAN_END);
     let position = head.readUInt32LE(4) + 8;
     let next: Buffer | null = null;
-    for (let left = spanOf(head).lines; left > 0; ) {
+    for (let left = spanOf(head).lines; left > 0;) {
       const header: Buffer = next ?? (await readAt(file, position, BLOCK_HEADER_BYTES));
       next = null;
       const { firstMs, lastMs, lines } = spanOf(header);
@@ -216,7 +216,7 @@ export async function* readLog(path: string, scan: Scan, signal: AbortSignal): A
   const ahead: Block[] = [];
   const scanner = new LineScanner(scan.contains ?? '');
   let isDamaged = false;
-  for (let reading = blocks.next(); ; ) {
+  for (let reading = blocks.next(); ;) {
     signal.throwIfAborted();
     const next = await reading;
     // Another thread reads while this one scans.

@@ -68,7 +68,7 @@ export class LineScanner {
     const hasPieces = text.includes(SEPARATOR) && text.includes(PARTIAL);
     const pattern = this.#patterns?.[hasPieces ? 'orPiece' : 'text'];
     const records: LogRecord[] = [];
-    for (let start = 0; start < text.length; ) {
+    for (let start = 0; start < text.length;) {
       if (pattern !== undefined && this.#unfinished.size === 0) {
         pattern.lastIndex = start;
         const found = pattern.exec(text);

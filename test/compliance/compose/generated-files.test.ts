@@ -9,7 +9,7 @@ import { mkdirSync, mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { assertSameStack, composeConfig, loadProject, type Project } from './reference.ts';
 
@@ -22,7 +22,7 @@ type Files = Readonly<Record<string, string>>;
 function agreesOn(title: string, projects: fc.Arbitrary<Files>): void {
   test(title, async () => {
     let accepted = 0;
-    const property = fc.asyncProperty(projects, async (files) => {
+    const property = fc.property(projects, async (files) => {
       using directory = mkdtempDisposableSync(join(tmpdir(), 'swarmd-compose-'));
       const at = (name: string): string => join(directory.path, name);
       for (const [name, text] of Object.entries(files)) {

@@ -77,7 +77,7 @@ function processesWithin(namespaces: ReadonlySet<string>, directory: string): nu
       .filter((one) => isInside(namespaces, directory, one) || isTaskOf(directory, one))
       .map((one) => one.pid),
   );
-  for (let before = -1; before !== found.size; ) {
+  for (let before = -1; before !== found.size;) {
     before = found.size;
     for (const one of all) if (found.has(one.parent)) found.add(one.pid);
   }

@@ -23,7 +23,7 @@ function encode(name: string, type: number): Buffer {
 
 /** The offset behind a name that begins at `offset`. */
 function skipName(message: Buffer, offset: number): number {
-  for (let at = offset; ; ) {
+  for (let at = offset; ;) {
     const length = message.readUInt8(at);
     if (length >= 0xc0) return at + 2;
     if (length === 0) return at + 1;

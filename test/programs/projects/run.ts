@@ -81,7 +81,9 @@ for (const [name, { service, write, read, expected }] of Object.entries(applicat
     });
 
     await compose('up');
-    await eventually('the write', async () => void (await sh(write)));
+    await eventually('the write', async () => {
+      await sh(write);
+    });
     await expectData();
     await through('a crash', '{{.Id}}', async () => {
       for (const pid of await running('{{.State.Pid}}'))

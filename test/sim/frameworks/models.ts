@@ -158,7 +158,7 @@ export class Frameworks {
       call: (method, params, { signal }) => until(signal, manager().call(method, params, signal)) as never,
       async *subscribe(params, { signal }) {
         const events = manager().frameworks.subscribe(params, signal, LOCAL_ADMIN);
-        for (let step; (step = await until(signal, events.next())).done !== true; ) yield step.value;
+        for (let step; (step = await until(signal, events.next())).done !== true;) yield step.value;
       },
       serviceLogs: () => {
         throw new Error('the model frameworks read no logs');

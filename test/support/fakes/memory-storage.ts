@@ -17,12 +17,7 @@ import {
 
 /** The step of a write that is about to become durable. */
 export type StorageStep =
-  | 'initialise'
-  | 'append'
-  | 'snapshot-chunks'
-  | 'snapshot-flip'
-  | 'compact'
-  | 'install-flip';
+  'initialise' | 'append' | 'snapshot-chunks' | 'snapshot-flip' | 'compact' | 'install-flip';
 
 /** What survives a crash. */
 export class MemoryDisk {

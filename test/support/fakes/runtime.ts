@@ -33,16 +33,7 @@ import type {
 import { FIRST_IMAGE_LABEL } from '../../../src/model/workload/run-labels.ts';
 
 export type FakeCall =
-  | 'prepare'
-  | 'create'
-  | 'start'
-  | 'stop'
-  | 'remove'
-  | 'inspect'
-  | 'list'
-  | 'logs'
-  | 'open'
-  | 'describe';
+  'prepare' | 'create' | 'start' | 'stop' | 'remove' | 'inspect' | 'list' | 'logs' | 'open' | 'describe';
 
 interface FakeTask {
   readonly task: Task;

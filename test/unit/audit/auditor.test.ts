@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { seededRandom } from '../../support/fakes/seeded-random.ts';
@@ -214,7 +214,7 @@ it('any parameters of a denied call give an entry that the leader accepts', asyn
   const spec = fc.oneof(value, fc.record({ name: value, labels: value }));
   const params = fc.oneof(value, fc.record({ ref: value, stack: value, spec }, { requiredKeys: [] }));
   await fc.assert(
-    fc.asyncProperty(fc.string({ size: 'large' }), params, async (operation, given) => {
+    fc.property(fc.string({ size: 'large' }), params, async (operation, given) => {
       const { auditor, entries } = anAuditor();
       auditor.denied({ caller: REMOTE, operation, params: given, error });
       await setImmediate();
@@ -223,9 +223,9 @@ it('any parameters of a denied call give an entry that the leader accepts', asyn
   );
 });
 
-it('a tally counts every denial under a bounded number of keys, and keeps room beside one caller', () => {
+it('a tally counts every denial under a bounded number of keys, and keeps room beside one caller', async () => {
   const range = fc.integer({ min: 1, max: 2_000 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.constant(1), range), range, range, (names, addresses, operations) => {
       const tally = new DenialTally();
       const add = (name: string, from: string, what: string) =>

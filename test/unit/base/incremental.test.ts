@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Grouping } from '../../../src/base/incremental/grouping.ts';
 import { Union } from '../../../src/base/incremental/union.ts';
 import { changedKeys, type MapChange, NO_ENTRIES, withChanges } from '../../../src/base/map-changes.ts';
@@ -19,8 +19,8 @@ const batches = fc.array(
   { minLength: 1, maxLength: 6 },
 );
 
-test('property: every version of a map equals a plain Map, and can be compared with every other', () => {
-  fc.assert(
+test('property: every version of a map equals a plain Map, and can be compared with every other', async () => {
+  await fc.assert(
     fc.property(batches, (all) => {
       let map: ReadonlyMap<string, number> = NO_ENTRIES;
       const model = new Map<string, number>();
@@ -49,11 +49,11 @@ test('property: every version of a map equals a plain Map, and can be compared w
   );
 });
 
-test('property: groups depend only on the map, and unchanged groups stay the same arrays', () => {
+test('property: groups depend only on the map, and unchanged groups stay the same arrays', async () => {
   const records = [...'abcde'].flatMap((id) =>
     [[], ['x'], ['y'], ['x', 'z']].map((groups) => ({ id, groups })),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.shuffledSubarray(records)), (lists) => {
       const grouping = new Grouping<(typeof records)[number]>(
         (record) => record.groups.map((group) => [group, record]),
@@ -74,9 +74,9 @@ test('property: groups depend only on the map, and unchanged groups stay the sam
   );
 });
 
-test('property: a union has the value of the least owner of each key', () => {
+test('property: a union has the value of the least owner of each key', async () => {
   const part = fc.tuple(fc.constantFrom(...'abc'), fc.array(fc.tuple(fc.constantFrom(...'wxyz'), fc.nat(2))));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(part)), (rounds) => {
       const union = new Union<number>();
       const model = new Map<string, [string, number][]>();

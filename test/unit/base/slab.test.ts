@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Slab } from '../../../src/base/slab.ts';
 
-test('a key refers to its item until it is removed, and is then reused', () => {
-  fc.assert(
+test('a key refers to its item until it is removed, and is then reused', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat({ max: 20 })), (steps) => {
       const slots = new Slab<string>();
       const known = new Map<number, string>();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatTable } from '../../../src/cli/output/format.ts';
 import { fitTable } from '../../../src/cli/output/table.ts';
 import { textWidth, wrapText } from '../../../src/cli/output/text-width.ts';
@@ -45,11 +45,11 @@ it('names the columns that it hides', () => {
   ]);
 });
 
-it('fits any table, and keeps every word', () => {
+it('fits any table, and keeps every word', async () => {
   const word = fc.string({ unit: fc.constantFrom('a', 'b', '数', ','), minLength: 1, maxLength: 10 });
   const cell = fc.array(word, { maxLength: 4 }).map((words) => words.join(' '));
   const rows = fc.array(fc.tuple(cell, cell, cell, cell), { maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(rows, fc.integer({ min: 20, max: 120 }), (cells, width) => {
       const lines = fitTable(['NAME', 'LAST COPY', 'ERROR', 'PORTS'], cells, width);
       for (const line of lines) assert.ok(textWidth(line) <= width, line);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { formatTable } from '../../../src/cli/output/format.ts';
 import { formatBytes, formatDuration } from '../../../src/model/quantities.ts';
@@ -79,7 +79,7 @@ describe('templates', () => {
     });
   }
 
-  it('never fails otherwise, whatever the text', () => {
+  it('never fails otherwise, whatever the text', async () => {
     const parts = fc.array(
       fc.constantFrom(
         '{{',
@@ -100,7 +100,7 @@ describe('templates', () => {
         '`',
       ),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(parts, (pieces) => {
         try {
           renderTemplate(pieces.join(''), service);
@@ -137,11 +137,11 @@ describe('output', () => {
     assert.deepEqual(['web.10', 'web.2', 'api.1'].toSorted(naturalCompare), ['api.1', 'web.2', 'web.10']);
   });
 
-  it('orders plain names as the collator does', () => {
+  it('orders plain names as the collator does', async () => {
     const collator = new Intl.Collator('en', { numeric: true });
     const near = fc.string({ unit: fc.constantFrom(...'aAbZ0019_-:./'.split('')), maxLength: 5 });
     const any = fc.stringMatching(/^[\w:./-]{0,30}$/);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(near, any), fc.oneof(near, any), near, (start, a, b) => {
         for (const other of [start + b, start.toUpperCase() + a, `${start}0${a}`])
           assert.equal(comparePlainNames(start + a, other), collator.compare(start + a, other));

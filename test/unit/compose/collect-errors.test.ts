@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { ERRORS_MAX, REREADS_MAX } from '../../../src/stacks/compose/collect-errors.ts';
 import { load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
@@ -51,7 +51,7 @@ function told(text: string | readonly string[], options: LoadOptions = {}): stri
 }
 
 describe('errors in compose files', () => {
-  it('are each reported as if alone, without follow-up errors', () => {
+  it('are each reported as if alone, without follow-up errors', async () => {
     const alone = LINES.map(([, wrong], i) => (wrong === undefined ? [] : mistakes(new Set([i]))));
     assert.deepEqual(mistakes(new Set()), []);
     for (const [i, [, wrong]] of LINES.entries())
@@ -59,7 +59,7 @@ describe('errors in compose files', () => {
     const all = LINES.flatMap(([, wrong], i) => (wrong === undefined ? [] : i));
     // A line has at most two errors.
     const choice = fc.subarray(all, { maxLength: ERRORS_MAX / 2 - 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(choice, (wrong) => {
         assert.deepEqual(
           mistakes(new Set(wrong)),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import * as z from 'zod';
 import { toDefinition } from '../../../src/stacks/compose/definition.ts';
 import { exportStack } from '../../../src/stacks/compose/export/export-stack.ts';
@@ -81,7 +81,7 @@ test('that file sets every field of a service spec, so a new field needs an expo
   ]);
 });
 
-test('property: generated specs come back as they are', () => {
+test('property: generated specs come back as they are', async () => {
   const words = [
     '$',
     '$$',
@@ -155,7 +155,7 @@ test('property: generated specs come back as they are', () => {
     { nanoCpus: fc.integer({ min: 1e6, max: 2e9 }), memoryBytes: size.map((one) => one + 2 ** 22) },
     { noNullPrototype: true },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...full.services),
       container,

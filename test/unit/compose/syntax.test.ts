@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { nearestName } from '../../../src/base/nearest-name.ts';
 import { parsePortShort } from '../../../src/stacks/compose/service/ports.ts';
 import { parseBytes, parseDurationMs, parseNanoCpus } from '../../../src/model/quantities.ts';
@@ -50,8 +50,8 @@ describe('plain scalars', () => {
 });
 
 describe('shell words', () => {
-  it('split again into the words they were quoted from', () => {
-    fc.assert(
+  it('split again into the words they were quoted from', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.string()), (words) => {
         const line = words.map((word) => `'${word.replaceAll("'", `'"'"'`)}'`).join(' ');
         assert.deepEqual(splitShellWords(line), { ok: true, value: words });
@@ -61,8 +61,8 @@ describe('shell words', () => {
 });
 
 describe('variables', () => {
-  it('leave a text without $ alone, and $$ gives it back', () => {
-    fc.assert(
+  it('leave a text without $ alone, and $$ gives it back', async () => {
+    await fc.assert(
       fc.property(fc.string(), (text) => {
         const result = substitute(text.replaceAll('$', '$$$$'), () => undefined);
         assert.deepEqual(result, { ok: true, value: { text, unset: [] } });
@@ -84,8 +84,8 @@ describe('variables', () => {
 });
 
 describe('quantities', () => {
-  it('survive a round trip through text', () => {
-    fc.assert(
+  it('survive a round trip through text', async () => {
+    await fc.assert(
       fc.property(fc.nat(10_000), fc.nat(59), fc.nat(59), (h, m, s) => {
         assert.deepEqual(parseDurationMs(`${h}h${m}m${s}s`), {
           ok: true,
@@ -93,7 +93,7 @@ describe('quantities', () => {
         });
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(1_000_000), (k) => {
         assert.deepEqual(parseBytes(`${k}k`), { ok: true, value: k * 1024 });
         assert.deepEqual(parseNanoCpus((k / 1000).toFixed(3)), { ok: true, value: k * 1_000_000 });
@@ -125,7 +125,7 @@ describe('ports', () => {
 });
 
 describe('the YAML tree', () => {
-  it('never throws anything but a COMPOSE error', () => {
+  it('never throws anything but a COMPOSE error', async () => {
     const text = fc
       .array(
         fc.constantFrom(
@@ -154,7 +154,7 @@ describe('the YAML tree', () => {
         ),
       )
       .map((parts) => parts.join(''));
-    fc.assert(
+    await fc.assert(
       fc.property(text, (source) => {
         try {
           parseYaml('f.yml', source);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { NameTarget } from '../../../src/dns/record-names.ts';
 import { type Names, type NameScope, NameTable } from '../../../src/dns/table.ts';
 import type { EndpointRecord, ServiceRecord } from '../../../src/model/session/messages.ts';
@@ -98,8 +98,8 @@ function answers(names: Names): unknown {
   };
 }
 
-test('property: incremental updates give the same names as building from the final state', () => {
-  fc.assert(
+test('property: incremental updates give the same names as building from the final state', async () => {
+  await fc.assert(
     fc.property(steps, (all) => {
       const table = new NameTable();
       let state = routing({ networks: NETWORKS });

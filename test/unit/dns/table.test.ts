@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { type QueryClient, recordTypes, resolveName, type Resolution } from '../../../src/dns/resolve.ts';
 import { canonicalAddress } from '../../../src/dns/record-names.ts';
@@ -254,8 +254,8 @@ test('answers come in every order', () => {
   assert.deepEqual([...first].toSorted(), ['10.16.1.5', '10.16.1.6']);
 });
 
-test('property: a name has exactly the addresses of its endpoints', () => {
-  fc.assert(
+test('property: a name has exactly the addresses of its endpoints', async () => {
+  await fc.assert(
     fc.property(fc.uniqueArray(fc.integer({ min: 3, max: 250 }), { maxLength: 20 }), (hosts) => {
       const state = routing({
         networks: [front],
@@ -270,8 +270,8 @@ test('property: a name has exactly the addresses of its endpoints', () => {
   );
 });
 
-test('property: any name gets an answer', () => {
-  fc.assert(
+test('property: any name gets an answer', async () => {
+  await fc.assert(
     fc.property(fc.string({ maxLength: 80 }), fc.nat({ max: 70_000 }), (name, type) => {
       const { kind } = ask(voting, container(front.id), name, type);
       assert.ok(kind === 'answer' || kind === 'unknown-name' || kind === 'forward');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { AddressChecks, CHECK_TTL_MS, CHECKS_MAX } from '../../../src/dns/address-checks.ts';
 import { UpstreamCache, CACHED_ANSWERS_MAX, copyForCache, ttlOf } from '../../../src/dns/upstream-cache.ts';
@@ -46,8 +46,8 @@ test('a response expires with its shortest TTL, a negative one according to its 
   for (const [answer, ttlS] of cases) assert.equal(ttlOf(answer)?.ttlS ?? null, ttlS);
 });
 
-test('property: parsing terminates on any input', () => {
-  fc.assert(
+test('property: parsing terminates on any input', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       ttlOf(Buffer.from(bytes));
       ttlOf(Buffer.concat([message(0, []).subarray(0, 12), Buffer.from(bytes)]));

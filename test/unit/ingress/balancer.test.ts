@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { PortBackends } from '../../../src/ingress/backends.ts';
 import {
@@ -92,8 +92,8 @@ test('one connection tries a backend that failed before; the others wait for wha
   assert.deepEqual([next(), next(), next()], ['t0', 't1', 't0']);
 });
 
-test('property: a connection tries every backend once, whatever has failed', () => {
-  fc.assert(
+test('property: a connection tries every backend once, whatever has failed', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 0, max: 12 }),
       fc.array(fc.nat({ max: 11 })),
@@ -119,8 +119,8 @@ test('property: a connection tries every backend once, whatever has failed', () 
   );
 });
 
-test('property: without failures no backend is ahead of another by more than one', () => {
-  fc.assert(
+test('property: without failures no backend is ahead of another by more than one', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 9 }),
       fc.integer({ min: 0, max: 100 }),

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { deepEqual } from '../../../src/base/deep-equal.ts';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../src/base/feature-level.ts';
 import { withValue } from '../../../src/manager/controllers/kubernetes/schema/json.ts';
@@ -185,33 +185,29 @@ test('in any order of changes, the object shows the service, and a write changes
     maxLength: 14,
     size: 'max',
   });
-  const property = fc.asyncProperty(
-    fc.constantFrom('Deployment', 'StatefulSet'),
-    steps,
-    async (kind, all) => {
-      const shop = await Shop.of(kind);
-      let hasCaughtUp = true;
-      for (const [name, n, waits] of all) {
-        const before = shop.web.spec;
-        const [write, asked = ''] = WRITES[name] ?? [];
-        await (write ?? CHANGES[name] ?? RETURNS[name])?.(shop, n);
-        const after = shop.web.spec;
-        for (const [path, of] of write ? SETTINGS : []) {
-          if (path !== asked) assert.deepEqual(at(after, path), at(before, path), `${name} keeps ${path}`);
-          else if (hasCaughtUp) assert.deepEqual(at(after, path), of(n));
-        }
-        if (write && !asked.startsWith('task.'))
-          assert.ok(isSameProgram(before.task, after.task), `${name} restarts`);
-        hasCaughtUp = waits;
-        // A stack that returns to the time without its ConfigMap keeps it, and the keeper hands it to the service.
-        const isWaiting = shop.stored(web(kind))?.pending !== undefined;
-        if (waits) await assertShown(shop);
-        const { configs } = (isWaiting ? shop.web.spec : after).task.container;
-        assert.deepEqual(shop.web.spec, withValue(after, ['task', 'container', 'configs'], configs));
+  const property = fc.property(fc.constantFrom('Deployment', 'StatefulSet'), steps, async (kind, all) => {
+    const shop = await Shop.of(kind);
+    let hasCaughtUp = true;
+    for (const [name, n, waits] of all) {
+      const before = shop.web.spec;
+      const [write, asked = ''] = WRITES[name] ?? [];
+      await (write ?? CHANGES[name] ?? RETURNS[name])?.(shop, n);
+      const after = shop.web.spec;
+      for (const [path, of] of write ? SETTINGS : []) {
+        if (path !== asked) assert.deepEqual(at(after, path), at(before, path), `${name} keeps ${path}`);
+        else if (hasCaughtUp) assert.deepEqual(at(after, path), of(n));
       }
-      await assertShown(shop);
-    },
-  );
+      if (write && !asked.startsWith('task.'))
+        assert.ok(isSameProgram(before.task, after.task), `${name} restarts`);
+      hasCaughtUp = waits;
+      // A stack that returns to the time without its ConfigMap keeps it, and the keeper hands it to the service.
+      const isWaiting = shop.stored(web(kind))?.pending !== undefined;
+      if (waits) await assertShown(shop);
+      const { configs } = (isWaiting ? shop.web.spec : after).task.container;
+      assert.deepEqual(shop.web.spec, withValue(after, ['task', 'container', 'configs'], configs));
+    }
+    await assertShown(shop);
+  });
   await fc.assert(property, {
     numRuns: 25,
     examples: [

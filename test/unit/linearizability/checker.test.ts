@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   checkLinearizable,
   checkPartitioned,
@@ -77,7 +77,7 @@ describe('linearizability checker', () => {
     assert.equal(checkPartitioned(keyed, [...history, ...bad], ({ key }) => key).part, 'b');
   });
 
-  it('agrees with trying every order', () => {
+  it('agrees with trying every order', async () => {
     const value = fc.constantFrom('1', '2');
     const input: fc.Arbitrary<RegisterInput> = fc.oneof(
       fc.constant({ kind: 'read' as const }),
@@ -101,7 +101,7 @@ describe('linearizability checker', () => {
         return { input: one, output, calledAt: at, returnedAt: at + length };
       });
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 5 }), (history) => {
         const expected = bruteForce(history);
         if (!expected) refused += 1;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { constraintKeys, parseConstraint, spreadValue } from '../../../src/model/placement/constraint.ts';
 import type { ClusterNode } from '../../../src/model/objects.ts';
 import { makeNode, type NodeOptions } from '../../support/fixtures/planner.ts';
@@ -90,14 +90,14 @@ test('node.ip takes addresses and blocks of both versions', () => {
   assert.ok(!holds('node.ip==10.0.0.0/8', node({ address: '' })));
 });
 
-test('parsing never throws, and == and != are opposites', () => {
+test('parsing never throws, and == and != are opposites', async () => {
   const machine = node({ spec: { labels: { a: 'b' } } });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), (text) => {
       parseConstraint(text);
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom('node.id', 'node.hostname', 'node.labels.a', 'engine.labels.a'),
       fc.string(),

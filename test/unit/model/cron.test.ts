@@ -1,7 +1,7 @@
 /** Cron expressions: due times in any time zone, and the errors for invalid ones. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Cron, lastTime, nextTime, parseCron } from '../../../src/model/cron.ts';
 
 const MINUTE_MS = 60_000;
@@ -103,8 +103,8 @@ function dateAt(timeZone: string, atMs: number): string {
   return calendars.get(timeZone)?.format(atMs) ?? '';
 }
 
-test('a time of the day comes once on every date of every zone', () => {
-  fc.assert(
+test('a time of the day comes once on every date of every zone', async () => {
+  await fc.assert(
     fc.property(
       fc.constantFrom(...zones),
       fc.integer({ min: 0, max: 23 }),
@@ -142,8 +142,8 @@ const anyCron = fc
   .tuple(field(0, 59), field(0, 23), field(1, 28), field(1, 12), field(0, 6))
   .map((fields) => fields.join(' '));
 
-test('the next time is the same from every moment before it, and the last time leads back to it', () => {
-  fc.assert(
+test('the next time is the same from every moment before it, and the last time leads back to it', async () => {
+  await fc.assert(
     fc.property(anyCron, fc.constantFrom(...zones), anyTime, fc.nat(), (text, timeZone, from, part) => {
       const at = nextTime(cron(text), timeZone, from);
       assert.ok(at > from);
@@ -164,14 +164,14 @@ test('a date that must fall on a day of the week may be decades away', () => {
   assert.equal(nextTime(leapSunday, 'UTC', Date.UTC(2088, 2, 1)), Date.UTC(2128, 1, 29));
 });
 
-test('in UTC every minute that matches is a time, and no other', () => {
+test('in UTC every minute that matches is a time, and no other', async () => {
   const numbers = (text: string, first: number, last: number): Set<number> => {
     const all = Array.from({ length: last - first + 1 }, (_, index) => first + index);
     if (text.startsWith('*/'))
       return new Set(all.filter((one) => (one - first) % Number(text.slice(2)) === 0));
     return new Set(text === '*' ? all : text.split(',').map(Number));
   };
-  fc.assert(
+  await fc.assert(
     fc.property(anyCron, anyTime, (text, from) => {
       const [minutes = '', hours = '', days = '', months = '', weekdays = ''] = text.split(' ');
       const isRestricted = (part: string): boolean => !part.startsWith('*');

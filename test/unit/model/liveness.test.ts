@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { aliveUntil, withoutKeepalive } from '../../../src/model/session/liveness.ts';
 
 it('a lost keepalive connection counts until its last response, and not beyond the next heartbeat', () => {
@@ -10,9 +10,9 @@ it('a lost keepalive connection counts until its last response, and not beyond t
   assert.deepEqual(withoutKeepalive(contact, 60_000), { lastSeenMs: 8_000, keepaliveGraceMs: 0 });
 });
 
-it('losing a keepalive connection never extends liveness, nor moves it before the last contact', () => {
+it('losing a keepalive connection never extends liveness, nor moves it before the last contact', async () => {
   const time = fc.nat(100_000);
-  fc.assert(
+  await fc.assert(
     fc.property(time, time, time, (lastSeenMs, keepaliveGraceMs, seenMs) => {
       const before = { lastSeenMs, keepaliveGraceMs };
       const after = withoutKeepalive(before, seenMs);

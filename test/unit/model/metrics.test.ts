@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DurationHistogram } from '../../../src/base/duration-stats.ts';
 import { metricsText } from '../../../src/model/metrics-text.ts';
 import { metricDefinitions } from '../../../src/model/metrics.ts';
@@ -52,9 +52,9 @@ swarm_manager_nodes{state="down"} 0
     );
   });
 
-  it('gives any label back as it was', () => {
+  it('gives any label back as it was', async () => {
     const special = fc.string({ unit: fc.constantFrom('\\', '"', '\n', 'n', ' ', '}', ',', '=', 'ü') });
-    fc.assert(
+    await fc.assert(
       fc.property(special, fc.string(), (service, slot) => {
         const text = metricsText({ swarmd_task_memory_bytes: [[5, service, slot, 'id']] });
         const [key = ''] = readMetrics(text).keys();

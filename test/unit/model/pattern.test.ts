@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { createContext, runInContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compilePattern } from '../../../src/model/placement/pattern.ts';
 
 function matches(pattern: string, text: string): boolean {
@@ -23,7 +23,7 @@ function nativeMatch(source: string, subject: string): unknown {
   }
 }
 
-test('patterns match as JavaScript does, without regard to case', () => {
+test('patterns match as JavaScript does, without regard to case', async () => {
   const atom = fc.constantFrom(
     'a',
     'b',
@@ -52,7 +52,7 @@ test('patterns match as JavaScript does, without regard to case', () => {
     ),
   })).choice;
   const text = fc.string({ unit: fc.constantFrom('a', 'b', 'C', '1', '.', '-'), maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(pattern, text, (source, subject) => {
       const compiled = compilePattern(source);
       // A few of those made up are over the limits of what a pattern may be.
@@ -93,7 +93,7 @@ test('patterns that plain RE2 rejects or reads differently match as in version 0
   }
 });
 
-test('an invalid pattern is rejected with a reason', () => {
+test('an invalid pattern is rejected with a reason', async () => {
   const refusals = {
     '(a': 'missing closing )',
     'a)': 'unexpected )',
@@ -112,7 +112,7 @@ test('an invalid pattern is rejected with a reason', () => {
     assert.deepEqual(compilePattern(pattern), { ok: false, reason });
   }
   assert.ok(compilePattern('(((){999}){999}){999}').ok, 'nothing repeated is nothing');
-  fc.assert(fc.property(fc.string({ maxLength: 300 }), (text) => void compilePattern(text)));
+  await fc.assert(fc.property(fc.string({ maxLength: 300 }), (text) => void compilePattern(text)));
 });
 
 test('a pattern that begins with (?-i) is case-sensitive', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { defaultServiceSpec, defaultTaskSpec } from '../../../src/model/defaults.ts';
 import { parseServiceSpec, validateServiceSpec } from '../../../src/model/validation/service.ts';
 
@@ -325,7 +325,7 @@ test('many problems are listed together, and bounded', () => {
   assert.match(reason, /env\[0\].*env\[4\].*and 4 more/);
 });
 
-test('any JSON is read without a throw, and what is accepted passes again', () => {
+test('any JSON is read without a throw, and what is accepted passes again', async () => {
   const field = fc.constantFrom(
     'name',
     'task',
@@ -346,7 +346,7 @@ test('any JSON is read without a throw, and what is accepted passes again', () =
       fc.dictionary(field, tie('value'), { maxKeys: 4 }),
     ),
   }));
-  fc.assert(
+  await fc.assert(
     fc.property(value, value, (container, endpoint) => {
       parseServiceSpec(container);
       const parsed = parseServiceSpec({

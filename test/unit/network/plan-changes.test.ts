@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { IngressTable } from '../../../src/ingress/table.ts';
 import type { ServiceId } from '../../../src/model/ids.ts';
 import type { EndpointRecord } from '../../../src/model/session/messages.ts';
@@ -126,8 +126,8 @@ const histories = fc
     });
   });
 
-test('property: a plan that follows changes equals the plan from scratch', () => {
-  fc.assert(
+test('property: a plan that follows changes equals the plan from scratch', async () => {
+  await fc.assert(
     fc.property(histories, (history) => {
       const planner = new RulePlanner();
       const plans = history.map(({ state, settings }) =>
@@ -147,8 +147,8 @@ test('property: a plan that follows changes equals the plan from scratch', () =>
   );
 });
 
-test("property: the proxy's table that follows changes equals the table from scratch", () => {
-  fc.assert(
+test("property: the proxy's table that follows changes equals the table from scratch", async () => {
+  await fc.assert(
     fc.property(histories, (history) => {
       const table = new IngressTable(overlay);
       assert.deepEqual(
@@ -171,8 +171,8 @@ function allEntries({ networks, endpoints }: RoutingState): Map<string, FdbEntry
   return new Map(entries.map((entry) => [slotOf(entry), entry]));
 }
 
-test('property: the changes of forwarding entries lead to the entries from scratch, and none is needless', () => {
-  fc.assert(
+test('property: the changes of forwarding entries lead to the entries from scratch, and none is needless', async () => {
+  await fc.assert(
     fc.property(histories, (history) => {
       for (const [index, { state }] of history.entries()) {
         const before = history[index - 1]?.state ?? state;

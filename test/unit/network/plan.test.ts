@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { toolCommands } from '../../../src/network/kernel/iproute/executor.ts';
 import type { EngineNetwork } from '../../../src/model/network/engine-networks.ts';
 import {
@@ -297,13 +297,13 @@ test('names on the engine: ingress first, odd characters replaced', () => {
   assert.equal(engineNetworkName(network('a b/ü', 4097)), 'sw-a-b---net-a b/');
 });
 
-test('property: forwarding entries converge from any starting entries', () => {
+test('property: forwarding entries converge from any starting entries', async () => {
   const entry: fc.Arbitrary<ForwardingEntry> = fc.record({
     mac: fc.constantFrom('00:00:00:00:00:00', '02:42:0a:10:01:14', '02:5d:0a:10:01:03', 'aa:bb:cc:dd:ee:ff'),
     peer: fc.constantFrom('192.0.2.2', '192.0.2.3', '192.0.2.4'),
   });
   const key = ({ mac, peer }: ForwardingEntry): string => `${mac} ${peer}`;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uniqueArray(entry, { selector: key }), (entries) => {
       const desired = desiredNetworks([app], [remote], settings);
       const observed = observedFor(desired);

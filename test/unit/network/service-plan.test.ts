@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { diffTable, loadTable } from '../../../src/network/kernel/nft/script.ts';
 import type { NftTable } from '../../../src/network/plan/nft.ts';
@@ -246,7 +246,7 @@ function interpret(script: string, held: Map<string, Set<string>>): Map<string, 
   return held;
 }
 
-test('property: a difference leads to what loading the whole table leads to', () => {
+test('property: a difference leads to what loading the whole table leads to', async () => {
   const task = fc.record({
     slot: fc.integer({ min: 1, max: 6 }),
     name: fc.constantFrom('web', 'db', 'q'),
@@ -281,7 +281,7 @@ test('property: a difference leads to what loading the whole table leads to', ()
         ),
       }),
     );
-  fc.assert(
+  await fc.assert(
     fc.property(state, state, (one, two) => {
       const [before, after] = [tableOf(planRules(one, settings)), tableOf(planRules(two, settings))];
       const held = interpret(loadTable(before), new Map());

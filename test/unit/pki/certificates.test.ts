@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { before, describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import {
   backdateMs,
@@ -183,9 +183,9 @@ describe('certificates', () => {
     assert.throws(() => readKeyPair('nonsense'), { code: 'INVALID_ARGUMENT' });
   });
 
-  it('renews between 50 and 80 % of the lifetime', () => {
+  it('renews between 50 and 80 % of the lifetime', async () => {
     const life = { notBeforeMs: 1000, notAfterMs: 11_000 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer(), (seed) => {
         const atMs = renewalTimeMs(life, seededRandom(seed));
         assert.ok(atMs >= 6000 && atMs <= 9000);

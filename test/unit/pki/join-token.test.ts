@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash, X509Certificate } from 'node:crypto';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { createCertificateAuthority } from '../../../src/pki/certificate-authority.ts';
 import {
@@ -40,8 +40,8 @@ describe('join tokens', () => {
     assert.equal(rootDigest(der), text, 'PEM and DER give the same digest');
   });
 
-  it('parse back to their parts, ignoring surrounding whitespace', () => {
-    fc.assert(
+  it('parse back to their parts, ignoring surrounding whitespace', async () => {
+    await fc.assert(
       fc.property(digits(50), digits(25), (someDigest, someSecret) => {
         const token = { digest: someDigest, secret: someSecret };
         assert.deepEqual(parseJoinToken(` ${formatJoinToken(token)}\n`), { ok: true, value: token });
@@ -49,8 +49,8 @@ describe('join tokens', () => {
     );
   });
 
-  it('never make the parser throw, whatever the text', () => {
-    fc.assert(
+  it('never make the parser throw, whatever the text', async () => {
+    await fc.assert(
       fc.property(fc.string(), (text) => {
         const parsed = parseJoinToken(text);
         if (!parsed.ok) assert.match(describeJoinTokenRefusal(parsed.reason), /swarmd join-token/);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createPublicKey, KeyObject, X509Certificate } from 'node:crypto';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { issueApiCertificate } from '../../../src/pki/api-certificate.ts';
 import {
   createCertificateAuthority,
@@ -127,9 +127,9 @@ it('takes no other key from a request with any byte changed or missing', async (
   }
 });
 
-it('reads the values that it writes, at every size of the length', () => {
+it('reads the values that it writes, at every size of the length', async () => {
   const length = fc.oneof(fc.nat(300), fc.integer({ min: 65_530, max: 65_540 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(length, { maxLength: 3 }), (lengths) => {
       const contents = lengths.map((one) => Buffer.alloc(one, 7));
       const values = decode(Buffer.concat(contents.map((content) => encode(4, content))));

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { chownSync, existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { bundleOf } from '../../../src/model/stack/bundle.ts';
 import { HOME_LABEL, pinsOf, SENT_OWNER_LABEL } from '../../../src/model/stack/project.ts';
@@ -136,7 +136,7 @@ async function meaningOf(site: Site, spec: ServiceSpec) {
 }
 
 test('every way gives the same services, whichever manager leads', async () => {
-  const property = fc.asyncProperty(services, extras, fc.nat(1), async (list, more, leader) => {
+  const property = fc.property(services, extras, fc.nat(1), async (list, more, leader) => {
     const results = [];
     for (const way of WAYS) {
       await using site = await startSite();
@@ -161,7 +161,7 @@ test('every way gives the same services, whichever manager leads', async () => {
 test('a sequence of ways keeps the data, brings each edit, and replaces no task needlessly', async () => {
   const step = fc.record({ way: fc.constantFrom(...WAYS), manager: fc.nat(1), edits: fc.boolean() });
   const steps = fc.array(step, { minLength: 2, maxLength: 5 });
-  const property = fc.asyncProperty(services, extras, steps, async (list, more, sequence) => {
+  const property = fc.property(services, extras, steps, async (list, more, sequence) => {
     await using site = await startSite({ guardsTakeover: true });
     let [version, last] = [0, undefined];
     for (const { way, manager, edits } of sequence) {

@@ -1,7 +1,7 @@
 /** The wire codec: every frame round-trips, and malformed input is rejected without an exception. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   decodeFrame,
   encodeAck,
@@ -86,8 +86,8 @@ const change = record({
 });
 
 describe('messages', () => {
-  test('arrive as they were sent', () => {
-    fc.assert(
+  test('arrive as they were sent', async () => {
+    await fc.assert(
       fc.property(fc.oneof(plain, append, snapshotMessage), (sent) => {
         assert.deepEqual(decodeFrame(encodeMessage(sent)), { kind: 'message', message: sent });
       }),
@@ -128,8 +128,8 @@ describe('messages', () => {
     for (const sent of bad) assert.equal(decodeFrame(encodeMessage(sent)), null, JSON.stringify(sent));
   });
 
-  test('chunks, acknowledgements and address lists round-trip; a corrupted chunk is rejected', () => {
-    fc.assert(
+  test('chunks, acknowledgements and address lists round-trip; a corrupted chunk is rejected', async () => {
+    await fc.assert(
       fc.property(snapshotMessage, payload, fc.nat(1000), (sent, bytes, chunk) => {
         const part = { message: sent, chunk, chunks: chunk + 1, bytes: bytes.length, payload: bytes };
         const frame = encodeChunk(part);
@@ -145,12 +145,12 @@ describe('messages', () => {
     assert.deepEqual(decodeFrame(encodePeerAddressList(list)), { kind: 'contacts', list });
   });
 
-  test('of any bytes are decoded or refused, but never throw', () => {
-    fc.assert(
+  test('of any bytes are decoded or refused, but never throw', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => void decodeFrame(bytes)),
       { numRuns: 2000 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(append, snapshotMessage),
         fc.nat(),
@@ -182,21 +182,21 @@ describe('messages', () => {
 });
 
 describe('configuration changes', () => {
-  test('decode to what was encoded', () => {
-    fc.assert(
+  test('decode to what was encoded', async () => {
+    await fc.assert(
       fc.property(change, (given) => assert.deepEqual(configChangeOf(encodeConfigChange(given)), given)),
     );
   });
 
-  test('of any bytes are decoded or refused', () => {
-    fc.assert(fc.property(fc.uint8Array(), (bytes) => void decodeConfigChange(bytes)));
-    fc.assert(fc.property(fc.uint8Array(), (bytes) => void parsePeerAddresses(bytes)));
+  test('of any bytes are decoded or refused', async () => {
+    await fc.assert(fc.property(fc.uint8Array(), (bytes) => void decodeConfigChange(bytes)));
+    await fc.assert(fc.property(fc.uint8Array(), (bytes) => void parsePeerAddresses(bytes)));
   });
 });
 
 describe('records', () => {
-  test('decode to what was encoded, and notice any changed bit', () => {
-    fc.assert(
+  test('decode to what was encoded, and notice any changed bit', async () => {
+    await fc.assert(
       fc.property(index, id, payload, snapshot, fc.nat(), fc.nat(15), (at, term, data, taken, where, odd) => {
         const [bit, isSealed] = [odd % 8, odd > 7];
         const entry: Entry = { index: at, term, kind: 'normal', data };

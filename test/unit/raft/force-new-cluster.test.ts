@@ -1,7 +1,7 @@
 /** Forcing a new cluster after the majority is permanently lost. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { configChangeOf, encodeConfigChange } from '../../../src/raft/core/config-codec.ts';
 import type { ConfigChange } from '../../../src/raft/core/membership.ts';
 import { EMPTY_BYTES, EMPTY_CONFIG, type Entry } from '../../../src/raft/core/types.ts';
@@ -288,7 +288,7 @@ describe('the batch that forces a new cluster', () => {
     assert.deepEqual(expelled, [2, 3]);
   });
 
-  test('reduces any configuration to the single member, in one write', () => {
+  test('reduces any configuration to the single member, in one write', async () => {
     const member = fc.integer({ min: 1, max: 6 });
     const step = fc.record({
       kind: fc.constantFrom('add-voter', 'add-voter', 'add-learner', 'remove' as const),
@@ -301,7 +301,7 @@ describe('the batch that forces a new cluster', () => {
         steps: fc.array(step, { maxLength: 4 }),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(entry, { maxLength: 15 }),
         fc.nat(20),

@@ -7,7 +7,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { EMPTY_CONFIG, type Entry } from '../../../src/raft/core/types.ts';
 import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
@@ -112,7 +112,7 @@ describe('a damaged file', () => {
   const named = (file: number): string => files[file % files.length] ?? '';
 
   test('with a bit flipped is noticed, or did not matter', async () => {
-    const property = fc.asyncProperty(fc.nat(), position, fc.nat(7), async (chosen, at, bit) => {
+    const property = fc.property(fc.nat(), position, fc.nat(7), async (chosen, at, bit) => {
       const file = named(chosen);
       await outcome((directory) => {
         const bytes = readFileSync(join(directory, file));
@@ -125,7 +125,7 @@ describe('a damaged file', () => {
   });
 
   test('with a truncated end is refused', async () => {
-    const property = fc.asyncProperty(fc.nat(), position, async (chosen, at) => {
+    const property = fc.property(fc.nat(), position, async (chosen, at) => {
       const file = named(chosen);
       const cut = (directory: string): void => {
         const { length } = readFileSync(join(directory, file));
@@ -137,7 +137,7 @@ describe('a damaged file', () => {
   });
 
   test('with a page of zeros is noticed, or did not matter', async () => {
-    const property = fc.asyncProperty(fc.nat(), fc.nat(30), async (chosen, page) => {
+    const property = fc.property(fc.nat(), fc.nat(30), async (chosen, page) => {
       const file = named(chosen);
       await outcome((directory) => {
         const bytes = readFileSync(join(directory, file));
@@ -174,7 +174,7 @@ describe('a damaged file', () => {
     // The Bloom filter and the two indexes are the last blocks.
     for (let offset = end - 1_000; offset < end; offset++) flip(offset, offset % 8);
     const property = fc.property(position, fc.nat(7), (at, bit) => flip(Math.floor(at * end), bit));
-    fc.assert(property, { numRuns: CASES });
+    await fc.assert(property, { numRuns: CASES });
   });
 
   test('that is the root is missed before anything else is touched', async () => {

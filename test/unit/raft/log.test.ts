@@ -1,7 +1,7 @@
 /** The log's parts: what is durable, what is not yet, and what may be applied. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RaftLog } from '../../../src/raft/core/log.ts';
 import { Replica } from '../../../src/raft/core/replica.ts';
 import { StableLog } from '../../../src/raft/core/stable-log.ts';
@@ -93,9 +93,9 @@ describe('the whole log', () => {
     assert.equal(log.firstIndex(), 10);
   });
 
-  test('finds where logs may first agree, and never skips a place where they do', () => {
+  test('finds where logs may first agree, and never skips a place where they do', async () => {
     const terms = fc.array(fc.nat(3), { minLength: 1, maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(terms, terms, (ours, theirs) => {
         const logOf = (steps: readonly number[]): Entry[] => {
           let term = 1;
@@ -151,8 +151,8 @@ describe('limits', () => {
     assert.deepEqual([inFlight(), replica.nextIndex], [0, 4]);
   });
 
-  test('a prefix within a limit has at least one entry and is as long as it can be', () => {
-    fc.assert(
+  test('a prefix within a limit has at least one entry and is as long as it can be', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(50), { minLength: 1 }), fc.nat(500), (sizes, max) => {
         const all = sizes.map((size, i) => entry(1, i + 1, 'x'.repeat(size)));
         const cost = (list: readonly Entry[]): number =>

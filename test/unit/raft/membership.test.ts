@@ -1,7 +1,7 @@
 /** Configuration changes, one rule per test. Sections are those of Ongaro's dissertation. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { configChangeOf } from '../../../src/raft/core/config-codec.ts';
 import { applyChange, type ConfigChangeStep, loadConfig } from '../../../src/raft/core/membership.ts';
 import { quorumValue, tally } from '../../../src/raft/core/quorum.ts';
@@ -202,12 +202,12 @@ describe('properties', () => {
     id: fc.integer({ min: 1, max: 6 }),
   });
 
-  test('any row of changes keeps quorums overlapping and can be stored and read back', () => {
+  test('any row of changes keeps quorums overlapping and can be stored and read back', async () => {
     const change = fc.record({
       transition: fc.constantFrom('auto' as const, 'joint-explicit' as const),
       steps: fc.array(step, { maxLength: 4 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 20 }), (changes) => {
         let config = voters(1);
         for (const each of changes) {
@@ -229,9 +229,9 @@ describe('properties', () => {
     );
   });
 
-  test('an index is committed exactly when a vote for it would be won', () => {
+  test('an index is committed exactly when a vote for it would be won', async () => {
     const acks = fc.array(fc.integer({ min: 0, max: 9 }), { minLength: 1, maxLength: 7 });
-    fc.assert(
+    await fc.assert(
       fc.property(acks, fc.array(fc.integer({ min: 0, max: 6 }), { maxLength: 4 }), (acked, second) => {
         const ids = acked.map((_, id) => id);
         const other = [...new Set(second.filter((id) => id < ids.length))];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { AssertionError } from '../../../src/base/assert.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import {
@@ -48,8 +48,8 @@ const message: fc.Arbitrary<Message> = fc.oneof(
 ) as fc.Arbitrary<Message>;
 
 describe('messages between threads', () => {
-  test('arrive as they were sent, whatever the byte arrays are views of', () => {
-    fc.assert(
+  test('arrive as they were sent, whatever the byte arrays are views of', async () => {
+    await fc.assert(
       fc.property(fc.array(message, { maxLength: 12 }), (drawn) => {
         const messages = drawn.map((each) => ({ ...each }));
         const crossed = structuredClone(packMessages(messages));

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { shellQuote } from '../../../src/base/shell-word.ts';
 import { withSettings } from '../../../src/host/remote/config-text.ts';
 import { parseSshAddress } from '../../../src/host/remote/ssh-address.ts';
@@ -61,8 +61,8 @@ test('a person gets time to answer prompts, and SWARMD_SSH_TIMEOUT sets the rest
   assert.throws(() => sshSettingsOf({ SWARMD_SSH_TIMEOUT: 'soon' }, true), /invalid SWARMD_SSH_TIMEOUT/);
 });
 
-test('a shell reads any quoted text back unchanged', () => {
-  const words = [...fc.sample(fc.string(), 200), "it's", '$HOME\n`id`\\'];
+test('a shell reads any quoted text back unchanged', async () => {
+  const words = [...(await fc.sample(fc.string(), 200)), "it's", '$HOME\n`id`\\'];
   const output = execFileSync('sh', ['-c', `printf '%s\\0' ${words.map(shellQuote).join(' ')}`], {
     encoding: 'utf8',
   });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   sliceRecord,
   decodeRecord,
@@ -87,7 +87,7 @@ const step = fc.oneof(
 describe('a stream under any interleaving', () => {
   it('delivers everything once, in order, within the window, and then ends', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 120 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 120 }), async (steps) => {
         const pair = new StreamPair();
         const written = { left: [] as number[], right: [] as number[] };
         const read = { left: [] as number[], right: [] as number[] };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { formatAddress, parseAddress } from '../../../src/rpc/address.ts';
 import {
@@ -44,7 +44,7 @@ function comparable(value: unknown): unknown {
 
 function cutAll(frame: Buffer): RpcRecord[] {
   const records: RpcRecord[] = [];
-  for (let at = 0; at < frame.byteLength; ) {
+  for (let at = 0; at < frame.byteLength;) {
     const raw = sliceRecord(frame, at, 1_000_000);
     assert.ok(raw.ok);
     const record = decodeRecord(raw.value);
@@ -56,8 +56,8 @@ function cutAll(frame: Buffer): RpcRecord[] {
 }
 
 describe('the wire format', () => {
-  it('round-trips every record of a frame in order', () => {
-    fc.assert(
+  it('round-trips every record of a frame in order', async () => {
+    await fc.assert(
       fc.property(fc.array(anyRecord, { maxLength: 8 }), (records) => {
         const frame = joinRecords(records.map(encodeRecord));
         assert.deepEqual(comparable(cutAll(frame)), comparable(records));
@@ -65,8 +65,8 @@ describe('the wire format', () => {
     );
   });
 
-  it('never throws on any bytes, and never accepts a truncated frame as complete', () => {
-    fc.assert(
+  it('never throws on any bytes, and never accepts a truncated frame as complete', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(12), (body, kind) => {
         const head = Buffer.from([0, 0, 0, body.byteLength, kind]);
         const raw = sliceRecord(Buffer.concat([head, body]), 0, 1000);
@@ -75,7 +75,7 @@ describe('the wire format', () => {
       }),
       { numRuns: 2000 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(anyRecord, fc.nat(), (record, cut) => {
         const frame = joinRecords([encodeRecord(record)]);
         assert.ok(!sliceRecord(frame.subarray(0, cut % frame.byteLength), 0, 1_000_000).ok);

@@ -1,7 +1,7 @@
 /** Selector services from the leader's state to a node's published ports. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { IngressTable } from '../../../src/ingress/table.ts';
 import { readinessOf } from '../../../src/manager/planning/dependencies/readiness.ts';
 import { assignedTask, endpointOf } from '../../../src/manager/cluster/dispatcher/core/assignments.ts';
@@ -240,7 +240,7 @@ test('a dependant of a selector service waits for one selected task, and is woke
   );
 });
 
-test('after any batches of changes a node has the complete set', () => {
+test('after any batches of changes a node has the complete set', async () => {
   const apps = fc.constantFrom('web', 'db');
   const service = fc.oneof(
     fc
@@ -259,7 +259,7 @@ test('after any batches of changes a node has the complete set', () => {
   );
   const batch = fc.uniqueArray(step, { selector: ({ id }) => id, minLength: 1, maxLength: 3 });
   const order = ['pending', 'starting', 'running', 'failed'];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(batch, { maxLength: 25, size: 'max' }), (batches) => {
       const store = storeOf([workload('w')], []);
       const node = store.get('node', 'n1') as ClusterNode;

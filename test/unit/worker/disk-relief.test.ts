@@ -42,7 +42,7 @@ test('space is freed only under pressure and with known tasks, and a lasting fai
     {
       runtimes: [{ kind: 'docker', freeSpace }],
       clock,
-      log: { ...silentLogger, warn: () => void node.warnings++ },
+      log: { ...silentLogger, warn: () => node.warnings++ },
       pressure: {
         get isEngineDiskLow() {
           return node.isLow;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { taskConditions, waitingFor } from '../../../src/model/status/conditions.ts';
 import { LISTEN_ROUNDS_MAX } from '../../../src/worker/core/task-step.ts';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { Task, TaskStatus } from '../../../src/model/objects.ts';
 import { compareTaskStates, type DesiredState, isTerminalState } from '../../../src/model/task-state.ts';
@@ -573,8 +573,8 @@ const command = fc.oneof(
   fc.constant({ kind: 'wake' as const }),
 );
 
-test('for any events: states only advance, nothing starts twice, and tasks converge to their assignments', () => {
-  fc.assert(
+test('for any events: states only advance, nothing starts twice, and tasks converge to their assignments', async () => {
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 60 }), (commands) => {
       const bench = new Bench();
       // An id is used once: a task taken out of the assignments never comes back.

@@ -73,7 +73,7 @@ function withTrust(cli: CliEnv, context: NamedContext, flags: FlagReader): Named
 /** Copies the certificates into a directory that is named after them, and returns it. */
 function storeCa(cli: CliEnv, pem: string): string {
   try {
-    void new X509Certificate(pem);
+    new X509Certificate(pem);
   } catch (cause) {
     throw new SwarmdError('INVALID_ARGUMENT', '--ca-file: the file has no PEM certificate', { cause });
   }

@@ -154,7 +154,7 @@ async function onAnotherDevice(cli: CliEnv, api: ApiConnection): Promise<SignedI
   const { ticket, url, device } = await api.call('oidc.begin', { redirectUri: null });
   printUrl(cli, `Open this page on any device, and confirm the code ${device?.userCode}`, url);
   // The cluster refuses the ticket when it expires.
-  for (let waitMs = Math.max(POLL_MS_MIN, device?.intervalMs ?? 0); ; ) {
+  for (let waitMs = Math.max(POLL_MS_MIN, device?.intervalMs ?? 0); ;) {
     await sleep(cli.clock, waitMs, cli.interrupt);
     const result = await api.call('oidc.finish', { ticket, query: null });
     if (result.status === 'signed-in') return result;

@@ -38,7 +38,7 @@ export async function buildThroughLeader(
   const signal = AbortSignal.any([cli.interrupt, broken.signal]);
   const state = { isOver: false };
   const feed = async (): Promise<void> => {
-    for (let piece: ArchivePiece | undefined; !state.isOver; ) {
+    for (let piece: ArchivePiece | undefined; !state.isOver;) {
       const { output, wanted: place } = await api.call(
         'image.feed',
         { ...session, ...(piece && { piece }) },

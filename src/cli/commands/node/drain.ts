@@ -67,7 +67,7 @@ export async function followDrain(
   const printOnce = oncePrinter(cli);
   // The volumes of a group move in one operation, so the first stands for all.
   const moving = new Set<string>();
-  for (let node = drained; ; ) {
+  for (let node = drained; ;) {
     const tasks = await tasksLeft(api, node);
     const hint = `The drain continues once more tasks are ready. To drain now and risk downtime: swarmd node update --availability drain --force ${node.description.hostname}`;
     const holds = drainHoldsOf(tasks);

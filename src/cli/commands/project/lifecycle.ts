@@ -179,7 +179,7 @@ export function* inStopOrder({
   services,
 }: Pick<DeployedProject, 'all' | 'services'>): Generator<ServiceView[]> {
   const specs = all.map(({ spec }) => spec);
-  for (let rest = services; rest.length > 0; ) {
+  for (let rest = services; rest.length > 0;) {
     const needed = new Set(
       withPrerequisites(
         specs,

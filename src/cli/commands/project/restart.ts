@@ -75,7 +75,7 @@ async function restart(
   const canConverge = (one: ServiceView): boolean =>
     !isInPlace(one) || isStartable(one, tasks) || !hasOpenUpdate(one);
   const written: Service[] = [];
-  for (let rest = services; rest.length > 0; ) {
+  for (let rest = services; rest.length > 0;) {
     const wave = rest.filter((one) => !rest.some((other) => follows(one, other)));
     for (const service of wave) {
       const followed = services.filter((other) => follows(service, other));

@@ -38,7 +38,9 @@ export function sparseStream(path: string): Writable {
   });
   const close = callbackify(async () => await file?.close());
   return new Writable({
-    construct: callbackify(async () => void (await opened())),
+    construct: callbackify(async () => {
+      await opened();
+    }),
     write: (piece: Buffer, _encoding, done) => append(piece, done),
     final: callbackify(async () => await file?.truncate(size)),
     destroy: (error, done) => close((failure) => done(error ?? failure)),

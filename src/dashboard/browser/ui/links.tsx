@@ -3,15 +3,7 @@ import type { JSX } from 'preact';
 import { href } from '../app/location.ts';
 
 export type ObjectKind =
-  | 'service'
-  | 'node'
-  | 'stack'
-  | 'task'
-  | 'network'
-  | 'volume'
-  | 'config'
-  | 'secret'
-  | 'route';
+  'service' | 'node' | 'stack' | 'task' | 'network' | 'volume' | 'config' | 'secret' | 'route';
 
 interface LinkProps {
   readonly kind: ObjectKind;

@@ -55,8 +55,7 @@ export interface Carrier {
 }
 
 export type FoundNetwork =
-  | { readonly kind: 'cluster'; readonly network: Network }
-  | { readonly kind: 'engine' | 'unknown' };
+  { readonly kind: 'cluster'; readonly network: Network } | { readonly kind: 'engine' | 'unknown' };
 
 export function networkNotFound(ref: string): DockerError {
   return new DockerError(404, `network ${ref} not found`);

@@ -52,7 +52,9 @@ export function reopened(socket: Socket, bytes: Buffer): Socket {
   });
   stream.push(bytes);
   socket.removeAllListeners('data');
-  socket.on('data', (chunk: Buffer) => void (stream.push(chunk) || socket.pause()));
+  socket.on('data', (chunk: Buffer) => {
+    if (!stream.push(chunk)) socket.pause();
+  });
   socket.on('end', () => stream.push(null)).on('close', () => stream.destroy());
   return asSocket(stream);
 }

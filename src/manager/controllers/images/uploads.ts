@@ -59,7 +59,7 @@ class Upload {
 
   async *read(archive: string, parent: AbortSignal): AsyncGenerator<Uint8Array> {
     const hash = createHash('sha256');
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       // The node that made an earlier request has failed.
       this.#request?.reject(new SwarmdError('CANCELLED', 'another node builds now'));
       const request = { archive, offset, ...Promise.withResolvers<Uint8Array>() };

@@ -49,7 +49,10 @@ export async function pullAhead(
     if (failure !== null) failed.abort();
   };
   const pull = async (pulls: ServicePulls): Promise<void> => {
-    if (pulls.needsAll) return void (await Promise.all(pulls.nodes.map((id) => ask(pulls, id).then(fail))));
+    if (pulls.needsAll) {
+      await Promise.all(pulls.nodes.map((id) => ask(pulls, id).then(fail)));
+      return;
+    }
     const failureOnAll = async (nodes: readonly NodeId[]): Promise<PullFailure | null> => {
       const failures = await Promise.all(nodes.map((id) => ask(pulls, id)));
       return failures.includes(null) ? null : (failures[0] ?? null);

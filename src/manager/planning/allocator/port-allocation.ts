@@ -124,7 +124,7 @@ function attempt(
   const services = new Map<string, Service>();
   const reasons = new Map<string, string>();
   // Failed services are retried after all others, so that the recorded reason is still true at the end of the plan.
-  for (let served = -1; served < services.size; ) {
+  for (let served = -1; served < services.size;) {
     served = services.size;
     reasons.clear();
     for (const service of waiting.filter(({ id }) => !services.has(id))) {

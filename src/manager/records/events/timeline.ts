@@ -37,7 +37,7 @@ export async function timelineOf(
   const scope = new CallerScope(context.caller, context.view);
   const story = new Story();
   const gaps = new Map<number, Coverage['gaps'][number]>();
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const page = await logOf(context).read(
       { ...range, after, about: ids, matches, limit: PAGE_EVENTS },
       signal,

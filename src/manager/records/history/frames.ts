@@ -53,7 +53,7 @@ export function frameBytes({ payload }: Frame): number {
 /** The frames up to the last complete block before any damage. Their payloads share the memory of `bytes`. */
 export function decodeFrames(bytes: Buffer): Frame[] {
   const frames: Frame[] = [];
-  for (let at = 0; at + HEADER_BYTES <= bytes.length; ) {
+  for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
     const end = at + HEADER_BYTES + bytes.readUInt32BE(at + 4);
     const kind = kinds[bytes.readUInt8(at + 8)];
     if (end > bytes.length || kind === undefined) break;

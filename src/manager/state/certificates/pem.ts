@@ -87,7 +87,7 @@ function readCertificates(text: string): Result<X509Certificate[]> {
 function inOrder(leaf: X509Certificate, certificates: readonly X509Certificate[]): X509Certificate[] {
   const rest = new Set(certificates);
   const chain: X509Certificate[] = [];
-  for (let next: X509Certificate | undefined = leaf; next !== undefined; ) {
+  for (let next: X509Certificate | undefined = leaf; next !== undefined;) {
     const subject: X509Certificate = next;
     chain.push(subject);
     rest.delete(subject);

@@ -179,8 +179,9 @@ export class DockerChannels {
         return State.Running ? null : State.ExitCode;
       },
       resize: (size) => this.#resize(`${path}/resize`, size),
-      kill: async (name) =>
-        void (await this.#post(`${path}/kill?signal=${name}`, AbortSignal.timeout(15_000), {})),
+      kill: async (name) => {
+        await this.#post(`${path}/kill?signal=${name}`, AbortSignal.timeout(15_000), {});
+      },
       abandon: () => {},
     };
     return socketChannel(

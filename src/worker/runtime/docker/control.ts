@@ -41,7 +41,8 @@ export class DockerControl implements ContainerDetails {
       const effectMs = signalEffectMs(action.signal, { stopSignal, stopGraceMs: StopTimeout * 1_000 });
       this.#signalled.set(taskId, { startedAt: State.StartedAt, untilMs: this.#clock.nowMs() + effectMs });
       const path = `/containers/${Id}/kill?signal=${encodeURIComponent(action.signal)}`;
-      return void (await this.#engine.json('POST', path, signal));
+      await this.#engine.json('POST', path, signal);
+      return;
     }
     const pauses = action.kind === 'pause';
     if (State.Paused === pauses) throw refusal(pauses ? 'already paused' : 'not paused');

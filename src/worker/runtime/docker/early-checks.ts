@@ -95,7 +95,7 @@ export class EarlyChecks {
       action: { kind: 'exec', command: command.value },
       timeoutMs: Timeout / 1e6 || HEALTH_TIMEOUT_MS,
     };
-    for (let passes = 0, waitedMs = 0; passes < EARLY_PASSES; ) {
+    for (let passes = 0, waitedMs = 0; passes < EARLY_PASSES;) {
       const delayMs = earlyDelayMs(check, waitedMs);
       if (delayMs === null) return;
       await sleep(clock, delayMs, signal);

@@ -59,7 +59,7 @@ function copyFile({ at, stats }: Entry, to: Buffer, clones: boolean): void {
 
 function copyContents(fromFd: number, toFd: number): void {
   const block = Buffer.allocUnsafe(ZEROS.length);
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const size = readSync(fromFd, block, 0, block.length, at);
     if (size === 0) return ftruncateSync(toFd, at);
     at += block.compare(ZEROS, 0, size, 0, size) === 0 ? size : writeSync(toFd, block, 0, size, at);

@@ -1,7 +1,7 @@
 /** Round trips between Docker's JSON and swarmd's specs. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decode } from '../../../../src/http/docker/go-json.ts';
 import { serviceSpec } from '../../../../src/http/docker/schema.ts';
 import {
@@ -265,12 +265,12 @@ function throughClient(value: ServiceSpec, stored?: ServiceSpec): ServiceSpec {
 }
 
 describe('Docker API: service specs', () => {
-  it('survive a round trip', () => {
-    fc.assert(fc.property(dockerSpec, (value) => assert.deepEqual(throughClient(value), value)));
+  it('survive a round trip', async () => {
+    await fc.assert(fc.property(dockerSpec, (value) => assert.deepEqual(throughClient(value), value)));
   });
 
-  it('keep what only swarmd has when a docker client updates them', () => {
-    fc.assert(
+  it('keep what only swarmd has when a docker client updates them', async () => {
+    await fc.assert(
       fc.property(anySpec, word, (value, image) => {
         const stored: ServiceSpec = {
           ...value,

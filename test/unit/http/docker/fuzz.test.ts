@@ -4,7 +4,7 @@ import { createConnection } from 'node:net';
 import { request } from 'node:http';
 import { once } from 'node:events';
 import { afterEach, describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { jsonRoutes, listRoutes } from '../../../../src/http/docker/router.ts';
 import { type ApiNode, startApiNode } from '../../../support/api-node.ts';
 
@@ -123,7 +123,7 @@ describe('Docker API: odd requests', () => {
     node = await startApiNode();
     const anyRequest = fc.record({ route: fc.constantFrom(...routes), id: text, query, body });
     await fc.assert(
-      fc.asyncProperty(anyRequest, async ({ route: [method, url], id, query: parameters, body: sent }) => {
+      fc.property(anyRequest, async ({ route: [method, url], id, query: parameters, body: sent }) => {
         const path = `${url.replace(':id', encodeURIComponent(id))}?${parameters}`;
         const answer = await node.send(method, path, method === 'POST' ? sent : undefined);
         const message = (answer.body as { message?: string } | null)?.message ?? '';
@@ -132,7 +132,7 @@ describe('Docker API: odd requests', () => {
           `${answer.status} ${message}`,
         );
       }),
-      { numRuns: 300, interruptAfterTimeLimit: 20_000 },
+      { numRuns: 300, plugins: [fc.interruptAfterTimeLimit(20_000)] },
     );
     assert.equal((await node.send('GET', '/services')).status, 200);
   });

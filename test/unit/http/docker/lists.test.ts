@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { buffer } from 'node:stream/consumers';
 import { Readable } from 'node:stream';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { jsonList, jsonStream } from '../../../../src/http/docker/json-list.ts';
 import { networkTexts, taskText } from '../../../../src/http/docker/convert/task-json.ts';
 import { timestamp } from '../../../../src/http/docker/convert/values.ts';
@@ -15,8 +15,8 @@ const text = fc.string({
 });
 
 describe('Docker API: long lists', () => {
-  it('times are those of Date', () => {
-    fc.assert(
+  it('times are those of Date', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: -1e13, max: 1e14 }), (ms) => {
         assert.equal(timestamp(ms), new Date(ms).toISOString());
       }),
@@ -25,8 +25,8 @@ describe('Docker API: long lists', () => {
     assert.throws(() => timestamp(Number.NaN), RangeError);
   });
 
-  it('a task has all its fields, whatever its messages contain', () => {
-    fc.assert(
+  it('a task has all its fields, whatever its messages contain', async () => {
+    await fc.assert(
       fc.property(text, text, (message, error) => {
         const task = aTask('t1', 's1', 'failed', {
           slot: 3,

@@ -19,7 +19,7 @@ const notice = (taskId: string, message: string): ServiceLogBatch => ({
 function framesOf(body: string): (readonly [number, string])[] {
   const bytes = Buffer.from(body);
   const frames: (readonly [number, string])[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + 8 + bytes.readUInt32BE(at + 4);
     frames.push([bytes[at] ?? 0, bytes.toString('utf8', at + 8, end)]);
     at = end;

@@ -5,7 +5,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { describe, test, type TestContext } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { HeadFilter } from '../../../../src/ingress/http/tasks/untidy-heads.ts';
 import { Reader } from '../../../support/router/differential/messages.ts';
 import { HOST, listen, replyTo, Rig, type Setup, startTask, until } from '../../../support/router/rig.ts';
@@ -40,7 +40,7 @@ async function recorded(t: TestContext, setup: Setup = {}): Promise<{ rig: Rig; 
 }
 
 describe('the head of a response', { timeout: 60_000 }, () => {
-  test('is tidied alike however it is split, and its body is never touched', () => {
+  test('is tidied alike however it is split, and its body is never touched', async () => {
     const body = 'HTTP/1.1 100 Continue\r\n\r\nA : b\n c\n\n';
     const hints = 'HTTP/1.1 103 Early Hints\r\nLink: a\r\n\r\n';
     const heads = fc.constantFrom(
@@ -53,7 +53,7 @@ describe('the head of a response', { timeout: 60_000 }, () => {
       ],
       [`${OK}A: b\r\n Content-Length: 0\r\n\r\n`, `${OK}A: b Content-Length: 0\r\n\r\n`],
     );
-    fc.assert(
+    await fc.assert(
       fc.property(heads, fc.array(fc.nat(130)), ([sent, tidy], cuts) => {
         const ends = [0, ...cuts.toSorted((a, b) => a - b)];
         const pieces = ends.map((at, index) => (sent + body).slice(at, ends[index + 1]));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { posix } from 'node:path';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fold } from '../../../../src/ingress/routing/path-readings.ts';
 import { decided, forwarded, headersOf, outcome, route, tableOf } from './fixture.ts';
 
@@ -82,7 +82,7 @@ const steps: Record<string, (path: string) => string> = {
   trim: (path) => path.replaceAll(/(?<=[^./ ])[. ]+(?=\/|$)/g, ''),
 };
 
-test('however a task reads a forwarded path, it finds no guards but those that were applied', () => {
+test('however a task reads a forwarded path, it finds no guards but those that were applied', async () => {
   const guarded = ['/a', '/p/a', '/x/b/a'];
   const paths = [...guarded, '/a/p', '/p', ''].toSorted((a, b) => b.length - a.length);
   const table = tableOf(
@@ -119,7 +119,7 @@ test('however a task reads a forwarded path, it finds no guards but those that w
     minLength: 8,
   });
   let passed = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(target, readings, (sent, all) => {
       const decision = decided(table, sent);
       if (decision.kind === 'answer') return;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decided, forwarded, headersOf, outcome, route, routing, service, tableOf } from './fixture.ts';
 
 test('a host matches in any case, with a port and with a final dot', () => {
@@ -141,7 +141,7 @@ test('an update compiles only the services that changed', () => {
   assert.equal(outcome(table, '/'), 404);
 });
 
-test('after any updates the table decides as a new one does', () => {
+test('after any updates the table decides as a new one does', async () => {
   const urls = ['a.test', '*.test'].flatMap((host) =>
     ['', '/x', '/x/y'].map((path) => `http://${host}${path}`),
   );
@@ -149,7 +149,7 @@ test('after any updates the table decides as a new one does', () => {
     minLength: urls.length,
     maxLength: urls.length,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(owners, { minLength: 1 }), (states) => {
       const table = tableOf([]);
       for (const state of states) {

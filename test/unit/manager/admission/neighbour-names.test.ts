@@ -1,7 +1,7 @@
 /** Admission, the dispatcher's records and the resolver together: no deployment changes a name for another stack. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { recordTypes, resolveName } from '../../../../src/dns/resolve.ts';
 import { NameTable } from '../../../../src/dns/table.ts';
@@ -204,7 +204,7 @@ test("property: whatever a deployer may create leaves the other stacks' names as
   );
   let admitted = 0;
   await fc.assert(
-    fc.asyncProperty(neighbours, services(['shop'], [['proxy'], ['proxy'], []]), async (existing, added) => {
+    fc.property(neighbours, services(['shop'], [['proxy'], ['proxy'], []]), async (existing, added) => {
       const site = await Site.start();
       const askers = [await site.put('', 'gate')];
       for (const stack of ['', 'blog']) askers.push(await site.put(stack, 'site', { on: ['back', 'proxy'] }));

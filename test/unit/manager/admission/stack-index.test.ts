@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { stackIndex } from '../../../../src/manager/admission/stack-index.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
@@ -15,8 +15,8 @@ const step = fc.record({
   isUndone: fc.boolean(),
 });
 
-test('property: the index has the stacks and sharers of the state, also after undone plans', () => {
-  fc.assert(
+test('property: the index has the stacks and sharers of the state, also after undone plans', async () => {
+  await fc.assert(
     fc.property(fc.array(step), (steps) => {
       const store = new Store();
       const index = store.derived(stackIndex);

@@ -1,7 +1,7 @@
 /** What users and workers should not send, or not so much of, leaves the leader unharmed. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { parseReports, parseSessionRequest } from '../../../../src/manager/cluster/dispatcher/requests.ts';
@@ -92,8 +92,8 @@ function read<T>(parse: () => T): T | null {
   }
 }
 
-test('whatever a worker reports is refused or taken, only of its own tasks, and the planners continue', () => {
-  fc.assert(
+test('whatever a worker reports is refused or taken, only of its own tasks, and the planners continue', async () => {
+  await fc.assert(
     fc.property(report, (sent) => {
       const running = { status: { state: 'running' as const } };
       const store = makeStore({
@@ -115,7 +115,7 @@ test('whatever a worker reports is refused or taken, only of its own tasks, and 
   );
 });
 
-test('whatever a worker reports about itself is refused or bounded, and the planners continue', () => {
+test('whatever a worker reports about itself is refused or bounded, and the planners continue', async () => {
   const description = fc.record({
     hostname: fc.oneof(fc.string(), anything),
     platform: fc.oneof(fc.record({ os: fc.string(), architecture: anything }), anything),
@@ -132,7 +132,7 @@ test('whatever a worker reports about itself is refused or bounded, and the plan
     engineLabels: anything,
     plugins: fc.oneof(fc.array(anything), anything),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.record({ description, address: anything }), (sent) => {
       const request = read(() => parseSessionRequest(sent));
       if (request === null) return;

@@ -1,7 +1,7 @@
 /** Changes with a key: applied at most once, on every replica alike, over restarts and unknown outcomes. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
 import type { Action, Batch } from '../../../../src/manager/state/actions.ts';
@@ -96,7 +96,7 @@ describe('batches with a key', () => {
     assert.equal(decodeCheckpoint(encodeCheckpoint(older)).ok, true);
   });
 
-  it('act the same on every replica, also on one that starts from a checkpoint in the middle', () => {
+  it('act the same on every replica, also on one that starts from a checkpoint in the middle', async () => {
     const step = fc.record({
       key: fc.option(fc.nat(6), { nil: null }),
       object: fc.nat(40),
@@ -105,7 +105,7 @@ describe('batches with a key', () => {
       elapsedMs: fc.oneof(fc.nat(1_000), fc.constant(OUTCOME_TTL_MS / 2), fc.constant(-5_000)),
       checkpoint: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const one = new Store();
         let two = new Store();

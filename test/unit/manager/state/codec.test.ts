@@ -1,7 +1,7 @@
 /** Entries and checkpoints are read by processes that never saw another one: this file reads before it writes much. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Packr } from 'msgpackr';
 import type { Config, Task } from '../../../../src/model/objects.ts';
 import { PartsWriter } from '../../../../src/model/shared-parts.ts';
@@ -41,9 +41,9 @@ test('entries that name every member, as earlier versions wrote them, are read',
   assert.deepEqual(decodeBatch(entry), { ok: true, value: { at: 7, actions: [] } });
 });
 
-test('labels of any name come back as they were, thousands of different ones, too', () => {
+test('labels of any name come back as they were, thousands of different ones, too', async () => {
   const name = fc.string().filter((text) => text !== '__proto__');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.dictionary(name, fc.string()), { maxLength: 100 }), (all) => {
       const batch: Batch = { at: 1, actions: all.map((labels) => create({ ...labels })) };
       const read = decodeBatch(encodeBatch(batch));
@@ -89,8 +89,8 @@ const someTasks: fc.Arbitrary<Task[]> = fc
     });
   });
 
-test('tasks come back as they were, whatever they have in common', () => {
-  fc.assert(
+test('tasks come back as they were, whatever they have in common', async () => {
+  await fc.assert(
     fc.property(someTasks, (tasks) => {
       const actions = tasks.map((object): Action => ({ kind: 'create', table: 'task', object }));
       const batch: Batch = { at: 1, actions: [create({}), ...actions, create({ a: '' })] };

@@ -1,7 +1,7 @@
 /** Planning only the dirty set must find everything that planning the whole state would. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { planners } from '../../../../src/manager/planning/planners.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
@@ -172,8 +172,8 @@ function actionsOf(store: Store, step: Step, nowMs: number): Action[] {
   }
 }
 
-test('planning only the dirty set misses no work', () => {
-  fc.assert(
+test('planning only the dirty set misses no work', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
       const store = makeStore({
         nodes: [makeNode('n0'), makeNode('n1')],
@@ -192,10 +192,10 @@ test('planning only the dirty set misses no work', () => {
   );
 });
 
-test('a sweep finds what an earlier leader left unplanned, and the changes and deadlines during it', () => {
+test('a sweep finds what an earlier leader left unplanned, and the changes and deadlines during it', async () => {
   const then = fc.constantFrom('rest', 'rest', 'one turn', 'failover', 'mark all');
   let sweeps = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(step, then), { maxLength: 40, size: 'max' }), (steps) => {
       const store = makeStore({
         nodes: [makeNode('n0'), makeNode('n1')],

@@ -1,7 +1,7 @@
 /** A replica that read an entry as JSON must equal one that got the same objects from a snapshot. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
 import { type Action, BATCH_BYTES_MAX, type Batch } from '../../../../src/manager/state/actions.ts';
 import { decodeBatch, encodeBatch } from '../../../../src/manager/state/codec.ts';
@@ -69,7 +69,7 @@ test('what JSON would change is written as MessagePack', () => {
     assert.equal(isJson(encodeBatch(batchWith(value), LEVEL_0_3)), false, `value ${at}`);
 });
 
-test('any value is read the same in both formats', () => {
+test('any value is read the same in both formats', async () => {
   const units = fc.constantFrom('a', '"', '\\', '\0', 'é', '→', '😀', '\ud83d', '\ufeff', '\uffff');
   const text = fc.oneof(
     fc.string({ unit: units, maxLength: 100, size: 'max' }),
@@ -77,7 +77,7 @@ test('any value is read the same in both formats', () => {
   );
   const key = fc.oneof(text, fc.constantFrom('1', '__proto__', 'toJSON', 'hasOwnProperty'));
   const values = [text, fc.double(), fc.maxSafeInteger(), fc.boolean(), fc.constantFrom(null, undefined)];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.anything({ key, values }), (value) => assertSameInBothFormats(batchWith(value))),
     { numRuns: 300 },
   );

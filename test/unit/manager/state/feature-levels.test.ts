@@ -1,7 +1,7 @@
 /** The cluster's feature level, with a table in which configs, one label and deletions need levels that no release has. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { LEVEL_0_4, reportedLevel } from '../../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
@@ -181,11 +181,11 @@ test('an update of the cluster cannot lower the level, and one from before the r
   assert.equal(replica.level, 2);
 });
 
-test('in any order of joins, promotions, reports and raises, the level never falls or passes a manager', () => {
+test('in any order of joins, promotions, reports and raises, the level never falls or passes a manager', async () => {
   const level = fc.integer({ min: 1, max: 3 });
   const role = fc.constantFrom('manager' as const, 'worker' as const);
   const step = fc.oneof(level, fc.tuple(fc.constantFrom('a', 'b', 'c'), role, level));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
       const replica = new Replica(future, node('a', 'manager'));
       const managers = (): ClusterNode[] =>

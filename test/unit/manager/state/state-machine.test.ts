@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { AssertionError } from '../../../../src/base/assert.ts';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
@@ -188,8 +188,8 @@ describe('state digest', () => {
   );
   const logs = fc.array(fc.array(actions, { minLength: 1, maxLength: 3 }), { maxLength: 12 });
 
-  it('is equal on replicas fed the same log, also across a snapshot and whenever it is computed', () => {
-    fc.assert(
+  it('is equal on replicas fed the same log, also across a snapshot and whenever it is computed', async () => {
+    await fc.assert(
       fc.property(logs, fc.nat(), (log, cut) => {
         const entries = log.map((batch, i) => encodeBatch({ at: i, actions: batch }));
         const at = entries.length === 0 ? 0 : cut % entries.length;
@@ -270,13 +270,13 @@ describe('state digest', () => {
     assert.match(first.digest(), /^[0-9a-f]{64}$/);
   });
 
-  it('distinguishes any two contents', () => {
+  it('distinguishes any two contents', async () => {
     const build = (log: Action[][]): Store => {
       const store = new Store();
       for (const [i, batch] of log.entries()) store.apply(i + 1, { at: 1, actions: batch });
       return store;
     };
-    fc.assert(
+    await fc.assert(
       fc.property(logs, logs, (one, two) => {
         const [a, b] = [build(one), build(two)];
         const sorted = (store: Store): string => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { NodeId, ServiceId, TaskId } from '../../../../src/model/ids.ts';
 import { taskStateRank } from '../../../../src/model/task-state.ts';
 import type { Action, Batch } from '../../../../src/manager/state/actions.ts';
@@ -244,7 +244,7 @@ function visible(store: Store): unknown {
 }
 
 describe('store: properties', () => {
-  it('a plan comes to the same whether its last step is applied or concluded', () => {
+  it('a plan comes to the same whether its last step is applied or concluded', async () => {
     const placements = fc.subarray(['a', 'b', 'c']).map((ids) =>
       ids.map(
         (id): Action => ({
@@ -255,7 +255,7 @@ describe('store: properties', () => {
         }),
       ),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(arbitraryBatches, arbitraryBatches, placements, (history, steps, last) => {
         const [applied, concluded] = [false, true].map((concludes) => {
           const store = new Store();
@@ -275,8 +275,8 @@ describe('store: properties', () => {
     );
   });
 
-  it('a store rebuilt from its checkpoint, and a replica fed the encoded log, show the same', () => {
-    fc.assert(
+  it('a store rebuilt from its checkpoint, and a replica fed the encoded log, show the same', async () => {
+    await fc.assert(
       fc.property(arbitraryBatches, (batches) => {
         const store = new Store();
         const replica = new Store();
@@ -298,8 +298,8 @@ describe('store: properties', () => {
     );
   });
 
-  it('the net actions of a tentative plan have its effect, and the plan leaves no trace', () => {
-    fc.assert(
+  it('the net actions of a tentative plan have its effect, and the plan leaves no trace', async () => {
+    await fc.assert(
       fc.property(arbitraryBatches, arbitraryBatches, (history, plan) => {
         const store = new Store();
         history.forEach((actions, i) => store.apply(i + 1, { at: i, actions }));

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
 import type { Batch } from '../../../../src/manager/state/actions.ts';
 import * as codec from '../../../../src/manager/state/codec.ts';
@@ -59,8 +59,8 @@ function readStored(reader: TaskRowReader, rows: readonly TaskRow[], level: numb
   });
 }
 
-test('tasks with 72 members come back as they were, at both levels', () => {
-  fc.assert(
+test('tasks with 72 members come back as they were, at both levels', async () => {
+  await fc.assert(
     fc.property(tasksWith(longer), fc.constantFrom(LEVEL_0_3, LEVEL_0_4), (tasks, level) => {
       assert.deepEqual(readStored(new TaskRowReader(longer), rowsOf(tasks, level), level), tasks);
     }),
@@ -77,18 +77,18 @@ test('a row is wide only if a member after the 32nd differs', () => {
   ]);
 });
 
-test('0.3.0 reads all that is written at its level, even members that it does not know', () => {
-  fc.assert(
+test('0.3.0 reads all that is written at its level, even members that it does not know', async () => {
+  await fc.assert(
     fc.property(tasksWith(longer), (tasks) => {
       assert.deepEqual(readStored(new ReleasedReader(), rowsOf(tasks, LEVEL_0_3), LEVEL_0_3), tasks);
     }),
   );
 });
 
-test('entries and checkpoints with the members of 0.3.0 have the bytes that 0.3.0 writes', () => {
+test('entries and checkpoints with the members of 0.3.0 have the bytes that 0.3.0 writes', async () => {
   const { tables } = new Store().contents();
   const levels = fc.constantFrom(1, LEVEL_0_3, LEVEL_0_4);
-  fc.assert(
+  await fc.assert(
     fc.property(tasksWith(releasedMembers), levels, (task, level) => {
       const batch: Batch = {
         at: 1,

@@ -5,7 +5,11 @@ import { TaskControls } from '../../../../src/worker/tasks/controls.ts';
 
 test('a request that the next leader repeats sends its signal once', async () => {
   let signals = 0;
-  const runtime = { control: async (): Promise<void> => void signals++ };
+  const runtime = {
+    control: async (): Promise<void> => {
+      signals++;
+    },
+  };
   const controls = new TaskControls();
   for (const once of ['a', 'a', 'b', 'a'])
     await controls.run(runtime, { taskId: 't' as TaskId, action: { kind: 'signal', signal: 'HUP' }, once });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { createServer as createTcpServer, type AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { systemClock, type Timer } from '../../../../src/base/clock.ts';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import type { TaskId } from '../../../../src/model/ids.ts';
@@ -64,8 +64,8 @@ test('readiness follows its thresholds, and the task keeps running', () => {
   assert.equal(dueProbes(state, 0).nextAtMs, PROBE_INTERVAL_MS);
 });
 
-test('for any results, a verdict changes only at its threshold', () => {
-  fc.assert(
+test('for any results, a verdict changes only at its threshold', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.boolean(), { maxLength: 60 }),
       fc.integer({ min: 1, max: 5 }),

@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { systemClock } from '../../../../src/base/clock.ts';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
@@ -103,7 +103,7 @@ describe('tasks through the whole chain', () => {
   it('every byte arrives once and in order, for any chunking, also from a reused buffer', async () => {
     const sizes = fc.array(fc.nat({ max: 30_000 }), { maxLength: 30 });
     await fc.assert(
-      fc.asyncProperty(sizes, fc.boolean(), async (lengths, isSlow) => {
+      fc.property(sizes, fc.boolean(), async (lengths, isSlow) => {
         const channel = api.openChannel({ ref: task.id, purpose: echo }, { signal: soon() });
         const pause = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
         const answer = read(channel, isSlow ? pause : undefined);

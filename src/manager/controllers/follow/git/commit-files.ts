@@ -242,7 +242,7 @@ export class CommitFiles implements ProjectFiles {
   #tree(path: string, id: string): Map<string, Entry> {
     const tree = this.#object(path, id, OBJECT_BYTES_MAX);
     const entries = new Map<string, Entry>();
-    for (let start = 0; start < tree.length; ) {
+    for (let start = 0; start < tree.length;) {
       if (++this.#entryCount > this.#entriesMax)
         throw tooLarge(`the directories that the stack reads have more than ${this.#entriesMax} files`);
       const [space, zero] = [tree.indexOf(' ', start), tree.indexOf(0, start)];

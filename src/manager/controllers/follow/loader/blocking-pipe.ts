@@ -45,7 +45,7 @@ export class BlockingPipe {
 
   bytes(count: number): Buffer {
     const result = Buffer.allocUnsafe(count);
-    for (let done = 0; done < count; ) {
+    for (let done = 0; done < count;) {
       const copied = this.#fill().copy(result, done);
       this.#held = this.#held.subarray(copied);
       done += copied;
@@ -57,7 +57,7 @@ export class BlockingPipe {
   until(end: string, bytesMax: number): Received {
     const parts: Buffer[] = [];
     let size = -end.length;
-    for (let tail = ''; tail !== end; ) {
+    for (let tail = ''; tail !== end;) {
       const part = this.bytes(this.#fill().length);
       tail = (tail + part.subarray(-end.length).toString('latin1')).slice(-end.length);
       size += part.length;

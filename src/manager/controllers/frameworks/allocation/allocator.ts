@@ -64,11 +64,7 @@ export interface Launch {
 }
 
 export type AcceptRefusal =
-  | 'unknown-offer'
-  | 'repeated-offer'
-  | 'several-nodes'
-  | 'several-roles'
-  | 'exceeds-offer';
+  'unknown-offer' | 'repeated-offer' | 'several-nodes' | 'several-roles' | 'exceeds-offer';
 
 export type AcceptResult =
   | { readonly ok: true; readonly launch: Launch }
@@ -282,12 +278,12 @@ export class OfferAllocator {
 
   /** Rescinds the offers that timed out or no longer fit, and makes new ones. */
   allocate(now: number): Allocation {
-    for (let due; (due = this.#expiries.takeDue(now)) !== undefined; ) this.#timeOut(due, now);
-    for (let due; (due = this.#pauseEnds.takeDue(now)) !== undefined; ) {
+    for (let due; (due = this.#expiries.takeDue(now)) !== undefined;) this.#timeOut(due, now);
+    for (let due; (due = this.#pauseEnds.takeDue(now)) !== undefined;) {
       due.paused = false;
       this.#updateWanting(due);
     }
-    for (let due; (due = this.#filterEnds.takeDue(now)) !== undefined; ) this.#waiting.add(due);
+    for (let due; (due = this.#filterEnds.takeDue(now)) !== undefined;) this.#waiting.add(due);
     const offers: Offer[] = [];
     let budget = NODES_PER_RUN;
     for (const node of this.#changed) {

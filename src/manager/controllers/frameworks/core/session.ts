@@ -113,7 +113,7 @@ export class Session {
 
   /** Repeats statuses, sends a heartbeat, and ends a stream that is not read. */
   run(now: number): void {
-    for (let due; (due = this.#retries.takeDue(now)) !== undefined; )
+    for (let due; (due = this.#retries.takeDue(now)) !== undefined;)
       this.#transmit(due, Math.min(2 * due.retryMs, STATUS_RETRY_MS_MAX), now);
     if (now >= this.#heartbeatAt) {
       this.#heartbeatAt = now + FRAMEWORK_HEARTBEAT_MS;

@@ -202,7 +202,7 @@ export class Reader {
     const last = this.#lists.has(listKey(selection, after)) ? [] : catalog.changesFrom(after);
     const again = last[0]?.version === after ? selection.events(last, store) : [];
     if (again.length > 1) yield* again;
-    for (let sent = after; ; ) {
+    for (let sent = after; ;) {
       stop.throwIfAborted();
       if (sent < catalog.floor) throw expired(`too old resource version: ${sent} (${catalog.floor})`);
       const changes = catalog.changesFrom(sent + 1);

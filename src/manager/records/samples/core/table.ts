@@ -122,7 +122,7 @@ export function meanOf(parts: readonly Weighted[], width: number): Table {
 function union(a: Float64Array, b: Float64Array): Float64Array {
   const keys = new Float64Array(a.length + b.length);
   let size = 0;
-  for (let i = 0, j = 0; i < a.length || j < b.length; ) {
+  for (let i = 0, j = 0; i < a.length || j < b.length;) {
     const x = i < a.length ? (a[i] as number) : Infinity;
     const y = j < b.length ? (b[j] as number) : Infinity;
     if (x <= y) i++;

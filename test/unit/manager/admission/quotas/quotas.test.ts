@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { runMethod } from '../../../../../src/manager/api/methods.ts';
 import { taskAmount } from '../../../../../src/manager/admission/quotas/demand.ts';
 import { QuotaUsage, quotaUsage } from '../../../../../src/manager/admission/quotas/usage.ts';
@@ -318,7 +318,7 @@ describe('admission under quotas', () => {
       removes: fc.nat(6),
     });
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 12 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 12 }), async (steps) => {
         const { cluster, create, update } = await setUp({ tasks: 6 });
         for (const { name, stack, replicas, cpus, image, removes } of steps) {
           const over = { ...inStack(stack), ...replicated(replicas), ...sized(cpus, image) };
@@ -369,11 +369,11 @@ describe('quota methods', () => {
     );
   });
 
-  it('finds that patterns overlap exactly if a name matches both', () => {
+  it('finds that patterns overlap exactly if a name matches both', async () => {
     const names = [''];
     for (const name of names) if (name.length < 8) names.push(`${name}a`, `${name}b`);
     const pattern = fc.string({ unit: fc.constantFrom('a', 'b', '*'), minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         pattern,
         pattern,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { silentLogger } from '../../../../../src/base/log.ts';
 import { messages, partsOf } from '../../../../../src/manager/cluster/dispatcher/core/parts.ts';
 import { type Scope, visiblePart } from '../../../../../src/manager/cluster/dispatcher/core/scopes.ts';
@@ -46,7 +46,7 @@ it('gives all nodes one list for the endpoints of a published service on two net
   }
 });
 
-it('gives a node exactly its view of grouped records, however its scopes and theirs change', () => {
+it('gives a node exactly its view of grouped records, however its scopes and theirs change', async () => {
   const wide = fc.subarray<Scope>(['network/a', 'network/b', 'ports']);
   const write = fc.record({
     scopes: fc.option(wide),
@@ -55,7 +55,7 @@ it('gives a node exactly its view of grouped records, however its scopes and the
   });
   const read = fc.record({ node: fc.constantFrom('n0', 'n2'), joins: fc.option(wide, { freq: 2 }) });
   const ingressId = 'ingress' as NetworkId;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof(write, read), { minLength: 12, maxLength: 12 }), (steps) => {
       const topics = new Topics();
       const nodes = new Map<string, { scopes: Set<Scope>; items: Map<string, AssignmentItem> }>();

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BroadcastPace } from '../../../../../src/manager/cluster/dispatcher/core/pace.ts';
 import { partsOf } from '../../../../../src/manager/cluster/dispatcher/core/parts.ts';
 import { DispatcherCore } from '../../../../../src/manager/cluster/dispatcher/core/sessions.ts';
@@ -80,9 +80,9 @@ describe('dispatcher: while a broadcast is delayed', () => {
     assert.deepEqual(core.flush(store), []);
   });
 
-  it('brings every node up to date, whenever it was busy', () => {
+  it('brings every node up to date, whenever it was busy', async () => {
     const kinds = fc.constantFrom('assigned', 'running', 'service', 'busy', 'free', 'timer');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(kinds, fc.constantFrom(...ids))), (steps) => {
         const { store, core, mirrors, place, announce } = leader();
         const busy = new Set<NodeId>();

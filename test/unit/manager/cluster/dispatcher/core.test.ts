@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DispatcherCore } from '../../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import { completeSet } from '../../../../support/fixtures/needed-records.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
@@ -310,8 +310,8 @@ function actionsOf(store: Store, one: Step, next: number): Action[] {
 }
 
 describe('dispatcher: property', () => {
-  it('the differences add up to what a fresh session would be sent', () => {
-    fc.assert(
+  it('the differences add up to what a fresh session would be sent', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
         const store = clusterOf(
           ...nodeIds.map((id) => node(id)),

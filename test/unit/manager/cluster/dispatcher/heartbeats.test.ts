@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   HEARTBEATS_PER_SECOND,
   heartbeatPeriods,
@@ -153,8 +153,8 @@ describe('dispatcher: nodes with a keepalive connection', () => {
   const moment = fc.record({ afterMs: fc.integer({ min: 1, max: 20_000 }), isReset: fc.boolean() });
   const question = fc.nat(1_000);
 
-  it('after any earlier loss, a live node is kept, and a dead one expires and stops its tasks in time', () => {
-    fc.assert(
+  it('after any earlier loss, a live node is kept, and a dead one expires and stops its tasks in time', async () => {
+    await fc.assert(
       fc.property(fc.array(moment), moment, question, question, (losses, end, askedByLeader, askedByNode) => {
         const core = aLeaderWithKeepalive();
         let nextMs = 0;

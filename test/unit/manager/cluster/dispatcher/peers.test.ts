@@ -1,7 +1,7 @@
 /** Who is on a network, from the leader's state to the workers' tables. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DispatcherCore } from '../../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import type { NetworkId } from '../../../../../src/model/ids.ts';
 import type { ClusterNode } from '../../../../../src/model/objects.ts';
@@ -72,7 +72,7 @@ test('a node that joins another network leaves the networks of a worker as they 
   assert.equal(networksAt('n2'), before);
 });
 
-test('every worker, new or old, comes to know exactly the others on each of its networks', () => {
+test('every worker, new or old, comes to know exactly the others on each of its networks', async () => {
   const ids = ['n1', 'n2', 'old'];
   const step = fc.record({
     id: fc.constantFrom(...ids),
@@ -82,7 +82,7 @@ test('every worker, new or old, comes to know exactly the others on each of its 
     tellsAll: fc.boolean(),
     reopens: fc.subarray(ids, { maxLength: 1 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), (steps) => {
       const { store, change, open, networksAt } = cluster(...ids);
       for (const { id, networks, state, address, tellsAll, reopens } of steps) {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { canonicalText } from '../../../../../src/base/canonical-text.ts';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../../../src/base/log.ts';
@@ -91,7 +91,7 @@ describe('a node that resumes', () => {
     assert.deepEqual(normal(bed.itemsAt('n1')), normal(completeSet(bed.store, nodeOf(bed, 'n1'))));
   });
 
-  it('gets exactly the rest of its complete set, whatever it or another node once had', () => {
+  it('gets exactly the rest of its complete set, whatever it or another node once had', async () => {
     const resumes = fc.record({ isNewLeader: fc.boolean(), from: fc.nat(), id: fc.constantFrom(...NODES) });
     const texts = (items: readonly AssignmentItem[]): string[] =>
       items
@@ -101,7 +101,7 @@ describe('a node that resumes', () => {
         .sort();
     const shared = (items: AssignmentItem[]): unknown =>
       normal(items.filter(({ kind }) => kind !== 'task' && !ROUTER_KINDS.includes(kind)));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(step, resumes), { maxLength: 25, size: 'max' }), (steps) => {
         const bed = new Bed([
           nodeOn('n1', ['a', 'b', 'local', 'ingress']),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LEVEL_0_3, ROUTES_LEVEL } from '../../../../../src/base/feature-level.ts';
 import { DispatcherCore } from '../../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
@@ -167,7 +167,7 @@ test('a protected route has the text of its secret, and stays protected without 
   assert.equal(text(), 'ann:hash');
 });
 
-test('after any changes, each node has what a new leader would send it', () => {
+test('after any changes, each node has what a new leader would send it', async () => {
   const host = fc.constantFrom('a.example.com', 'b.test', 'c.example.org');
   const routes = fc.array(fc.tuple(host, fc.boolean()), { maxLength: 2 });
   const step = fc.oneof(
@@ -207,7 +207,7 @@ test('after any changes, each node has what a new leader would send it', () => {
     ),
     fc.constant((bed: Bed) => bed.put('secret', users)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
       const bed = threeNodes();
       for (const take of steps) take(bed);

@@ -1,7 +1,7 @@
 /** Each node learns what it needs and nothing else, at a cost that does not depend on the other nodes. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { NodeId } from '../../../../../src/model/ids.ts';
 import { withPeers } from '../../../../../src/model/network/peers.ts';
 import type { ClusterNode } from '../../../../../src/model/objects.ts';
@@ -192,11 +192,11 @@ describe('the cost of a change', () => {
   });
 });
 
-it('after any changes, each session has exactly what its node needs', () => {
+it('after any changes, each session has exactly what its node needs', async () => {
   // A worker keeps a task when its node is detached, and the router's own items are tested elsewhere.
   const shared = (items: AssignmentItem[]): unknown =>
     normal(items.filter(({ kind }) => kind !== 'task' && !ROUTER_KINDS.includes(kind)));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
       const bed = new Bed([
         nodeOn('n1', ['a', 'b', 'local', 'ingress']),

@@ -39,7 +39,9 @@ async function leader() {
     checkpoint: () => ({ clusterId: 'c', index: store.index, term: 1, members: [], state: [] }),
     archive: {
       open: async () => true,
-      prune: async () => void target.prunings++,
+      prune: async () => {
+        target.prunings++;
+      },
       async verify() {
         target.verifications++;
         if (target.isDamaged) throw new Error('damaged');

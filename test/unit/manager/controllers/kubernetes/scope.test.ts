@@ -1,7 +1,7 @@
 /** A write derives and records only what it affects, with the result of deriving and recording everything. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SwarmdError } from '../../../../../src/base/errors.ts';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { randomBelow } from '../../../../../src/base/random.ts';
@@ -86,7 +86,7 @@ function assertRecorded(cluster: KubernetesCluster): void {
 
 for (const theme of THEMES)
   test(`writes of ${[...new Set(theme)].join(', ')} have the effects and refusals of a whole derivation`, async () => {
-    const property = fc.asyncProperty(fc.noShrink(fc.noBias(fc.nat())), async (seed) => {
+    const property = fc.property(fc.noShrink(fc.noBias(fc.nat())), async (seed) => {
       const [cluster, random] = [new KubernetesCluster(LEVEL_0_4), seededRandom(seed)];
       await cluster
         .call('network.create', { spec: { name: 'ingress', ingress: true } } as never)

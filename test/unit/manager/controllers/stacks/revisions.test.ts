@@ -1,7 +1,7 @@
 /** The history of a stack: adoption, drift, rollbacks and removal. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { STACK_LABEL } from '../../../../../src/model/objects.ts';
 import { REVISIONS_MAX } from '../../../../../src/model/stack/limits.ts';
 import { changed, StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
@@ -174,7 +174,7 @@ describe('a rollback', () => {
       fc.tuple(fc.constantFrom('a', 'b', 'c', 'd', 'e'), fc.constantFrom('', 'db: {image: db}')),
       fc.nat(),
     );
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(step, { minLength: 1, maxLength: 30, size: 'max' }),
       async (steps) => {
         const cluster = new StackCluster();

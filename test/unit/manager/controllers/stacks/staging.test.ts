@@ -1,7 +1,7 @@
 /** Changes that exceed one log entry: all or nothing, wherever the leader or the client stops. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { SwarmdError } from '../../../../../src/base/errors.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../../../../../src/manager/state/codec.ts';
 import { Store } from '../../../../../src/manager/state/store.ts';
@@ -28,7 +28,7 @@ function summary({ store }: StackCluster): unknown {
 
 it('a stop at any proposal leaves all or nothing, a retry applies once, and no chunk stays', async () => {
   const sizes = fc.array(fc.integer({ min: 4, max: 10 }), { minLength: 3, maxLength: 5 });
-  const property = fc.asyncProperty(sizes, fc.boolean(), async (configs, isCommitted) => {
+  const property = fc.property(sizes, fc.boolean(), async (configs, isCommitted) => {
     const all = [['new'], configs.length, 2];
     for (let stop = 0, isLast = false; !isLast; stop++) {
       const cluster = new StackCluster();

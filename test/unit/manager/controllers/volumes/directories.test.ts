@@ -92,8 +92,9 @@ test('a bind of 0.3.0 is listed, and becomes a directory without a new task', as
 test('it moves and returns, no earlier spec brings the outdated files back, and only its home is told the path', async () => {
   const rig = await started();
   const told = new Set<string>();
-  rig.nodes.before = (nodeId, { params }) =>
-    void (JSON.stringify(params).includes('/srv/shop') && told.add(nodeId));
+  rig.nodes.before = (nodeId, { params }) => {
+    if (JSON.stringify(params).includes('/srv/shop')) told.add(nodeId);
+  };
   assert.equal((await rig.run({ kind: 'move', name, to: N2 })).error, '');
   rig.write('two');
   for (const earlier of [

@@ -47,8 +47,9 @@ const faults: Record<string, (rig: VolumeRig, nodeId?: string) => Promise<void> 
     nodeId === undefined ? undefined : Promise.reject(new SwarmdError('UNAVAILABLE', 'cut')),
   silence: (_rig, nodeId) => (nodeId === undefined ? undefined : new Promise(() => {})),
   'a new leader': (rig) => rig.changeLeader(),
-  'a cancellation': (rig) =>
-    void (rig.plan({ kind: 'cancel', name }).ok && rig.request({ kind: 'cancel', name })),
+  'a cancellation': (rig) => {
+    if (rig.plan({ kind: 'cancel', name }).ok) rig.request({ kind: 'cancel', name });
+  },
 };
 
 function assertRecordsHaveData(rig: VolumeRig): void {

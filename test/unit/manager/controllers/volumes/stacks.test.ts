@@ -144,7 +144,9 @@ test('only the old code starts, only on the old data, and no migration runs, whe
     const site = await afterBadRelease();
     const [earlier, hasChanged] = [site.starts.size, site.changeLeaderAtWrite(write)];
     const atSwitch = new Set<string>();
-    site.nodes.before = (_node, { step }) => void (step === 'activate' && atSwitch.add(site.running()));
+    site.nodes.before = (_node, { step }) => {
+      if (step === 'activate') atSwitch.add(site.running());
+    };
     assert.equal((await site.restore()).error, '');
     assert.deepEqual([...atSwitch], ['']);
     assert.deepEqual([...site.starts.values()].slice(earlier).sort(), [

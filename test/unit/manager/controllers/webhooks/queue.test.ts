@@ -1,7 +1,7 @@
 /** A webhook's queue under any sequence of alerts and attempts. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   afterAttempt,
   alertsFor,
@@ -44,8 +44,8 @@ const steps = fc.array(
   { maxLength: 60, size: 'max' },
 );
 
-it('stays bounded, counts every alert, and never changes the message that is being sent', () => {
-  fc.assert(
+it('stays bounded, counts every alert, and never changes the message that is being sent', async () => {
+  await fc.assert(
     fc.property(steps, (all) => {
       let [webhook, nowMs, raised, delivered, ids] = [empty, 0, 0, 0, 0];
       for (const step of all) {

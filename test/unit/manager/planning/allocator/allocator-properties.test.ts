@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { planAllocation, planAttachments } from '../../../../../src/manager/planning/allocator/allocator.ts';
 import {
   blocksOverlap,
@@ -226,8 +226,8 @@ function assertSound(store: Store): void {
   assert.ok(!ports.some((text) => text.endsWith('/0')));
 }
 
-test('under churn and failovers nothing is allocated twice, and allocations are stable', () => {
-  fc.assert(
+test('under churn and failovers nothing is allocated twice, and allocations are stable', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
       let store = makeStore({
         clusters: [makeCluster({ defaultAddressPool: ['10.0.0.0/22'], subnetSize: 24 })],
@@ -269,8 +269,8 @@ test('under churn and failovers nothing is allocated twice, and allocations are 
   );
 });
 
-test('the same state gives the same plan', () => {
-  fc.assert(
+test('the same state gives the same plan', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
       const store = makeStore({ nodes: ['n0', 'n1', 'n2'].map((id) => makeNode(id)) });
       for (const [serial, item] of steps.entries()) {
@@ -296,9 +296,9 @@ function atNewLeader(store: Store): Store {
   return next;
 }
 
-test('a leader that followed every change plans as a new one does, whatever became of its plans', () => {
+test('a leader that followed every change plans as a new one does, whatever became of its plans', async () => {
   const fate = fc.constantFrom('applied', 'applied', 'applied', 'lost', 'taken back');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(step, fate), { maxLength: 120, size: 'max' }), (steps) => {
       const store = makeStore({
         nodes: ['n0', 'n1', 'n2'].map((id) => makeNode(id)),
@@ -340,8 +340,8 @@ function leasesIn(store: Store, index: Leases): unknown[] {
   });
 }
 
-test('leases that are first read long after their index was built equal those that followed every change', () => {
-  fc.assert(
+test('leases that are first read long after their index was built equal those that followed every change', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
       const store = makeStore({
         nodes: ['n0', 'n1', 'n2'].map((id) => makeNode(id)),

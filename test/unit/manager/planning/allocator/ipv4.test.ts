@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   blocksOverlap,
   formatBlock,
@@ -18,8 +18,8 @@ function block(text: string): Ipv4Block {
   return parsed.value;
 }
 
-test('addresses round-trip through text', () => {
-  fc.assert(
+test('addresses round-trip through text', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 2 ** 32 - 1 }), (value) => {
       assert.equal(parseIpv4(formatIpv4(value)), value);
     }),
@@ -59,8 +59,8 @@ test('the lowest free block skips what is used', () => {
   assert.equal(formatBlock(lowestFreeBlock(pool, 25, used) as Ipv4Block), '10.0.1.0/25');
 });
 
-test('blocks cut from a pool never overlap and fill it', () => {
-  fc.assert(
+test('blocks cut from a pool never overlap and fill it', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 26, max: 30 }), { maxLength: 40 }), (lengths) => {
       const pool = block('10.1.0.0/24');
       const used: Ipv4Block[] = [];

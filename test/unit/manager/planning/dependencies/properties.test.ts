@@ -1,7 +1,7 @@
 /** Properties of the dependency planner over random graphs and histories. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Task } from '../../../../../src/model/objects.ts';
 import type { ServiceMode } from '../../../../../src/model/spec.ts';
 import { findCycle } from '../../../../../src/model/stack/dependency-cycle.ts';
@@ -27,9 +27,9 @@ const step = fc.record({
   target: index,
 });
 
-test('every release reaches each service after its dependencies, whatever happens in between', () => {
+test('every release reaches each service after its dependencies, whatever happens in between', async () => {
   const graphs = fc.array(service, { minLength: SERVICES, maxLength: SERVICES });
-  fc.assert(
+  await fc.assert(
     fc.property(graphs, fc.array(step, { maxLength: 60, size: 'max' }), (graph, steps) => {
       const edges = graph.map(({ on }, i) => on.filter((other) => other < i));
       const ends = graph.map(
@@ -85,12 +85,12 @@ test('every release reaches each service after its dependencies, whatever happen
   );
 });
 
-test('a cycle is found exactly if no order of the services exists', () => {
+test('a cycle is found exactly if no order of the services exists', async () => {
   const graphs = fc.array(fc.uniqueArray(index, { maxLength: 2 }), {
     minLength: SERVICES,
     maxLength: SERVICES,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(graphs, (graph) => {
       const ordered = new Set<number>();
       for (let round = 0; round < SERVICES; round++)

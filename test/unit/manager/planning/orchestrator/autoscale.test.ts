@@ -1,7 +1,7 @@
 /** Autoscaling: single decisions, and whole days of simulated load. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { defaultAutoscaleConfig } from '../../../../../src/model/defaults.ts';
 import type { Service, Task, UpdateStatus } from '../../../../../src/model/objects.ts';
 import type { AutoscaleConfig } from '../../../../../src/model/spec.ts';
@@ -256,8 +256,8 @@ function reversals(moments: readonly Moment[]): number {
 }
 
 describe('simulated loads', () => {
-  test('a constant load converges to a stable and sufficient replica count', () => {
-    fc.assert(
+  test('a constant load converges to a stable and sufficient replica count', async () => {
+    await fc.assert(
       fc.property(startMs, percent, replicas, cores(0.05, 20), (start, target, first, load) => {
         const scenario = { startMs: start, percent: target, replicas: first, loadAt: () => load };
         const moments = simulate(scenario, LONG_MS);
@@ -276,9 +276,9 @@ describe('simulated loads', () => {
     );
   });
 
-  test('missing samples cause neither flapping nor overshoot', () => {
+  test('missing samples cause neither flapping nor overshoot', async () => {
     const share = cores(0, 0.9);
-    fc.assert(
+    await fc.assert(
       fc.property(
         startMs,
         percent,
@@ -300,8 +300,8 @@ describe('simulated loads', () => {
     );
   });
 
-  test('a step in load is followed once, without reversal', () => {
-    fc.assert(
+  test('a step in load is followed once, without reversal', async () => {
+    await fc.assert(
       fc.property(startMs, percent, cores(0.1, 10), cores(0.1, 10), (start, target, low, high) => {
         const loadAt = (atMs: number): number => (atMs < LONG_MS / 2 ? low : high);
         const moments = simulate({ startMs: start, percent: target, replicas: 1, loadAt }, LONG_MS);
@@ -313,10 +313,10 @@ describe('simulated loads', () => {
     );
   });
 
-  test('noise and waves: tasks are added after some were taken away only when the load is above all that it was', () => {
+  test('noise and waves: tasks are added after some were taken away only when the load is above all that it was', async () => {
     const noise = fc.record({ seed: fc.integer(), share: cores(0, 0.9) });
     const wave = fc.record({ minutes: fc.integer({ min: 1, max: 120 }), share: cores(0, 0.9) });
-    fc.assert(
+    await fc.assert(
       fc.property(startMs, percent, cores(0.5, 20), noise, wave, (start, target, mean, rough, sine) => {
         const loadAt = (atMs: number): number => {
           const swing = sine.share * Math.sin((2 * Math.PI * atMs) / (sine.minutes * MINUTE_MS));

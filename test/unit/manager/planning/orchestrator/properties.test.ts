@@ -1,7 +1,7 @@
 /** Properties of the orchestrators and the updater over random states and random histories. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { planners } from '../../../../../src/manager/planning/planners.ts';
 import { planReplicated } from '../../../../../src/manager/planning/orchestrator/replicated.ts';
 import { dirtyCheck } from '../../../../../src/manager/planning/update/dirty.ts';
@@ -124,8 +124,8 @@ function worldOf(world: AnyWorld) {
 /** A state no history leads to may take a step to be put in order; after that there is nothing left to do. */
 const STEPS_MAX = 2;
 
-test('from any state every planner is total and comes to rest', () => {
-  fc.assert(
+test('from any state every planner is total and comes to rest', async () => {
+  await fc.assert(
     fc.property(anyWorld, (world) => {
       const store = makeStore(worldOf(world));
       const context = planContext();
@@ -138,8 +138,8 @@ test('from any state every planner is total and comes to rest', () => {
   );
 });
 
-test('the same state, time and random numbers give the same plan', () => {
-  fc.assert(
+test('the same state, time and random numbers give the same plan', async () => {
+  await fc.assert(
     fc.property(anyWorld, (world) => {
       const [one, two] = [makeStore(worldOf(world)), makeStore(worldOf(world))];
       for (const { name, plan } of planners) {
@@ -186,8 +186,8 @@ function assertConverged(cluster: FakeCluster, revived: boolean): void {
   assert.notEqual(now.updateStatus?.state, 'rollback_started');
 }
 
-test('from any state a healed cluster converges', () => {
-  fc.assert(
+test('from any state a healed cluster converges', async () => {
+  await fc.assert(
     fc.property(anyWorld, (world) => {
       const cluster = new FakeCluster({ nodes: 0 });
       const { nodes, services, tasks } = worldOf({ ...world, pendingDelete: false });
@@ -261,8 +261,8 @@ function take(cluster: FakeCluster, one: Step): void {
   }
 }
 
-test('after any history of changes and faults a healed cluster converges, and no update runs wider than asked', () => {
-  fc.assert(
+test('after any history of changes and faults a healed cluster converges, and no update runs wider than asked', async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 14 }),
       anyWorld,
@@ -293,8 +293,8 @@ test('after any history of changes and faults a healed cluster converges, and no
   );
 });
 
-test('while nothing fails, an update leaves all slots but `parallelism` up, start-first leaves all', () => {
-  fc.assert(
+test('while nothing fails, an update leaves all slots but `parallelism` up, start-first leaves all', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 8 }),
       fc.integer({ min: 1, max: 8 }),
@@ -318,8 +318,8 @@ test('while nothing fails, an update leaves all slots but `parallelism` up, star
   );
 });
 
-test('scaling down never leaves a node two tasks more than one that lost some', () => {
-  fc.assert(
+test('scaling down never leaves a node two tasks more than one that lost some', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.constantFrom('n1', 'n2', 'n3', 'n4'), { minLength: 1, maxLength: 20 }),
       fc.nat(20),

@@ -1,7 +1,7 @@
 /** Rebalancing: ends, never goes back and forth, never lowers the number of running tasks. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { planners } from '../../../../../src/manager/planning/planners.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
 import { emptyPlan } from '../../../../../src/manager/state/planner.ts';
@@ -153,8 +153,8 @@ describe('rebalancing', () => {
       assert.ok([...store.all('task')].every(({ status }) => status.state !== 'pending'));
     });
 
-  it('ends, with every difference below the margin, and never runs fewer tasks', () => {
-    fc.assert(
+  it('ends, with every difference below the margin, and never runs fewer tasks', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.nat(5), { minLength: 2, maxLength: 6 }),
         fc.integer({ min: 1, max: 4 }),
@@ -173,8 +173,8 @@ describe('rebalancing', () => {
     );
   });
 
-  it('evens out branches of a preference before nodes', () => {
-    fc.assert(
+  it('evens out branches of a preference before nodes', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.nat(4), fc.constantFrom('x', 'y')), { minLength: 2, maxLength: 6 }),
         (nodes) => {

@@ -1,7 +1,7 @@
 /** Schedules of jobs: when runs begin, whoever leads and whatever the clocks do. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { defaultRestartPolicy, defaultScheduleConfig } from '../../../../../src/model/defaults.ts';
 import type { JobRun, ScheduleStatus } from '../../../../../src/model/objects.ts';
 import type { ScheduleConfig, ServiceMode, ServiceSpec } from '../../../../../src/model/spec.ts';
@@ -235,8 +235,8 @@ const anyEvent: fc.Arbitrary<Event> = fc.oneof(
   fc.record({ kind: fc.constant('down'), minutes: fc.integer({ min: 1, max: 500 }) }),
 );
 
-test('whoever leads, with clocks a little apart: a due time has one run, and only downtime costs any', () => {
-  fc.assert(
+test('whoever leads, with clocks a little apart: a due time has one run, and only downtime costs any', async () => {
+  await fc.assert(
     fc.property(
       fc.array(anyEvent, { maxLength: 40 }),
       fc.constantFrom('*/7 * * * *', '13 */2 * * *'),

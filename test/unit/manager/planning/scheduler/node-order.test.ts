@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { newNodeInfo } from '../../../../../src/manager/planning/scheduler/node-info.ts';
 import { NodeOrder } from '../../../../../src/manager/planning/scheduler/node-order.ts';
 import { makeNode } from '../../../../support/fixtures/planner.ts';
 
 const NODES = 500;
 
-test('nodes come by load, of equals the lowest id first; closed ones never', () => {
+test('nodes come by load, of equals the lowest id first; closed ones never', async () => {
   const loads = fc.array(fc.option(fc.nat(5)), { minLength: NODES, maxLength: NODES });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.noShrink(loads), { minLength: 1, maxLength: 5 }), (rounds) => {
       const nodes = Array.from({ length: NODES }, (_, index) => newNodeInfo(makeNode(`node-${index}`)));
       const order = new NodeOrder(nodes, 'spread', () => '');

@@ -1,7 +1,7 @@
 /** Taints, limits by attribute and alternatives, through all planners. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
 import { defaultRebalanceConfig, defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import type { Placement, ServiceSpec } from '../../../../../src/model/spec.ts';
@@ -160,7 +160,7 @@ for (const [name, limit] of Object.entries<Partial<Placement>>({
   }
 }
 
-test('no limit is exceeded, and no task waits while a node would take it', () => {
+test('no limit is exceeded, and no task waits while a node would take it', async () => {
   const aKey = fc.constantFrom(key, 'node.labels.rack', 'node.hostname');
   const aCase = fc.record({
     nodes: fc.array(fc.tuple(fc.nat(2), fc.nat(3)), { minLength: 1, maxLength: 60, size: 'max' }),
@@ -204,7 +204,7 @@ test('no limit is exceeded, and no task waits while a node would take it', () =>
     [1, 2],
     [0, 2],
   ];
-  fc.assert(property, {
+  await fc.assert(property, {
     numRuns: 100,
     examples: [[{ nodes, replicas: 7, strategy: 'spread' as const, spreadLimits, replicaLimits: [] }]],
   });

@@ -1,7 +1,7 @@
 /** Affinities, preferences, strategies and named resources: where tasks go because of them. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { planScheduling } from '../../../../../src/manager/planning/scheduler/scheduler.ts';
 import type { Store } from '../../../../../src/manager/state/store.ts';
 import type { ClusterNode, Service, Task } from '../../../../../src/model/objects.ts';
@@ -175,14 +175,14 @@ test('named resources are given by name, and again once they are free', () => {
   assert.deepEqual(store.get('task', 't3')?.genericNames, { gpu: ['U1', 'U2'] });
 });
 
-test('required terms hold for every task placed, whatever is asked', () => {
+test('required terms hold for every task placed, whatever is asked', async () => {
   const term = fc.record({
     kind: fc.constantFrom('affinity', 'anti-affinity'),
     service: fc.constantFrom('s0', 's1', 's2'),
     topology: fc.constantFrom(undefined, rack),
     required: fc.constantFrom(true, true, false),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(
         fc.record({ terms: fc.array(term, { maxLength: 2 }), count: fc.integer({ min: 1, max: 4 }) }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { planScheduling } from '../../../../../src/manager/planning/scheduler/scheduler.ts';
 import { constraintsHold, parseConstraints } from '../../../../../src/model/placement/constraint.ts';
 import type { ClusterNode, Task } from '../../../../../src/model/objects.ts';
@@ -116,8 +116,8 @@ function assertSound(node: ClusterNode, tasks: readonly Task[]): void {
   );
 }
 
-test('no node is over-committed, every filter holds, and what is left reports why', () => {
-  fc.assert(
+test('no node is over-committed, every filter holds, and what is left reports why', async () => {
+  await fc.assert(
     fc.property(nodes, services, (nodeList, taskList) => {
       const store = makeStore({ nodes: nodeList, tasks: taskList });
       applyAll(store, planScheduling(store, planContext()).actions);
@@ -132,8 +132,8 @@ test('no node is over-committed, every filter holds, and what is left reports wh
   );
 });
 
-test('the same state gives the same plan, in whatever order nodes were stored', () => {
-  fc.assert(
+test('the same state gives the same plan, in whatever order nodes were stored', async () => {
+  await fc.assert(
     fc.property(nodes, services, (nodeList, taskList) => {
       const forward = makeStore({ nodes: nodeList, tasks: taskList });
       const backward = makeStore({ nodes: nodeList.toReversed(), tasks: taskList });
@@ -145,8 +145,8 @@ test('the same state gives the same plan, in whatever order nodes were stored', 
   );
 });
 
-test('on equal nodes the tasks of a service differ by one at most, whatever runs there already', () => {
-  fc.assert(
+test('on equal nodes the tasks of a service differ by one at most, whatever runs there already', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 8 }),
       fc.integer({ min: 1, max: 40 }),
@@ -176,8 +176,8 @@ test('on equal nodes the tasks of a service differ by one at most, whatever runs
   );
 });
 
-test('spread preferences even out the branches before the nodes', () => {
-  fc.assert(
+test('spread preferences even out the branches before the nodes', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.integer({ min: 1, max: 5 }), { minLength: 1, maxLength: 4 }),
       fc.integer({ min: 1, max: 30 }),

@@ -1,7 +1,7 @@
 /** Ranking a shortlist: the same placement as with all nodes, after checking few. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { preparePipeline } from '../../../../../src/manager/planning/scheduler/pipeline.ts';
 import { rankAll, type RankedGroup } from '../../../../../src/manager/planning/scheduler/ranking.ts';
 import { rankFor } from '../../../../../src/manager/planning/scheduler/shortlist.ts';
@@ -143,13 +143,13 @@ function actionsOf(store: Store, { kind, index, variant }: Change): Action[] {
   }));
 }
 
-test('a shortlist gives the same placement as all nodes, whatever is asked and whatever changed in between', () => {
+test('a shortlist gives the same placement as all nodes, whatever is asked and whatever changed in between', async () => {
   const aRound = fc.tuple(
     fc.array(aChange, { maxLength: 100, size: 'max' }),
     fc.array(aGroup, { minLength: 1, maxLength: 3 }),
   );
   const aCluster = fc.array(aVariant, { minLength: NODES, maxLength: NODES });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.noShrink(aCluster), fc.array(aRound, { minLength: 1, maxLength: 4 }), (chosen, rounds) => {
       const nodes = chosen.map((variant, index) => nodeOf(index, variant));
       const store = makeStore({ nodes, services });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { clusterUsage, ClusterUsage } from '../../../../../src/manager/planning/scheduler/usage.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../../src/manager/state/store.ts';
@@ -71,8 +71,8 @@ function actionsOf(store: Store, { kind, task: number, node: place, state }: Ste
   }
 }
 
-test('usage that follows every change is what would be computed from scratch', () => {
-  fc.assert(
+test('usage that follows every change is what would be computed from scratch', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), fc.array(step, { maxLength: 10 }), (steps, tentative) => {
       const store = makeStore({ nodes: [makeNode('n0'), makeNode('n1')] });
       const usage = store.derived(clusterUsage);

@@ -1,7 +1,7 @@
 /** The planners with services that share: whole iterations with a dirty set, and workers that obey at once. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
 import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
 import { planners } from '../../../../../src/manager/planning/planners.ts';
@@ -493,7 +493,7 @@ test('a task keeps running while its update cannot join the new provider', () =>
   }
 });
 
-test('after any changes, every sharer runs on the node of a running task of each provider', () => {
+test('after any changes, every sharer runs on the node of a running task of each provider', async () => {
   const names = ['s0', 's1', 's2', 's3'];
   const step = fc.oneof(
     fc.record({
@@ -510,7 +510,7 @@ test('after any changes, every sharer runs on the node of a running task of each
     }),
     fc.record({ fails: fc.nat() }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 12, size: 'max' }), fc.constantFrom(3, 8), (steps, level) => {
       const cluster = new Cluster([level, level, level]).deploy(
         Object.fromEntries(names.map((name) => [name, {}])),

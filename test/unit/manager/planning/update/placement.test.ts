@@ -1,7 +1,7 @@
 /** What updates and scaling do to the places of a service: they must neither be blocked by its placement nor skew it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
 import { defaultUpdateConfig, STOP_WAIT_MS } from '../../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
@@ -52,8 +52,8 @@ for (const [name, spec, measure] of [
     (cluster) => counts(cluster, true).length,
   ],
 ] satisfies [string, Partial<ServiceSpec>, (cluster: FakeCluster) => unknown][]) {
-  test(`a service that is spread ${name} is so again after an update, and after its rollback`, () => {
-    fc.assert(
+  test(`a service that is spread ${name} is so again after an update, and after its rollback`, async () => {
+    await fc.assert(
       fc.property(anyCluster, (shape) => {
         const cluster = clusterOf(shape, spec);
         const before = measure(cluster);
@@ -77,8 +77,8 @@ const limits: Readonly<Record<string, Partial<ServiceSpec>>> = {
 };
 
 for (const [name, spec] of Object.entries(limits)) {
-  test(`a service with ${name} is updated also where it has no room to spare, no wider than asked`, () => {
-    fc.assert(
+  test(`a service with ${name} is updated also where it has no room to spare, no wider than asked`, async () => {
+    await fc.assert(
       fc.property(anyCluster, (shape) => {
         const cluster = clusterOf({ ...shape, zones: shape.zones.slice(0, 4) }, spec);
         const fitting = cluster.up().length;
@@ -95,13 +95,13 @@ for (const [name, spec] of Object.entries(limits)) {
 }
 
 for (const name of ['a host port', 'reservations'] as const) {
-  test(`stop-first keeps a service with ${name} spread over zones, though old tasks hold their places until they stop`, () => {
+  test(`stop-first keeps a service with ${name} spread over zones, though old tasks hold their places until they stop`, async () => {
     const { task = makeTaskSpec(), ...rest } = limits[name] ?? {};
     const spec = {
       ...rest,
       task: { ...task, placement: placed({ preferences: [{ spread: ZONE }] }).task.placement },
     };
-    fc.assert(
+    await fc.assert(
       fc.property(anyCluster, (shape) => {
         const cluster = clusterOf({ ...shape, zones: shape.zones.slice(0, 6), order: 'stop-first' }, spec);
         cluster.scale(cluster.up().length);
@@ -149,8 +149,8 @@ test('start-first keeps the old task where it is another service that keeps the 
   );
 });
 
-test('scaled down, a service that is spread over zones is as even there as if it had been made that small', () => {
-  fc.assert(
+test('scaled down, a service that is spread over zones is as even there as if it had been made that small', async () => {
+  await fc.assert(
     fc.property(anyCluster, fc.integer({ min: 1, max: 20 }), (shape, more) => {
       const spec = placed({ preferences: [{ spread: ZONE }] });
       const cluster = clusterOf({ ...shape, replicas: shape.replicas + more }, spec);

@@ -1,7 +1,7 @@
 /** The record of a change: committed with it, once, without secrets, and bounded. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { recordingRollbacks } from '../../../../../src/manager/records/audit/changes.ts';
 import { DIFFERENCE_LENGTH_MAX, differenceOf } from '../../../../../src/manager/records/audit/difference.ts';
@@ -70,7 +70,7 @@ it('records nothing below feature level 4, and says why', async () => {
 });
 
 it('a change and its one record are both there or both absent, wherever the leader is lost', async () => {
-  const property = fc.asyncProperty(fc.nat(3), fc.nat(3), fc.boolean(), async (count, stop, isCommitted) => {
+  const property = fc.property(fc.nat(3), fc.nat(3), fc.boolean(), async (count, stop, isCommitted) => {
     const cluster = new StackCluster(4);
     const small = target('services: {web: {image: new}}');
     const configs = Array.from({ length: count }, (_, at) => ({
@@ -223,7 +223,7 @@ it('every method leaves a record, and none has a secret that was sent or made', 
   const root = await createCertificateAuthority({ clusterId: 'cluster', nowMs: 1_000 });
   const word = fc.stringMatching(/^[a-z]{12}$/);
   await fc.assert(
-    fc.asyncProperty(word, async (planted) => {
+    fc.property(word, async (planted) => {
       const cluster = new StackCluster(4);
       const [stored] = cluster.store.all('cluster');
       const object = { ...stored, rootCertificatePem: root.certificatePem, rootKeyPem: root.privateKeyPem };

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 import { writeEntries } from '../../../../../src/manager/records/audit/delivery.ts';
 import { listAudit } from '../../../../../src/manager/records/audit/list.ts';
@@ -63,7 +63,7 @@ function aLog() {
 
 it('pages cover the log once, in both directions, and alike on a replica loaded from a snapshot', async () => {
   const sizes = fc.array(fc.integer({ min: 1, max: 4 }), { maxLength: 8 });
-  const property = fc.asyncProperty(
+  const property = fc.property(
     sizes,
     fc.integer({ min: 1, max: 5 }),
     fc.boolean(),

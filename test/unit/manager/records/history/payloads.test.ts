@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { zstdDecompressSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Unpackr } from 'msgpackr';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import { toRows } from '../../../../../src/manager/records/history/event-rows.ts';
@@ -19,7 +19,7 @@ const base: HistoryEvent = {
   attributes: {},
 };
 
-test('events come back as they were at every level, with members of later versions', () => {
+test('events come back as they were at every level, with members of later versions', async () => {
   const many = (value: number): object =>
     Object.fromEntries(Array.from({ length: 40 }, (_, at) => [`member${at}`, value]));
   const own = fc.record(
@@ -33,7 +33,7 @@ test('events come back as they were at every level, with members of later versio
   );
   const later = fc.constantFrom({}, {}, { later: [1] }, many(1), many(2));
   const event = fc.tuple(own, later).map(([a, b]) => ({ ...base, ...a, ...b }) as HistoryEvent);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event, { maxLength: 60, size: 'max' }), (events) => {
       for (const level of [LEVEL_0_3 - 1, LEVEL_0_3])
         assert.deepStrictEqual(decodeEvents(encodeEvents(events, level)), events);

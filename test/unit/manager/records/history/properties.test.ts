@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { statSync, truncateSync } from 'node:fs';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SwarmdError } from '../../../../../src/base/errors.ts';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';
@@ -149,7 +149,7 @@ async function unanswered(world: World, host: Host, toleranceMs = 0): Promise<nu
 
 test('restarts, kills, compaction and leaders with slow clocks lose nothing and repeat nothing', async () => {
   const steps = stepsOf(['restart', 'kill', 'compact', 'election', 'ask']);
-  const property = fc.asyncProperty(steps, async (all) => {
+  const property = fc.property(steps, async (all) => {
     await using world = new World({}, LIMITS);
     for (const host of await play(world, all, false)) {
       assert.deepEqual(await unanswered(world, host), []);
@@ -162,7 +162,7 @@ test('restarts, kills, compaction and leaders with slow clocks lose nothing and 
 
 test('a manager that is alone after snapshots and torn files is right, or names the gap', async () => {
   let gaps = 0;
-  const property = fc.asyncProperty(stepsOf(kinds.filter((kind) => kind !== 'election')), async (steps) => {
+  const property = fc.property(stepsOf(kinds.filter((kind) => kind !== 'election')), async (steps) => {
     await using world = new World({}, LIMITS);
     for (const host of await play(world, steps, false)) gaps += (await unanswered(world, host)).length;
   });
@@ -171,7 +171,7 @@ test('a manager that is alone after snapshots and torn files is right, or names 
 });
 
 test('a manager copies what it lacks, and then needs no other', async () => {
-  const property = fc.asyncProperty(stepsOf(kinds), async (steps) => {
+  const property = fc.property(stepsOf(kinds), async (steps) => {
     await using world = new World({}, LIMITS);
     const [first, second] = (await play(world, steps, true)) as [Host, Host];
     await second.history.startWhen(Promise.resolve(true));
@@ -186,7 +186,7 @@ test('a manager copies what it lacks, and then needs no other', async () => {
 
 test('retention keeps every moment within its age, and drops older segments', async () => {
   let dropped = 0;
-  const property = fc.asyncProperty(stepsOf(['restart', 'kill', 'compact']), async (steps) => {
+  const property = fc.property(stepsOf(['restart', 'kill', 'compact']), async (steps) => {
     await using world = new World({ historyMaxAgeMs: 25_000 }, LIMITS);
     for (const host of await play(world, steps, false)) {
       const missing = await unanswered(world, host);

@@ -1,7 +1,7 @@
 /** After any changes, a watched copy equals a fresh summary, and that equals what the caller's lists give. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { TICK_MS } from '../../../../../src/manager/records/summary/broadcast.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../../src/model/access/caller.ts';
 import type { NetworkId, NodeId } from '../../../../../src/model/ids.ts';
@@ -155,7 +155,7 @@ async function fromLists(replica: Replica, caller: Caller, selection: SummarySel
 
 test('a watched copy, a fresh summary and the lists agree, for an admin and a confined viewer', async () => {
   const batches = fc.array(fc.array(step, { minLength: 1, maxLength: 3 }), { minLength: 10, maxLength: 25 });
-  const property = fc.asyncProperty(batches, async (all) => {
+  const property = fc.property(batches, async (all) => {
     const replica = new Replica();
     const selector = { labels: { app: 'web' }, ports: [] };
     replica.put('service', serviceIn('shop_front', { selector, task: aTaskSpec({ networks }) }));

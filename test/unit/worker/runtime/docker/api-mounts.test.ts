@@ -109,7 +109,9 @@ test('running containers of an earlier daemon get the new socket, once', async (
 test('a container whose socket cannot be mounted again is stopped, and counts as failed', async () => {
   const mounts = apiMounts(undefined, () => Promise.reject(new Error('EPERM')));
   let stops = 0;
-  await mounts.adopt(container('c', 'running', TASK_SOCKET), async () => void stops++);
+  await mounts.adopt(container('c', 'running', TASK_SOCKET), async () => {
+    stops++;
+  });
   assert.equal(stops, 1);
   assert.equal(mounts.stopReason('c', NOW_MS + 1) ?? '', 'apiSocket');
   assert.equal(mounts.stopReason('c', NOW_MS - 1), undefined, 'it had ended by itself');

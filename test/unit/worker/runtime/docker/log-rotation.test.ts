@@ -13,7 +13,9 @@ function setUp(defaults: LogConfig) {
     create: () => Promise.resolve({ id: String(++engine.created), warnings: [] }),
     inspect: () =>
       Promise.resolve({ HostConfig: { LogConfig: engine.defaults } } as Dockerode.ContainerInspectInfo),
-    delete: () => Promise.resolve(void engine.deleted++),
+    delete: async () => {
+      engine.deleted++;
+    },
   });
   const configOf = async (LogConfig?: LogConfig): Promise<unknown> => {
     const body = { Image: 'app', HostConfig: { ...(LogConfig && { LogConfig }) } };

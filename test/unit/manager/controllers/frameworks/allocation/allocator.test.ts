@@ -45,7 +45,7 @@ function fill(allocator: OfferAllocator, total: Amount, needs: Record<string, Am
   let free = total;
   let order = '';
   const used = new Map<string, Amount>();
-  for (let offer; (offer = allocator.allocate(0).offers[0]) !== undefined; ) {
+  for (let offer; (offer = allocator.allocate(0).offers[0]) !== undefined;) {
     const { frameworkId, role, id } = offer;
     const need = needs[frameworkId] ?? NOTHING;
     if (!covers(offer.resources, need)) {

@@ -1,7 +1,7 @@
 /** What holds for the allocator of offers after any sequence of changes and answers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type Amount,
   type Launch,
@@ -157,8 +157,8 @@ function sumOn(node: string, promises: Iterable<Offer | Launch>): Amount {
     .reduce((sum, { resources }) => plus(sum, resources), NOTHING);
 }
 
-test('nothing is offered twice, and nothing leaks: in the end a newcomer is offered all that is free', () => {
-  fc.assert(
+test('nothing is offered twice, and nothing leaks: in the end a newcomer is offered all that is free', async () => {
+  await fc.assert(
     fc.property(fc.array(steps, { maxLength: 120, size: 'max' }), (sequence) => {
       const observed = new Observed();
       for (const step of sequence) observed.apply(step);
@@ -174,8 +174,8 @@ test('nothing is offered twice, and nothing leaks: in the end a newcomer is offe
   );
 });
 
-test('deadlines come out in order, each key once and at its last time', () => {
-  fc.assert(
+test('deadlines come out in order, each key once and at its last time', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.nat(20), fc.option(fc.nat(50))), { maxLength: 100, size: 'max' }),
       (changes) => {
@@ -183,7 +183,7 @@ test('deadlines come out in order, each key once and at its last time', () => {
         for (const [key, at] of changes) deadlines.set(key, at ?? Infinity);
         const last = new Map(changes);
         const times = [];
-        for (let key; (key = deadlines.takeDue(50)) !== undefined; ) times.push(last.get(key));
+        for (let key; (key = deadlines.takeDue(50)) !== undefined;) times.push(last.get(key));
         assert.deepEqual(
           times,
           [...last.values()].filter((at) => at !== null).toSorted((a, b) => a - b),
