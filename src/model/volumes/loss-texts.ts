@@ -19,17 +19,14 @@ export function lossText(data: LostData, path: string = data.path): string {
 /**
  * The remedies. Giving the data up comes last.
  * @param flags what the commands need to find the node.
- * @param restore the command that restores a backup; null if there is none.
+ * @param restore the command that restores a backup, if the caller knows it; null if there is no backup.
  */
-export function lossAdvice(
-  { name, loss }: LostData,
-  flags = '',
-  restore: string | null = `swarmd volume restore ${name}${flags}`,
-): string {
+export function lossAdvice({ name, loss }: LostData, flags = '', restore?: string | null): string {
+  const useBackup = fallbackAdvice('backup', restore ?? `swarmd volume restore ${name}${flags}`);
   return [
     ...(loss === 'unmounted'
       ? ['to keep all the data, mount that disk']
-      : ['to keep all the data, put it back', restore && fallbackAdvice('backup', restore)]),
+      : ['to keep all the data, put it back', restore === null ? '' : useBackup]),
     `to use what is there now and lose the earlier data, run "swarmd volume abandon ${name}${flags}"`,
   ]
     .filter(Boolean)

@@ -34,7 +34,11 @@ test('a new path is created with its parents, and marked as without an owner', a
 test('a directory that the stack has used is created again only after the stack was removed', async () => {
   using one = node();
   mkdirSync(one.path, { recursive: true });
-  await one.sightings.adoptFor(one.task, { name: hostVolume('shop', one.path), path: one.path }, one.path);
+  await one.sightings.adoptFor(
+    { ...one.task, status: {} },
+    { name: hostVolume('shop', one.path), path: one.path },
+    one.path,
+  );
   rmSync(one.path, { recursive: true });
   assert.deepEqual([await one.create(1), await one.create(2)], [false, true]);
 });
