@@ -66,18 +66,19 @@ function netlinkMonitor(listener: (event: KernelEvent) => void): KernelMonitor |
   };
   try {
     const querySocket = open(NETLINK_ROUTE);
-    const names = new Map<number, string>();
-    const deviceName = (index: number): string =>
-      names.getOrInsertComputed(index, () => nameOf(querySocket, index));
+    const names = new DeviceNames((index) => nameOf(querySocket, index));
     for (const [protocol, groups, ignored] of [
       [NETLINK_ROUTE, ROUTE_GROUPS, IGNORED],
       [NETLINK_NETFILTER, NFTABLES_GROUPS, []],
     ] as const) {
       const unsubscribe = open(protocol).subscribe(groups, ignored, (messages) => {
-        if (messages === null) return listener({ kind: 'drift' });
+        if (messages === null) {
+          names.clear();
+          return listener({ kind: 'drift' });
+        }
         for (const message of messages) {
-          if (message.type === NEWLINK || message.type === DELLINK) names.delete(message.body.readInt32LE(4));
-          const event = readEvent(message, deviceName);
+          names.note(message);
+          const event = readEvent(message, names.get);
           if (event !== null) listener(event);
         }
       });
@@ -87,6 +88,28 @@ function netlinkMonitor(listener: (event: KernelEvent) => void): KernelMonitor |
   } catch {
     cleanUp();
     return null;
+  }
+}
+
+/** Learns names from the notifications. Asking blocks this thread for as long as the engine changes any device. */
+export class DeviceNames {
+  readonly #names = new Map<number, string>();
+  readonly get: DeviceName;
+
+  constructor(ask: DeviceName) {
+    this.get = (index) => this.#names.getOrInsertComputed(index, ask);
+  }
+
+  note({ type, body }: NetlinkMessage): void {
+    if (type !== NEWLINK && type !== DELLINK) return;
+    const [index, name] = [body.readInt32LE(4), readText(readAttributes(body, 16).get(IFLA_IFNAME))];
+    // A bridge sends DELLINK for a device that only leaves it.
+    if (name === '' || (type === DELLINK && body[0] !== AF_BRIDGE)) this.#names.delete(index);
+    else this.#names.set(index, name);
+  }
+
+  clear(): void {
+    this.#names.clear();
   }
 }
 
