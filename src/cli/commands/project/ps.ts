@@ -138,9 +138,7 @@ function replicaRows(service: ServiceView, listing: Listing): NestedRow[] {
         Status: 'Stopped',
       },
     ];
-  return [...slots.values()].flatMap((history) => {
-    const [task] = currentTasks(history);
-    if (task === undefined) return [];
+  const rowOf = (task: Task, history: readonly Task[]): NestedRow => {
     const Node = nodes.find(({ id }) => id === task.nodeId)?.description.hostname ?? '';
     const state = stateOf(task, history.some(hasEnded), nowMs);
     return {
@@ -152,6 +150,12 @@ function replicaRows(service: ServiceView, listing: Listing): NestedRow[] {
       ...state,
       ...obstacleOf(task, state, listing),
     };
+  };
+  return [...slots.values()].flatMap((history) => {
+    const current = currentTasks(history);
+    // A start-first update runs a second container. Scripts expect one id for each replica.
+    const others = listing.isQuiet ? [] : history.filter((one) => hasStarted(one) && !current.includes(one));
+    return [...current, ...others].map((task) => rowOf(task, history));
   });
 }
 

@@ -885,6 +885,25 @@ test('the first up of an unchanged file replaces no task on an older node, which
   assert.equal(taskOf('shop_web')?.restart.condition, 'on-failure');
 });
 
+test('ps lists a new container that starts beside the old one, but gives scripts one id', async (t) => {
+  const { cli, store, write, up, start, run } = await site(t, LEVEL_0_5);
+  const deploy = { update_config: { order: 'start-first' } };
+  write({ web: { deploy } });
+  await up();
+  start();
+  write({ web: { deploy, image: 'y' } });
+  await up();
+  cli.node.plan();
+  const { id, nodeId } = [...store.all('task')].find(({ spec }) => spec.container.image.startsWith('y'));
+  const status = { state: 'starting', at: cli.node.log.nowMs, message: '', error: '' } as const;
+  cli.node.log.apply([{ kind: 'report-task', id, nodeId, status }]);
+  assert.match(
+    await run(0, 'compose', 'ps', '--format', '{{.Image}} {{.State}}'),
+    /^x\S* running\ny\S* running\n$/,
+  );
+  assert.match(await run(0, 'compose', 'ps', '-q'), /^\w+\n$/);
+});
+
 test('a service whose directory is lost is not restarted', async (t) => {
   const { cli, store, write, up, start, run } = await site(t, LEVEL_0_5);
   write({ db: { volumes: ['./data:/data'] } });
