@@ -45,6 +45,12 @@ export function providerOf(state: State, sharer: Task, name: string): Task | und
   return tasks.find((one) => position(one) === position(sharer)) ?? tasks[position(sharer) % tasks.length];
 }
 
+/** Only containers share, and one that has ended has only its volumes left. */
+export function canProvide(provider: Task | undefined, sharer: Task): boolean {
+  if (provider?.spec.runtime !== 'docker') return false;
+  return !hasEnded(provider) || sharer.spec.shares?.some(({ kind }) => kind !== 'volumes') !== true;
+}
+
 /** The task, and the current tasks of the other slots that sharing connects it to. */
 export function groupOf(state: State, task: Task): Task[] {
   if (state.tasks.every(({ spec }) => spec.shares === undefined)) return [task];

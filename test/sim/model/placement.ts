@@ -3,7 +3,7 @@
  */
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import { awaitsMove, hasVolume, type Home, homesOf, isAwaitedOn, mountsOf } from './homes.ts';
-import { groupOf, linkedServices, providerNames, providerOf, restingSharers } from './groups.ts';
+import { canProvide, groupOf, linkedServices, providerNames, providerOf, restingSharers } from './groups.ts';
 import { brokenRules, isOpen, leavingTasks, selects } from './rules.ts';
 import {
   type Healed,
@@ -96,8 +96,7 @@ function takes(state: Healed, task: Task, node: ClusterNode): boolean {
   // Nor to a drained node, if it has its own copy on another.
   if (node.spec.availability === 'drain' && !isHome && hasCopyElsewhere(state, task, node)) return false;
   const lacksProvider = (name: string): boolean =>
-    isGlobal(serviceNamed(state, name)) &&
-    providerOf(state, placedOn(task, node), name)?.spec.runtime !== 'docker';
+    isGlobal(serviceNamed(state, name)) && !canProvide(providerOf(state, placedOn(task, node), name), task);
   return (
     obstacles(state, task, node, isHome).length === 0 &&
     !isKeptAway(state, task, node, homes) &&

@@ -4,7 +4,7 @@
  */
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
 import { mountsOf } from './homes.ts';
-import { awaitedRuns, groupOf, providerNames, providerOf } from './groups.ts';
+import { awaitedRuns, canProvide, groupOf, providerNames, providerOf } from './groups.ts';
 import { hasPlace } from './placement.ts';
 import {
   hasEnded,
@@ -121,8 +121,7 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
     return hasPlace(withTasks(state, awaitedRuns(state, task)), task) ? null : 'Unschedulable';
   const cannotProvide = (name: string): boolean => {
     const provider = providerOf(state, task, name);
-    if (provider === undefined || provider.spec.runtime !== 'docker' || isStuck(provider)) return true;
-    return hasEnded(provider) && task.spec.shares?.some(({ kind }) => kind !== 'volumes') === true;
+    return !canProvide(provider, task) || isStuck(provider);
   };
   if (providerNames(task).some(cannotProvide)) return 'AwaitingProvider';
   const isHeldMember = isGang(service) && task.desiredState === 'ready';

@@ -225,10 +225,8 @@ function findHome(
   run.placer.wakeBy(first.untilMs);
   const holders = first.candidates.flatMap(({ binding }) => [...(binding?.nodes ?? [])]);
   if (!('error' in first.home) || first.untilMs !== null || holders.length === 0) return first;
-  const second = search(holders);
-  // A node that a member only prefers is no reason to give, since it may have no data at all.
-  const hasPreference = first.candidates.some(({ binding }) => binding?.neverWaits);
-  return 'error' in second.home && !hasPreference ? first : second;
+  // Its refusal is the one to give too: the first would name a wait that is over.
+  return search(holders);
 }
 
 /** Holds a move back while the pending members that update a ready task lack their images. */

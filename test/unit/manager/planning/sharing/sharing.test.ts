@@ -232,6 +232,19 @@ test('a group whose data is on two nodes waits, and then goes to the data of its
   assert.equal(cluster.wait(VOLUME_WAIT_MS).nodes('store', 'app'), 'c c');
 });
 
+test('a group that fits nowhere no longer names a wait that is over', () => {
+  const mounts = [{ type: 'volume', source: 'data', target: '/d', readOnly: false }] as const;
+  const store = { task: { container: { mounts } } };
+  const cluster = new Cluster().deploy({ store });
+  cluster.deploy({ store: { ...store, replicas: 0 } });
+  cluster.deploy({ store, app: { shares: [volumes('store')], on: 'nowhere' } });
+  assert.match(cluster.one('app').status.error, /waiting up to 5 minutes/);
+  assert.match(
+    cluster.wait(VOLUME_WAIT_MS).one('app').status.error,
+    /^no suitable node \(one node must take/,
+  );
+});
+
 test('a member returns to its volume whatever its spread limit says', () => {
   const mounts = [{ type: 'volume', source: 'data-{{.Task.Slot}}', target: '/d', readOnly: false }] as const;
   const placement = { spreadLimits: [{ key: 'node.id', maxSkew: 1 }] };
