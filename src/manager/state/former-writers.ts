@@ -7,6 +7,7 @@ import { isDesired } from '../../model/task-state.ts';
 import { dataOfTask, inheritableData, sameData } from '../../model/volumes/written-data.ts';
 import { newMemo } from './memo.ts';
 import type { StateView } from './view.ts';
+import { isSameMachine } from './volume-index.ts';
 import { writerIndex } from './writer-index.ts';
 
 const known = newMemo<readonly (readonly Task[])[]>();
@@ -37,8 +38,15 @@ export function* formerWriters(view: StateView, task: Task, nodeId = task.nodeId
         // The other gates order the tasks of one service, and those of one name on a volume.
         const isNamesake = old.serviceAnnotations.name === task.serviceAnnotations.name;
         if (old.serviceId === task.serviceId || (isNamesake && !data.startsWith('/'))) break;
-        if (!isPerNode || nodeId === '' || nodeId === old.nodeId) yield old;
+        if (!isPerNode || nodeId === '' || mayRunOn(view, old, nodeId)) yield old;
       }
+}
+
+/** The task's machine may have joined again as another node. Nothing tells which, once its own node is removed. */
+function mayRunOn(view: StateView, task: Task, nodeId: string): boolean {
+  if (task.nodeId === nodeId) return true;
+  const [own, other] = [view.get('node', task.nodeId), view.get('node', nodeId)];
+  return own === undefined || (other !== undefined && isSameMachine(own, other));
 }
 
 /** The service that this one would replace, as long as it exists and has their data. It can start a task at any time. */

@@ -252,7 +252,7 @@ export function isKnownAs(
  * Whether `later` is the machine of `former` after a rejoin. Clones share a host name or engine id and may have a
  * volume of the same name, so the two must also not have been members at the same time.
  */
-function isSameMachine(former: ClusterNode, later: ClusterNode): boolean {
+export function isSameMachine(former: ClusterNode, later: ClusterNode): boolean {
   if (compareJoins(later, former) <= 0) return false;
   if (!isKnownAs(later, former.description.hostname, former.description.volumes?.engineId)) return false;
   if (joinedSince(later, nodeLoss(former))) return true;

@@ -560,8 +560,8 @@ export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except
   }
   // A task that was released while this node was lost has not waited for the claims on it.
   if (!isReleased(task)) return undefined;
-  const [former] = formerWriters(view, task, info.node.id);
-  if (former?.nodeId === info.node.id) return former;
+  const former = formerWriters(view, task, info.node.id).find(({ nodeId }) => nodeId === info.node.id);
+  if (former !== undefined) return former;
   return writtenVolumes(task)
     .values()
     .flatMap(({ name }) => view.derived(claimIndex).holdersOf(claimKeys.volume(name)))

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TaskSpec } from '../../../../../src/model/spec.ts';
+import { formerWriters } from '../../../../../src/manager/state/former-writers.ts';
+import { removeNode } from '../../../../support/fixtures/volumes.ts';
 import { heirOf } from '../../../../../src/stacks/plan/renames.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
@@ -88,4 +90,22 @@ test("a job's first task waits for the former writer of its node's volume on sha
     Array.from(cluster.store.tasksOfService('next'), ({ desiredState }) => desiredState),
     ['ready'],
   );
+});
+
+test("a fenced writer on a removed node may be on any machine, so its local volume's heir waits", () => {
+  const cluster = currentCluster();
+  const mounts = [{ type: 'volume', source: 'data', target: '/data' }] as const;
+  const task = makeTaskSpec({ container: { mounts }, whenCutOff: 'stop' });
+  cluster.create({ mode: replicated(1), task });
+  cluster.settle();
+  cluster.stopsAtOnce = false;
+  const [old] = cluster.up();
+  const heir = { ...old, serviceId: 'next', serviceAnnotations: { name: 'heir', labels: {} } };
+  const other = [...cluster.store.all('node')].find(({ id }) => id !== old.nodeId);
+  cluster.remove();
+  cluster.settle();
+  const awaited = () => Array.from(formerWriters(cluster.store, heir, other.id), ({ id }) => id);
+  assert.deepEqual(awaited(), []);
+  removeNode(cluster, old.nodeId);
+  assert.deepEqual(awaited(), [old.id]);
 });
