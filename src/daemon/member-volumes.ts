@@ -6,7 +6,6 @@ import { errorMessage } from '../base/errors.ts';
 import type { Task } from '../model/objects.ts';
 import { isLive } from '../model/task-state.ts';
 import { ADMIT_READER_METHOD } from '../model/volumes/steps.ts';
-import { boundData } from '../model/volumes/written-data.ts';
 import type { RpcStreamHandler } from '../rpc/types.ts';
 import type { LocalTask } from '../worker/core/local-task.ts';
 import { seesProcessesOf } from '../worker/runtime/docker/liveness.ts';
@@ -14,7 +13,6 @@ import { killHook } from '../worker/volumes/capture/hook-processes.ts';
 import { OwedHooks, type OwedHooksDependencies } from '../worker/volumes/capture/owed-hooks.ts';
 import type { NodeVolumes, NodeVolumesDependencies } from '../worker/volumes/node-volumes.ts';
 import { callManagers, type MemberLinks } from '../membership/manager-client.ts';
-import { deletedMounts } from '../worker/volumes/paths/deleted-mounts.ts';
 import { connectForTransfer } from './member-images.ts';
 import type { NodeOptions } from '../membership/options.ts';
 import { KnownDirectories } from '../worker/volumes/paths/known.ts';
@@ -65,17 +63,12 @@ export class MemberVolumes {
     for (const { task, status, assigned } of tasks)
       if (task !== null) (assigned && isLive({ ...task, status }) ? live : others).push({ ...task, status });
     const seesFiles = seesProcessesOf(this.#options.engineHost ?? '');
-    if (seesFiles) void sightings.check(live, others);
+    const deleted = seesFiles ? await sightings.checkWithMounts(live, others) : [];
     const local = await this.directories.report(tasks, async (data) => {
       const now = await sightings.inUse(data).catch(() => null);
       return now !== null && 'found' in now && now.found !== data.path;
     });
     const { lost } = sightings;
-    // A task that has lost its data needs more than a restart.
-    const whole = live.filter(
-      (task) => !boundData(task).some(({ name }) => lost.some((one) => one.name === name)),
-    );
-    const deleted = seesFiles ? await deletedMounts(whole) : [];
     return { local, ...(lost.length > 0 && { lost }), ...(deleted.length > 0 && { deletedMounts: deleted }) };
   }
 

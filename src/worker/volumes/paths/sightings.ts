@@ -6,6 +6,7 @@ import { compact } from '../../../base/compact.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { syncDirectory, writeFileAtomically } from '../../../base/durable-files.ts';
 import { Semaphore } from '../../../base/semaphore.ts';
+import type { DeletedMount } from '../../../model/status/node-description.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { REPORTED_VOLUMES_MAX, type TaskWithVolumes } from '../../../model/placement/local-volumes.ts';
 import { isStartingOrRunning } from '../../../model/task-state.ts';
@@ -14,7 +15,7 @@ import { isHostName } from '../../../model/volumes/directories.ts';
 import type { BoundData, LostData, Whereabouts } from '../../../model/volumes/whereabouts.ts';
 import { boundData } from '../../../model/volumes/written-data.ts';
 import { decodeWorkerFile, encodeWorkerFile } from '../../store.ts';
-import { holdsDeleted } from './deleted-mounts.ts';
+import { deletedMounts, holdsDeleted } from './deleted-mounts.ts';
 import { findDirectory, identityOf, idOf, isAllInGit, SAMPLE_FILES_MAX, sampleFiles } from './identity.ts';
 import { lostDatabaseFiles, search, type Sighting } from './search.ts';
 
@@ -130,6 +131,19 @@ export class Sightings {
   async stopped(taskId: string): Promise<void> {
     for (const [name, tasks] of this.#started)
       if (tasks.has(taskId) && tasks.size === 1) await this.#noteIdle(name).catch(() => {});
+  }
+
+  /** Starts a check, and returns the deleted mounts that a restart would repair. A task that has lost its data needs more. */
+  async checkWithMounts(
+    live: readonly TaskWithVolumes[],
+    others: readonly TaskWithVolumes[],
+  ): Promise<DeletedMount[]> {
+    const deleted = await deletedMounts(live);
+    const checked = this.check(live, others);
+    if (deleted.length === 0) return [];
+    await checked;
+    const broken = live.filter((task) => boundData(task).some(({ name }) => this.#lost.has(name)));
+    return deleted.filter((one) => broken.every(({ serviceId }) => serviceId !== one.serviceId));
   }
 
   /** Checks the directories of the node's tasks. It never rejects, and its caller need not wait. */
