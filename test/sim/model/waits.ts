@@ -8,6 +8,7 @@ import { awaitedRuns, canProvide, groupOf, providerNames, providerOf } from './g
 import { hasPlace } from './placement.ts';
 import {
   hasEnded,
+  hasRepeatingSidecar,
   type Healed,
   isExclusive,
   isGang,
@@ -32,7 +33,8 @@ export type Blocker = string | null;
 
 /** `path` has the tasks that wait for this one. */
 export function blockerOf(state: Healed, task: Task, path: readonly Task[] = []): Blocker {
-  if (path.includes(task) || state.serves(task)) return null;
+  if (path.includes(task)) return null;
+  if (state.serves(task)) return path.length > 0 && hasRepeatingSidecar(task) ? 'Repeating' : null;
   const isStuck = (other: Task | undefined): boolean =>
     other !== undefined && (other.finished === true || blockerOf(state, other, [...path, task]) !== null);
   if (hasEnded(task)) return task.desiredState === 'ready' ? programBlocker(state, task) : null;

@@ -51,7 +51,9 @@ const ownReasons: Readonly<Record<string, readonly string[]>> = {
   Unpullable: failingReasons,
   ProviderRestarts: failingReasons,
   Deadline: ['CrashLoop'],
-  VolumeDeleted: ['SlowStart'],
+  // It is the only blocker if a lower slot serves, but its sidecar keeps ending.
+  AwaitingTurn: ['CrashLoop'],
+  VolumeDeleted: ['SlowStart', 'RolloutStalled'],
   NodeDown: ['NodeDown'],
   AwaitingVolume: ['AwaitingVolume'],
   BudgetAndMove: ['AwaitingVolume'],
