@@ -127,6 +127,12 @@ export function generationsOf(
     keepsGeneration(service, task) && !active.some((one) => isGuardedFrom(service, one, task));
   const { old, fresh } = Object.groupBy(active, (task) => (isKept(task) ? 'old' : 'fresh'));
   if (old === undefined || fresh === undefined) return [active];
+  // Apart from its successor, a task on a drained node would get another one in every iteration.
+  const succeeds = (some: readonly Task[], others: readonly Task[]): boolean =>
+    some.some(
+      ({ origin }) => origin?.kind === 'node-drained' && others.some(({ id }) => id === origin.taskId),
+    );
+  if (succeeds(old, fresh) || succeeds(fresh, old)) return [active];
   // With a surge, a task waits for its old one only if the limits have given that up.
   const takesOver = (task: Task): boolean =>
     hasSettled(builder, service, task) ||

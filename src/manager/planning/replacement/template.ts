@@ -2,6 +2,7 @@
 import type { Service, Task } from '../../../model/objects.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { awaitsDependency, isStoppedBySwarmd } from '../../../model/status/task-codes.ts';
+import { isUpToDate } from '../../../model/task-currency.ts';
 import { keepsTemplate, updatePolicy } from '../../../model/workload/update-policy.ts';
 import { missingReference } from '../../state/missing-references.ts';
 import type { StateView } from '../../state/view.ts';
@@ -17,9 +18,15 @@ export function asOfSlot(view: StateView, service: Service, task: Task, cause: S
   const hasExited = cause === 'ended' || (cause === 'eviction' && isStoppedBySwarmd(task.status));
   const isRestart = hasExited && updatePolicy(service).updatesOnDelete;
   const isLoss = cause !== 'update' && cause !== 'sharing';
-  return isRestart || (isLoss && keepsGeneration(service, task)) || keepsTemplate(spec, task)
-    ? withSpecOf(view, service, task)
-    : service;
+  const keepsSpec = isLoss && (keepsGeneration(service, task) || isAheadOfHold(service, task));
+  return isRestart || keepsSpec || keepsTemplate(spec, task) ? withSpecOf(view, service, task) : service;
+}
+
+/** After a bad change is undone, a dependency may hold the service at that change while its tasks have the latest settings. */
+function isAheadOfHold(service: Service, task: Task): boolean {
+  const released = service.dependencyStatus?.hold?.released;
+  const isOther = released !== undefined && released.specVersion !== task.specVersion;
+  return isOther && service.spec.mode.kind === 'replicated' && isUpToDate(service, task);
 }
 
 /** The service as it applies to one run of a job. A scheduled run keeps the spec of its tasks, of which `task` is one. */

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultUpdateConfig, UPDATE_START_DEADLINE_MS } from '../../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
+import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { FakeCluster, type TaskFate } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 
@@ -132,4 +133,29 @@ test('a move whose source is drained goes on as the drain of its slot', () => {
   cluster.settle();
   assert.deepEqual(wanted(cluster), ['n2', 'n2']);
   assert.ok(cluster.up().some(({ id }) => id === moved?.id));
+});
+
+test('a task gets one successor like itself while a dependency holds its service at a change that was undone', () => {
+  const cluster = drained('hang', { labels: { [PROJECT_LABEL]: 'true', 'swarmd.safe-update': 'true' } });
+  const service = cluster.service();
+  const { task, endpoint, labels } = service.spec;
+  const released = {
+    specVersion: 2,
+    task: { ...task, container: { ...task.container, image: 'bad' } },
+    endpoint,
+    labels,
+  };
+  const dependsOn = [{ service: 'missing', condition: 'healthy', required: true, restart: false }] as const;
+  const object = {
+    ...service,
+    spec: { ...service.spec, dependsOn },
+    specVersion: 3,
+    dependencyStatus: { hold: { released } },
+  };
+  cluster.apply([{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
+  for (let turn = 0; turn < 5; turn++) cluster.turn();
+  assert.deepEqual(
+    cluster.active().map(({ spec }) => spec.container.image),
+    Array(2).fill(task.container.image),
+  );
 });
