@@ -29,6 +29,9 @@ import type { Store } from '../../src/manager/state/store.ts';
 import { isCanary } from '../../src/model/canary/status.ts';
 import type { Conditions, Exemptions } from './exemptions.ts';
 
+/** Two generations, each in a handover, need half as many. A plan that adds one in each iteration stops the clock. */
+const SLOT_TASKS_MAX = 8;
+
 /** The last known state of a task. */
 interface TaskPast {
   /** The entry with which it was first seen. */
@@ -292,6 +295,8 @@ export class ClusterChecks {
     const slots = Map.groupBy(released, (task) => `${task.slot}${isCanary(service, task) ? ' canary' : ''}`);
     for (const [slot, tasks] of slots) {
       if (tasks.length < 2) continue;
+      if (tasks.length > SLOT_TASKS_MAX)
+        this.#breach(`service ${name}: slot ${slot} keeps getting tasks`, {});
       for (const one of store.all('service')) this.#noteOverlaps(one);
       const since = Math.min(...tasks.map((task) => this.#tasks.get(task.id)?.index ?? 0));
       const had = (setting: string): boolean => (this.#overlaps.get(`${name} ${setting}`) ?? -1) >= since;

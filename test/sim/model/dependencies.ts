@@ -2,7 +2,6 @@
 import type { Service, Task } from '../../../src/model/objects.ts';
 import type { ServiceDependency } from '../../../src/model/stack/dependencies.ts';
 import {
-  hasRepeatingSidecar,
   hasSucceededEarly,
   type Healed,
   isGlobal,
@@ -60,9 +59,7 @@ function meets(state: Healed, service: Service, { condition }: ServiceDependency
       task.desiredState !== 'remove' &&
       (isJob(service) || task.spec.container.env[0] === spec.task.container.env[0]) &&
       ((task.status.state === 'complete' && (isJob(service) || task.finished === true)) ||
-        (condition !== 'completed' &&
-          state.serves(task) &&
-          !(condition === 'healthy' && hasRepeatingSidecar(task)))),
+        (condition !== 'completed' && state.serves(task))),
   );
   if (isGlobal(service)) {
     const nodes = eligibleNodes(state, spec.task);

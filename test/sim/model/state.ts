@@ -170,8 +170,3 @@ export function isExclusive(state: State, task: Task): boolean {
     task.spec.whenCutOff === 'stop' || (task.firstOrdinal !== undefined && !isJob(serviceOf(state, task)))
   );
 }
-
-/** Its pod is not ready while it waits for its next start. */
-export function hasRepeatingSidecar({ spec: { pod, sidecars = [] } }: Task): boolean {
-  return pod?.restart === 'always' && sidecars.some(({ container }) => container.command?.[0] === 'work');
-}

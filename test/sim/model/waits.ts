@@ -8,7 +8,6 @@ import { awaitedRuns, canProvide, groupOf, providerNames, providerOf } from './g
 import { hasPlace } from './placement.ts';
 import {
   hasEnded,
-  hasRepeatingSidecar,
   type Healed,
   isExclusive,
   isGang,
@@ -33,8 +32,7 @@ export type Blocker = string | null;
 
 /** `path` has the tasks that wait for this one. */
 export function blockerOf(state: Healed, task: Task, path: readonly Task[] = []): Blocker {
-  if (path.includes(task)) return null;
-  if (state.serves(task)) return path.length > 0 && hasRepeatingSidecar(task) ? 'Repeating' : null;
+  if (path.includes(task) || state.serves(task)) return null;
   const isStuck = (other: Task | undefined): boolean =>
     other !== undefined && (other.finished === true || blockerOf(state, other, [...path, task]) !== null);
   if (hasEnded(task)) return task.desiredState === 'ready' ? programBlocker(state, task) : null;
@@ -56,12 +54,14 @@ export function blockerOf(state: Healed, task: Task, path: readonly Task[] = [])
 
 /** Why the task's program never runs for long, by the simulated engines' meaning of its command. */
 export function programBlocker(state: State, task: Task): Blocker {
-  const { container, restart, pod } = task.spec;
+  const { container, restart, pod, sidecars = [] } = task.spec;
   const service = serviceOf(state, task);
   const [program] = container.command ?? [];
   if (program === 'exit') return hasUnpullableProvider(state, task) ? 'ProviderRestarts' : 'Crashing';
   if (program === 'unpullable') return 'Unpullable';
   if (program === 'work' && (pod?.restart === 'always' || (restart.condition === 'any' && !isJob(service))))
+    return 'Repeating';
+  if (pod?.restart === 'always' && sidecars.some((one) => one.container.command?.[0] === 'work'))
     return 'Repeating';
   const deadlineMs = service?.spec.taskDeadlineMs ?? Infinity;
   if (isJob(service) && deadlineMs < (program === 'work' ? 10_000 : Infinity)) return 'Deadline';

@@ -51,8 +51,6 @@ const ownReasons: Readonly<Record<string, readonly string[]>> = {
   Unpullable: failingReasons,
   ProviderRestarts: failingReasons,
   Deadline: ['CrashLoop'],
-  // It is the only blocker if a lower slot serves, but its sidecar keeps ending.
-  AwaitingTurn: ['CrashLoop'],
   VolumeDeleted: ['SlowStart', 'RolloutStalled'],
   NodeDown: ['NodeDown'],
   AwaitingVolume: ['AwaitingVolume'],
@@ -66,17 +64,22 @@ const consequences = ['AwaitingTurn', 'AwaitingPredecessor', 'AwaitingGang', 'St
 /** The blockers that only follow from what the user asked for, so that no condition has to name them. */
 const intended = ['Complete', 'Repeating', 'RestartPolicy', 'NodeNotUpdated', 'RolloutPaused'];
 
-/** The main containers that serve on the cluster's machines. */
+/** The main containers that serve on the cluster's machines. A pod is not ready while a sidecar waits to restart. */
 export function readyRuns(ledger: Ledger, store: Store): Run[] {
-  return ledger
-    .runs()
-    .filter(
-      ({ machine, container, record }) =>
-        container === record.main &&
-        container.isHealthy &&
-        container.stopped === undefined &&
-        store.get('node', machine.nodeId) !== undefined,
+  const runs = ledger.runs();
+  const hasSidecars = ({ id, spec: { pod, sidecars = [] } }: Task): boolean =>
+    pod?.restart !== 'always' ||
+    sidecars.every(({ name }) =>
+      runs.some(({ container }) => container.taskId === id && container.pod?.name === name),
     );
+  return runs.filter(
+    ({ machine, container, record }) =>
+      hasSidecars(record.task) &&
+      container === record.main &&
+      container.isHealthy &&
+      container.stopped === undefined &&
+      store.get('node', machine.nodeId) !== undefined,
+  );
 }
 
 function mayRun({ identity, task: latest }: ServiceSpec, { slot, spec }: Task): boolean {
