@@ -63,7 +63,8 @@ export class MemberVolumes {
     for (const { task, status, assigned } of tasks)
       if (task !== null) (assigned && isLive({ ...task, status }) ? live : others).push({ ...task, status });
     const seesFiles = seesProcessesOf(this.#options.engineHost ?? '');
-    const deleted = seesFiles ? await sightings.checkWithMounts(live, others) : [];
+    if (seesFiles) void sightings.check(live, others);
+    const deleted = seesFiles ? await sightings.repairableMounts(live) : [];
     const local = await this.directories.report(tasks, async (data) => {
       const now = await sightings.inUse(data).catch(() => null);
       return now !== null && 'found' in now && now.found !== data.path;

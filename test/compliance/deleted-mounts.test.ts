@@ -41,6 +41,7 @@ for (const [file, expected] of [
     rmSync(path, { recursive: true });
     mkdirSync(path);
     writeFileSync(join(path, 'index.html'), '');
-    const restarts = await sightings.checkWithMounts([task], []);
+    const restarts = await sightings.repairableMounts([task]);
+    await sightings.check([task], []);
     assert.deepEqual([restarts.length, sightings.lost.length], expected);
   });

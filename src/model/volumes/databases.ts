@@ -1,7 +1,7 @@
 /** Recognizes databases by their files. */
 
-/** A database in one file, or its journal. */
-export const DATABASE_FILE = /\.(?:db|sqlite3?|rdb|aof)(?:-wal|-shm|-journal)?$/;
+/** A database in one file, or its journal. Windows leaves `Thumbs.db` in any directory. */
+export const DATABASE_FILE = /(?<!Thumbs)\.(?:db|sqlite3?|rdb|aof)(?:-wal|-shm|-journal)?$/;
 /** A file in the directory of PostgreSQL, MySQL, MongoDB, LevelDB or Lucene. Only one server may have it open. */
 export const SERVER_FILE = /(?:^|\/)(?:PG_VERSION|ibdata1|WiredTiger|MANIFEST-\d+|node\.lock)$/;
 
@@ -9,9 +9,9 @@ export function isDatabaseFile(name: string): boolean {
   return SERVER_FILE.test(name) || DATABASE_FILE.test(name);
 }
 
-/** A journal comes and goes, and Windows leaves its thumbnails in any directory. */
+/** A journal comes and goes, and is of no use alone. */
 export function isOneFileDatabase(name: string): boolean {
-  return DATABASE_FILE.test(name) && !/(?:-wal|-shm|-journal|Thumbs\.db)$/.test(name);
+  return DATABASE_FILE.test(name) && !/-(?:wal|shm|journal)$/.test(name);
 }
 
 /** Whether a sample of a directory shows a server's files and no others. A checkout may contain such a directory. */

@@ -11,7 +11,7 @@ import { STACK_LABEL } from '../../../model/objects.ts';
 import { REPORTED_VOLUMES_MAX, type TaskWithVolumes } from '../../../model/placement/local-volumes.ts';
 import { isStartingOrRunning } from '../../../model/task-state.ts';
 import { isDatabaseFile, isOneFileDatabase } from '../../../model/volumes/databases.ts';
-import { isHostName } from '../../../model/volumes/directories.ts';
+import { directoryAmong, isHostName } from '../../../model/volumes/directories.ts';
 import type { BoundData, LostData, Whereabouts } from '../../../model/volumes/whereabouts.ts';
 import { boundData } from '../../../model/volumes/written-data.ts';
 import { decodeWorkerFile, encodeWorkerFile } from '../../store.ts';
@@ -133,17 +133,20 @@ export class Sightings {
       if (tasks.has(taskId) && tasks.size === 1) await this.#noteIdle(name).catch(() => {});
   }
 
-  /** Starts a check, and returns the deleted mounts that a restart would repair. A task that has lost its data needs more. */
-  async checkWithMounts(
-    live: readonly TaskWithVolumes[],
-    others: readonly TaskWithVolumes[],
-  ): Promise<DeletedMount[]> {
-    const deleted = await deletedMounts(live);
-    const checked = this.check(live, others);
-    if (deleted.length === 0) return [];
-    await checked;
-    const broken = live.filter((task) => boundData(task).some(({ name }) => this.#lost.has(name)));
-    return deleted.filter((one) => broken.every(({ serviceId }) => serviceId !== one.serviceId));
+  /** The deleted mounts that a restart would repair. Lost data needs more, and the last check may be too old to tell. */
+  async repairableMounts(live: readonly TaskWithVolumes[]): Promise<DeletedMount[]> {
+    const found: DeletedMount[] = [];
+    for (const one of await deletedMounts(live)) {
+      const own = live.filter(({ serviceId }) => serviceId === one.serviceId);
+      const all = own.flatMap(boundData);
+      const mount = own
+        .flatMap(({ spec }) => spec.container.mounts)
+        .find(({ target }) => target === one.target);
+      const data = mount && directoryAmong(all, mount);
+      const now = data && (await this.inUse(data).catch(() => undefined));
+      if (!(now && 'loss' in now) && !all.some(({ name }) => this.#lost.has(name))) found.push(one);
+    }
+    return found;
   }
 
   /** Checks the directories of the node's tasks. It never rejects, and its caller need not wait. */
@@ -177,7 +180,7 @@ export class Sightings {
     this.#started.getOrInsertComputed(name, () => new Map()).set(id, status.container?.pid ?? 0);
   }
 
-  /** Until the next start, no program can delete the databases that are there now. A source tree has caches and fixtures. */
+  /** Until the next start, no program can delete the databases that are there now. Host paths are left out, since a source tree has caches and fixtures. */
   async #noteIdle(name: string): Promise<void> {
     const seen = isHostName(name) ? undefined : this.#seen.get(name);
     const path = seen && !seen.needsDatabase && (await findDirectory(seen, [seen.path]));
