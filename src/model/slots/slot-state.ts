@@ -122,11 +122,11 @@ function moveOf(active: readonly Task[]): Handover | undefined {
   return old && next && handover('rebalance', old, next);
 }
 
-/** If only one of the two tasks is outdated, an update created the second. */
+/** If only one of the two tasks is outdated, and the second names no origin, an update created it. */
 function engineLossOf([old, next, third]: readonly Task[], facts: SlotFacts): Handover | undefined {
   if (old === undefined || next?.desiredState !== 'ready' || third !== undefined) return undefined;
-  const isLoss =
-    servesWithoutRuntime(facts.nodeOf(old), old) && facts.isOutdated(old) === facts.isOutdated(next);
+  const isSuccessor = next.origin?.taskId === old.id || facts.isOutdated(old) === facts.isOutdated(next);
+  const isLoss = servesWithoutRuntime(facts.nodeOf(old), old) && isSuccessor;
   return isLoss ? handover('engine-lost', old, next) : undefined;
 }
 

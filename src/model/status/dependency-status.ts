@@ -15,7 +15,7 @@ export interface TaskTemplate {
 
 /** A first start, an update or a job's run that may not begin until the dependencies are ready. */
 export interface DependencyHold {
-  /** What replacements and new replicas run during the hold. Absent: new tasks wait. */
+  /** What replacements and new replicas run during the hold, unless tasks have the latest settings. Absent: new tasks wait. */
   readonly released?: TaskTemplate;
   /** The dependencies that were already rolled back when the wait began, as `ID/SPEC-VERSION`. They do not hold it. */
   readonly earlierRollbacks?: readonly string[];

@@ -25,7 +25,7 @@ const outdated = { specVersion: 0 };
 function stateOf(...given: Overrides[]): string {
   const tasks = given.map((overrides, at) => {
     const task = makeTask('abc'.charAt(at), overrides);
-    return { ...task, meta: { ...task.meta, createdAt: at } };
+    return { ...task, origin: overrides?.origin, meta: { ...task.meta, createdAt: at } };
   });
   const [slot = { active: [], finished: null }] = groupSlots(makeService('svc'), tasks.toReversed(), false);
   const state = classifySlot(slot, {
@@ -74,6 +74,14 @@ describe('the state of a slot', () => {
     ['an earlier move', [{ ...unhealthy, ...movedFrom('gone') }, up], 'serving b -a'],
     ['a lost engine', [{ ...up, node: 'engineless' }, prepared], 'engine-lost a>b'],
     ['a lost engine during an update', [{ ...up, ...outdated, node: 'engineless' }, prepared], 'update a>b'],
+    [
+      'a lost engine, with a successor of other settings',
+      [
+        { ...up, node: 'engineless' },
+        { ...prepared, ...outdated, origin: { kind: 'node-down', taskId: 'a' } },
+      ],
+      'engine-lost a>b',
+    ],
   ];
   for (const [name, tasks, expected] of cases) it(name, () => assert.equal(stateOf(...tasks), expected));
 });

@@ -7,7 +7,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { addTask, addTaskLike } from '../replacement/task-factory.ts';
-import { withSpecOf } from '../replacement/template.ts';
+import { isAheadOfHold, withSpecOf } from '../replacement/template.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './plan-builder.ts';
@@ -93,9 +93,11 @@ function superviseSurplus(builder: PlanBuilder, view: StateView, { active }: Slo
   }
 }
 
-/** A new slot runs the good version after a failed safe update, and the latest in use in a paused rollout. */
+/** A new slot runs the good version after a failed or undone update, and the latest in use in a paused rollout. */
 function asScaled(view: StateView, service: Service, slots: readonly Slot[]): Service {
-  const good = taskToScale(view, service);
+  const good =
+    taskToScale(view, service) ??
+    slots.flatMap(({ active }) => active).find((task) => isAheadOfHold(service, task));
   if (good !== undefined) return withSpecOf(view, service, good);
   if (!updatePolicy(service).isPaused) return service;
   const latest = slots

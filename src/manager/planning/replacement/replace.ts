@@ -127,7 +127,7 @@ export function generationsOf(
     keepsGeneration(service, task) && !active.some((one) => isGuardedFrom(service, one, task));
   const { old, fresh } = Object.groupBy(active, (task) => (isKept(task) ? 'old' : 'fresh'));
   if (old === undefined || fresh === undefined) return [active];
-  // Apart from its successor, a task on a drained node would get another one in every iteration.
+  // A task on a drained node would get a successor in every iteration if that went into the other group.
   const succeeds = (some: readonly Task[], others: readonly Task[]): boolean =>
     some.some(
       ({ origin }) => origin?.kind === 'node-drained' && others.some(({ id }) => id === origin.taskId),

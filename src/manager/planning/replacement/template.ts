@@ -3,7 +3,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { awaitsDependency, isStoppedBySwarmd } from '../../../model/status/task-codes.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
-import { keepsTemplate, updatePolicy } from '../../../model/workload/update-policy.ts';
+import { isSpared, keepsTemplate, updatePolicy } from '../../../model/workload/update-policy.ts';
 import { missingReference } from '../../state/missing-references.ts';
 import type { StateView } from '../../state/view.ts';
 import { keepsGeneration } from './held-rollouts.ts';
@@ -23,10 +23,11 @@ export function asOfSlot(view: StateView, service: Service, task: Task, cause: S
 }
 
 /** After a bad change is undone, a dependency may hold the service at that change while its tasks have the latest settings. */
-function isAheadOfHold(service: Service, task: Task): boolean {
+export function isAheadOfHold(service: Service, task: Task): boolean {
   const released = service.dependencyStatus?.hold?.released;
   const isOther = released !== undefined && released.specVersion !== task.specVersion;
-  return isOther && service.spec.mode.kind === 'replicated' && isUpToDate(service, task);
+  const { spec } = service;
+  return isOther && spec.mode.kind === 'replicated' && !isSpared(spec, task) && isUpToDate(service, task);
 }
 
 /** The service as it applies to one run of a job. A scheduled run keeps the spec of its tasks, of which `task` is one. */

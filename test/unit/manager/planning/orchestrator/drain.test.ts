@@ -1,7 +1,9 @@
 /** A drain: tasks of a start-first service serve until their successors are up, but never hold the node for good. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { defaultUpdateConfig, UPDATE_START_DEADLINE_MS } from '../../../../../src/model/defaults.ts';
+import type { ContainerSpec } from '../../../../../src/model/container-spec.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { FakeCluster, type TaskFate } from '../../../../support/fakes/cluster.ts';
@@ -135,14 +137,19 @@ test('a move whose source is drained goes on as the drain of its slot', () => {
   assert.ok(cluster.up().some(({ id }) => id === moved?.id));
 });
 
-test('a task gets one successor like itself while a dependency holds its service at a change that was undone', () => {
-  const cluster = drained('hang', { labels: { [PROJECT_LABEL]: 'true', 'swarmd.safe-update': 'true' } });
+/** The drained service, which a dependency holds at the image `bad`, although that change was undone. */
+function heldAtUndoneChange(container: Partial<ContainerSpec> = {}): FakeCluster {
+  const labels = { [PROJECT_LABEL]: 'true', 'swarmd.safe-update': 'true' };
+  const cluster = drained('hang', {
+    labels,
+    task: makeTaskSpec({ container: { image: 'good', ...container } }),
+  });
+  cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
   const service = cluster.service();
-  const { task, endpoint, labels } = service.spec;
   const released = {
     specVersion: 2,
-    task: { ...task, container: { ...task.container, image: 'bad' } },
-    endpoint,
+    task: makeTaskSpec({ container: { image: 'bad' } }),
+    endpoint: service.spec.endpoint,
     labels,
   };
   const dependsOn = [{ service: 'missing', condition: 'healthy', required: true, restart: false }] as const;
@@ -154,8 +161,29 @@ test('a task gets one successor like itself while a dependency holds its service
   };
   cluster.apply([{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
   for (let turn = 0; turn < 5; turn++) cluster.turn();
-  assert.deepEqual(
-    cluster.active().map(({ spec }) => spec.container.image),
-    Array(2).fill(task.container.image),
-  );
+  return cluster;
+}
+
+const images = (cluster: FakeCluster): string[] =>
+  cluster
+    .active()
+    .map(({ spec }) => spec.container.image)
+    .sort();
+
+test('under a hold at an undone change, a successor and a new replica are like the good task', () => {
+  const cluster = heldAtUndoneChange();
+  assert.deepEqual(images(cluster), ['good', 'good']);
+  const service = cluster.service();
+  const object = {
+    ...service,
+    spec: { ...service.spec, mode: { kind: 'replicated', replicas: 2 } },
+  } as const;
+  cluster.apply([{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
+  cluster.turn();
+  assert.deepEqual(images(cluster), ['good', 'good', 'good']);
+});
+
+test('a task that cannot be created again gets only one successor of another generation', () => {
+  const configs = [{ id: 'gone', name: 'gone', file: { name: '/c', uid: '0', gid: '0', mode: 0o444 } }];
+  assert.deepEqual(images(heldAtUndoneChange({ configs })), ['bad', 'good']);
 });
