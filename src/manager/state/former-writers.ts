@@ -42,9 +42,9 @@ export function* formerWriters(view: StateView, task: Task, nodeId = task.nodeId
       }
 }
 
-/** The task's machine may have joined again as another node. Nothing tells which, once its own node is removed. */
+/** The task's machine may have joined again as another node. Once its node is removed, it may be on any machine. */
 function mayRunOn(view: StateView, task: Task, nodeId: string): boolean {
-  if (task.nodeId === nodeId) return true;
+  if (task.nodeId === nodeId || task.nodeId === '') return task.nodeId === nodeId;
   const [own, other] = [view.get('node', task.nodeId), view.get('node', nodeId)];
   return own === undefined || (other !== undefined && isSameMachine(own, other));
 }

@@ -1,4 +1,4 @@
-/** `compose ps`: a row for each replica, with Compose's names for states. */
+/** `compose ps`: a row for each replica and for a successor that runs beside it, with Compose's names for states. */
 import type { ServiceView } from '../../../model/api.ts';
 import { type ClusterNode, type Task, STACK_IMAGE_LABEL, STACK_LABEL } from '../../../model/objects.ts';
 import { awaitsDependency, hasMessage, volumeRemedyOf } from '../../../model/status/task-codes.ts';

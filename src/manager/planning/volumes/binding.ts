@@ -560,6 +560,7 @@ export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except
   }
   // A task that was released while this node was lost has not waited for the claims on it.
   if (!isReleased(task)) return undefined;
+  // Only a writer under this node's id will report its stop.
   const former = formerWriters(view, task, info.node.id).find(({ nodeId }) => nodeId === info.node.id);
   if (former !== undefined) return former;
   return writtenVolumes(task)

@@ -92,7 +92,7 @@ function netlinkMonitor(listener: (event: KernelEvent) => void): KernelMonitor |
 }
 
 /** Learns names from the notifications. Asking blocks this thread for as long as the engine changes any device. */
-export class DeviceNames {
+class DeviceNames {
   readonly #names = new Map<number, string>();
   readonly get: DeviceName;
 

@@ -111,8 +111,9 @@ export interface DockerRuntimeDependencies {
   };
 }
 
-/** Poll interval while a container is being removed. */
+/** How long a stop waits for the node's look at the container's directories. */
 const DISK_LOOK_MS = 500;
+/** Poll interval while a container is being removed. */
 const REMOVAL_POLL_MS = 100;
 /**
  * Events that the worker does not need. It already inspects after its own create and start, so reporting those would
