@@ -25,7 +25,7 @@ const outdated = { specVersion: 0 };
 function stateOf(...given: Overrides[]): string {
   const tasks = given.map((overrides, at) => {
     const task = makeTask('abc'.charAt(at), overrides);
-    return { ...task, origin: overrides?.origin, meta: { ...task.meta, createdAt: at } };
+    return { ...task, meta: { ...task.meta, createdAt: at } };
   });
   const [slot = { active: [], finished: null }] = groupSlots(makeService('svc'), tasks.toReversed(), false);
   const state = classifySlot(slot, {
@@ -77,8 +77,8 @@ describe('the state of a slot', () => {
     [
       'a lost engine, with a successor of other settings',
       [
-        { ...up, node: 'engineless' },
-        { ...prepared, ...outdated, origin: { kind: 'node-down', taskId: 'a' } },
+        { ...up, ...outdated, node: 'engineless' },
+        { ...prepared, origin: { kind: 'node-down', taskId: 'a' } },
       ],
       'engine-lost a>b',
     ],
