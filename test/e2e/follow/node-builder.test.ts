@@ -10,7 +10,6 @@ import { busyboxEntries, importImage, rootEntries } from '../../../examples/voti
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { NodeBuilder } from '../../../src/builds/node/builder.ts';
-import { trimStages } from '../../../src/builds/node/cache.ts';
 import { buildPaths } from '../../../src/builds/node/disks.ts';
 import { buildLimits } from '../../../src/model/images/builds.ts';
 import { encodeLogin } from '../../../src/registry/docker-config.ts';
@@ -146,8 +145,10 @@ it('the unnamed images of failed builds are removed past the limit', async (t) =
   const count = async () => JSON.parse(await requestText(engineHost, 'GET', '/images/json', never)).length;
   assert.equal(await count(), 2);
   t.mock.property(buildLimits, 'cachedStages', 0);
-  await trimStages(engineHost, directory, [], never);
-  assert.equal(await count(), 1);
+  process.env.PATH = directory;
+  t.after(() => (process.env.PATH = PATH));
+  await build('FROM base\nRUN false');
+  await waitFor('the removal', async () => (await count()) === 1);
 });
 
 it("refuses the node's keys and files", async () => {
