@@ -72,7 +72,9 @@ export async function startWorkers(
 export async function setHeartbeat(leader: Daemon, heartbeatMs: number): Promise<void> {
   const { meta, spec } = await leader.call('cluster.inspect', {});
   await leader.call('cluster.update', { version: meta.version, spec: { ...spec, heartbeatMs } });
-  await sleep(clock, 12 * spec.heartbeatMs, forever.signal);
+  // The heartbeats of a large cluster are further apart.
+  const nodes = await leader.call('node.list', {});
+  await sleep(clock, Math.max(12 * spec.heartbeatMs, 30 * nodes.length), forever.signal);
 }
 
 /** The tasks that have reached their nodes and should run there. */
