@@ -17,8 +17,9 @@ export function asOfSlot(view: StateView, service: Service, task: Task, cause: S
     return asOfRun(view, service, iteration, task);
   const hasExited = cause === 'ended' || (cause === 'eviction' && isStoppedBySwarmd(task.status));
   const isRestart = hasExited && updatePolicy(service).updatesOnDelete;
-  const isLoss = cause !== 'update' && cause !== 'sharing';
-  const keepsSpec = isLoss && (keepsGeneration(service, task) || isAheadOfHold(service, task));
+  const keepsSpec =
+    cause !== 'update' &&
+    (isAheadOfHold(service, task) || (cause !== 'sharing' && keepsGeneration(service, task)));
   return isRestart || keepsSpec || keepsTemplate(spec, task) ? withSpecOf(view, service, task) : service;
 }
 

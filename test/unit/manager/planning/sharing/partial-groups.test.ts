@@ -44,3 +44,27 @@ test('a sharer names its provider instead of the nodes once that has ended for g
   assert.equal(status().error, '');
   assert.equal(status().message, 'waiting for the service that it shares with: vpn.1 does not run');
 });
+
+test('under a hold at an undone change, a sharer that follows its provider keeps the good version', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode }, 'vpn');
+  cluster.create({ mode, task: makeTaskSpec({ container: { image: 'good' }, shares }) }, 'app');
+  cluster.settle();
+  const service = cluster.service('app');
+  const task = makeTaskSpec({ container: { image: 'bad' }, shares });
+  const released = { specVersion: 2, task, endpoint: service.spec.endpoint, labels: service.spec.labels };
+  const dependsOn = [{ service: 'missing', condition: 'healthy', required: true, restart: false }] as const;
+  const object = {
+    ...service,
+    spec: { ...service.spec, dependsOn },
+    specVersion: 3,
+    dependencyStatus: { hold: { released } },
+  };
+  cluster.apply([{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
+  cluster.report(cluster.up('vpn')[0] as Task, 'failed');
+  cluster.advance(60_000);
+  assert.deepEqual(
+    cluster.up('app').map(({ spec, providers }) => [spec.container.image, providers?.[0]?.taskId]),
+    [['good', cluster.up('vpn')[0]?.id]],
+  );
+});
