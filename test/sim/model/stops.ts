@@ -186,7 +186,8 @@ export function handoverCuts(before: State, after: State, task: Task): Record<st
     next.status.members?.some((one) => one.exitsInRow) === true;
   const lacksNode = (next: Task): boolean => {
     const its = nodeOf(before, next);
-    return its === undefined || isLost(its) || its.spec.availability === 'drain' || !suits(next.spec, its);
+    if (its === undefined || isLost(its) || its.spec.availability === 'drain') return true;
+    return !suits(next.spec, its) || !its.description.runtimes.includes(next.spec.runtime);
   };
   return {
     removed: stopped?.desiredState === 'remove' || task.removedAt !== undefined,
