@@ -19,6 +19,8 @@ export interface AddressRange {
   readonly last: number;
 }
 
+const ALL_ADDRESSES: AddressRange = { first: 0, last: 2 ** 32 - 1 };
+
 export function isInRange(address: number, { first, last }: AddressRange): boolean {
   return address >= first && address <= last;
 }
@@ -39,8 +41,8 @@ export class NetworkLeases {
   readonly #freed = new Map<number, Map<number, number>>();
   /** Task creation time -> addresses of those tasks. */
   readonly #byCreationTime = new Map<number, Map<number, number>>();
-  /** Upper bound of the tasks' creation times. */
-  #newestAt = Number.NEGATIVE_INFINITY;
+  /** No task is newer, and none of that age has a higher address. The task itself may be gone. */
+  #last = { createdAt: Number.NEGATIVE_INFINITY, address: -1 };
   /** Cache for `heldIn`: the last range queried, and the number of held addresses in it. */
   #counted = { first: 1, last: 0, held: 0 };
 
@@ -76,11 +78,13 @@ export class NetworkLeases {
 
   /** The highest address of the newest tasks with an address in the range; null if there are none. */
   lastAllocatedIn(range: AddressRange): number | null {
-    const newest = this.#highestOf(this.#newestAt, range);
-    if (newest !== null) return newest;
-    const times = Float64Array.from(this.#byCreationTime.keys()).sort().reverse();
-    this.#newestAt = times[0] ?? Number.NEGATIVE_INFINITY;
-    for (const at of times) {
+    if (this.#byCreationTime.get(this.#last.createdAt)?.has(this.#last.address) !== true) {
+      let createdAt = Number.NEGATIVE_INFINITY;
+      for (const at of this.#byCreationTime.keys()) createdAt = Math.max(createdAt, at);
+      this.#last = { createdAt, address: this.#highestOf(createdAt, ALL_ADDRESSES) ?? -1 };
+    }
+    if (isInRange(this.#last.address, range)) return this.#last.address;
+    for (const at of Float64Array.from(this.#byCreationTime.keys()).sort().reverse()) {
       const highest = this.#highestOf(at, range);
       if (highest !== null) return highest;
     }
@@ -96,13 +100,20 @@ export class NetworkLeases {
 
   countTask(task: Task, address: number, by: 1 | -1): void {
     const { meta, status, nodeId } = task;
-    tallyIn(this.#byCreationTime, meta.createdAt, address, by);
-    this.#newestAt = Math.max(this.#newestAt, meta.createdAt);
+    const { createdAt } = meta;
+    tallyIn(this.#byCreationTime, createdAt, address, by);
+    if ((createdAt - this.#last.createdAt || address - this.#last.address) > 0)
+      this.#last = { createdAt, address };
     if (hasEnded(task)) {
       tallyIn(this.#freed, address, status.at, by);
       return;
     }
     this.countHeld(address, by);
+    this.countPlace(nodeId, by);
+  }
+
+  /** Counts a live task on its node, or as unscheduled. */
+  countPlace(nodeId: string, by: 1 | -1): void {
     if (nodeId === '') this.unplaced += by;
     else this.#countOnNode(this.#tasksByNode, nodeId, by);
   }
@@ -130,11 +141,9 @@ export class NetworkLeases {
   }
 }
 
-/** Whether a live task keeps its node and addresses, which is true of most changes. */
-function holdsSame(before: Task | null, after: Task | null): boolean {
-  if (before === null || after === null) return false;
-  if (hasEnded(before) || hasEnded(after)) return false;
-  return before.networks === after.networks && before.nodeId === after.nodeId;
+/** Whether a live task keeps its addresses, which is true of most changes. */
+function holdsSame(before: Task, after: Task): boolean {
+  return before.networks === after.networks && !hasEnded(before) && !hasEnded(after);
 }
 
 /** How many attachments at the start of two lists are the same. Most changes of a node add one, or none. */
@@ -175,10 +184,8 @@ export class Leases implements DerivedState {
   }
 
   changed({ table, before, after }: Change): void {
-    if (table === 'task' && !holdsSame(before, after)) {
-      this.#countTask(after, 1);
-      this.#countTask(before, -1);
-    } else if (table === 'node') {
+    if (table === 'task') this.#taskChanged(before, after);
+    else if (table === 'node') {
       const kept = sharedStart(before?.attachments ?? [], after?.attachments ?? []);
       this.#countNode(after, 1, kept);
       this.#countNode(before, -1, kept);
@@ -189,6 +196,17 @@ export class Leases implements DerivedState {
       this.#countNetwork(after, 1);
       this.#countNetwork(before, -1);
     }
+  }
+
+  #taskChanged(before: Task | null, after: Task | null): void {
+    if (before === null || after === null || !holdsSame(before, after)) {
+      this.#countTask(after, 1);
+      this.#countTask(before, -1);
+    } else if (before.nodeId !== after.nodeId)
+      this.#each(after.networks, (leases) => {
+        leases.countPlace(after.nodeId, 1);
+        leases.countPlace(before.nodeId, -1);
+      });
   }
 
   #countNetwork(network: Network | null, by: 1 | -1): void {

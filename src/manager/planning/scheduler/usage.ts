@@ -348,6 +348,12 @@ export class ClusterUsage implements DerivedState {
       }
       return;
     }
+    // A plan that attaches the node to a network changes nothing that is indexed here.
+    const { spec, description, status } = known.node;
+    if (spec === after.spec && description === after.description && status === after.status) {
+      known.node = after;
+      return;
+    }
     this.#unname(known);
     updateNodeInfo(known, after, this.#holders(after));
     this.#name(known);
