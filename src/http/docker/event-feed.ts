@@ -10,7 +10,8 @@ export const EVENTS_KEPT = 256;
 /** An event with its serialization, one line of JSON. */
 export interface SerializedEvent {
   readonly event: ClusterEvent;
-  readonly line: Buffer;
+  /** Not a buffer: a small one would keep a slab of 64 KiB alive. */
+  readonly line: string;
 }
 
 type Listener = (events: readonly SerializedEvent[]) => void;
@@ -39,7 +40,7 @@ export class EventFeed {
   }
 }
 
-function lineOf({ kind, action, id, name, attributes, atMs }: ClusterEvent): Buffer {
+function lineOf({ kind, action, id, name, attributes, atMs }: ClusterEvent): string {
   const message = {
     Type: kind,
     Action: action,
@@ -48,5 +49,5 @@ function lineOf({ kind, action, id, name, attributes, atMs }: ClusterEvent): Buf
     time: Math.floor(atMs / 1000),
     timeNano: atMs * 1e6,
   };
-  return Buffer.from(`${JSON.stringify(message)}\n`);
+  return `${JSON.stringify(message)}\n`;
 }

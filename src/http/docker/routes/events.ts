@@ -47,7 +47,7 @@ export async function followEvents(
   const isSelected = ({ event }: SerializedEvent): boolean =>
     isVisible(caller, event) && matches(event, filters) && (untilMs === null || event.atMs <= untilMs);
   const stream = new Readable({ read() {} });
-  const push = (lines: Buffer): void => {
+  const push = (lines: Buffer | string): void => {
     stream.push(lines);
     if (stream.readableLength > BUFFERED_BYTES_MAX) stream.destroy(new Error('the client reads too slowly'));
   };
