@@ -73,12 +73,21 @@ function youngSpace(): HeapSpaceInfo {
   return getHeapSpaceStatistics().find((space) => space.space_name === 'new_space') as HeapSpaceInfo;
 }
 
+let isSavingMemory = false;
+
+/** In this mode each full collection compacts the heap, and shrinks a young generation that a burst has grown. */
+function setSavingMemory(isOn: boolean): void {
+  if (isSavingMemory !== isOn) setFlagsFromString(isOn ? '--memory-saver-mode' : '--no-memory-saver-mode');
+  isSavingMemory = isOn;
+}
+
 /** Applies to all threads. V8's limit for the young generation is fixed at the start, so call this after each collection. */
 export function setHeapTight(isTight: boolean): void {
   const { space_used_size: used, space_available_size: available } = youngSpace();
   const mayDouble = !isTight || 2 * (used + available) <= TIGHT_SEMI_SPACE_BYTES;
   setGrowth('semi-space-growth-factor', mayDouble ? 2 : 1);
   setGrowth('heap-growing-percent', isTight ? TIGHT_GROWTH_PERCENT : 0);
+  setSavingMemory(isTight);
 }
 
 type Collection = PerformanceEntry & { readonly detail: { readonly kind: number } };

@@ -80,6 +80,22 @@ test('a tight heap keeps its young generation small, and still takes all that is
   assert.ok(tight < 14 && loose > 14, `${tight} and ${loose} MiB`);
 });
 
+test('a young generation that a burst has grown shrinks once the heap is tight again', () => {
+  const script = `
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { setHeapTight } from '${import.meta.resolve('../../../src/system/trim-memory.ts')}';
+    for (const isTight of [false, true]) {
+      setHeapTight(isTight);
+      // Each round outlives the young generation, so full collections follow.
+      for (let round = 0; round < 8; round++)
+        for (const kept = []; kept.length < 800; kept.push(new Array(5000).fill(0)));
+      console.log(String(getHeapSpaceStatistics().find((one) => one.space_name === 'new_space').space_size));
+    }`;
+  const output = execFileSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
+  const [burst = 0, later = 0] = output.split('\n').map((bytes) => Number(bytes) / 2 ** 20);
+  assert.ok(later <= burst / 2, `${burst} and ${later} MiB`);
+});
+
 test('a heap is tight only while it is small and seldom collected', () => {
   const { NODE_PERFORMANCE_GC_MINOR: minor, NODE_PERFORMANCE_GC_MAJOR: major } = constants;
   const budget = new HeapBudget();
