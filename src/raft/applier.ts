@@ -42,6 +42,14 @@ export interface ApplierDependencies {
 const LOG_SHARE_MAX = 2;
 const LOG_SHARE_MIN = 4;
 
+/**
+ * The log stays in memory, so a small state gets a short one: four times its size, as Ongaro's thesis suggests (5.1.2).
+ * Half as much is kept behind a snapshot.
+ */
+function logBytesFor(stateBytes: number): number {
+  return Math.max(4 * 1024 * 1024, 4 * stateBytes);
+}
+
 /** A batch of entries sent to the state machine and not yet reported as applied. */
 interface Sent {
   readonly last: number;
@@ -59,8 +67,8 @@ export class Applier {
   #bytesSinceSnapshot = 0;
   /** Bytes deleted from the state since the last snapshot, which still occupy disk space in that snapshot. */
   #removedBytes = 0;
-  /** Size of the newest snapshot's state; 0 while unknown. */
-  #stateBytes = 0;
+  /** Size of the newest snapshot's state; 0 without one. */
+  #stateBytes: number;
   /** The snapshot whose state has been requested from the state machine. */
   #requested: Snapshot | null = null;
   /** The pieces of that state received so far. */
@@ -68,12 +76,13 @@ export class Applier {
   #saving: Promise<void> | null = null;
   readonly #durations = new DurationHistogram();
 
-  /** `applied` is the index of the snapshot the state machine was restored from, or 0. */
-  constructor(options: ResolvedOptions, deps: ApplierDependencies, applied: number) {
+  /** `applied` and `stateBytes` are those of the snapshot the state machine was restored from, or 0. */
+  constructor(options: ResolvedOptions, deps: ApplierDependencies, applied: number, stateBytes: number) {
     this.#options = options;
     this.#deps = deps;
     this.#sentIndex = applied;
     this.#snapshotIndex = applied;
+    this.#stateBytes = stateBytes;
     this.#snapshotAtMs = deps.monotonicMs();
   }
 
@@ -163,8 +172,9 @@ export class Applier {
   #isDue(index: number): boolean {
     const { snapshotBytes, snapshotEntries, snapshotIntervalMs } = this.#options;
     const bytes = this.#bytesSinceSnapshot + this.#removedBytes;
+    const bytesMax = Math.min(snapshotBytes, logBytesFor(this.#stateBytes));
     // Do not rewrite a large state to save a small log.
-    if (bytes >= Math.max(snapshotBytes, this.#stateBytes / LOG_SHARE_MAX)) return true;
+    if (bytes >= Math.max(bytesMax, this.#stateBytes / LOG_SHARE_MAX)) return true;
     if (index - this.#snapshotIndex < snapshotEntries || bytes < this.#stateBytes / LOG_SHARE_MIN)
       return false;
     return this.#deps.monotonicMs() - this.#snapshotAtMs >= snapshotIntervalMs;
@@ -210,7 +220,8 @@ export class Applier {
   async #save(snapshot: Snapshot, state: readonly Uint8Array[]): Promise<void> {
     const { stable, log } = this.#deps;
     const { snapshotKeepEntries, snapshotKeepBytes } = this.#options;
-    const behind = keptBehind(stable, snapshot.index, snapshotKeepEntries, snapshotKeepBytes);
+    const keptBytes = Math.min(snapshotKeepBytes, logBytesFor(this.#stateBytes) / 2);
+    const behind = keptBehind(stable, snapshot.index, snapshotKeepEntries, keptBytes);
     const index = compactionIndex(stable, this.#followers(), behind);
     const compacted = { index, term: stable.term(index) ?? 0 };
     try {

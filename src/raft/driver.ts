@@ -103,7 +103,7 @@ export class RaftDriver {
   }
 
   private constructor(options: ResolvedOptions, deps: RaftDriverDependencies, started: Started) {
-    const { stable, members, hardState } = started;
+    const { stable, members, hardState, stateBytes = 0 } = started;
     const { storage, memberId } = options;
     const applied = stable.snapshot()?.index ?? 0;
     this.#options = options;
@@ -140,6 +140,7 @@ export class RaftDriver {
         onFailed: (error) => this.#fail(error),
       },
       applied,
+      stateBytes,
     );
     const sendTo = (to: number, frame: Uint8Array): void => transmit(deps.transport, members, to, [frame]);
     this.#snapshotSender = new SnapshotSender(storage, sendTo, (to, outcome) => {

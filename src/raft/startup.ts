@@ -18,6 +18,8 @@ export interface Started {
   readonly stable: StableLog;
   readonly members: MemberTable;
   readonly hardState: HardState;
+  /** The size of the snapshot's state; absent without a snapshot. */
+  readonly stateBytes?: number;
 }
 
 /** Restores the state machine from the snapshot at `index`. */
@@ -103,9 +105,11 @@ async function restore(
       'the raft snapshot has no state; remove this node from the cluster, empty its data directory and join again',
     );
   }
+  // The callback may transfer the buffer to another thread.
+  const stateBytes = state.length;
   restoreState(state, snapshot.index);
   members.restore(snapshot.config, snapshot.data, snapshot.index);
   // The commit index is written lazily and may lag, but everything in a snapshot is committed.
   const commit = Math.max(stored.hardState.commit, snapshot.index);
-  return { stable, members, hardState: { ...stored.hardState, commit } };
+  return { stable, members, hardState: { ...stored.hardState, commit }, stateBytes };
 }

@@ -98,7 +98,7 @@ export interface RaftNodeOptions {
   readonly electionTicks?: number;
   /** Applied entries that trigger a snapshot. Default 10,000. */
   readonly snapshotEntries?: number;
-  /** Payload bytes applied, plus bytes deleted from the state, that trigger a snapshot. Default 64 MiB. */
+  /** Payload bytes applied, plus bytes deleted from the state, that trigger a snapshot. Default 64 MiB; fewer for a small state. */
   readonly snapshotBytes?: number;
   /**
    * Minimum milliseconds between snapshots triggered by `snapshotEntries`. At thousands of changes per second,
@@ -107,7 +107,7 @@ export interface RaftNodeOptions {
   readonly snapshotIntervalMs?: number;
   /** Entries kept before a snapshot, so that a slow follower does not need the snapshot. Default 5,000. */
   readonly snapshotKeepEntries?: number;
-  /** Maximum payload bytes of the entries kept before a snapshot, which also stay in memory. Default 32 MiB. */
+  /** Maximum payload bytes of the entries kept before a snapshot, which also stay in memory. Default 32 MiB; fewer for a small state. */
   readonly snapshotKeepBytes?: number;
   /** Maximum bytes of one proposal. Default 1.5 MiB. */
   readonly maxEntryBytes?: number;

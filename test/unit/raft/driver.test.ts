@@ -117,6 +117,33 @@ describe('a single member', () => {
     assert.ok(size < 25_000, `${size} bytes of the log are kept`);
   });
 
+  test('keeps a short log of a small state, and a longer one of a large state, also after a restart', async () => {
+    const MIB = 2 ** 20;
+    const cluster = await formed([1]);
+    /** Writes that many MiB, of which the state keeps the given number. Returns the MiB of the longest log. */
+    const write = async (count: number, kept: number): Promise<number> => {
+      let longest = 0;
+      for (let i = 0; i < 4 * count; i++) {
+        await propose(cluster, 1, 'x'.repeat(MIB / 4));
+        const { disk, machine } = cluster.get(1);
+        machine.commands = machine.commands.slice(0, 4 * kept);
+        longest = Math.max(
+          longest,
+          disk.entries.reduce((sum, entry) => sum + entry.data.length, 0),
+        );
+      }
+      return Math.round(longest / MIB);
+    };
+    assert.equal(await write(16, 0), 6);
+    await write(8, 3);
+    cluster.crash(1);
+    await cluster.start(1, 'restart');
+    await cluster.until(() => cluster.leader() === 1, 'it leads again');
+    const { index } = cluster.get(1).disk.snapshot ?? {};
+    await write(5, 3);
+    assert.equal(cluster.get(1).disk.snapshot?.index, index);
+  });
+
   test('takes a snapshot when much went from the state, as the one before still holds it', async () => {
     const cluster = await formed([1], 1, { snapshotBytes: 10_000 });
     const { disk, machine } = cluster.get(1);
