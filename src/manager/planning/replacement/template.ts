@@ -1,10 +1,12 @@
 /** The spec that a new task gets where that is not the service's latest. */
+import { deepEqual } from '../../../base/deep-equal.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { awaitsDependency, isStoppedBySwarmd } from '../../../model/status/task-codes.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import { isSpared, keepsTemplate, updatePolicy } from '../../../model/workload/update-policy.ts';
 import { missingReference } from '../../state/missing-references.ts';
+import { groupSpec } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { keepsGeneration } from './held-rollouts.ts';
 import type { StopCause } from './rules.ts';
@@ -17,10 +19,16 @@ export function asOfSlot(view: StateView, service: Service, task: Task, cause: S
     return asOfRun(view, service, iteration, task);
   const hasExited = cause === 'ended' || (cause === 'eviction' && isStoppedBySwarmd(task.status));
   const isRestart = hasExited && updatePolicy(service).updatesOnDelete;
-  const keepsSpec =
-    cause !== 'update' &&
-    (isAheadOfHold(service, task) || (cause !== 'sharing' && keepsGeneration(service, task)));
-  return isRestart || keepsSpec || keepsTemplate(spec, task) ? withSpecOf(view, service, task) : service;
+  const keepsSpec = isRestart || keepsVersion(service, task, cause) || keepsTemplate(spec, task);
+  return keepsSpec ? withSpecOf(view, service, task) : service;
+}
+
+/** Whether a rollout or a hold leaves the slot at the task's version. */
+function keepsVersion(service: Service, task: Task, cause: StopCause): boolean {
+  if (cause === 'update') return false;
+  if (cause !== 'sharing') return keepsGeneration(service, task) || isAheadOfHold(service, task);
+  // The held spec decides the group. A successor that shares with others would not fit into it.
+  return isAheadOfHold(service, task) && deepEqual(task.spec.shares, groupSpec(service).shares);
 }
 
 /** After a bad change is undone, a dependency may hold the service at that change while its tasks have the latest settings. */

@@ -16,6 +16,7 @@ import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { filterPhrases } from '../../../model/status/texts.ts';
 import { awaitsNode, holdsPlace, isLive, isPending } from '../../../model/task-state.ts';
 import { isNodeGone } from '../replacement/successor.ts';
+import { asOfSlot } from '../replacement/template.ts';
 import { selects } from '../scheduler/affinity.ts';
 import { nodesText } from '../scheduler/filters.ts';
 import { type Pipeline, preparePipeline } from '../scheduler/pipeline.ts';
@@ -81,7 +82,7 @@ export function withGroupFit<T>(
     let untilMs: number | null = null;
     const candidates = members.map((member): Candidate => {
       const home = currentNodeOf(view, member);
-      const task = withoutInnerAffinities(nextTask(member, waiting), members);
+      const task = withoutInnerAffinities(nextTask(view, member, waiting), members);
       const isPinned = home !== undefined && isLive(member.current as Task) && localVolumes(task).length > 0;
       const binding = isPinned ? pinnedTo(home, task) : volumeBinding(view, task, time, isWaitOnly);
       const endMs = binding?.neverWaits ? 0 : (binding?.untilMs ?? 0);
@@ -109,10 +110,10 @@ function currentNodeOf(view: StateView, { current }: Member): NodeInfo | undefin
 }
 
 /** The member's pending task, or one like it that is never stored. */
-function nextTask({ service, slot, current }: Member, waiting: Task): Task {
+function nextTask(view: StateView, { service, slot, current }: Member, waiting: Task): Task {
   if (current !== undefined && isPending(current)) return current;
   const { spec } = service;
-  const template = releasedTemplate(service);
+  const template = releasedTemplate(current ? asOfSlot(view, service, current, 'sharing') : service);
   return {
     id: '' as TaskId,
     meta: waiting.meta,

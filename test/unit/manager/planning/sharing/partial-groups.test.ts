@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Task } from '../../../../../src/model/objects.ts';
 import type { TaskSpec } from '../../../../../src/model/spec.ts';
+import type { FakeCluster } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster } from '../../../../support/fixtures/rollout.ts';
 
@@ -45,13 +46,16 @@ test('a sharer names its provider instead of the nodes once that has ended for g
   assert.equal(status().message, 'waiting for the service that it shares with: vpn.1 does not run');
 });
 
-test('under a hold at an undone change, a sharer that follows its provider keeps the good version', () => {
+/** `app` shares with `vpn` on n1. A dependency holds it at the settings `bad`, although that change was undone. */
+function heldAtUndoneChange(bad: Partial<TaskSpec>): FakeCluster {
   const cluster = currentCluster();
   cluster.create({ mode }, 'vpn');
-  cluster.create({ mode, task: makeTaskSpec({ container: { image: 'good' }, shares }) }, 'app');
+  cluster.create({ mode, task: on('n2') }, 'other');
+  const good = { ...on('n1'), shares };
+  cluster.create({ mode, task: good }, 'app');
   cluster.settle();
   const service = cluster.service('app');
-  const task = makeTaskSpec({ container: { image: 'bad' }, shares });
+  const task = { ...good, container: { ...good.container, image: 'bad' }, ...bad };
   const released = { specVersion: 2, task, endpoint: service.spec.endpoint, labels: service.spec.labels };
   const dependsOn = [{ service: 'missing', condition: 'healthy', required: true, restart: false }] as const;
   const object = {
@@ -61,10 +65,32 @@ test('under a hold at an undone change, a sharer that follows its provider keeps
     dependencyStatus: { hold: { released } },
   };
   cluster.apply([{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
+  return cluster;
+}
+
+const isBad = (cluster: FakeCluster): boolean[] =>
+  cluster.up('app').map(({ spec }) => spec.container.image === 'bad');
+const anywhere = { placement: makeTaskSpec().placement };
+
+test('under a hold at an undone change, a sharer that follows its provider keeps the good version', () => {
+  const cluster = heldAtUndoneChange({});
   cluster.report(cluster.up('vpn')[0] as Task, 'failed');
   cluster.advance(60_000);
-  assert.deepEqual(
-    cluster.up('app').map(({ spec, providers }) => [spec.container.image, providers?.[0]?.taskId]),
-    [['good', cluster.up('vpn')[0]?.id]],
-  );
+  assert.deepEqual(isBad(cluster), [false]);
+  assert.equal(cluster.up('app')[0]?.providers?.[0]?.taskId, cluster.up('vpn')[0]?.id);
+});
+
+test('its group does not move to a node that only the undone change would fit', () => {
+  const cluster = heldAtUndoneChange(anywhere);
+  const before = cluster.up('app');
+  cluster.create({ mode, task: { ...on('n2'), shares } }, 'new');
+  cluster.advance(60_000);
+  assert.deepEqual(cluster.up('app'), before);
+});
+
+test('it gets the undone change if that has put it in another group', () => {
+  const cluster = heldAtUndoneChange({ ...anywhere, shares: [{ kind: 'network', service: 'other' }] });
+  cluster.report(cluster.up('vpn')[0] as Task, 'failed');
+  cluster.advance(60_000);
+  assert.deepEqual(isBad(cluster), [true]);
 });
