@@ -36,7 +36,7 @@ export interface ApplierDependencies {
 }
 
 /**
- * Amortizes snapshots: one is due once the log reaches `snapshotBytes` and half the state's size, and never below a
+ * Amortizes snapshots: one is due once the log reaches its limit in bytes and half the state's size, and never below a
  * quarter.
  */
 const LOG_SHARE_MAX = 2;

@@ -132,7 +132,7 @@ export function newNodeInfo(node: ClusterNode): NodeInfo {
   };
 }
 
-/** Updates `info` to a new version of the node. `tasks` are those that hold resources on it. */
+/** Updates `info` to a new spec, description or status of the node. `tasks` are those that hold resources on it. */
 export function updateNodeInfo(info: NodeInfo, node: ClusterNode, tasks: Iterable<Task>): void {
   const offersSame = deepEqual(info.node.description.resources, node.description.resources);
   info.node = node;

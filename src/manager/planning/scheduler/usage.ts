@@ -348,7 +348,7 @@ export class ClusterUsage implements DerivedState {
       }
       return;
     }
-    // A plan that attaches the node to a network changes nothing that is indexed here.
+    // Only these are indexed. A plan that attaches the node to a network keeps them.
     const { spec, description, status } = known.node;
     if (spec === after.spec && description === after.description && status === after.status) {
       known.node = after;
