@@ -42,12 +42,9 @@ export interface ApplierDependencies {
 const LOG_SHARE_MAX = 2;
 const LOG_SHARE_MIN = 4;
 
-/**
- * The log stays in memory, so a small state gets a short one: four times its size, as Ongaro's thesis suggests (5.1.2).
- * Half as much is kept behind a snapshot.
- */
+/** The log stays in memory, so a small state gets a short one. Half as much is kept behind a snapshot. */
 function logBytesFor(stateBytes: number): number {
-  return Math.max(4 * 1024 * 1024, 4 * stateBytes);
+  return Math.max(4 * 1024 * 1024, stateBytes);
 }
 
 /** A batch of entries sent to the state machine and not yet reported as applied. */

@@ -135,13 +135,17 @@ describe('a single member', () => {
       return Math.round(longest / MIB);
     };
     assert.equal(await write(16, 0), 6);
-    await write(8, 3);
+    const newest = () => cluster.get(1).disk.snapshot?.index;
+    await write(8, 8);
+    for (const before = newest(); newest() === before;) await write(1, 8);
+    const index = newest();
     cluster.crash(1);
     await cluster.start(1, 'restart');
     await cluster.until(() => cluster.leader() === 1, 'it leads again');
-    const { index } = cluster.get(1).disk.snapshot ?? {};
-    await write(5, 3);
-    assert.equal(cluster.get(1).disk.snapshot?.index, index);
+    await write(6, 8);
+    assert.equal(newest(), index);
+    await write(3, 8);
+    assert.notEqual(newest(), index);
   });
 
   test('takes a snapshot when much went from the state, as the one before still holds it', async () => {
