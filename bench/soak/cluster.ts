@@ -1,4 +1,5 @@
 /** The three managers of a soak, calls that outlast a change of leader, and the changes themselves. */
+import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import {
@@ -10,7 +11,7 @@ import {
 } from '../../src/client/index.ts';
 import type { Connection, ErrorCode } from '../../src/client/index.ts';
 import { type EngineNode, startEngineCluster } from '../../test/e2e/lib/engine-cluster.ts';
-import { makeTestBed, type TestBed } from '../../test/e2e/lib/hosts.ts';
+import { type Host, makeTestBed, type TestBed } from '../../test/e2e/lib/hosts.ts';
 import { makeBusyboxImage } from '../../test/e2e/lib/images.ts';
 import { checkoutCommand } from '../../test/support/swarmd-command.ts';
 import { waitFor } from '../../test/support/wait.ts';
@@ -26,6 +27,15 @@ const RETRIED: readonly ErrorCode[] = [
 ];
 const EXECUTABLE = process.env['SWARMD_TEST_BINARY'];
 const CLUSTER_FLAGS = [...(EXECUTABLE ? [] : ['--cert-expiry', '5m']), '--task-history-limit', '2'];
+
+/** A host gets its own copy of the executable, so that it shares no pages with the others. */
+function programOn({ directory }: Host): readonly string[] {
+  if (!EXECUTABLE)
+    return checkoutCommand.toSpliced(1, 0, '--import', join(import.meta.dirname, 'preload.ts'));
+  const copy = join(directory, 'swarmd');
+  copyFileSync(EXECUTABLE, copy);
+  return [copy];
+}
 
 export class SoakCluster {
   readonly bed: TestBed;
@@ -48,15 +58,13 @@ export class SoakCluster {
     const bed = await makeTestBed({ hosts: 3 });
     // A bridge without an address of its own changes it when a port leaves.
     await bed.router.run(['ip', 'link', 'set', 'br0', 'address', '02:00:00:00:00:fe']);
-    const preload = ['--import', join(import.meta.dirname, 'preload.ts')];
-    // Each daemon has its own session, as under a service manager.
-    const command = ['setsid', ...(EXECUTABLE ? [EXECUTABLE] : checkoutCommand.toSpliced(1, 0, ...preload))];
     const flags = ['--keep-images', '1m', '--keep-volumes', '1m'];
     const nodes = await startEngineCluster(
       bed.hosts,
-      bed.hosts.map((_, index) => ({
+      bed.hosts.map((host, index) => ({
         role: 'manager',
-        command,
+        // Each daemon has its own session, as under a service manager.
+        command: ['setsid', ...programOn(host)],
         flags: index === 0 ? [...flags, ...CLUSTER_FLAGS] : flags,
       })),
     );

@@ -5,6 +5,7 @@ import { decodeCheckpoint } from '../../src/manager/state/codec.ts';
 import type { EngineNode } from '../../test/e2e/lib/engine-cluster.ts';
 import { execCommand } from '../../test/e2e/lib/processes.ts';
 import { enginePid } from '../lib/bed.ts';
+import { processesOf, total } from '../lib/node-memory.ts';
 import { memoryOf } from '../lib/results.ts';
 import type { SoakCluster } from './cluster.ts';
 import type { Figures } from './verdict.ts';
@@ -61,8 +62,9 @@ async function stateFigures(cluster: SoakCluster): Promise<Figures> {
 
 /** The figures of the cluster: those of nodes are summed, because tasks and leadership move between them. */
 export async function takeFigures(cluster: SoakCluster): Promise<Figures> {
-  const total: Figures = {};
+  const sizes = cluster.nodes.map(({ daemon }) => total(processesOf(daemon), 'pssMiB'));
+  const sums: Figures = { 'memory: the largest node alone, PSS, MiB': Math.max(...sizes) };
   for (const figures of await Promise.all([...cluster.nodes.map(nodeFigures), stateFigures(cluster)]))
-    for (const [name, value] of Object.entries(figures)) total[name] = (total[name] ?? 0) + Math.round(value);
-  return total;
+    for (const [name, value] of Object.entries(figures)) sums[name] = (sums[name] ?? 0) + Math.round(value);
+  return sums;
 }
