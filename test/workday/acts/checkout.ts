@@ -86,6 +86,11 @@ export const checkoutActs: Acts = {
       await deployWith(turn, at, upCommand(env), 'laptop');
     },
   },
+  'rebuild-site': {
+    // A build deletes its output directory, and creates it again.
+    ...thenUp(({ env: { head } }, at) => at.sh(`rm -r ${head.site}; git checkout -q ${head.site}`)),
+    when: (env) => !isFollowed(env) && env.head.site !== null,
+  },
   'clone-again': thenUp(async (turn, { machine, directory }) => {
     await turn.on(machine).sh(`mv ${directory} ${directory}.old${turn.fresh()}`);
     await clone(turn, machine, directory);
