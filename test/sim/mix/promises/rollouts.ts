@@ -137,7 +137,7 @@ export function rollouts(ledger: Ledger): PromiseCheck {
 
   function checkStop(step: Step): void {
     const { store, service, task } = step;
-    const { rollout, identity } = service.spec;
+    const { rollout, identity, mode } = service.spec;
     const tasks = tasksOf(store, service);
     const places = new Set(tasks.filter(isReady).map(placeOf));
     if (places.has(placeOf(task))) return;
@@ -151,6 +151,7 @@ export function rollouts(ledger: Ledger): PromiseCheck {
       return breach(step, 'is stopped, although its update is held', {
         ...stale,
         groupMoves: movesWithGroup(store, task),
+        serviceStopped: mode.kind === 'replicated' && mode.replicas === 0,
       });
     if (rollout?.strategy === 'recreate') return;
     ledger.count(rollout ? 'check.rollout.unavailable' : 'check.limits.unavailable');
