@@ -65,35 +65,31 @@ test('the buffers of a transfer do not pile up', () => {
   assert.ok(grownBytes < 16_000_000, `${grownBytes} bytes piled up`);
 });
 
-test('a tight heap keeps its young generation small, and still takes all that is needed', () => {
+test("a tight heap's young generation is small, grows in a burst, and shrinks again", () => {
   // The test runner's own young generation has a fixed size.
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8';
     import { setHeapTight, shrinkHeap } from '${import.meta.resolve('../../../src/system/trim-memory.ts')}';
+    // Its objects outlive the young generation, so full collections follow. V8 may exceed the capacity for a moment.
+    function medianCapacity(isTight) {
+      const sizes = [];
+      for (const kept = []; kept.length < 800; kept.push(new Array(5000).fill(0))) {
+        setHeapTight(isTight);
+        const young = getHeapSpaceStatistics().find((one) => one.space_name === 'new_space');
+        sizes.push(Math.round((young.space_used_size + young.space_available_size) / 2 ** 20));
+      }
+      return sizes.sort((a, b) => a - b)[400];
+    }
+    function settle(isTight, isReached) {
+      for (let round = 0; round < 40 && !isReached(medianCapacity(isTight)); round++);
+      return medianCapacity(isTight);
+    }
     shrinkHeap();
-    for (const isTight of [true, false]) {
-      for (const kept = []; kept.length < 800; kept.push(new Array(5000).fill(0))) setHeapTight(isTight);
-      console.log(String(getHeapSpaceStatistics().find((one) => one.space_name === 'new_space').space_size));
-    }`;
+    const tight = Math.max(medianCapacity(true), medianCapacity(true));
+    console.log(JSON.stringify([tight, settle(false, (size) => size >= 16), settle(true, (size) => size <= 8)]));`;
   const output = execFileSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
-  const [tight = 0, loose = 0] = output.split('\n').map((bytes) => Number(bytes) / 2 ** 20);
-  assert.ok(tight < 14 && loose > 14, `${tight} and ${loose} MiB`);
-});
-
-test('a young generation that a burst has grown shrinks once the heap is tight again', () => {
-  const script = `
-    import { getHeapSpaceStatistics } from 'node:v8';
-    import { setHeapTight } from '${import.meta.resolve('../../../src/system/trim-memory.ts')}';
-    for (const isTight of [false, true]) {
-      setHeapTight(isTight);
-      // Each round outlives the young generation, so full collections follow.
-      for (let round = 0; round < 8; round++)
-        for (const kept = []; kept.length < 800; kept.push(new Array(5000).fill(0)));
-      console.log(String(getHeapSpaceStatistics().find((one) => one.space_name === 'new_space').space_size));
-    }`;
-  const output = execFileSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
-  const [burst = 0, later = 0] = output.split('\n').map((bytes) => Number(bytes) / 2 ** 20);
-  assert.ok(later <= burst / 2, `${burst} and ${later} MiB`);
+  const [tight, burst, later] = JSON.parse(output);
+  assert.ok(tight <= 8 && burst >= 16 && later <= 8, `${tight}, ${burst} and ${later} MiB`);
 });
 
 test('a heap is tight only while it is small and seldom collected', () => {
