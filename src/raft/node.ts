@@ -117,8 +117,10 @@ export class RaftNode {
         const { stateMachine } = this.#events;
         assert(message.index === this.#applied, 'a snapshot is taken where the driver asked for it');
         this.#removedBefore = this.#removedBytes();
-        this.#snapshot = stateMachine.snapshot()[Symbol.iterator]();
-        return this.#sendSnapshot(message.index, this.#snapshot);
+        const pieces = stateMachine.snapshot()[Symbol.iterator]();
+        this.#snapshot = pieces;
+        const send = (): void => this.#sendSnapshot(message.index, pieces);
+        return stateMachine.flush === undefined ? send() : void stateMachine.flush().then(send);
       }
       case 'not-committed':
         for (const id of message.ids) this.#settle(id, message.outcome);

@@ -22,6 +22,11 @@ export interface StateMachine {
    * that other work can run between them.
    */
   snapshot(): Iterable<Uint8Array>;
+  /**
+   * Makes durable what is derived from the applied entries and is not in a snapshot. Raft saves the snapshot, and drops
+   * those entries, only after this has resolved. Must not reject.
+   */
+  flush?(): Promise<void>;
   /** Approximate total bytes deleted from the state, which older snapshots still hold. Omit if negligible. */
   readonly removedBytes?: number;
   /** Replaces the whole state with a snapshot taken after entry `index` was applied. */

@@ -55,8 +55,8 @@ export class StoreStateMachine {
   outputs: ReadonlyMap<string, readonly string[]> | undefined;
   /** The last entry that the last restored snapshot had applied. Entries of Raft's own may lie between it and the snapshot. */
   restoredIndex = 0;
-  /** Called when Raft takes a snapshot, after which it may drop the entries applied so far. */
-  onSnapshot: (() => void) | null = null;
+  /** @see StateMachine.flush */
+  flush?: () => Promise<void>;
   readonly #log: Logger;
   readonly #listeners = new Set<ChangeListener>();
   /** The highest feature level seen in an entry. */
@@ -100,7 +100,6 @@ export class StoreStateMachine {
 
   snapshot(): Iterable<Uint8Array> {
     this.#requireSupportedLevel();
-    this.onSnapshot?.();
     return checkpointPieces(this.store.contents());
   }
 

@@ -44,6 +44,29 @@ function leaderOf(cluster: SimCluster): number {
 const sameState = (cluster: SimCluster, ids: readonly number[]): boolean =>
   new Set(ids.map((id) => cluster.get(id).machine.commands.join())).size === 1;
 
+test('a snapshot is saved only after the state machine has flushed, and entries are applied meanwhile', async () => {
+  const cluster = await formed([1], 1, { snapshotEntries: 20 });
+  const flushed = Promise.withResolvers<void>();
+  const { machine } = cluster.get(1);
+  Object.assign(machine, { flush: () => flushed.promise });
+  const saved = async (): Promise<number> =>
+    (await cluster.whilePumping(cluster.nodeOf(1).measure(forever)))?.snapshots.counts.reduce(
+      (a, b) => a + b,
+    ) ?? 0;
+  await proposeMany(cluster, 1, 30, 'a');
+  await proposeMany(cluster, 1, 5, 'b');
+  assert.equal(await saved(), 0);
+  flushed.resolve();
+  await proposeMany(cluster, 1, 1, 'c');
+  assert.ok((await saved()) > 0);
+  cluster.crash(1);
+  await cluster.start(1, 'restart');
+  await cluster.until(
+    () => cluster.get(1).machine.commands.length === 36,
+    'the snapshot and the log are read',
+  );
+});
+
 describe('what a driver measures', () => {
   test('is how far the others are behind, and what the disk took', async () => {
     const cluster = await formed([1, 2, 3], 1, { snapshotEntries: 20 });

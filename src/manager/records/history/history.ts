@@ -51,6 +51,8 @@ const COPY_RETRIES_MS = [2_000, 10_000, 60_000, 600_000];
 const COPY_MS_MAX = 120_000;
 /** How long a call waits for a missing time to be copied, and how often calls may cause an attempt. */
 const COPY_WAIT_MS = 5_000;
+/** How long a snapshot waits for the history's disk. Raft's log grows meanwhile. */
+const CHECKPOINT_WAIT_MS = 30_000;
 /** How often the age limit is applied, also in an idle cluster. */
 const EXPIRY_MS = 3_600_000;
 
@@ -118,9 +120,13 @@ export class History implements EventLog, HistoryPeer {
     this.#recorder?.restored(index);
   }
 
-  /** Call it when Raft takes a snapshot, after which it may drop the entries. */
-  checkpoint(): void {
+  /** Resolves once the entries applied so far are on disk, or cannot be written. Raft may drop them only then. */
+  async checkpoint(): Promise<void> {
     this.#recorder?.checkpoint();
+    const { promise: late, resolve } = Promise.withResolvers<void>();
+    const timer = this.#deps.clock.setTimer(CHECKPOINT_WAIT_MS, resolve);
+    await Promise.race([this.#files.idle(), late]);
+    timer.cancel();
   }
 
   /**

@@ -187,7 +187,7 @@ export class Recorder {
     this.#write(recording, changes, () => [blockOf(recording, records, place)]);
   }
 
-  /** Makes everything applied so far durable, including that the last entries changed nothing. Raft may then drop them. */
+  /** Queues and syncs everything applied so far, including that the last entries changed nothing. */
   checkpoint(): void {
     if (this.#recording === null) return;
     this.#index = Math.max(this.#index, this.#deps.view.index);

@@ -5,7 +5,7 @@
  * 1. Operations run one at a time, in the order of their calls.
  * 2. A segment's span claims only complete blocks that were written. A file that turns out to have less is cut to what
  *    it has, so every loss shows as a gap.
- * 3. Only the open segment grows. It is not synced: after a crash the Raft log replays what it lost.
+ * 3. Only the open segment grows. It is synced on request and when it is closed; the Raft log replays what a crash lost.
  */
 import { constants } from 'node:fs';
 import {
@@ -18,10 +18,10 @@ import {
   rm,
   stat,
   statfs,
-  truncate,
   writeFile,
 } from 'node:fs/promises';
 import { join } from 'node:path';
+import { syncDirectory } from '../../../base/durable-files.ts';
 import { errorMessage, systemErrorCode } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { FIRST_FORMAT, rejectNewerFormat } from '../../../base/stored-format.ts';
@@ -175,6 +175,7 @@ export class SegmentFiles {
       if (!segment.isOpen) return;
       await using file = await open(this.#path(segment), 'r+');
       await file.datasync();
+      await syncDirectory(this.#directory);
     });
   }
 
@@ -327,7 +328,9 @@ export class SegmentFiles {
     Object.assign(segment, end, { isOpen: false, offsets: [] });
     try {
       if (segment.bytes > 0) {
-        await truncate(path, segment.bytes);
+        await using file = await open(path, 'r+');
+        await file.truncate(segment.bytes);
+        await file.datasync();
         await this.#removeIncludedIn(segment);
         await rename(path, this.#path(segment));
         return;

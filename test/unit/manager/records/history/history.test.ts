@@ -1,7 +1,7 @@
 /** The history on disk: damage, limits, clocks, encryption, and reading events. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { zstdDecompressSync } from 'node:zlib';
@@ -64,12 +64,27 @@ describe('times without an answer', () => {
     await using world = new World();
     const host = await world.join();
     const atMs = world.addService('a');
-    host.compact();
+    await host.compact();
     await host.stop();
     host.snapshotIndex += 1;
     world.advance(HOUR_MS);
     await host.start();
     assert.deepEqual(await host.stateAt(atMs + 1), world.stateAt(atMs));
+  });
+
+  test('a kill at the moment that Raft drops its log leaves no gap', async () => {
+    await using world = new World();
+    const host = await world.join();
+    const atMs = world.addService('a');
+    world.addService('b');
+    await host.compact();
+    const copy = join(world.root, 'at-the-kill');
+    cpSync(host.directory, copy, { recursive: true });
+    await host.stop();
+    rmSync(host.directory, { recursive: true });
+    cpSync(copy, host.directory, { recursive: true });
+    await host.start();
+    assert.deepEqual(await host.stateAt(atMs), world.stateAt(atMs));
   });
 
   test('a segment that ends inside a copied one leaves no gap', () => {

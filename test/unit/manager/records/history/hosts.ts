@@ -189,9 +189,10 @@ export class Host {
   }
 
   /** Takes a snapshot and drops the log before it. */
-  compact(): void {
-    this.#machine.snapshot();
-    this.snapshotIndex = this.store.index;
+  async compact(): Promise<void> {
+    const { index } = this.store;
+    await this.#machine.flush?.();
+    this.snapshotIndex = index;
   }
 
   /** Waits for the writes that have begun, without starting any. */

@@ -80,7 +80,7 @@ async function play(world: World, steps: readonly Step[], isConnected: boolean):
     const host = choice % 2 === 0 ? first : second;
     if (kind === 'commit') commit(choice);
     else if (kind === 'election') skewMs = skewOf({ kind, choice });
-    else if (kind === 'compact') host.compact();
+    else if (kind === 'compact') await host.compact();
     else if (kind === 'ask') await host.written();
     else if (kind === 'restart' || kind === 'kill') {
       await (kind === 'kill' ? host.kill() : host.stop());
