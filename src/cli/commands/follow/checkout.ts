@@ -1,6 +1,6 @@
 /** Asks git about the working directory, if that is a checkout of the repository to follow. */
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { failedPrecondition } from '../../../base/errors.ts';
 import { isRepositoryPath, isSameRepository } from '../../../model/follow/git-names.ts';
@@ -18,8 +18,15 @@ export interface Checkout {
   readonly root: string;
   /** The path from the root of a file that is named from the working directory. */
   pathOf(file: string): string;
+  /** The opposite: the absolute name of a path from the root. */
+  readonly fileAt: (path: string) => string;
   /** The files at or below `paths`, also in submodules. All paths start from the root. */
   list(selection: keyof typeof SELECTIONS, paths: readonly string[]): string[];
+}
+
+/** The same path below `to`, if it is below `from`. */
+function rebase(path: string, from: string, to: string): string {
+  return pathInside(from, path) === null ? path : join(to, relative(from, path));
 }
 
 /** Null in any other directory, and without git. */
@@ -31,7 +38,10 @@ export function findCheckout({ cwd, env }: CliEnv, url: string): Checkout | null
   };
   const up = git(cwd, ['rev-parse', '--show-cdup']);
   if (up === null) return null;
-  const root = resolve(cwd, up.trim());
+  // git counts from the directory to which the links in `cwd` lead.
+  const here = realpathSync(cwd);
+  const [top, above] = [resolve(here, up.trim()), resolve(cwd, up.trim())];
+  const root = realpathSync(above) === top ? above : top;
   const remotes = git(root, ['remote', '-v'])?.match(/(?<=\t).+(?= \((?:fetch|push)\))/g) ?? [];
   if (![root, ...remotes].some((remote) => isSameRepository(remote, url))) return null;
   const listFiles = (directory: string, flags: readonly string[], paths: readonly string[]): string[] => {
@@ -60,7 +70,8 @@ export function findCheckout({ cwd, env }: CliEnv, url: string): Checkout | null
   };
   return {
     root,
-    pathOf: (file) => relative(root, resolve(cwd, file)),
+    pathOf: (file) => relative(top, rebase(rebase(resolve(cwd, file), cwd, here), root, top)),
+    fileAt: (path) => rebase(rebase(join(top, path), here, cwd), top, root),
     list: (selection, paths) =>
       listWithSubmodules(root, SELECTIONS[selection], paths.filter(isRepositoryPath)),
   };

@@ -22,6 +22,7 @@ import { withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { chosenName } from '../../flags/inherited.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
+import { withProjectDirectory } from '../project/find-project.ts';
 import { workspaceOf } from '../stack/compose-files.ts';
 import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { specOf, startFollowing } from '../stack/follow.ts';
@@ -83,11 +84,12 @@ function refuseFlags(command: SwarmdCommand): void {
 }
 
 export async function followProject(
-  cli: CliEnv,
+  shell: CliEnv,
   command: SwarmdCommand,
   services: readonly string[],
 ): Promise<number> {
   refuseFlags(command);
+  const cli = await withProjectDirectory(shell, command);
   const flags = command.opts<UpFollowFlags>();
   const options = {
     ...deployOptionsOf(cli, command),
@@ -205,13 +207,12 @@ function locateFiles(
 /** The project as `up` finds it in the checkout, but without the shell. Null if the checkout lacks its files. */
 async function localProject(
   cli: CliEnv,
-  { root }: Checkout,
+  { root, fileAt }: Checkout,
   flags: ProjectFlags,
   { variables }: SourceValues,
   skipsDotEnv: boolean,
 ): Promise<Project | null> {
-  const inRoot = (paths: readonly string[]): string[] => paths.map((path) => join(root, path));
-  const [file, envFile] = [inRoot(flags.file), inRoot(flags.envFile)];
+  const [file, envFile] = [flags.file.map(fileAt), flags.envFile.map(fileAt)];
   if (![...file, ...envFile].every((path) => existsSync(path))) return null;
   if (file.length === 0 && !hasProject(cli.cwd, root)) return null;
   const env = { ...variables, PWD: cli.cwd, ...(skipsDotEnv && { [NO_DOT_ENV]: '1' }) };
@@ -221,7 +222,7 @@ async function localProject(
 /** A `.env` counts, because it may name the compose files. */
 function hasProject(directory: string, root: string): boolean {
   if ([...DEFAULT_FILES, '.env'].some((name) => existsSync(join(directory, name)))) return true;
-  return directory !== root && hasProject(dirname(directory), root);
+  return directory !== root && directory !== '/' && hasProject(dirname(directory), root);
 }
 
 /** The name that `up` gives it, which its volumes have. A second clone still finds the stack that follows. */

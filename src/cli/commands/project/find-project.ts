@@ -3,7 +3,7 @@ import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { CliEnv } from '../../context.ts';
 import { type Project, type ProjectFlags, readProject, withPwd } from '../../../projects/find.ts';
 import type { SwarmdCommand } from '../../command.ts';
-import type { ApiCaller, Workspace } from '../../../projects/ports.ts';
+import type { ApiCaller } from '../../../projects/ports.ts';
 import { withApi } from '../../connection/host.ts';
 import { workspaceOf } from '../stack/compose-files.ts';
 import { chosenName } from '../../flags/inherited.ts';
@@ -34,18 +34,24 @@ export async function projectIfAny(cli: CliEnv, command: SwarmdCommand): Promise
   }
 }
 
-async function readProjectOf(cli: CliEnv, command: SwarmdCommand): Promise<Project> {
-  const flags = command.opts<ProjectFlags>();
-  const isElsewhere = flags.projectDirectory !== undefined && flags.file.length === 0;
+/** The environment in which the command finds its project: with links in `cwd` if those name it. */
+export async function withProjectDirectory(cli: CliEnv, command: SwarmdCommand): Promise<CliEnv> {
   let stdin: ReturnType<CliEnv['readStdin']> | undefined;
-  const physical: Workspace = { ...workspaceOf(cli), readStdin: () => (stdin ??= cli.readStdin()) };
-  const once = await inLogicalDirectory(physical, flags, (work) =>
+  const once: CliEnv = { ...cli, readStdin: () => (stdin ??= cli.readStdin()) };
+  const { cwd } = await inLogicalDirectory(workspaceOf(once), command.opts<ProjectFlags>(), (work) =>
     withApi(command, cli, work).catch((error: unknown) => {
       // These also work without a daemon, and a caller has nothing deployed in a stack that it may not see.
       if (['config', 'build'].includes(command.name()) || hasCode(error, 'PERMISSION_DENIED')) return false;
       throw error;
     }),
   );
+  return { ...once, cwd };
+}
+
+async function readProjectOf(cli: CliEnv, command: SwarmdCommand): Promise<Project> {
+  const flags = command.opts<ProjectFlags>();
+  const isElsewhere = flags.projectDirectory !== undefined && flags.file.length === 0;
+  const once = workspaceOf(await withProjectDirectory(cli, command));
   if (!isElsewhere && cli.env['PWD'] !== undefined) return await readProject(once, flags);
   const { chooseReading } = await import('../../../compat/cli/former-scopes.ts');
   return await chooseReading(cli, command, isElsewhere ? 'dotEnv' : 'pwd', (isFormer) =>

@@ -3,7 +3,7 @@
  * @needs git
  */
 import assert from 'node:assert/strict';
-import { mkdtempDisposableSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdtempDisposableSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
@@ -66,6 +66,32 @@ test('another branch with the same values asks on a terminal, and warns in a scr
     /warning: stack shop .*\n.*third; now: branch main/,
   );
 });
+
+for (const [where, flags] of [
+  ['.', []],
+  ['.', ['-f', 'compose.yaml']],
+  ['deploy', []],
+  ['deploy', ['-f', 'compose.yaml']],
+] as const)
+  test(`a link to ${where} of a release stays the same project, also for --follow ${flags.join(' ')}`, async (t) => {
+    const { cli, clone, enter, run, store } = await aTeam(t);
+    for (const release of ['release1', 'release2']) {
+      const repository = clone(release);
+      enter(release, { 'deploy/compose.yaml': COMPOSE });
+      repository.commit('Add a directory');
+      enter(join(release, where), { '.env': 'PASSWORD=PLANTED1' });
+      const link = join(dirname(repository.path), 'live');
+      symlinkSync(cli.cwd, `${link}.new`);
+      renameSync(`${link}.new`, link);
+      cli.env['PWD'] = link;
+      assert.doesNotMatch(await run([...UP, ...flags]), /warning: stack/);
+    }
+    assert.match(await run([...FOLLOW, ...flags]), /not in git: PASSWORD/);
+    assert.deepEqual(
+      Array.from(store.all('source'), ({ id, spec }) => [id, spec.composeFiles]),
+      [['live', where === '.' && flags.length === 0 ? [] : [join(where, 'compose.yaml')]]],
+    );
+  });
 
 test('a script moves a stack to the next tag, with new values, unasked', async (t) => {
   const { clone, run } = await aTeam(t);
