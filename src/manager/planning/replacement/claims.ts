@@ -29,7 +29,13 @@ import { enforcesFence, fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts'
 import { isLost } from '../orchestrator/node-fit.ts';
 import { slotKey } from '../../../model/slots/slot.ts';
 import type { Action } from '../../state/actions.ts';
-import { claimIndex, type ClaimIndex, claimKeys, mayBeExclusive } from '../../state/claim-index.ts';
+import {
+  claimIndex,
+  type ClaimIndex,
+  claimKeys,
+  mayBeExclusive,
+  slotVolumes,
+} from '../../state/claim-index.ts';
 import { newMemo } from '../../state/memo.ts';
 import type { PlanContext, PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -184,6 +190,18 @@ function* writersInWay(
   }
 }
 
+/**
+ * The held tasks of other services that have a node and will write the volume of this task's slot, while this one has no
+ * node. They go first, because they may have the room that this one needs.
+ */
+export function placedRivals(view: StateView, task: Task): Task[] {
+  if (task.nodeId !== '' || !isExclusive(view, task)) return [];
+  const index = view.derived(claimIndex);
+  return slotVolumes(task)
+    .flatMap((volume) => [...index.holdersOf(claimKeys.awaited(volume))])
+    .flatMap(([id, tasks]) => (id === task.serviceId ? [] : [...tasks.values()]));
+}
+
 /** In slot 0, `.Task.Slot` is the node's id, and a job's first task is released before it has a node. */
 function possibleVolumes(view: StateView, task: Task): ReturnType<typeof writtenVolumes> {
   if (task.slot > 0 || !writtenSources(task.spec).some(({ name }) => nameDependency(name) === 'slot'))
@@ -276,7 +294,10 @@ export function orphaning({ id, status }: Task, at: number, message: string): Ac
   };
 }
 
-/** Ends the claims on a volume that only a person's word can end: those on lost nodes, or on the one that is named. */
+/**
+ * Ends the claims on a volume that only a person's word can end: those on lost nodes, or on the one that is named.
+ * Giving up a task's local data does not say that it has stopped writing a volume that its successor will write too.
+ */
 export function releaseClaims(
   view: StateView,
   volume: string,
@@ -288,6 +309,8 @@ export function releaseClaims(
     .filter((task) => {
       const node = view.get('node', task.nodeId);
       const isMeant = [null, task.nodeId, node?.description.hostname].includes(named);
+      const isLocal = writtenVolumes(task).some((one) => one.name === volume && one.isLocal);
+      if (isLocal && reachableVolume(task) !== undefined) return false;
       return isMeant && holdsPlace(task) && isLost(node) && goneAt(view, task, { nowMs }) === Infinity;
     })
     .map((task) => orphaning(task, nowMs, `its claim on volume ${volume} was abandoned`));

@@ -11,6 +11,7 @@
 import { containersOf } from '../../../../src/model/pod.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import type { Conditions } from '../../exemptions.ts';
+import { mountsOf } from '../../model/homes.ts';
 import { startsFirst } from '../../model/stops.ts';
 import { ANONYMOUS_PATH, namedVolumes, writes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
@@ -117,6 +118,13 @@ function handoverRules(former: Run, heir: Run): [string, Conditions][] {
     ]);
 }
 
+/** The volumes whose abandonment vouches that the task has stopped. Local ones do only if it has no shared one of its own. */
+function abandonable({ task }: TaskRecord): ReturnType<typeof mountsOf> {
+  const mounts = mountsOf(task);
+  const hasShared = mounts.some(({ isLocal, isPerSlot, isWritten }) => !isLocal && isPerSlot && isWritten);
+  return mounts.filter(({ isLocal }) => !(isLocal && hasShared));
+}
+
 export function oneWriter(ledger: Ledger): PromiseCheck {
   const departures = new Departures();
   const rulesOf = (old: Run, next: Run): [string, Conditions][] => [
@@ -135,10 +143,7 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
     holders.set(key, record);
   };
   const hasAbandonedVolume = ({ record }: Run): boolean =>
-    ledger
-      .runs()
-      .filter((one) => one.record === record)
-      .some(({ container }) => namedVolumes(container).some(({ source }) => ledger.abandoned.has(source)));
+    abandonable(record).some(({ name }) => ledger.abandoned.has(name));
   const exemptionsOf = (old: Run, next: Run): Conditions => {
     const { store, hasLostEntries } = ledger;
     const lost = [old, next].filter(({ record }) => record.wasLost && !isFenced(record));
