@@ -7,6 +7,13 @@ import { describeRun, type Ledger, type PromiseCheck, type Run } from '../ledger
 import { countMeetings, endedOperations } from './data.ts';
 import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 
+/** A recovery leaves out a volume with `x-backup: false`, even if someone has backed it up by hand. */
+function hasOptedOut({ record: { task, specs } }: Run, volume: string): boolean {
+  return (specs[0].volumePolicies ?? []).some(
+    ({ source, noBackup }) => noBackup && source.replace('{{.Task.Slot}}', `${task.slot}`) === volume,
+  );
+}
+
 export function recoveredData(ledger: Ledger, { tables }: StoreContents): PromiseCheck {
   /** Until a task has started on it. From then on, the other promises cover it. */
   const awaited = new Set(
@@ -46,6 +53,7 @@ export function recoveredData(ledger: Ledger, { tables }: StoreContents): Promis
           if (data.writers.size === 0)
             ledger.breach(`recovery: ${describeRun(run)} starts on an empty ${source}, which has a backup`, {
               volumeAbandoned: ledger.abandoned.has(source),
+              optedOut: hasOptedOut(run, source),
             });
           else if (restored.has(volume.id)) {
             awaited.delete(volume);

@@ -53,8 +53,11 @@ function startProblem(store: Store, { container, placement }: TaskSpec): string 
     : null;
 }
 
-function isBoundToNode({ container }: TaskSpec): boolean {
-  return container.mounts.some(({ volume }) => volume === undefined);
+/** A bind whose files the cluster copies is on every node. */
+function isBoundToNode({ container, placement: { copies = [] } }: TaskSpec): boolean {
+  return container.mounts.some(
+    ({ volume, source }) => volume === undefined && !copies.some((one) => one.source === source),
+  );
 }
 
 /** Counts the changes of a node that endanger a protected task. If the promise holds, no stop may follow. */
