@@ -213,8 +213,9 @@ export const operateActs: Acts = {
   },
   'scale-database': {
     weight: 1,
-    // As under Compose, each replica has its own anonymous volumes.
-    when: (env) => isProject(env) && env.release.storage !== 'anonymous',
+    // As under Compose, each replica has its own anonymous volumes, and replicas may share a file of SQLite.
+    when: (env) =>
+      isProject(env) && env.release.storage !== 'anonymous' && env.release.database !== 'one-file',
     play: async (turn, env) => (await open(turn)).try(compose(env, `scale ${env.release.db}=2`)),
   },
   'up-while-paused': {
