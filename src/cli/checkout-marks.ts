@@ -1,7 +1,7 @@
 /** Identifies a project's checkout, without telling the cluster its path or its repository (ADR 169). */
 import { spawnSync } from 'node:child_process';
 import { hash } from 'node:crypto';
-import { existsSync, statSync } from 'node:fs';
+import { existsSync, realpathSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { basename, dirname, join, relative } from 'node:path';
 import type { CliEnv } from './context.ts';
@@ -21,10 +21,21 @@ export function checkoutMarks(cli: CliEnv, directory: string, file: string): str
   }
 }
 
-/** The root of the checkout that has the directory; null if there is none. */
+/** The path without its links; unchanged if it does not exist. */
+export function withoutLinks(path: string): string {
+  return existsSync(path) ? realpathSync(path) : path;
+}
+
+/**
+ * The root of the checkout that has the directory; null if there is none. Like git, it searches from where the
+ * directory's links lead. The result keeps those links if they lead to the root or above it.
+ */
 export function checkoutRoot(directory: string): string | null {
-  if (existsSync(join(directory, '.git'))) return directory;
-  return directory === dirname(directory) ? null : checkoutRoot(dirname(directory));
+  const real = withoutLinks(directory);
+  let root = real;
+  for (; !existsSync(join(root, '.git')); root = dirname(root)) if (root === dirname(root)) return null;
+  const linked = join(directory, relative(real, root));
+  return withoutLinks(linked) === root ? linked : root;
 }
 
 /** What git prints in the checkout at `root`; undefined if there is none, or git fails. */
@@ -52,5 +63,6 @@ function inRepository(cli: CliEnv, directory: string): string[][] {
     .split(/[/:]/)
     .slice(-2)
     .join('/');
-  return name === undefined ? [] : [[name, relative(root, directory), basename(directory)]];
+  const path = relative(withoutLinks(root), withoutLinks(directory));
+  return name === undefined ? [] : [[name, path, basename(directory)]];
 }

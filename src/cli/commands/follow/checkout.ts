@@ -1,10 +1,11 @@
 /** Asks git about the working directory, if that is a checkout of the repository to follow. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, realpathSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { failedPrecondition } from '../../../base/errors.ts';
 import { isRepositoryPath, isSameRepository } from '../../../model/follow/git-names.ts';
 import { pathInside } from '../../../model/volumes/directories.ts';
+import { checkoutRoot, withoutLinks } from '../../checkout-marks.ts';
 import type { CliEnv } from '../../context.ts';
 
 const SELECTIONS = {
@@ -36,12 +37,9 @@ export function findCheckout({ cwd, env }: CliEnv, url: string): Checkout | null
     const { status, stdout } = spawnSync('git', args, options);
     return status === 0 ? stdout : null;
   };
-  const up = git(cwd, ['rev-parse', '--show-cdup']);
-  if (up === null) return null;
-  // git counts from the directory to which the links in `cwd` lead.
-  const here = realpathSync(cwd);
-  const [top, above] = [resolve(here, up.trim()), resolve(cwd, up.trim())];
-  const root = realpathSync(above) === top ? above : top;
+  const root = checkoutRoot(cwd);
+  if (root === null || git(root, ['rev-parse']) === null) return null;
+  const [top, here] = [withoutLinks(root), withoutLinks(cwd)];
   const remotes = git(root, ['remote', '-v'])?.match(/(?<=\t).+(?= \((?:fetch|push)\))/g) ?? [];
   if (![root, ...remotes].some((remote) => isSameRepository(remote, url))) return null;
   const listFiles = (directory: string, flags: readonly string[], paths: readonly string[]): string[] => {

@@ -18,8 +18,11 @@ import { readGivenBytes } from '../stack/compose-files.ts';
 import type { Checkout } from './checkout.ts';
 import type { ValueFlags } from './flags.ts';
 
-/** `-e` wins over the files of variables, and a later file over an earlier one. */
-export async function givenValues(cli: CliEnv, flags: ValueFlags): Promise<SourceValues> {
+/**
+ * `-e` wins over the files of variables, and a later file over an earlier one.
+ * @param cwd where the paths of `--secret-file` start. Unlike Compose's flags, its `..` does not go by `PWD`.
+ */
+export async function givenValues(cli: CliEnv, flags: ValueFlags, cwd = cli.cwd): Promise<SourceValues> {
   const paths = flags.secretFile.map(splitPair);
   if ([...flags.envFile, ...paths.map(([, file]) => file)].filter((file) => file === '-').length > 1)
     throw invalidArgument('only one file can be standard input');
@@ -30,7 +33,7 @@ export async function givenValues(cli: CliEnv, flags: ValueFlags): Promise<Sourc
       throw invalidArgument(
         `invalid path "${path}" for --secret-file: must be a path from the repository's root; example: --secret-file certs/site.key=/etc/ssl/site.key`,
       );
-    files.set(normalize(path), await readValueFile(cli, file));
+    files.set(normalize(path), await readValueFile({ ...cli, cwd }, file));
   }
   return { variables: await readVariables(cli, flags.envFile, named), files: Object.fromEntries(files) };
 }

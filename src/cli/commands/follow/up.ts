@@ -101,7 +101,7 @@ export async function followProject(
   };
   const checkout = findCheckout(cli, flags.follow);
   const { paths, ownEnvFiles } = locateFiles(cli, command, checkout);
-  const given = await givenValues(cli, { ...flags, envFile: ownEnvFiles });
+  const given = await givenValues(cli, { ...flags, envFile: ownEnvFiles }, shell.cwd);
   const local =
     checkout && (await localProject(cli, checkout, { ...flags, ...paths }, given, flags.envFile.length > 0));
   const found = (checkout && local?.files.composeFile.map((file) => checkout.pathOf(file))) ?? [];

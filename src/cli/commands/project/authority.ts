@@ -17,7 +17,7 @@ import { clusterSupports } from '../../../projects/level.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { Lookup } from '../../../stacks/compose/substitute.ts';
 import { isCredentialEntry } from '../../../stacks/plan/credential-marks.ts';
-import { checkoutRoot } from '../../checkout-marks.ts';
+import { checkoutRoot, withoutLinks } from '../../checkout-marks.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { changedPasswords } from '../stack/changed-passwords.ts';
@@ -177,7 +177,7 @@ function newImagesOf(
 
 /** The flags that choose the files of the stack's last `up`, from the working directory. */
 function flagsOf(cli: CliEnv, directory: string, deployed: DeployedFrom, here: DeployedFrom): string {
-  const root = checkoutRoot(directory) ?? directory;
+  const root = withoutLinks(checkoutRoot(directory) ?? directory);
   const words = (flag: string, paths: readonly string[] = []): string[] =>
     paths.flatMap((path) => [flag, relative(cli.cwd, resolve(root, path))]);
   const variables = words('--env-file', deployed.envFiles);

@@ -30,6 +30,16 @@ export const ENV_FILE =
 /** Help text of `--profile`. */
 export const PROFILE = 'also deploy the services of this profile; "*" for all (default: $COMPOSE_PROFILES)';
 
+/** What each pipe has given, by its inode. */
+const piped = new Map<string, Buffer>();
+
+/** A command may read a file several times, and a pipe such as `<(vault read …)` would be empty the second time. */
+function readFileOrPipe(path: string): Buffer {
+  const stats = statSync(path);
+  const read = (): Buffer => readFileSync(path);
+  return stats.isFIFO() ? piped.getOrInsertComputed(`${stats.dev} ${stats.ino}`, read) : read();
+}
+
 /** Reads the file that a flag names. Throws INVALID_ARGUMENT. */
 export function readGiven(cli: CliEnv, file: string): string {
   return decodeText(readGivenBytes(cli, file));
@@ -38,7 +48,7 @@ export function readGiven(cli: CliEnv, file: string): string {
 /** Like {@link readGiven}, without decoding. */
 export function readGivenBytes(cli: CliEnv, file: string): Uint8Array {
   try {
-    return readFileSync(resolve(cli.cwd, file));
+    return readFileOrPipe(resolve(cli.cwd, file));
   } catch (error) {
     throw new SwarmdError('INVALID_ARGUMENT', fileProblem(file, error), { cause: error });
   }
@@ -61,7 +71,7 @@ export const diskFiles: ProjectFiles = {
       names.push(one.name);
     return names;
   },
-  read: (path) => readFileSync(path),
+  read: readFileOrPipe,
   readlink: (path) => readlinkSync(path),
   native: {
     tracked: (cwd) => {

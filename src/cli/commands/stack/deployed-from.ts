@@ -1,20 +1,19 @@
 /** Finds out where the files of a deployment by hand come from (ADR 174). */
 import { hash } from 'node:crypto';
-import { existsSync, realpathSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { compact } from '../../../base/compact.ts';
 import { isRepositoryPath } from '../../../model/follow/git-names.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
 import type { StackFiles } from '../../../projects/sources.ts';
-import { askGit, checkoutRoot, originUrl } from '../../checkout-marks.ts';
+import { askGit, checkoutRoot, originUrl, withoutLinks } from '../../checkout-marks.ts';
 import type { CliEnv } from '../../context.ts';
 
 const NAMES_MAX = 20;
 
 /** A project's directory may be named with links, as in `app/current`, and the working directory without them. */
 function namesOf(directory: string): string[] {
-  return existsSync(directory) ? [directory, realpathSync(directory)] : [directory];
+  return [directory, withoutLinks(directory)];
 }
 
 /** The names by which a later command knows these files again; undefined if one has a temporary name, or none. */

@@ -3,6 +3,7 @@
  * @needs git
  */
 import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
 import { mkdtempDisposableSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -85,6 +86,7 @@ for (const [where, flags] of [
       renameSync(`${link}.new`, link);
       cli.env['PWD'] = link;
       assert.doesNotMatch(await run([...UP, ...flags]), /warning: stack/);
+      assert.equal(store.get('stack', 'live')?.deployedFrom?.repository, URL);
     }
     assert.match(await run([...FOLLOW, ...flags]), /not in git: PASSWORD/);
     assert.deepEqual(
@@ -92,6 +94,31 @@ for (const [where, flags] of [
       [['live', where === '.' && flags.length === 0 ? [] : [join(where, 'compose.yaml')]]],
     );
   });
+
+test('behind a link, a pipe keeps its values, and --secret-file finds what the shell finds', async (t) => {
+  const { cli, clone, run, running, store } = await aTeam(t);
+  const { path } = clone('releases/1');
+  cli.env['PWD'] = join(path, '../../live');
+  symlinkSync(path, cli.env['PWD']);
+  writeFileSync(join(path, '../key'), 'k');
+  const piped = (name: string): string[] => {
+    const pipe = join(path, '..', name);
+    execFileSync('mkfifo', [pipe]);
+    // Like the pipe of `<(…)`, it is empty for every later reader.
+    const writer = spawn('sh', [
+      '-c',
+      'echo PASSWORD=PLANTED1 >"$0"; for _ in $(seq 50); do sleep 0.1; : >"$0"; done',
+      pipe,
+    ]);
+    t.after(() => writer.kill());
+    return ['--env-file', pipe];
+  };
+  await run([...UP, ...piped('first')]);
+  assert.equal(running('live_web'), 'PASSWORD=PLANTED1');
+  await run([...FOLLOW, ...piped('second'), '--secret-file', 'key=../key']);
+  const { variables, files } = keptValues(store, 'live');
+  assert.deepEqual([variables['PASSWORD'], Object.keys(files)], ['PLANTED1', ['key']]);
+});
 
 test('a script moves a stack to the next tag, with new values, unasked', async (t) => {
   const { clone, run } = await aTeam(t);
