@@ -29,13 +29,7 @@ import { enforcesFence, fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts'
 import { isLost } from '../orchestrator/node-fit.ts';
 import { slotKey } from '../../../model/slots/slot.ts';
 import type { Action } from '../../state/actions.ts';
-import {
-  claimIndex,
-  type ClaimIndex,
-  claimKeys,
-  mayBeExclusive,
-  slotVolumes,
-} from '../../state/claim-index.ts';
+import { claimIndex, type ClaimIndex, claimKeys, mayBeExclusive } from '../../state/claim-index.ts';
 import { newMemo } from '../../state/memo.ts';
 import type { PlanContext, PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -58,6 +52,14 @@ export function mayMeetClaim(view: StateView, { spec }: Service, task: TaskSpec)
 export function reachableVolume(task: Task): string | undefined {
   const isRequired = task.spec.placement.volumeAffinity === 'required';
   return writtenVolumes(task).find(({ isLocal, isPerSlot }) => !isLocal && (isPerSlot || isRequired))?.name;
+}
+
+/**
+ * Whether the task must have a node before it claims its slot's volume. Otherwise a task that fits nowhere would keep
+ * another service's task from that volume, and that one may have the room that it needs.
+ */
+export function claimsOnlyWithNode(view: StateView, task: Task): boolean {
+  return task.slot > 0 && isExclusive(view, task) && writtenVolumes(task).some(({ isPerSlot }) => isPerSlot);
 }
 
 /** Whether the loss of a node is not enough to end a claim of this task, or one that it waits for. */
@@ -87,14 +89,18 @@ export function goneAt(view: StateView, task: Task, time: PlanTime, successor: T
   return at === null ? Infinity : surelyDueAt(at, fenceMs(view, task, at), time);
 }
 
+/** What a person decides about the local data of such a task does not say that it has stopped writing the rest. */
+function writesSharedVolume(task: Task): boolean {
+  return writtenVolumes(task).some(({ isLocal }) => !isLocal);
+}
+
 /**
  * Whether a person's failover or restore has taken the data of this unfenced task from its lost node. Whatever the task
  * still writes stays on that machine. A recovered cluster restores volumes by itself, which is nobody's word.
  */
 function wasFailedOver(view: StateView, task: Task, node: ClusterNode | undefined): boolean {
-  const written = writtenVolumes(task);
-  if (node?.status.reason === 'Restored' || written.some(({ isLocal }) => !isLocal)) return false;
-  return [...written.map(({ name }) => name), anonymousPrefix(task)].some((key) => {
+  if (node?.status.reason === 'Restored' || writesSharedVolume(task)) return false;
+  return [...writtenVolumes(task).map(({ name }) => name), anonymousPrefix(task)].some((key) => {
     const volumes = liveVolumes(view, key);
     return (
       volumes.every(({ nodeId }) => nodeId !== task.nodeId) &&
@@ -190,18 +196,6 @@ function* writersInWay(
   }
 }
 
-/**
- * The held tasks of other services that have a node and will write the volume of this task's slot, while this one has no
- * node. They go first, because they may have the room that this one needs.
- */
-export function placedRivals(view: StateView, task: Task): Task[] {
-  if (task.nodeId !== '' || !isExclusive(view, task)) return [];
-  const index = view.derived(claimIndex);
-  return slotVolumes(task)
-    .flatMap((volume) => [...index.holdersOf(claimKeys.awaited(volume))])
-    .flatMap(([id, tasks]) => (id === task.serviceId ? [] : [...tasks.values()]));
-}
-
 /** In slot 0, `.Task.Slot` is the node's id, and a job's first task is released before it has a node. */
 function possibleVolumes(view: StateView, task: Task): ReturnType<typeof writtenVolumes> {
   if (task.slot > 0 || !writtenSources(task.spec).some(({ name }) => nameDependency(name) === 'slot'))
@@ -294,10 +288,7 @@ export function orphaning({ id, status }: Task, at: number, message: string): Ac
   };
 }
 
-/**
- * Ends the claims on a volume that only a person's word can end: those on lost nodes, or on the one that is named.
- * Giving up a task's local data does not say that it has stopped writing a volume that its successor will write too.
- */
+/** Ends the claims on a volume that only a person's word can end: those on lost nodes, or on the one that is named. */
 export function releaseClaims(
   view: StateView,
   volume: string,
@@ -310,7 +301,7 @@ export function releaseClaims(
       const node = view.get('node', task.nodeId);
       const isMeant = [null, task.nodeId, node?.description.hostname].includes(named);
       const isLocal = writtenVolumes(task).some((one) => one.name === volume && one.isLocal);
-      if (isLocal && reachableVolume(task) !== undefined) return false;
+      if (isLocal && writesSharedVolume(task)) return false;
       return isMeant && holdsPlace(task) && isLost(node) && goneAt(view, task, { nowMs }) === Infinity;
     })
     .map((task) => orphaning(task, nowMs, `its claim on volume ${volume} was abandoned`));

@@ -118,10 +118,10 @@ function handoverRules(former: Run, heir: Run): [string, Conditions][] {
     ]);
 }
 
-/** The volumes whose abandonment vouches that the task has stopped. Local ones do only if it has no shared one of its own. */
+/** The volumes whose abandonment vouches that the task has stopped. Local ones do only if it writes no other. */
 function abandonable({ task }: TaskRecord): ReturnType<typeof mountsOf> {
   const mounts = mountsOf(task);
-  const hasShared = mounts.some(({ isLocal, isPerSlot, isWritten }) => !isLocal && isPerSlot && isWritten);
+  const hasShared = mounts.some(({ isLocal, isWritten }) => !isLocal && isWritten);
   return mounts.filter(({ isLocal }) => !(isLocal && hasShared));
 }
 

@@ -6,7 +6,6 @@ import { recovering } from '../../../../../src/manager/planning/replacement/reco
 import { WaitReader } from '../../../../../src/manager/planning/replacement/wait-reader.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import type { Mount, ServiceSpec } from '../../../../../src/model/spec.ts';
-import { NO_START_LABEL } from '../../../../../src/model/stack/stopped.ts';
 import { specWarnings } from '../../../../../src/model/workload/warnings.ts';
 import { type FakeCluster, withImage } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
@@ -172,31 +171,36 @@ it('the claim of an unfenced writer outlasts its node', () => {
   assert.equal(started.size, 2);
 });
 
-it("giving up a member's local volume does not end its claim on a shared one", () => {
-  const mounts = [
-    ...nfs('data-{{.Task.Slot}}'),
-    { type: 'volume', source: 'log-{{.Task.Slot}}', target: '/log' },
-  ];
-  const { cluster } = start({ ...member, task: makeTaskSpec({ placement, container: { mounts } }) });
-  cluster.removeNode('n1');
-  cluster.advance(DAY_MS);
-  assert.deepEqual(releaseClaims(cluster.store, 'log-1', null, cluster.nowMs), []);
-  assert.equal(releaseClaims(cluster.store, 'data-1', null, cluster.nowMs).length, 1);
+it("giving up a task's local volume does not end its claim on a shared one", () => {
+  const log = { type: 'volume', source: 'log-{{.Task.Slot}}', target: '/log' };
+  for (const [spec, shared] of [
+    [member, 'data-1'],
+    [fenced, 'data'],
+  ] as const) {
+    const mounts = [...spec.task.container.mounts, log];
+    const { cluster } = start({
+      ...spec,
+      task: { ...spec.task, container: { ...spec.task.container, mounts } },
+    });
+    changeNode(cluster, 'n1', { description: { fencedRuntimes: [] } });
+    cluster.setNode('n1', 'down');
+    cluster.advance(DAY_MS);
+    assert.deepEqual(releaseClaims(cluster.store, 'log-1', null, cluster.nowMs), []);
+    assert.equal(releaseClaims(cluster.store, shared, null, cluster.nowMs).length, 1);
+  }
 });
 
-it("a task without a node leaves its slot's volume to another service's task that has one", () => {
+it("a task that fits nowhere leaves its slot's volume to another service", () => {
   const cluster = currentCluster();
-  cluster.create({ ...member, mode: replicated(1), labels: { [NO_START_LABEL]: 'true' } });
-  cluster.settle();
   const nowhere = makeTaskSpec({ ...member.task, placement: { constraints: ['node.labels.db==never'] } });
-  cluster.create({ ...member, mode: replicated(1), name: 'other', task: nowhere }, 'next');
+  cluster.create({ ...member, mode: replicated(1), task: nowhere });
   cluster.settle();
-  cluster.update((spec) => ({ ...spec, labels: {} }));
+  cluster.create({ ...member, mode: replicated(1), name: 'other' }, 'next');
   cluster.settle();
   const running = [...cluster.store.all('task')].filter(({ status }) => status.state === 'running');
   assert.deepEqual(
-    running.map(({ serviceId }) => serviceId),
-    [cluster.service().id],
+    running.map(({ serviceAnnotations }) => serviceAnnotations.name),
+    ['other'],
   );
 });
 
