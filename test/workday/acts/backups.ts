@@ -97,6 +97,11 @@ export const backupActs: Acts = {
       const hasRevision = await restoreStack(turn, command);
       turn.touch();
       if (hasRevision) deployed(turn, release);
+      const [server] = turn.model.servers;
+      const checkout = env.checkouts.get(server);
+      // The backup has the whole directory, so git's files in it have gone back too.
+      if (release.way === 'node' && release.site !== null && checkout?.version.site === release.site)
+        await turn.on(server, checkout.path).sh(`git checkout -q -- ${release.site}`);
       Object.assign(env, { rows: [...backupOf(env).rows], previous: null });
     },
   },

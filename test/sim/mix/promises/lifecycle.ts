@@ -55,6 +55,9 @@ export function staysDone(ledger: Ledger): PromiseCheck {
         const key = keyOf(after);
         if (before?.finished === true && after.finished === false && ledger.startedServices.has(spec.name))
           done.delete(key);
+        // A node has come back with an earlier task of the slot that still runs.
+        if (before !== null && !isWanted(before) && isWanted(after) && after.status.state === 'running')
+          done.delete(key);
         const last = done.get(key);
         if (before === null && last !== undefined) {
           if (last.specVersion === specVersion)
