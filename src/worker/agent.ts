@@ -488,13 +488,11 @@ export class Agent {
       case 'abort':
         this.#operations.abort(effect.taskId);
         return;
-      case 'persist':
-        this.#store.putTask({
-          task: effect.task,
-          status: effect.status,
-          ...(this.#state.tasks.get(effect.task.id)?.isForgotten && { isForgotten: true }),
-        });
+      case 'persist': {
+        const { kind: _kind, ...record } = effect;
+        this.#store.putTask(record);
         return;
+      }
       case 'forget':
         this.#store.removeTask(effect.taskId);
         // A leaving node still reports the final status of its tasks.

@@ -19,18 +19,12 @@ import { isObject } from '../base/is-object.ts';
 import type { Logger } from '../base/log.ts';
 import { isNewerDataError, rejectNewerFormat } from '../base/stored-format.ts';
 import { isId, type TaskId } from '../model/ids.ts';
-import type { Task, TaskStatus } from '../model/objects.ts';
 import type { ManagerPeer } from '../model/session/messages.ts';
 import { isTaskState } from '../model/task-state.ts';
 import { fillReserve } from '../system/disk-reserve.ts';
+import type { StoredTask } from './core/local-task.ts';
 import { journalLine, replayed, snapshotOf, type StoredRouting } from './core/routing-journal.ts';
 import type { RoutingState } from './types.ts';
-
-export interface StoredTask {
-  readonly task: Task;
-  readonly status: TaskStatus;
-  readonly isForgotten?: true;
-}
 
 export interface StoredWorker {
   readonly tasks: readonly StoredTask[];

@@ -147,6 +147,16 @@ export interface LocalTask {
   readonly touched: number;
 }
 
+/** What outlasts the worker process of a {@link LocalTask}. */
+export interface StoredTask {
+  readonly task: Task;
+  readonly status: TaskStatus;
+  readonly isForgotten?: true;
+  /** Without it, the next process would take the stop for an exit of the task's own. */
+  readonly verdict?: Verdict;
+  readonly cutOffAt?: number;
+}
+
 /** The reconciler's state. */
 export interface WorkerState {
   readonly tasks: ReadonlyMap<TaskId, LocalTask>;
@@ -162,7 +172,7 @@ export interface WorkerState {
 
 /** The next step of a task. */
 export type Advance =
-  /** The record changed. `status` must also be persisted and reported; `record` is local only. */
+  /** The record changed. `status` must also be persisted and reported; `record` is not reported. */
   | { readonly kind: 'status'; readonly local: LocalTask }
   | { readonly kind: 'record'; readonly local: LocalTask }
   | { readonly kind: 'run'; readonly operation: Operation }
@@ -193,11 +203,7 @@ export type WorkerEvent =
   /** The records loaded from disk. Always the first event. */
   | {
       readonly kind: 'restored';
-      readonly tasks: readonly {
-        readonly task: Task;
-        readonly status: TaskStatus;
-        readonly isForgotten?: true;
-      }[];
+      readonly tasks: readonly StoredTask[];
     }
   | {
       readonly kind: 'assignments';
@@ -252,7 +258,7 @@ export type WorkerEffect =
       readonly task: Task | null;
     }
   | { readonly kind: 'abort'; readonly taskId: TaskId }
-  | { readonly kind: 'persist'; readonly task: Task; readonly status: TaskStatus }
+  | ({ readonly kind: 'persist' } & StoredTask)
   | { readonly kind: 'forget'; readonly taskId: TaskId }
   | { readonly kind: 'report'; readonly taskId: TaskId; readonly status: TaskStatus };
 

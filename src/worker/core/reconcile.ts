@@ -15,6 +15,7 @@ import { announcesVolumes, compareTaskStates, hasEnded } from '../../model/task-
 import { awaitsUnrouting } from '../../model/session/messages.ts';
 import { restartWakeAt } from './task-restarts.ts';
 import type { TaskInPlace } from '../../model/workload/in-place.ts';
+import { compact } from '../../base/compact.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import {
   DRAIN_MS,
@@ -83,11 +84,11 @@ interface Draft {
 function applyEvent(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
   switch (event.kind) {
     case 'restored':
-      for (const { task, status, isForgotten } of event.tasks) {
+      for (const { task, status, isForgotten, verdict, cutOffAt } of event.tasks) {
         draft.tasks.set(task.id, {
           ...newRecord(task, status, draft.nowMs),
           observed: 'unknown',
-          ...(isForgotten && { isForgotten }),
+          ...compact({ isForgotten, verdict, cutOffAt }),
           ...(wasUp(task, status) && { wasUp: true }),
         });
       }
@@ -191,7 +192,7 @@ function applyAssignments(
     const next =
       local === undefined ? newRecord(task, task.status, draft.nowMs) : reassigned(local, task, draft.nowMs);
     draft.tasks.set(task.id, next);
-    if (needsPersisting(local, task)) draft.effects.push({ kind: 'persist', task, status: next.status });
+    if (needsPersisting(local, task)) persist(draft, next);
     // Resend a status that the managers missed while the worker was disconnected, or lost in a recovery.
     if (local !== undefined && (event.complete || !local.assigned) && differs(next.status, task.status))
       report(draft, next);
@@ -405,21 +406,29 @@ function applyPartition(draft: Draft, cutOffAt: number): Iterable<TaskId> {
   const affected: TaskId[] = [];
   for (const [id, local] of draft.tasks) {
     if (local.task === null || !isFenced(local.task.spec) || hasEnded(local)) continue;
-    draft.tasks.set(id, {
+    const next: LocalTask = {
       ...(local.verdict === null && { cutOffAt }),
       ...local,
       verdict: { reason: STOP_REASONS.fence, cause: { stop: 'fence' } },
       retryAt: null,
       stopAt: null,
-    });
+    };
+    draft.tasks.set(id, next);
+    persist(draft, next);
     affected.push(id);
   }
   return affected;
 }
 
+function persist(draft: Draft, { task, status, isForgotten, verdict, cutOffAt }: LocalTask): void {
+  if (task === null) return;
+  const lasting = compact({ isForgotten, verdict: verdict ?? undefined, cutOffAt });
+  draft.effects.push({ kind: 'persist', task, status, ...lasting });
+}
+
 function publishStatus(draft: Draft, local: LocalTask): void {
   if (local.task === null) return;
-  draft.effects.push({ kind: 'persist', task: local.task, status: local.status });
+  persist(draft, local);
   if (local.assigned) report(draft, local);
 }
 
@@ -445,6 +454,7 @@ function settleTask(draft: Draft, id: TaskId): void {
         break;
       case 'record':
         draft.tasks.set(id, next.local);
+        if (next.local.verdict !== local.verdict) persist(draft, next.local);
         break;
       case 'abort':
         draft.tasks.set(id, next.local);

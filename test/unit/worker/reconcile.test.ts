@@ -60,7 +60,7 @@ class Bench {
         this.aborted.add(effect.taskId);
         return;
       case 'persist':
-        this.disk.set(effect.task.id, { task: effect.task, status: effect.status });
+        this.disk.set(effect.task.id, effect);
         return;
       case 'forget':
         assert.equal(this.held.has(effect.taskId), false, 'forgotten while something is held');
@@ -446,6 +446,39 @@ test('a task with a health check is RUNNING only when healthy, and is stopped wh
   assert.equal(bench.last(task.id)?.state, 'failed');
   assert.equal(bench.last(task.id)?.error, 'task: non-zero exit (143): unhealthy container');
   assert.equal(bench.last(task.id)?.healthy, undefined);
+});
+
+test('an unhealthy task that exits cleanly has failed, even if the worker restarts while it stops', () => {
+  const bench = new Bench();
+  const task = makeTask({ container: { healthCheck: { test: ['CMD', 'true'] } } });
+  bench.assign(task);
+  done(bench, task.id, 'prepare', 'create', 'start');
+  const held = bench.held.get(task.id) as Observation;
+  bench.held.set(task.id, { ...held, health: 'unhealthy' });
+  bench.feed({ kind: 'changed', taskId: task.id });
+  bench.succeed(task.id);
+  assert.equal(bench.pending.get(task.id)?.operation, 'stop');
+  bench.held.set(task.id, { ...held, phase: 'exited', container: { ...held.container, exitCode: 0 } });
+  bench.restart();
+  bench.assign(task);
+  if (bench.pending.has(task.id)) bench.succeed(task.id);
+  assert.equal(bench.last(task.id)?.state, 'failed');
+  assert.match(bench.last(task.id)?.error ?? '', /unhealthy container/);
+});
+
+test('a task that its fence stops has failed, even if the worker restarts meanwhile', () => {
+  const bench = new Bench();
+  const plain = makeTask();
+  const task = { ...plain, spec: { ...plain.spec, whenCutOff: 'stop' } } as const;
+  bench.assign(task);
+  done(bench, task.id, 'prepare', 'create', 'start');
+  const held = bench.held.get(task.id) as Observation;
+  bench.feed({ kind: 'cut-off' });
+  bench.held.set(task.id, { ...held, phase: 'exited', container: { ...held.container, exitCode: 0 } });
+  bench.restart();
+  bench.assign(task);
+  if (bench.pending.has(task.id)) bench.succeed(task.id);
+  assert.equal(bench.last(task.id)?.state, 'failed');
 });
 
 test('a slow starter may be unhealthy until its check first passes, and reports what that printed', () => {
