@@ -56,10 +56,11 @@ export function reachableVolume(task: Task): string | undefined {
 
 /**
  * Whether the task must have a node before it claims its slot's volume. Otherwise a task that fits nowhere would keep
- * another service's task from that volume, and that one may have the room that it needs.
+ * another service's task from that volume, and that one may have the room that it needs. A job does not wait, because a
+ * gang gets its nodes only once all its tasks are released.
  */
-export function claimsOnlyWithNode(view: StateView, task: Task): boolean {
-  return task.slot > 0 && isExclusive(view, task) && writtenVolumes(task).some(({ isPerSlot }) => isPerSlot);
+export function claimsOnlyWithNode(view: StateView, { spec }: Service, task: Task): boolean {
+  return !isJob(spec) && isExclusive(view, task) && writtenVolumes(task).some(({ isPerSlot }) => isPerSlot);
 }
 
 /** Whether the loss of a node is not enough to end a claim of this task, or one that it waits for. */

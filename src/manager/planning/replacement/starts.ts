@@ -50,7 +50,7 @@ function releaseTasks(
       continue;
     }
     // This is no gate, because the scheduler tells the user why the task has no node.
-    if (task.nodeId === '' && claimsOnlyWithNode(view, task)) continue;
+    if (task.nodeId === '' && claimsOnlyWithNode(view, service, task)) continue;
     builder.actions.push({ kind: 'patch-task', id: task.id, patch: { desiredState }, expect: null });
     released.set(placeIn(service, task), task);
     granted.add({ ...task, desiredState });

@@ -204,6 +204,17 @@ it("a task that fits nowhere leaves its slot's volume to another service", () =>
   );
 });
 
+it("a fenced gang with its slots' volumes starts", () => {
+  const cluster = currentCluster();
+  const mode = { kind: 'replicated-job', maxConcurrent: 2, totalCompletions: 2, gang: true } as const;
+  cluster.create({ mode, task: { ...member.task, whenCutOff: 'stop' } });
+  cluster.settle();
+  assert.deepEqual(
+    cluster.store.all('task').map(({ status }) => status.state),
+    ['running', 'running'],
+  );
+});
+
 it("a second service waits for a slot's volume, but may share one with a fixed name", () => {
   for (const [spec, writers] of [
     [member, 1],
