@@ -1,5 +1,5 @@
 /** No two tasks run with one lasting address, and the tasks of a project's slot have one host name. */
-import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf } from '../ledger.ts';
+import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 
 function dynamicAddresses({ record: { task } }: Run): string[] {
   if (task.spec.networks.some((one) => (one.ipv4Address ?? one.ipv6Address) !== undefined)) return [];
@@ -7,16 +7,21 @@ function dynamicAddresses({ record: { task } }: Run): string[] {
 }
 
 export function replicaIdentities(ledger: Ledger): PromiseCheck {
-  const hostnames = new Map<string, string | undefined>();
+  const lastOfSlot = new Map<string, TaskRecord>();
   return {
     started(run) {
       const { task } = run.record;
       if (ledger.hasLostEntries) return;
       const key = `${task.serviceId} ${slotOf(run.record)}`;
-      if (task.hostname !== undefined && task.hostname !== (hostnames.get(key) ?? task.hostname))
-        ledger.breach(`names: ${describeRun(run)} has a new host name`);
-      hostnames.set(key, task.hostname);
       const service = ledger.store?.get('service', task.serviceId);
+      const last = lastOfSlot.get(key)?.task;
+      if (task.hostname !== undefined && task.hostname !== (last?.hostname ?? task.hostname))
+        ledger.breach(`names: ${describeRun(run)} has a new host name`, {
+          // The slot returns to the name of the last task that is known to have run.
+          startUnreported:
+            last?.status.container === undefined && task.hostname === service?.formerHostnames?.[task.slot],
+        });
+      lastOfSlot.set(key, run.record);
       const own = dynamicAddresses(run).filter((one) =>
         service?.lastingAddresses?.some(({ address }) => address === one),
       );
