@@ -418,7 +418,12 @@ function isHarmlessTwice({ spec, desiredState, jobIteration, firstOrdinal }: Tas
 
 /** As under Compose, a project's task can be reached before it is healthy. */
 function isPublishedEarly({ serviceAnnotations, status }: Task): boolean {
-  return isOfProject(serviceAnnotations) && status.state === 'starting';
+  // The first report that gets through may already be of a restart in place.
+  const startsAgain = status.members?.some(({ name, isReady }) => name === '' && isReady === false) === true;
+  return (
+    isOfProject(serviceAnnotations) &&
+    (status.state === 'starting' || (status.state === 'running' && startsAgain))
+  );
 }
 
 /** The rank of the desired state that the task's node is told, which must never go back. */

@@ -278,7 +278,9 @@ export const operateActs: Acts = {
           `${server} still has the volume`,
         );
       }
-      if (storage === 'anonymous' || (deletes && storage === 'named'))
+      // A `device` keeps its files, but the next volume is in the present checkout, as under Compose.
+      const isLeftBehind = storage === 'device' && env.directory === 'moved';
+      if (storage === 'anonymous' || (deletes && (storage === 'named' || isLeftBehind)))
         Object.assign(env, { rows: [], backup: null });
     },
   },
