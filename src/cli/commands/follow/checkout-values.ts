@@ -83,7 +83,7 @@ function planOrNull(input: LoadStackInput): StackPlan | null {
 }
 
 /** Loads the project, and records the files and variables that it uses. */
-function traceLoad(input: LoadStackInput): {
+export function traceLoad(input: LoadStackInput): {
   plan: StackPlan | null;
   paths: Set<string>;
   names: Set<string>;

@@ -17,11 +17,13 @@ import {
 import type { FormerOrigin } from '../../../model/stack/objects.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import type { Project } from '../../../projects/find.ts';
+import { parseEnvFile } from '../../../stacks/compose/env-file.ts';
 import type { LoadStackInput, StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { changedSince, credentialMarks } from '../../../stacks/plan/credential-marks.ts';
 import { isCredentialName } from '../../../stacks/plan/fields.ts';
 import { checkoutRoot } from '../../checkout-marks.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { traceLoad } from '../follow/checkout-values.ts';
 import { readValueFile } from '../follow/given-values.ts';
 import { compareValues, keptNames } from '../follow/replaced-values.ts';
 import { changedPasswords } from './changed-passwords.ts';
@@ -141,9 +143,6 @@ async function keptOtherwise(
   input: LoadStackInput | undefined,
 ): Promise<readonly string[]> {
   const kept = await keptNames(api, stack);
-  const variables = kept.variables
-    .filter((name) => name !== NO_DOT_ENV)
-    .map((name) => [name, input?.environment(name) ?? null] as const);
   const root = input && (checkoutRoot(input.directory) ?? input.directory);
   const files = new Map<string, ValueFile | null>();
   for (const path of kept.files) {
@@ -151,8 +150,19 @@ async function keptOtherwise(
     const isHere = existsSync(file) && statSync(file).isFile() && statSync(file).size <= VALUES_BYTES_MAX;
     files.set(path, isHere ? await readValueFile(cli, file) : null);
   }
+  // `--env-file app.env` keeps an `env_file` as variables too. Unless the project uses those, the file stands for them.
+  const ofFiles = new Set(files.values().flatMap(assignedNames));
+  for (const name of input && ofFiles.size > 0 ? traceLoad(input).names : []) ofFiles.delete(name);
+  const variables = kept.variables
+    .filter((name) => name !== NO_DOT_ENV && !ofFiles.has(name))
+    .map((name) => [name, input?.environment(name) ?? null] as const);
   const change = { variables: Object.fromEntries(variables), files: Object.fromEntries(files) };
   return (await compareValues(api, stack, change)).replaced;
+}
+
+function assignedNames(file: ValueFile | null): string[] {
+  const read = file && parseEnvFile(Buffer.from(file.data, 'base64'), 'compose', () => undefined);
+  return read?.ok ? read.value.assignments.map(({ name }) => name) : [];
 }
 
 /** A stack that keeps no values has its passwords in its services' variables, and in the secrets of its files. */

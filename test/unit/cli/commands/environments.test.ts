@@ -120,6 +120,26 @@ test('behind a link, a pipe keeps its values, and --secret-file finds what the s
   assert.deepEqual([variables['PASSWORD'], Object.keys(files)], ['PLANTED1', ['key']]);
 });
 
+test('an env_file that was also sent as variables is no difference to the same files', async (t) => {
+  const { clone, enter, run } = await aTeam(t);
+  const repository = clone('shop');
+  const compose = `services: {web: {image: web, env_file: .env.app, ${NO_TASKS}}}`;
+  enter('shop', { 'compose.yaml': compose, '.env.app': 'API_KEY=PLANTED1' });
+  repository.commit('Read a file');
+  await run([...FOLLOW, '--secret-file', '.env.app']);
+  await run(['stack', 'values', 'shop', '--env-file', '.env.app']);
+  await run(['down']);
+  enter('shop', { '.env.app': 'API_KEY=PLANTED2' });
+  assert.match(await run(UP, 1), /change: \.env\.app\n/);
+  enter('shop', {
+    '.env.app': 'API_KEY=PLANTED1',
+    'compose.yaml': compose.replace('web,', '"web:x$API_KEY",'),
+  });
+  assert.match(await run(UP, 1), /change: API_KEY\n/);
+  enter('shop', { 'compose.yaml': compose });
+  await run(UP);
+});
+
 test('a script moves a stack to the next tag, with new values, unasked', async (t) => {
   const { clone, run } = await aTeam(t);
   clone('shop');
