@@ -84,7 +84,8 @@ function follow(builder: PlanBuilder, view: StateView, service: Service, task: T
     if (dueMs < Infinity) wakeBy(builder, dueMs);
     return;
   }
-  if (isMoveUndone(view, service, task)) cancelReturn(builder, view, task);
+  const isLate = record === undefined && !isDesired(task);
+  if (isLate || isMoveUndone(view, service, task)) cancelSuccessors(builder, view, task);
   const generation = task.spec.volumeGeneration ?? 0;
   const earlier = record?.user?.generations?.filter((one) => one !== generation) ?? [];
   const generations = [...earlier, generation].slice(-GENERATIONS_MAX);
@@ -95,8 +96,8 @@ function follow(builder: PlanBuilder, view: StateView, service: Service, task: T
   else if (record !== undefined) builder.actions.push(deleteRecord(record));
 }
 
-/** A stalled rollback may have prepared a successor on the node whose data is now outdated. */
-function cancelReturn(builder: PlanBuilder, view: StateView, { serviceId, slot, nodeId }: Task): void {
+/** A successor may have been prepared on another node: by a stalled rollback, or before the task was known to have data. */
+function cancelSuccessors(builder: PlanBuilder, view: StateView, { serviceId, slot, nodeId }: Task): void {
   for (const next of view.tasksOfService(serviceId))
     if (next.slot === slot && next.nodeId !== nodeId && awaitsRelease(next))
       stopTask(builder, view, next, 'eviction');

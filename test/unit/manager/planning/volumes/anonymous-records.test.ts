@@ -12,7 +12,8 @@ import { STACK_LABEL } from '../../../../../src/model/objects.ts';
 import { volumeGroup } from '../../../../../src/manager/planning/volumes/group.ts';
 import { anonymousPrefix, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { Site } from '../../../../support/fixtures/volume-site.ts';
-import { withImage } from '../../../../support/fakes/cluster.ts';
+import { FakeCluster, withImage } from '../../../../support/fakes/cluster.ts';
+import { changeNode } from '../../../../support/fixtures/rollout.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import {
   current,
@@ -187,6 +188,28 @@ function sendAway(cluster, fate, ms, failureAction = 'pause') {
   cluster.advance(ms);
   assert.ok(cluster.tasks().some(({ nodeId }) => nodeId === 'n1'));
 }
+
+test('a successor that was placed before its slot was known to have data returns to that data', () => {
+  const cluster = new FakeCluster();
+  cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  cluster.fate = () => 'hang';
+  const labels = { [PROJECT_LABEL]: 'true', [STACK_LABEL]: 'app' };
+  cluster.create(specWith({ source: '', labels, placement: { constraints: ['node.labels.zone!=b'] } }));
+  cluster.settle();
+  const first = current(cluster);
+  cluster.report(first, 'starting');
+  changeNode(cluster, first.nodeId, { spec: { labels: { zone: 'b' } } });
+  cluster.turn();
+  cluster.turn();
+  assert.ok(![first.nodeId, ''].includes(current(cluster).nodeId));
+  reportContainer(cluster, first, 'shutdown', { exitCode: 0, pid: 1 });
+  cluster.fate = () => 'run';
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), []);
+  changeNode(cluster, first.nodeId, { spec: { labels: {} } });
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), [first.nodeId]);
+});
 
 test('an automatic rollback returns to the data, although the new task has run', () => {
   const cluster = project();
