@@ -324,7 +324,12 @@ function mountedRecords(view: StateView, { spec, pendingDelete }: Service): Volu
  */
 function lastStarted(view: StateView, { id, spec }: Service): Iterable<Task> {
   const isPerNode = isGlobal({ spec });
-  if (!needsRecords({ spec }) || localVolumeSources(spec.task).length === 0) return [];
+  // A task of an earlier spec may report its start after the service has given up its last volume.
+  const awaitsReport = view
+    .derived(volumeIndex)
+    .ofService.get(spec.name)
+    .some(({ unused }) => unused);
+  if (!needsRecords({ spec }) || (localVolumeSources(spec.task).length === 0 && !awaitsReport)) return [];
   const slots = new Map<number | string, Task>();
   const running = new Set<Task>();
   for (const task of view.tasksOfService(id)) {

@@ -10,7 +10,7 @@ import { planScheduling } from '../../../../../src/manager/planning/scheduler/sc
 import { planVolumeRecords } from '../../../../../src/manager/planning/volumes/records.ts';
 import type { Scope } from '../../../../../src/manager/state/planner.ts';
 import type { NodeId } from '../../../../../src/model/ids.ts';
-import { makeService, makeTask, planContext } from '../../../../support/fixtures/planner.ts';
+import { makeService, makeTask, makeTaskSpec, planContext } from '../../../../support/fixtures/planner.ts';
 import { aLaunch, bedOf } from '../../../../support/frameworks.ts';
 import { FakeCluster } from '../../../../support/fakes/cluster.ts';
 import {
@@ -23,6 +23,7 @@ import {
   places,
   removeNode,
   report,
+  reportContainer,
   specWith,
   warnings,
 } from '../../../../support/fixtures/volumes.ts';
@@ -476,4 +477,18 @@ it('a new service waits for a volume whose engine is down, also if it only prefe
     assert.deepEqual(places(cluster), []);
     assert.match(current(cluster).status.error, /waiting .*for node host-n4, which has volume data/);
   }
+});
+
+it('a start that is reported after the service has given up its volume still counts for a rollback', () => {
+  const cluster = new FakeCluster();
+  cluster.fate = () => 'hang';
+  cluster.create(specWith({ source: 'data-{{.Task.Slot}}' }));
+  cluster.settle();
+  const first = current(cluster);
+  cluster.update((spec) => ({ ...spec, task: makeTaskSpec() }));
+  cluster.turn();
+  reportContainer(cluster, first, 'shutdown', { exitCode: 143 });
+  cluster.settle();
+  const { nodeId, unused } = cluster.store.get('volume', 'data-1') ?? {};
+  assert.deepEqual([nodeId, unused], [first.nodeId, undefined]);
 });
