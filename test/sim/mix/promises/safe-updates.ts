@@ -27,6 +27,8 @@ export function safeUpdates(ledger: Ledger): PromiseCheck {
               plannedBeforeStart: old.meta.version >= store.index - 1,
             });
         if (table !== 'task' || !before || !after || !isWanted(before) || isWanted(after)) continue;
+        // Its node has refused it, so nothing is stopped.
+        if (after.status.state === 'rejected' && after.desiredState === before.desiredState) continue;
         const service = store.get('service', after.serviceId);
         if (service?.updateStatus?.state !== 'updating' || !isGuarded(service)) continue;
         if (stopCause(store, after, new Map()) !== 'update') continue;
