@@ -53,7 +53,12 @@ export function shortfalls(
   const { updateStatus, spec } = service;
   const wanted = tasks.filter(isWanted);
   const slotOf = (task: Task): string | number => (isGlobal(service) ? task.nodeId : task.slot);
-  const filled = new Set(tasks.filter((task) => isWanted(task) || keepsSlot(task)).map(slotOf));
+  // A task that has failed for good no longer has its slot once a later one was stopped there by `compose stop`.
+  const isSuperseded = (task: Task): boolean =>
+    tasks.some((one) => one.kept && slotOf(one) === slotOf(task) && one.meta.createdAt > task.meta.createdAt);
+  const filled = new Set(
+    tasks.filter((task) => isWanted(task) || (keepsSlot(task) && !isSuperseded(task))).map(slotOf),
+  );
   if (spec.mode.kind === 'replicated' && filled.size !== spec.mode.replicas)
     found.push({
       what: `has ${filled.size} of ${spec.mode.replicas} slots`,
