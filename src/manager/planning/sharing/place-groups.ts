@@ -17,6 +17,7 @@ import { isPaused } from '../../../model/status/service-status.ts';
 import {
   foundNoNode,
   holdsPlace,
+  isCompleted,
   isLive,
   isPastScheduling,
   isPending,
@@ -138,7 +139,12 @@ function endedProvider({ view, groups }: Run, task: Task): Member | undefined {
     .flatMap((name) => view.byName('service', name) ?? [])
     .filter((service) => !isGlobal(service))
     .flatMap(({ spec }) => groups.providerOf(task, spec.name, '') ?? [])
-    .find((one) => finalTask(one) !== null && usableTask(task, one) === undefined);
+    .find((one) => isOver(one) && usableTask(task, one) === undefined);
+}
+
+function isOver(member: Member): boolean {
+  const { service, current } = member;
+  return finalTask(member) !== null || (isJob(service.spec) && current !== undefined && isCompleted(current));
 }
 
 /**

@@ -46,6 +46,17 @@ test('a sharer names its provider instead of the nodes once that has ended for g
   assert.equal(status().message, 'waiting for the service that it shares with: vpn.1 does not run');
 });
 
+test('so it does once the job that it shares with has completed', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode: { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 1 } }, 'vpn');
+  cluster.settle();
+  cluster.create({ mode, task: { ...on('none'), shares } }, 'app');
+  cluster.settle();
+  cluster.report(cluster.tasks('vpn')[0] as Task, 'complete');
+  cluster.advance(60_000);
+  assert.match((cluster.active('app')[0] as Task).status.message, /shares with: vpn\.0 does not run$/);
+});
+
 /** `app` shares with `vpn` on n1. A dependency holds it at the settings `bad`, although that change was undone. */
 function heldAtUndoneChange(bad: Partial<TaskSpec>): FakeCluster {
   const cluster = currentCluster();
