@@ -3,7 +3,7 @@ import { SetMap } from '../../base/set-map.ts';
 import type { ServiceId, TaskId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { writtenVolumes } from '../../model/placement/local-volumes.ts';
-import { holdsPlace, isDesired, mayHaveStarted } from '../../model/task-state.ts';
+import { holdsPlace, isDesired, isHeldBack, mayHaveStarted } from '../../model/task-state.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
 import type { Change } from './actions.ts';
 import type { DerivedState, StateView } from './view.ts';
@@ -19,10 +19,19 @@ export const claimKeys = {
   slot: ({ serviceAnnotations, slot, firstOrdinal, nodeId }: Task): string =>
     `slot ${serviceAnnotations.name} ${slot === 0 && firstOrdinal === undefined ? nodeId : slot}`,
   volume: (name: string): string => `volume ${name}`,
+  /** No claim yet: the held tasks that have a node, and will claim this volume of their slot. */
+  awaited: (name: string): string => `awaited ${name}`,
 };
 
+/** The volumes that the task writes and that belong to its slot. */
+export function slotVolumes(task: Task): string[] {
+  return writtenVolumes(task).flatMap(({ name, isPerSlot }) => (isPerSlot ? name : []));
+}
+
 function keysOf(task: Task | null): readonly string[] {
-  if (task === null || !mayBeExclusive(task) || !mayHaveStarted(task)) return [];
+  if (task === null || !mayBeExclusive(task)) return [];
+  if (isHeldBack(task) && task.nodeId !== '') return slotVolumes(task).map(claimKeys.awaited);
+  if (!mayHaveStarted(task)) return [];
   const volumes = writtenVolumes(task).map(({ name }) => claimKeys.volume(name));
   return [claimKeys.service(task.serviceAnnotations.name), claimKeys.slot(task), ...volumes];
 }

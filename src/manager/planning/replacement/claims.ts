@@ -29,7 +29,13 @@ import { enforcesFence, fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts'
 import { isLost } from '../orchestrator/node-fit.ts';
 import { slotKey } from '../../../model/slots/slot.ts';
 import type { Action } from '../../state/actions.ts';
-import { claimIndex, type ClaimIndex, claimKeys, mayBeExclusive } from '../../state/claim-index.ts';
+import {
+  claimIndex,
+  type ClaimIndex,
+  claimKeys,
+  mayBeExclusive,
+  slotVolumes,
+} from '../../state/claim-index.ts';
 import { newMemo } from '../../state/memo.ts';
 import type { PlanContext, PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -52,15 +58,6 @@ export function mayMeetClaim(view: StateView, { spec }: Service, task: TaskSpec)
 export function reachableVolume(task: Task): string | undefined {
   const isRequired = task.spec.placement.volumeAffinity === 'required';
   return writtenVolumes(task).find(({ isLocal, isPerSlot }) => !isLocal && (isPerSlot || isRequired))?.name;
-}
-
-/**
- * Whether the task must have a node before it claims its slot's volume. Otherwise a task that fits nowhere would keep
- * another service's task from that volume, and that one may have the room that it needs. A job does not wait, because a
- * gang gets its nodes only once all its tasks are released.
- */
-export function claimsOnlyWithNode(view: StateView, { spec }: Service, task: Task): boolean {
-  return !isJob(spec) && isExclusive(view, task) && writtenVolumes(task).some(({ isPerSlot }) => isPerSlot);
 }
 
 /** Whether the loss of a node is not enough to end a claim of this task, or one that it waits for. */
@@ -183,18 +180,36 @@ function* writersInWay(
   for (const { name: volume, isLocal, isPerSlot } of possibleVolumes(view, task)) {
     if (isPerSlot !== (reach === 'slot')) continue;
     for (const [id, writers] of index.holdersOf(claimKeys.volume(volume))) {
-      const isOwn = id === service.id;
-      if (isOwn && !isPerSlot) continue;
+      if (id === service.id && !isPerSlot) continue;
       const isRemoved = view.get('service', id)?.pendingDelete !== false;
       for (const writer of writers.values()) {
         const isElsewhere = task.nodeId !== '' && writer.nodeId !== '' && task.nodeId !== writer.nodeId;
-        // Services that share run as one.
-        const isSecond =
-          !isOwn && isPerSlot && isExclusive(view, task) && !(task.spec.shares ?? writer.spec.shares);
+        const isSecond = isPerSlot && isSecondWriter(view, task, writer);
         if ((isRemoved || hasLeftSlot(writer) || isSecond) && !(isLocal && isElsewhere)) yield writer;
       }
     }
   }
+}
+
+/** Whether the two may not both write a volume that belongs to their slots. Services that share run as one. */
+function isSecondWriter(view: StateView, task: Task, writer: Task): boolean {
+  return (
+    writer.serviceId !== task.serviceId &&
+    isExclusive(view, task) &&
+    !(task.spec.shares ?? writer.spec.shares)
+  );
+}
+
+/**
+ * The held tasks of other services that have a node and will write the volume of this task's slot, while this one has no
+ * node. They go first, because they may have the room that this one needs.
+ */
+export function placedRivals(view: StateView, task: Task): Task[] {
+  const index = view.derived(claimIndex);
+  return (task.nodeId === '' && !index.isEmpty ? slotVolumes(task) : [])
+    .flatMap((volume) => [...index.holdersOf(claimKeys.awaited(volume)).values()])
+    .flatMap((tasks) => [...tasks.values()])
+    .filter((one) => isSecondWriter(view, task, one));
 }
 
 /** In slot 0, `.Task.Slot` is the node's id, and a job's first task is released before it has a node. */

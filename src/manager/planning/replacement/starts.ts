@@ -6,7 +6,7 @@ import { claimIndex, ClaimIndex } from '../../state/claim-index.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { claimsOnlyWithNode, earlierTasks, rivalsOf } from './claims.ts';
+import { earlierTasks, placedRivals, rivalsOf } from './claims.ts';
 import { firstWait, gatesOf } from './gates.ts';
 import { replanAfter } from './wait.ts';
 import { runningState } from '../../../model/workload/service-mode.ts';
@@ -39,6 +39,8 @@ function releaseTasks(
       yield* rivalsOf(view, view.derived(claimIndex), service, task);
       yield* rivalsOf(view, granted, service, task);
       yield* earlierTasks(view, service, task);
+      // The user is not told of this wait, because the lack of a node says more.
+      yield* placedRivals(view, task);
     },
     releasedBeside: (task) => released.get(placeIn(service, task)),
   });
@@ -49,8 +51,6 @@ function releaseTasks(
       replanAfter(builder, task, wait);
       continue;
     }
-    // This is no gate, because the scheduler tells the user why the task has no node.
-    if (task.nodeId === '' && claimsOnlyWithNode(view, service, task)) continue;
     builder.actions.push({ kind: 'patch-task', id: task.id, patch: { desiredState }, expect: null });
     released.set(placeIn(service, task), task);
     granted.add({ ...task, desiredState });

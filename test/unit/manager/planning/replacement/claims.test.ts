@@ -6,6 +6,7 @@ import { recovering } from '../../../../../src/manager/planning/replacement/reco
 import { WaitReader } from '../../../../../src/manager/planning/replacement/wait-reader.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import type { Mount, ServiceSpec } from '../../../../../src/model/spec.ts';
+import { NO_START_LABEL } from '../../../../../src/model/stack/stopped.ts';
 import { specWarnings } from '../../../../../src/model/workload/warnings.ts';
 import { type FakeCluster, withImage } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
@@ -190,18 +191,31 @@ it("giving up a task's local volume does not end its claim on a shared one", () 
   }
 });
 
-it("a task that fits nowhere leaves its slot's volume to another service", () => {
+it("a task without a node leaves its slot's volume to another service's task that has one", () => {
   const cluster = currentCluster();
-  const nowhere = makeTaskSpec({ ...member.task, placement: { constraints: ['node.labels.db==never'] } });
-  cluster.create({ ...member, mode: replicated(1), task: nowhere });
+  cluster.create({ ...member, mode: replicated(1), labels: { [NO_START_LABEL]: 'true' } });
   cluster.settle();
-  cluster.create({ ...member, mode: replicated(1), name: 'other' }, 'next');
+  const nowhere = makeTaskSpec({ ...member.task, placement: { constraints: ['node.labels.db==never'] } });
+  cluster.create({ ...member, mode: replicated(1), name: 'other', task: nowhere }, 'next');
+  cluster.settle();
+  cluster.update((spec) => ({ ...spec, labels: {} }));
   cluster.settle();
   const running = [...cluster.store.all('task')].filter(({ status }) => status.state === 'running');
   assert.deepEqual(
-    running.map(({ serviceAnnotations }) => serviceAnnotations.name),
-    ['other'],
+    running.map(({ serviceId }) => serviceId),
+    [cluster.service().id],
   );
+});
+
+it('an ordered update that fits nowhere is not complete', () => {
+  const cluster = currentCluster();
+  const on = (label: string) =>
+    makeTaskSpec({ ...member.task, placement: { constraints: [`node.labels.db==${label}`] } });
+  cluster.create({ identity: { start: 'ordered' }, mode: replicated(1), task: on('never') });
+  cluster.settle();
+  cluster.update((spec) => ({ ...spec, task: on('nor-this') }));
+  cluster.advance(10_000);
+  assert.equal(cluster.service().updateStatus?.state, 'updating');
 });
 
 it("a fenced gang with its slots' volumes starts", () => {
