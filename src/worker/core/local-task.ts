@@ -154,6 +154,7 @@ export interface StoredTask {
   readonly isForgotten?: true;
   /** Without it, the next process would take the stop for an exit of the task's own. */
   readonly verdict?: Verdict;
+  readonly fatal?: CodedError;
   readonly cutOffAt?: number;
 }
 

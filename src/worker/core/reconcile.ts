@@ -25,6 +25,7 @@ import {
   type Observation,
   UNROUTED_WAIT_MS,
   WAIT_MAX_MS,
+  type StoredTask,
   type WorkerEffect,
   type WorkerEvent,
   type WorkerState,
@@ -84,11 +85,11 @@ interface Draft {
 function applyEvent(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
   switch (event.kind) {
     case 'restored':
-      for (const { task, status, isForgotten, verdict, cutOffAt } of event.tasks) {
+      for (const { task, status, ...stored } of event.tasks) {
         draft.tasks.set(task.id, {
           ...newRecord(task, status, draft.nowMs),
           observed: 'unknown',
-          ...compact({ isForgotten, verdict, cutOffAt }),
+          ...lastingPart(stored),
           ...(wasUp(task, status) && { wasUp: true }),
         });
       }
@@ -389,6 +390,7 @@ function applyFailure(draft: Draft, event: Extract<WorkerEvent, { kind: 'failed'
   const result = afterFailure(local, event.operation, event.failure, draft.nowMs);
   draft.tasks.set(local.id, { ...result.local, touched: draft.sequence });
   if (result.mustReport) publishStatus(draft, result.local);
+  else if (result.local.verdict !== local.verdict) persist(draft, result.local);
   return [local.id];
 }
 
@@ -420,10 +422,15 @@ function applyPartition(draft: Draft, cutOffAt: number): Iterable<TaskId> {
   return affected;
 }
 
-function persist(draft: Draft, { task, status, isForgotten, verdict, cutOffAt }: LocalTask): void {
-  if (task === null) return;
-  const lasting = compact({ isForgotten, verdict: verdict ?? undefined, cutOffAt });
-  draft.effects.push({ kind: 'persist', task, status, ...lasting });
+type Lasting = Omit<StoredTask, 'task' | 'status'>;
+
+function lastingPart({ isForgotten, verdict, fatal, cutOffAt }: Lasting | LocalTask): Lasting {
+  return compact({ isForgotten, verdict: verdict ?? undefined, fatal, cutOffAt });
+}
+
+function persist(draft: Draft, local: LocalTask): void {
+  const { task, status } = local;
+  if (task !== null) draft.effects.push({ kind: 'persist', task, status, ...lastingPart(local) });
 }
 
 function publishStatus(draft: Draft, local: LocalTask): void {

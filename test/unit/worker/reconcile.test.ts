@@ -481,6 +481,26 @@ test('a task that its fence stops has failed, even if the worker restarts meanwh
   assert.equal(bench.last(task.id)?.state, 'failed');
 });
 
+test("a pod's failed start is reported, even if the worker restarts before the pod has stopped", () => {
+  const bench = new Bench();
+  const plain = makeTask();
+  const task = { ...plain, spec: { ...plain.spec, pod: { restart: 'never' } } } as const;
+  bench.assign(task);
+  done(bench, task.id, 'prepare', 'create');
+  const held = bench.held.get(task.id) as Observation;
+  bench.pending.delete(task.id);
+  const failure = { code: 'FAILED_PRECONDITION', message: 'no such executable', waits: false } as const;
+  bench.feed({ kind: 'failed', taskId: task.id, operation: 'start', failure });
+  bench.held.set(task.id, { ...held, phase: 'exited', container: { ...held.container, exitCode: 0 } });
+  bench.restart();
+  bench.assign(task);
+  if (bench.pending.has(task.id)) bench.succeed(task.id);
+  assert.deepEqual(
+    [bench.last(task.id)?.state, bench.last(task.id)?.error],
+    ['failed', 'no such executable'],
+  );
+});
+
 test('a slow starter may be unhealthy until its check first passes, and reports what that printed', () => {
   const bench = new Bench();
   const task = {
