@@ -84,7 +84,7 @@ function follow(builder: PlanBuilder, view: StateView, service: Service, task: T
     if (dueMs < Infinity) wakeBy(builder, dueMs);
     return;
   }
-  const isLate = record === undefined && !isDesired(task);
+  const isLate = record === undefined && !isDesired(task) && !isGlobal(service);
   if (isLate || isMoveUndone(view, service, task)) cancelSuccessors(builder, view, task);
   const generation = task.spec.volumeGeneration ?? 0;
   const earlier = record?.user?.generations?.filter((one) => one !== generation) ?? [];

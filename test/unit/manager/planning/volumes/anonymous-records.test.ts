@@ -13,7 +13,7 @@ import { volumeGroup } from '../../../../../src/manager/planning/volumes/group.t
 import { anonymousPrefix, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { Site } from '../../../../support/fixtures/volume-site.ts';
 import { FakeCluster, withImage } from '../../../../support/fakes/cluster.ts';
-import { changeNode } from '../../../../support/fixtures/rollout.ts';
+import { changeNode, currentCluster } from '../../../../support/fixtures/rollout.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import {
   current,
@@ -209,6 +209,28 @@ test('a successor that was placed before its slot was known to have data returns
   changeNode(cluster, first.nodeId, { spec: { labels: {} } });
   cluster.advance(60_000);
   assert.deepEqual(places(cluster), [first.nodeId]);
+});
+
+test("such a late report leaves a global service's other nodes alone", () => {
+  const cluster = currentCluster();
+  cluster.fate = () => 'hang';
+  const labels = { [PROJECT_LABEL]: 'true', [STACK_LABEL]: 'app' };
+  const placement = { constraints: ['node.labels.zone!=b'] };
+  const spec = specWith({ source: '', labels, mode: { kind: 'global' }, placement });
+  cluster.create({ ...spec, task: makeTaskSpec({ ...spec.task, restart: { delayMs: 30_000 } }) });
+  cluster.settle();
+  const [late, failed] = cluster.tasks();
+  cluster.report(late, 'starting');
+  cluster.report(failed, 'failed');
+  cluster.settle();
+  changeNode(cluster, late.nodeId, { spec: { labels: { zone: 'b' } } });
+  cluster.turn();
+  cluster.turn();
+  const others = (): string[] => cluster.active().map(({ id }) => id);
+  const before = others();
+  reportContainer(cluster, late, 'shutdown', { exitCode: 0, pid: 1 });
+  cluster.settle();
+  assert.deepEqual(others(), before);
 });
 
 test('an automatic rollback returns to the data, although the new task has run', () => {
