@@ -143,8 +143,7 @@ function endedProvider({ view, groups }: Run, task: Task): Member | undefined {
 }
 
 function isOver(member: Member): boolean {
-  const { service, current } = member;
-  return finalTask(member) !== null || (isJob(service.spec) && current !== undefined && isCompleted(current));
+  return finalTask(member) !== null || (member.current !== undefined && isCompleted(member.current));
 }
 
 /**
