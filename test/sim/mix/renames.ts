@@ -51,6 +51,11 @@ export class Departures {
   /** The first names of the services that have had a right to exist under both, which a rollback brings back. */
   readonly #doubled = new Set<string>();
 
+  /** A service whose removal was among the lost entries has not left. */
+  rewound(store: Store): void {
+    for (const { id, pendingDelete } of store.all('service')) if (!pendingDelete) this.#removedAt.delete(id);
+  }
+
   committed(store: Store, changes: readonly Change[]): void {
     const isDeployment = changes.some(({ table }) => table === 'stack');
     for (const { table, id, before, after } of changes) {

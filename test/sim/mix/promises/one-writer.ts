@@ -162,6 +162,7 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
   };
   let longestSetMs = 0;
   return {
+    rewound: (store) => departures.rewound(store),
     committed(store, changes) {
       departures.committed(store, changes);
       for (const { spec } of store.all('cluster')) longestSetMs = Math.max(longestSetMs, spec.heartbeatMs);
