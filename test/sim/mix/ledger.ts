@@ -31,7 +31,7 @@ export interface TaskRecord {
   isVouchedFor?: true;
   /** It was stopped as late, and its deadline had expired. */
   missedDeadline?: true;
-  /** The entry that stopped it was lost, so the recovered cluster takes its exit for a failure. */
+  /** The entry that stopped or assigned it was lost, so the recovered cluster takes its exit for a failure. */
   isStopForgotten?: true;
   /** Its main container, once that has started. */
   main?: Container;
@@ -180,7 +180,10 @@ export class Ledger {
     const isStopped = ({ desiredState }: Task): boolean => ['shutdown', 'remove'].includes(desiredState);
     for (const task of store.all('task')) {
       const record = this.records.get(task.id);
-      if (record !== undefined && isStopped(record.task) && !isStopped(task)) record.isStopForgotten = true;
+      if (record === undefined || isStopped(task)) continue;
+      // A node also stops a task that is no longer assigned to it.
+      if (isStopped(record.task) || (task.nodeId === '' && record.main !== undefined))
+        record.isStopForgotten = true;
     }
     for (const check of this.checks) check.rewound?.(store);
   }
