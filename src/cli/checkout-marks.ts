@@ -1,11 +1,10 @@
 /** Identifies a project's checkout, without telling the cluster its path or its repository (ADR 169). */
 import { spawnSync } from 'node:child_process';
 import { hash } from 'node:crypto';
-import { existsSync, statSync } from 'node:fs';
+import { existsSync, realpathSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { basename, dirname, join, relative } from 'node:path';
 import type { CliEnv } from './context.ts';
-import { withoutLinks } from './without-links.ts';
 
 /** One mark outlasts a move, one a new clone in the same place, and one holds for a colleague's clone. */
 export function checkoutMarks(cli: CliEnv, directory: string, file: string): string[] {
@@ -20,6 +19,11 @@ export function checkoutMarks(cli: CliEnv, directory: string, file: string): str
   } catch {
     return [];
   }
+}
+
+/** The path without its links; unchanged if it does not exist. */
+export function withoutLinks(path: string): string {
+  return existsSync(path) ? realpathSync(path) : path;
 }
 
 /**

@@ -1,11 +1,18 @@
 /** The user's named contexts, stored in `~/.config/swarmd/contexts.json`. */
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, isAbsolute, join } from 'node:path';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { rejectNewerFormat } from '../../base/stored-format.ts';
 import { printable } from '../../host/remote/text.ts';
 import type { CliEnv } from '../context.ts';
-import { withoutLinks } from '../without-links.ts';
 
 const FORMAT = 1;
 const NAME = /^[a-zA-Z0-9][\w.+-]{0,63}$/;
@@ -86,7 +93,8 @@ function isContext(value: unknown): value is NamedContext {
 
 /** Replaces the file atomically; a symbolic link to it stays one. */
 export function writeContexts(cli: CliEnv, store: ContextStore): void {
-  const path = withoutLinks(storePath(cli));
+  const named = storePath(cli);
+  const path = existsSync(named) ? realpathSync(named) : named;
   const temporary = `${path}.${crypto.randomUUID()}`;
   try {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });

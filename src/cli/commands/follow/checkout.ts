@@ -5,8 +5,7 @@ import { join, relative, resolve } from 'node:path';
 import { failedPrecondition } from '../../../base/errors.ts';
 import { isRepositoryPath, isSameRepository } from '../../../model/follow/git-names.ts';
 import { pathInside } from '../../../model/volumes/directories.ts';
-import { checkoutRoot } from '../../checkout-marks.ts';
-import { withoutLinks } from '../../without-links.ts';
+import { checkoutRoot, withoutLinks } from '../../checkout-marks.ts';
 import type { CliEnv } from '../../context.ts';
 
 const SELECTIONS = {

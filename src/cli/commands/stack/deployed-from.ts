@@ -6,8 +6,7 @@ import { compact } from '../../../base/compact.ts';
 import { isRepositoryPath } from '../../../model/follow/git-names.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
 import type { StackFiles } from '../../../projects/sources.ts';
-import { askGit, checkoutRoot, originUrl } from '../../checkout-marks.ts';
-import { withoutLinks } from '../../without-links.ts';
+import { askGit, checkoutRoot, originUrl, withoutLinks } from '../../checkout-marks.ts';
 import type { CliEnv } from '../../context.ts';
 
 const NAMES_MAX = 20;
