@@ -51,7 +51,15 @@ export function keeperFor(view: StateView, task: Task): Task | undefined {
   if (!traitsOf(task.serviceAnnotations).keepsContainer || !isLive(task)) return undefined;
   const [id = ''] = view.derived(keptIndex).ids.get(replicaKey(task));
   const [keeper, service] = [view.get('task', id), view.get('service', task.serviceId)];
-  return keeper && service && fitsService(service, keeper) && fitsService(service, task) ? keeper : undefined;
+  if (keeper === undefined || service === undefined || hasLaterMate(view, service, task)) return undefined;
+  return fitsService(service, keeper) && fitsService(service, task) ? keeper : undefined;
+}
+
+/** During a start-first update a slot has two tasks. If both wanted the container, one would wait for ever. */
+function hasLaterMate(view: StateView, service: Service, task: Task): boolean {
+  const isLater = (one: Task): boolean =>
+    one.specVersion > task.specVersion && replicaKey(one) === replicaKey(task) && isLive(one);
+  return task.specVersion < service.specVersion && view.tasksOfService(service.id).some(isLater);
 }
 
 export function withKeptContainer(view: StateView, task: Task): TaskWithContainer {

@@ -286,3 +286,22 @@ for (const [kind, mode, order, own, keeps] of [
       assert.equal(project.service('web').updateStatus?.state, 'completed');
     }
   });
+
+test("of a slot's two tasks in a start-first update, only the later gets the kept container", () => {
+  const project = new Project();
+  project.change(stopped);
+  const [{ kept: _kept, ...keeper }] = project.tasks();
+  const { specVersion } = project.service();
+  const status = { state: 'assigned', at: project.nowMs, message: '', error: '' };
+  const mates = [specVersion - 1, specVersion].map((version) => ({
+    ...keeper,
+    id: `v${version}`,
+    specVersion: version,
+    desiredState: 'running',
+    status,
+  }));
+  const inherit = (): boolean[] => mates.map((one) => 'inherits' in withKeptContainer(project.store, one));
+  assert.deepEqual(inherit(), [true, true], 'each would get it alone');
+  project.apply(mates.map((object) => ({ kind: 'create', table: 'task', object })));
+  assert.deepEqual(inherit(), [false, true]);
+});
