@@ -65,10 +65,13 @@ export function unfinishedCommits(store: Store, { commits: [head] }: Repository)
   if (store.get('source', STACK)?.spec.project === undefined) return [];
   const attempts = store.all('attempt').toSorted((a, b) => b.number - a.number);
   const reason = attempts[0]?.problem?.reason;
+  const hasBuilder = store
+    .all('node')
+    .some(({ spec, status }) => status.state === 'ready' && spec.availability !== 'drain');
   const mayWait = head?.definition.services.some(({ task }) => isUnpullable(task)) === true;
   if (
     (attempts[0]?.undone ?? attempts[0]?.commit.id) !== head?.commit.id ||
-    reason === 'BuildInterrupted' ||
+    (reason === 'BuildInterrupted' && hasBuilder) ||
     (reason === 'ImageUnavailable' && !mayWait)
   )
     return ['commits: the last push is not deployed'];
