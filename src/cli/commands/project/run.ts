@@ -108,9 +108,17 @@ async function fromFiles(
         command.opts<RunFlags>().build === true || skipsBuild
           ? plan
           : await withJobImage(projectPortsOf(aside, command, api, 'one-off'), selection, !sparesDeployed);
-      return await prepare(aside, api, command, built, { name, sparesDeployed });
+      const spec = await prepare(aside, api, command, built, { name, sparesDeployed });
+      return skipsBuild ? await withDeployedImage(api, plan.name, spec) : spec;
     },
   };
+}
+
+/** The name of a built image does not tell which one is deployed: another environment may have built it since. */
+async function withDeployedImage(api: ApiConnection, stack: string, spec: ServiceSpec): Promise<ServiceSpec> {
+  const deployed = (await api.call('service.list', { stack })).find((one) => one.spec.name === spec.name);
+  const { image } = (deployed?.spec ?? spec).task.container;
+  return { ...spec, task: { ...spec.task, container: { ...spec.task.container, image } } };
 }
 
 /** Any files may create a missing dependency, which then starts on the stack's data. The stack keeps its origin. */
