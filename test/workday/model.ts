@@ -125,6 +125,12 @@ export function isFollowed({ state, release }: Environment): boolean {
   return release.way === 'git' && (state === 'serving' || state === 'stopped');
 }
 
+/** Whether a second replica would be a second server on the same files. Replicas may share a file of SQLite. */
+export function hasSoleServer(env: Environment): boolean {
+  // Each replica has its own anonymous volumes, and under Swarm's rules its own named volumes too.
+  return isProject(env) && env.release.storage !== 'anonymous' && env.release.database !== 'one-file';
+}
+
 export function isProject({ release }: Environment): boolean {
   return release.way !== 'stack';
 }

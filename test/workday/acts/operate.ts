@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { open, writeValues } from '../checkouts.ts';
 import { compose, deployed, deployWith, needsName, ship, upCommand, wayAt } from '../deployments.ts';
-import { isCurrent, isFollowed, isProject } from '../model.ts';
+import { hasSoleServer, isCurrent, isFollowed, isProject } from '../model.ts';
 import { containersOf, nameOf, parseFacts } from '../observation.ts';
 import { domainOf, factsOf, rolesOf, serviceOf } from '../project.ts';
 import { ALERT_WITHIN_MS } from '../promises.ts';
@@ -213,9 +213,7 @@ export const operateActs: Acts = {
   },
   'scale-database': {
     weight: 1,
-    // As under Compose, each replica has its own anonymous volumes, and replicas may share a file of SQLite.
-    when: (env) =>
-      isProject(env) && env.release.storage !== 'anonymous' && env.release.database !== 'one-file',
+    when: hasSoleServer,
     play: async (turn, env) => (await open(turn)).try(compose(env, `scale ${env.release.db}=2`)),
   },
   'up-while-paused': {

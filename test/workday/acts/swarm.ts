@@ -1,7 +1,7 @@
 /** The habits of Swarm, with either client, and on a project too. */
 import { edit, open } from '../checkouts.ts';
 import { deployed, deployWith } from '../deployments.ts';
-import { isFollowed, type Environment, isProject } from '../model.ts';
+import { hasSoleServer, isFollowed, type Environment } from '../model.ts';
 import { nameOf } from '../observation.ts';
 import { rolesOf, suitsSwarm } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
@@ -51,8 +51,7 @@ export const swarmActs: Acts = {
   },
   'service-scale-database': {
     weight: 1,
-    // Each replica has its own anonymous volumes, and under Swarm's rules its own named volumes too.
-    when: (env) => isProject(env) && env.release.storage !== 'anonymous',
+    when: hasSoleServer,
     async play(turn, env) {
       const scale = `${client(turn)} service scale --detach ${nameOf(env, 'db')}`;
       await turn.manager.must(`${scale}=2; sleep 5; ${scale}=1`);
