@@ -13,6 +13,7 @@ import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import {
   awaitsNode,
+  foundNoNode,
   hasLeftSlot,
   holdsPlace,
   isDesired,
@@ -205,11 +206,22 @@ function isSecondWriter(view: StateView, task: Task, writer: Task): boolean {
  * node. They go first, because they may have the room that this one needs.
  */
 export function placedRivals(view: StateView, task: Task): Task[] {
+  if (task.nodeId !== '') return [];
+  return bySlotVolume(view, task, claimKeys.awaited).filter((one) => isSecondWriter(view, task, one));
+}
+
+/** The tasks that were released before `held` had its node, fit on none, and so have to leave it their claim. */
+export function unplacedRivals(view: StateView, held: Task): Task[] {
+  return bySlotVolume(view, held, claimKeys.volume).filter(
+    (one) => foundNoNode(one) && placedRivals(view, one).some(({ id }) => id === held.id),
+  );
+}
+
+function bySlotVolume(view: StateView, task: Task, keyOf: (volume: string) => string): Task[] {
   const index = view.derived(claimIndex);
-  return (task.nodeId === '' && !index.isEmpty ? slotVolumes(task) : [])
-    .flatMap((volume) => [...index.holdersOf(claimKeys.awaited(volume)).values()])
-    .flatMap((tasks) => [...tasks.values()])
-    .filter((one) => isSecondWriter(view, task, one));
+  return (index.isEmpty ? [] : slotVolumes(task))
+    .flatMap((volume) => [...index.holdersOf(keyOf(volume)).values()])
+    .flatMap((tasks) => [...tasks.values()]);
 }
 
 /** In slot 0, `.Task.Slot` is the node's id, and a job's first task is released before it has a node. */

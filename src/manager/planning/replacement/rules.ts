@@ -51,6 +51,8 @@ export const rules = {
   sharing: { ...PLAIN, delay: 'inherited', keepsUpdate: true },
   /** It waits for an address that a failed node cannot free. */
   address: { ...PLAIN, delay: 'inherited', keepsUpdate: true },
+  /** It fits on no node, and another service's task waits for its claim. */
+  claim: { ...PLAIN, delay: 'inherited', keepsUpdate: true },
   /** It waits for a secret, config or network that was removed. */
   reference: { ...PLAIN, delay: 'inherited' },
   /** It was about to start in the state from which the cluster was recovered. */

@@ -207,6 +207,31 @@ it("a task without a node leaves its slot's volume to another service's task tha
   );
 });
 
+it("a task that fits nowhere gives up its claim on its slot's volume, once", () => {
+  const cluster = currentCluster();
+  const nowhere = makeTaskSpec({ ...member.task, placement: { constraints: ['node.labels.db==never'] } });
+  cluster.create({ ...member, mode: replicated(1), task: nowhere });
+  cluster.settle();
+  cluster.create({ ...member, mode: replicated(1), name: 'other' }, 'next');
+  cluster.settle();
+  const live = () => [...cluster.store.all('task')].filter(({ desiredState }) => desiredState !== 'shutdown');
+  const before = live();
+  assert.deepEqual(
+    before
+      .map(({ serviceId, desiredState, status }) => [serviceId === 'next', desiredState, status.state])
+      .sort(),
+    [
+      [false, 'ready', 'pending'],
+      [true, 'running', 'running'],
+    ],
+  );
+  cluster.advance(DAY_MS);
+  assert.deepEqual(
+    live().map(({ id }) => id),
+    before.map(({ id }) => id),
+  );
+});
+
 it('an ordered update that fits nowhere is not complete', () => {
   const cluster = currentCluster();
   const on = (label: string) =>
