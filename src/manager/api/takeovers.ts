@@ -2,8 +2,9 @@
  * Notices a renamed service under `docker stack deploy`, which sends no file but creates or updates each service
  * of it. A new service waits for one that has its data and its program, until a deployment has both (ADR 169).
  */
-import type { Service, Task } from '../../model/objects.ts';
-import { isHeldBack, mayHaveStarted } from '../../model/task-state.ts';
+import type { Service } from '../../model/objects.ts';
+import { isStoppedService } from '../../model/stack/stopped.ts';
+import { hasLeftSlot, isHeldBack, mayHaveStarted } from '../../model/task-state.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
 import { heirOf } from '../../stacks/plan/renames.ts';
 import { stackOf } from '../admission/patterns.ts';
@@ -13,9 +14,12 @@ import { clusterSupports } from '../state/feature-levels.ts';
 import { sharingWith } from '../state/former-writers.ts';
 import type { StateView } from '../state/view.ts';
 
-/** Now or later: a task that is held back starts once its gates are open. */
-function mayWrite(task: Task): boolean {
-  return mayHaveStarted(task) || isHeldBack(task);
+/** Now or later: a task that is held back starts once its gates are open, and an empty slot gets a task. */
+function mayWrite(view: StateView, { id, spec, pendingDelete }: Service): boolean {
+  const tasks = [...view.tasksOfService(id)];
+  if (tasks.some((task) => mayHaveStarted(task) || isHeldBack(task))) return true;
+  const hasSlots = spec.mode.kind === 'replicated' ? spec.mode.replicas > 0 : !isStoppedService(spec);
+  return !pendingDelete && hasSlots && tasks.every(hasLeftSlot);
 }
 
 export function withTakeovers(view: StateView, created: Service, deployedWith?: readonly string[]): Service {
@@ -23,7 +27,7 @@ export function withTakeovers(view: StateView, created: Service, deployedWith?: 
   const takesOverFrom = [...view.all('service')]
     .filter(({ id, spec }) => stackOf(spec) === stackOf(created.spec) && !deployedWith.includes(id))
     .filter(({ spec }) => !isJob(spec) && heirOf(spec, [created.spec], []) !== undefined)
-    .filter(({ id }) => [...view.tasksOfService(id)].some(mayWrite))
+    .filter((old) => mayWrite(view, old))
     .map(({ id }) => id);
   return takesOverFrom.length === 0 ? created : { ...created, takesOverFrom };
 }

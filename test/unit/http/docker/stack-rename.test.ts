@@ -12,7 +12,7 @@ async function site(t) {
   const api = await startApiNode();
   t.after(() => api.close());
   const { store } = api.log;
-  async function deploy(commands) {
+  async function deploy(commands, plans = true) {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
     const call = async (path, body?) => {
       const sent = request({ socketPath: api.socketPath, agent, path, method: body ? 'POST' : 'GET' });
@@ -20,7 +20,7 @@ async function site(t) {
       const [response] = await once(sent.end(body && JSON.stringify(body)), 'response');
       const answer = await json(response);
       assert.ok(response.statusCode < 300, JSON.stringify(answer));
-      api.plan();
+      if (plans) api.plan();
       return answer;
     };
     const filters = encodeURIComponent(JSON.stringify({ label: { [`${STACK_LABEL}=shop`]: true } }));
@@ -91,6 +91,14 @@ test('a renamed service also waits for a predecessor whose task is between two r
   assert.deepEqual(released(), []);
   await deploy({ next: 'serve' });
   assert.deepEqual(released(), []);
+});
+
+test('a renamed service also waits for a predecessor that has no task yet', async (t) => {
+  const { api, deploy, released } = await site(t);
+  await deploy({ old: 'serve' }, false);
+  await deploy({ next: 'serve' }, false);
+  api.plan();
+  assert.deepEqual(released(), ['shop_old']);
 });
 
 for (const files of [
