@@ -41,8 +41,11 @@ export interface Pipeline {
   readonly unmet: ((info: NodeInfo) => number) | null;
   /** The affinity terms. If there are any, placing one task can change where others may go. */
   readonly terms: readonly PreparedTerm[];
-  /** Records that such a task was placed. Returns true if that changes the result for other nodes. */
-  placed(info: NodeInfo): boolean;
+  /**
+   * Records that such a task was placed. Returns true if that changes the result for other nodes.
+   * @param isReplaced whether the task is being replaced, so that spread limits ignore it.
+   */
+  placed(info: NodeInfo, isReplaced?: boolean): boolean;
   /** Why no node accepts the task, most frequent reason first. */
   explain(nodes: Iterable<NodeInfo>): Clause[];
   /** The filters the node does not pass, in order. */
@@ -118,8 +121,8 @@ export function preparePipeline(
       requiredOf(task).some((one) => !one.identifiesNode && !one.holds(info.node)),
     unmet: preparePreferences(task, inputs),
     terms,
-    placed: (info) => {
-      for (const limit of limits) limit.placed(info);
+    placed: (info, isReplaced = false) => {
+      for (const limit of isReplaced ? replicaLimits : limits) limit.placed(info);
       let changed = false;
       for (const term of own) if (term.placed(info)) changed = true;
       return changed;

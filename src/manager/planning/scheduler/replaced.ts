@@ -8,6 +8,7 @@ import { tally } from '../../../base/tally.ts';
 import type { ServiceId, TaskId } from '../../../model/ids.ts';
 import type { Task } from '../../../model/objects.ts';
 import { foundNoNode, holdsPlace, isDesired } from '../../../model/task-state.ts';
+import { newMemo } from '../../state/memo.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { preparePipeline } from './pipeline.ts';
@@ -23,22 +24,34 @@ export function replacedTasks(
   serviceId: ServiceId,
   without?: TaskId,
 ): ReadonlyMap<string, number> {
-  const service = view.get('service', serviceId);
-  if (service?.spec.mode.kind !== 'replicated') return NONE;
-  const isUpdating = service.updateStatus !== undefined && service.updateStatus.completedAt === undefined;
-  const tasks = view.tasksOfService(serviceId);
-  if (!tasks.some(holdsPlace) || !(isUpdating || startsFirst(service.spec))) return NONE;
+  if (!view.tasksOfService(serviceId).some(holdsPlace)) return NONE;
   const counts = new Map<string, number>();
-  const active = tasks.filter(isDesired);
+  for (const task of beingReplaced(view, serviceId))
+    if (holdsPlace(task) && task.id !== without) tally(counts, task.nodeId, 1);
+  return counts;
+}
+
+const known = newMemo<ReadonlySet<TaskId>>();
+
+/** Whether the task is being replaced. It may still need a node, as the restart of a canary's original does. */
+export function isBeingReplaced(view: StateView, { id, serviceId }: Task): boolean {
+  return known(view, serviceId, () => new Set(beingReplaced(view, serviceId).map((one) => one.id))).has(id);
+}
+
+function beingReplaced(view: StateView, serviceId: ServiceId): Task[] {
+  const service = view.get('service', serviceId);
+  if (service?.spec.mode.kind !== 'replicated') return [];
+  const isUpdating = service.updateStatus !== undefined && service.updateStatus.completedAt === undefined;
+  if (!isUpdating && !startsFirst(service.spec)) return [];
+  const active = view.tasksOfService(serviceId).filter(isDesired);
   const renewed = new Set(
     active.filter(({ specVersion }) => specVersion === service.specVersion).map(({ slot }) => slot),
   );
-  for (const task of active) {
-    const isOld = task.specVersion !== service.specVersion && renewed.has(task.slot);
-    const isDrained = view.get('node', task.nodeId)?.spec.availability === 'drain';
-    if ((isOld || isDrained) && holdsPlace(task) && task.id !== without) tally(counts, task.nodeId, 1);
-  }
-  return counts;
+  return active.filter(
+    ({ specVersion, slot, nodeId }) =>
+      (specVersion !== service.specVersion && renewed.has(slot)) ||
+      view.get('node', nodeId)?.spec.availability === 'drain',
+  );
 }
 
 /**

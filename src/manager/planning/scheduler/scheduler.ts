@@ -31,7 +31,7 @@ import { preparePipeline, type Pipeline } from './pipeline.ts';
 import { chooseNames, versionKey, type NodeInfo } from './node-info.ts';
 import { rankAll, type Ranking } from './ranking.ts';
 import { type Clause, unschedulable } from './refusal.ts';
-import { replacedTasks } from './replaced.ts';
+import { isBeingReplaced, replacedTasks } from './replaced.ts';
 import { rankFor } from './shortlist.ts';
 import { clusterUsage, type ClusterUsage, type UnschedulableResult } from './usage.ts';
 import { stoppingUser, type VolumeBinding, volumeBinding, waitClause } from '../volumes/binding.ts';
@@ -81,8 +81,8 @@ interface Draft {
   readonly volumes: Map<string, ServiceId>;
   /** Ids of the volume records that this plan writes. */
   readonly records: Set<string>;
-  /** {@link replacedTasks} by service. */
-  readonly replaced: Map<ServiceId, ReadonlyMap<string, number>>;
+  /** {@link replacedTasks} by service, with those that this plan assigns. */
+  readonly replaced: Map<ServiceId, Map<string, number>>;
   /** Tasks that found no node. They are explained after all others are placed, so that the reason is final. */
   readonly unplaced: Unplaced[];
   /** Tasks that fit on a node but wait for a volume. They would preempt a lower task that took their room. */
@@ -268,7 +268,8 @@ function placePreassigned(draft: Draft, key: string, tasks: readonly Task[]): vo
 
 function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
   const first = group[0] as Task;
-  const replaced = draft.replaced.getOrInsertComputed(first.serviceId, (id) => replacedTasks(draft.view, id));
+  // A copy, so that the ranking still spreads the group's own tasks.
+  const replaced = new Map(replacedIn(draft, first.serviceId));
   const binding = volumeBinding(draft.view, first, draft.context);
   const waiting = awaitingPlaces(draft, group, replaced, binding);
   for (const task of waiting) setWaitingMessage(draft, task, AWAITS_PLACE);
@@ -290,6 +291,10 @@ function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
     if (changesOthers) ranking.othersChanged();
     else ranking.placed(pipeline.acceptsAnother(info));
   }
+}
+
+function replacedIn({ view, replaced }: Draft, id: ServiceId): Map<string, number> {
+  return replaced.getOrInsertComputed(id, () => new Map(replacedTasks(view, id)));
 }
 
 /** Places the gang on a copy of the draft first, and on the draft only if every task found a node. */
@@ -480,7 +485,9 @@ function assign(
     draft.arrivals.set(place.nodeId, (draft.arrivals.get(place.nodeId) ?? new Set<string>()).add(networkId));
   draft.assigned++;
   draft.usage.place(info, claim === null ? task : { ...task, ...claim });
-  return pipeline.placed(info);
+  const isReplaced = isBeingReplaced(draft.view, task);
+  if (isReplaced) tally(replacedIn(draft, task.serviceId), info.node.id, 1);
+  return pipeline.placed(info, isReplaced);
 }
 
 /** The generic resources that the task claims on the node; null if it reserves none. */
