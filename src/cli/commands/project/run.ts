@@ -104,21 +104,31 @@ async function fromFiles(
     async prepare(aside) {
       if (skipsBuild)
         printError(cli, 'note: using the deployed image; to run the code of your files, add --build');
-      const built =
-        command.opts<RunFlags>().build === true || skipsBuild
-          ? plan
-          : await withJobImage(projectPortsOf(aside, command, api, 'one-off'), selection, !sparesDeployed);
-      const spec = await prepare(aside, api, command, built, { name, sparesDeployed });
-      return skipsBuild ? await withDeployedImage(api, plan.name, spec) : spec;
+      let built = plan;
+      if (skipsBuild) built = await withDeployedImage(api, plan, name);
+      else if (command.opts<RunFlags>().build !== true)
+        built = await withJobImage(
+          projectPortsOf(aside, command, api, 'one-off'),
+          selection,
+          !sparesDeployed,
+        );
+      return await prepare(aside, api, command, built, { name, sparesDeployed });
     },
   };
 }
 
 /** The name of a built image does not tell which one is deployed: another environment may have built it since. */
-async function withDeployedImage(api: ApiConnection, stack: string, spec: ServiceSpec): Promise<ServiceSpec> {
-  const deployed = (await api.call('service.list', { stack })).find((one) => one.spec.name === spec.name);
-  const { image } = (deployed?.spec ?? spec).task.container;
-  return { ...spec, task: { ...spec.task, container: { ...spec.task.container, image } } };
+async function withDeployedImage(api: ApiConnection, plan: ProjectPlan, name: string): Promise<ProjectPlan> {
+  const deployed = (await api.call('service.list', { stack: plan.name })).find(
+    (one) => one.spec.name === name,
+  );
+  const { image } = (deployed?.spec ?? specOf(plan, name)).task.container;
+  const services = plan.services.map((spec) =>
+    spec.name === name
+      ? { ...spec, task: { ...spec.task, container: { ...spec.task.container, image } } }
+      : spec,
+  );
+  return { ...plan, services, builds: plan.builds.filter(({ service }) => service !== name) };
 }
 
 /** Any files may create a missing dependency, which then starts on the stack's data. The stack keeps its origin. */

@@ -159,6 +159,21 @@ test('a CI job in a fresh clone migrates with its new image, and replaces nothin
   assert.equal(service('shop_db').specVersion, specVersion);
 });
 
+test("a clone's job runs the deployed build, whatever image has its name now", async (t) => {
+  const { cli, enter, swarmd, job } = await shop(t);
+  await swarmd('up --no-wait -p shop --yes');
+  const deployed = `web:1@sha256:${'a'.repeat(64)}`;
+  const { id, meta, spec } = cli.node.log.store.byName('service', 'shop_web') ?? assert.fail();
+  const task = { ...spec.task, container: { ...spec.task.container, image: deployed } };
+  const update = JSON.stringify({ ref: id, version: meta.version, spec: { ...spec, task } });
+  assert.equal((await cli.node.send('POST', '/swarmd/v1/service.update', update)).status, 200);
+  enter('clone/shop', {
+    'compose.yaml': FILE.replace('web: {', 'web: {build: ., '),
+    '.env': 'PASSWORD=development',
+  });
+  assert.equal(settings(await job('compose run web')), `${deployed} PASSWORD=development`);
+});
+
 test('scale gives a deployed database no second server', async (t) => {
   const { cli, swarmd, service } = await shop(
     t,
