@@ -142,6 +142,19 @@ export const lifecycleMutants = {
       }),
     stake: calm(['soleReplica', 'startFirst', 'update', 'drain']),
   },
+  'rename-hosts': {
+    defect: "a slot's next task gets another host name",
+    promise: 'addresses',
+    violation: /has a new host name/,
+    skipsHealing: true,
+    patch: () =>
+      rewriteActions((action) =>
+        action.kind === 'create' && action.table === 'task' && action.object.hostname !== undefined
+          ? { ...action, object: { ...action.object, hostname: action.object.id } }
+          : action,
+      ),
+    stake: calm(['soleReplica', 'update']),
+  },
   'forget-a-name': {
     defect: 'a name resolves to all its tasks but one',
     promise: 'names',
