@@ -9,7 +9,7 @@ import { specWarnings } from '../../../../../src/model/workload/warnings.ts';
 import { planScheduling } from '../../../../../src/manager/planning/scheduler/scheduler.ts';
 import { planVolumeRecords } from '../../../../../src/manager/planning/volumes/records.ts';
 import type { Scope } from '../../../../../src/manager/state/planner.ts';
-import type { NodeId } from '../../../../../src/model/ids.ts';
+import type { NodeId, ServiceId } from '../../../../../src/model/ids.ts';
 import { makeService, makeTask, makeTaskSpec, planContext } from '../../../../support/fixtures/planner.ts';
 import { aLaunch, bedOf } from '../../../../support/frameworks.ts';
 import { FakeCluster } from '../../../../support/fakes/cluster.ts';
@@ -491,4 +491,28 @@ it('a start that is reported after the service has given up its volume still cou
   cluster.settle();
   const { nodeId, unused } = cluster.store.get('volume', 'data-1') ?? {};
   assert.deepEqual([nodeId, unused], [first.nodeId, undefined]);
+});
+
+it('a start that is reported after the service is gone still counts for the next service of its name', () => {
+  const cluster = new FakeCluster();
+  const spec = specWith({ source: 'data-{{.Task.Slot}}' });
+  cluster.fate = () => 'hang';
+  cluster.stopsAtOnce = false;
+  cluster.create(spec);
+  cluster.settle();
+  const first = current(cluster);
+  cluster.setNode(first.nodeId, 'down');
+  cluster.remove();
+  cluster.settle();
+  assert.equal(cluster.store.count('service'), 0);
+  cluster.create(spec, 'next');
+  cluster.setNode(first.nodeId, 'ready', 'drain');
+  report(cluster, first.nodeId, { engineId: 'engine', local: ['data-1'], other: [] });
+  cluster.settle();
+  reportContainer(cluster, first, 'shutdown', { exitCode: 143 });
+  // The reaper may leave the ended task for a later plan.
+  assert.deepEqual(planScheduling(cluster.store, planContext(cluster.nowMs)).actions, []);
+  cluster.settle();
+  const [next] = cluster.store.tasksOfService('next' as ServiceId);
+  assert.match(next?.status.error ?? '', new RegExp(`waiting for node host-${first.nodeId}`));
 });
