@@ -96,8 +96,8 @@ function moveSuccess(store: Store, { container }: Run, atMs: number): 'no' | 'pe
 export function neverEmpty(ledger: Ledger): PromiseCheck {
   const written = new Map<string, Written>();
   const placements = new Map<string, Placement>();
-  /** By slot, the engine on which its last container started, if that had no anonymous volume. */
-  const lastEngines = new Map<string, string>();
+  /** By slot, its last run if that had no anonymous volume, and whether such a run was reported as working. */
+  const unmounted = new Map<string, { run: Run; hasWorked?: boolean | undefined }>();
   /** By volume, the last entry that gave up a record of it after the operator had asked for that. */
   const abandonedAt = new Map<string, number>();
   /** The tasks that have mounted each volume, as {@link mountOf} names them. */
@@ -221,6 +221,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     const writtenAt = isPlacedAgain ? 0 : (placements.get(last.container.taskId)?.index ?? 0);
     const { index } = placements.get(next.container.taskId) ?? {};
     const { engineId } = next.machine;
+    const without = unmounted.get(slotOf(next.record));
     // A node that has not learnt that its volume was abandoned may restart a task on it in place.
     const isUninformedRestart = mounted.has(mountOf(next, source)) && next.container.wasToldToStop !== true;
     const sinceIndex = isUninformedRestart && isOvertaken(next, last) ? (index ?? writtenAt) : writtenAt;
@@ -248,10 +249,12 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         anonymousMoveUnsettled:
           origin !== undefined && (hasDataOf(next, origin) || wasSentFrom(next, origin.run)),
         // No task waits for a volume that its slot had stopped mounting.
-        anonymousUnmountedAndLost: last.record.isGivenUp === true && lastEngines.has(slotOf(next.record)),
-        // A spec without the volume may run anywhere, and the slot then stays with the copy there.
+        anonymousUnmountedAndLost: last.record.isGivenUp === true && without !== undefined,
+        // A spec without the volume may run anywhere. Once it works, nothing draws the slot back to the data.
         anonymousSlotHasMoved:
-          engineId !== last.machine.engineId && engineId === lastEngines.get(slotOf(next.record)),
+          engineId !== last.machine.engineId &&
+          without !== undefined &&
+          (engineId === without.run.machine.engineId || without.hasWorked === true),
       }),
     };
   }
@@ -276,6 +279,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     committed(store, changes, atMs) {
       for (const change of changes) note(store, change);
       endedOperations(changes).forEach(follow);
+      for (const one of unmounted.values())
+        one.hasWorked ||= ['running', 'complete'].includes(one.run.record.task.status.state);
       for (const one of written.values()) {
         one.isReported ||= store.get('task', one.run.container.taskId)?.status.state === 'running';
         settleMove(store, one, atMs);
@@ -305,7 +310,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
             run,
             origin: last && originAfter(last, run),
             isReported:
-              last?.isReported === true && hasDataOf(run, last) && !lastEngines.has(slotOf(run.record)),
+              last?.isReported === true && hasDataOf(run, last) && !unmounted.has(slotOf(run.record)),
           });
         if (last === undefined) continue;
         const expected = isAnonymous ? expectedBy(last, run) : last;
@@ -324,8 +329,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       }
       for (const { source } of namedVolumes(run.container)) mounted.add(mountOf(run, source));
       if (namedVolumes(run.container).some(({ target }) => target === ANONYMOUS_PATH))
-        lastEngines.delete(slotOf(run.record));
-      else lastEngines.set(slotOf(run.record), run.machine.engineId);
+        unmounted.delete(slotOf(run.record));
+      else unmounted.set(slotOf(run.record), { ...unmounted.get(slotOf(run.record)), run });
     },
   };
 }

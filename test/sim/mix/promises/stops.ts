@@ -77,7 +77,10 @@ function successorProblem(store: Store, service: Service, task: Task, slot: read
   const successors = slot.filter((one) => isWanted(one) && (task.slot > 0 || one.nodeId === task.nodeId));
   const isFutile = ({ spec, desiredState }: Task): boolean => desiredState === 'ready' && isUnpullable(spec);
   if (successors.length > 0 && successors.every(isFutile)) return 'cannot be pulled';
-  const next = slot.filter(isWanted).map(({ spec }) => startProblem(store, spec));
+  // Of two outdated tasks, the update keeps the older one, which need not start again.
+  const next = slot
+    .filter(isWanted)
+    .map(({ spec, status }) => (status.state === 'running' ? null : startProblem(store, spec)));
   const [problem = null] =
     next.length === 0 && task.slot === 0 ? [startProblem(store, service.spec.task)] : next;
   return problem === null || next.includes(null) ? null : `needs ${problem}`;
