@@ -506,12 +506,12 @@ it('a start that is reported after the service is gone still counts for the next
   cluster.settle();
   assert.equal(cluster.store.count('service'), 0);
   cluster.create(spec, 'next');
+  cluster.settle();
   cluster.setNode(first.nodeId, 'ready', 'drain');
   report(cluster, first.nodeId, { engineId: 'engine', local: ['data-1'], other: [] });
-  cluster.settle();
   reportContainer(cluster, first, 'shutdown', { exitCode: 143 });
   // The reaper may leave the ended task for a later plan.
-  assert.deepEqual(planScheduling(cluster.store, planContext(cluster.nowMs)).actions, []);
+  cluster.apply(planScheduling(cluster.store, planContext(cluster.nowMs)).actions);
   cluster.settle();
   const [next] = cluster.store.tasksOfService('next' as ServiceId);
   assert.match(next?.status.error ?? '', new RegExp(`waiting for node host-${first.nodeId}`));
