@@ -114,12 +114,14 @@ function describe(task: Task): string {
 }
 
 /**
- * The sharers of a crashing task, and a job's tasks that exceed their deadline, are replaced without a pause. So one is
- * always starting or stopping, but none for long.
+ * The sharers of a crashing task, and a job's tasks that exceed their deadline or their schedule's interval, are replaced
+ * without a pause. So one is always starting or stopping, but none for long.
  */
 function isChurning(store: Store, task: Task, nowMs: number): boolean {
   if (isTerminalState(task.status.state)) return false;
+  const schedule = store.get('service', task.serviceId)?.spec.schedule;
   const isRepeated =
+    (schedule?.whenRunning === 'replace' && !schedule.suspended) ||
     task.eviction === TASK_DEADLINE_ERROR ||
     (task.providers !== undefined && programBlocker(readState(store, nowMs), task) !== null);
   return isRepeated && nowMs - task.meta.updatedAt <= stopTimeMs(task.spec) + REPORT_MS;
