@@ -176,7 +176,9 @@ function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCo
   // A slot that has given up is not retried, for example a migration that failed in two deployments.
   const hasGivenUp = abandoned.length > 0 && running + done.length + abandoned.length >= desired;
   const isRetrying =
-    (isShort && !hasGivenUp) || recentFailures.some(({ desiredState }) => desiredState === 'ready');
+    (isShort && !hasGivenUp) ||
+    evidence.repeatedErrors.length > 0 ||
+    recentFailures.some(({ desiredState }) => desiredState === 'ready');
   // A paused update restarts nothing, so missing tasks are then no sign of a crash loop.
   const isCrashLoop =
     crashing.length > 0 ||

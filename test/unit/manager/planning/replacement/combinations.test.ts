@@ -302,4 +302,10 @@ it('an update whose image cannot be pulled keeps failing between its attempts, w
     assert.equal(cluster.up().length, 1);
     assert.equal(healthOf(cluster, kept).reason, 'CrashLoop');
   }
+  // The next attempt has begun, and has not failed yet.
+  cluster.fate = () => 'hang';
+  cluster.advance(20_000);
+  const kept = cluster.tasks().filter(({ desiredState }) => desiredState !== 'shutdown');
+  assert.ok(kept.every(({ status }) => status.state !== 'rejected'));
+  assert.equal(healthOf(cluster, kept).reason, 'CrashLoop');
 });
