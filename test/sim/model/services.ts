@@ -1,5 +1,6 @@
 /** Compares a service of the healed cluster with its spec, and finds a blocker for each difference. */
 import type { Service, Task } from '../../../src/model/objects.ts';
+import { stopTimeMs } from '../../../src/model/pod.ts';
 import type { VolumeOperation } from '../../../src/model/volumes/objects.ts';
 import { dependencyBlocker } from './dependencies.ts';
 import { groupOf } from './groups.ts';
@@ -136,7 +137,15 @@ function taskShortfall(state: Healed, service: Service, task: Task): Shortfall |
     if (!suits || taintEffects(task.spec, node).includes('no-execute'))
       return { what: `${what} on a node that does not suit it`, blocker: null };
   }
-  return state.serves(task) ? null : { what, blocker: blockerOf(state, task) };
+  return state.serves(task)
+    ? null
+    : { what, blocker: blockerOf(state, task) ?? overrunBlocker(service, task) };
+}
+
+/** Each run is replaced after a minute, before the tasks of the run before it have stopped. */
+function overrunBlocker({ spec: { schedule } }: Service, { spec }: Task): Blocker {
+  const isReplaced = schedule?.whenRunning === 'replace' && !schedule.suspended;
+  return isReplaced && stopTimeMs(spec) > 60_000 ? 'Repeating' : null;
 }
 
 /** In the healed cluster, the move or the replacement that a drain waits for needs a blocker of its own. */
