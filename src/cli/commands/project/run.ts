@@ -128,7 +128,9 @@ async function withDeployedImage(api: ApiConnection, plan: ProjectPlan, name: st
       ? { ...spec, task: { ...spec.task, container: { ...spec.task.container, image } } }
       : spec,
   );
-  return { ...plan, services, builds: plan.builds.filter(({ service }) => service !== name) };
+  // Another service may still need its build.
+  const others = services.map((spec) => spec.name).filter((one) => one !== name);
+  return { ...plan, services, builds: partOf(plan, others).builds };
 }
 
 /** Any files may create a missing dependency, which then starts on the stack's data. The stack keeps its origin. */
