@@ -14,12 +14,13 @@ import { clusterSupports } from '../state/feature-levels.ts';
 import { sharingWith } from '../state/former-writers.ts';
 import type { StateView } from '../state/view.ts';
 
-/** Now or later: a task that is held back starts once its gates are open, and an empty slot gets a task. */
+/** Now or later: a task that is held back starts once its gates are open, and a slot that has not finished gets a task. */
 function mayWrite(view: StateView, { id, spec, pendingDelete }: Service): boolean {
   const tasks = [...view.tasksOfService(id)];
   if (tasks.some((task) => mayHaveStarted(task) || isHeldBack(task))) return true;
-  const hasSlots = spec.mode.kind === 'replicated' ? spec.mode.replicas > 0 : !isStoppedService(spec);
-  return !pendingDelete && hasSlots && tasks.every(hasLeftSlot);
+  if (pendingDelete || isStoppedService(spec)) return false;
+  const finished = tasks.filter((task) => task.finished === true && !hasLeftSlot(task));
+  return finished.length < (spec.mode.kind === 'replicated' ? spec.mode.replicas : 1);
 }
 
 export function withTakeovers(view: StateView, created: Service, deployedWith?: readonly string[]): Service {

@@ -81,17 +81,18 @@ test('a revision of a half-done rename has only the service that runs', async (t
   );
 });
 
-test('a renamed service also waits for a predecessor whose task is between two runs', async (t) => {
-  const { api, deploy, released } = await site(t);
-  await deploy({ old: 'serve' });
-  const [first] = api.log.store.all('task');
-  const failed = { state: 'failed', at: api.log.nowMs, message: '', error: 'exit' };
-  api.log.apply([{ kind: 'report-task', id: first.id, nodeId: first.nodeId, status: failed }]);
-  api.plan();
-  assert.deepEqual(released(), []);
-  await deploy({ next: 'serve' });
-  assert.deepEqual(released(), []);
-});
+for (const isPlanned of [true, false])
+  test(`a renamed service also waits for a predecessor whose restart is ${isPlanned ? 'held' : 'not planned yet'}`, async (t) => {
+    const { api, deploy, released } = await site(t);
+    await deploy({ old: 'serve' });
+    const [first] = api.log.store.all('task');
+    const failed = { state: 'failed', at: api.log.nowMs, message: '', error: 'exit' };
+    api.log.apply([{ kind: 'report-task', id: first.id, nodeId: first.nodeId, status: failed }]);
+    if (isPlanned) api.plan();
+    await deploy({ next: 'serve' }, false);
+    api.plan();
+    assert.deepEqual(released(), []);
+  });
 
 test('a renamed service also waits for a predecessor that has no task yet', async (t) => {
   const { api, deploy, released } = await site(t);
