@@ -32,7 +32,7 @@ import {
 } from '../../model/objects.ts';
 import { requiredOf } from '../../model/placement/requirements.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
-import { hasRun, holdsPlace, isTerminalState } from '../../model/task-state.ts';
+import { holdsPlace, isTerminalState } from '../../model/task-state.ts';
 import type { StateView } from './view.ts';
 import { waitingTasks } from './waiting-tasks.ts';
 import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from './volume-index.ts';
@@ -63,10 +63,8 @@ export function recordedVolumes(view: StateView, task: Task): readonly LocalVolu
 export function isInForce(view: StateView, record: VolumeLocation): boolean {
   if (record.abandoned === true) return false;
   if (record.unused !== true) return true;
-  const user = view.get('task', record.user?.taskId ?? '');
-  const state = user?.status.state ?? 'orphaned';
-  // Nothing records the start of a task that has outlasted its service.
-  if (!isTerminalState(state) || (user !== undefined && hasRun(user))) return true;
+  const state = view.get('task', record.user?.taskId ?? '')?.status.state ?? 'orphaned';
+  if (!isTerminalState(state)) return true;
   // A successor may have been placed before that task ended.
   for (const task of view.tasksOfNode(record.nodeId))
     if (holdsPlace(task) && recordedVolumes(view, task).some(({ id }) => id === record.id)) return true;

@@ -28,7 +28,7 @@ import {
 } from '../../../model/objects.ts';
 import { hasRun, isDesired, isLive } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
-import { type Plan, type PlanContext, servicesOf } from '../../state/planner.ts';
+import { type Plan, type PlanContext, serviceIds } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import {
   holderOf,
@@ -209,7 +209,16 @@ export function volumeWarnings(view: StateView, task: Task): string[] {
 /** Records which data is required, and the volumes of tasks that have started, also if an older manager placed them. */
 export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
   const actions = new Map<string, Action>();
-  for (const service of new Set([...servicesOf(view, context), ...awaitedServices(view, context)])) {
+  const planned = context.scope?.services ?? serviceIds(view);
+  for (const serviceId of new Set([...planned, ...awaitedServices(view, context)])) {
+    const service = view.get('service', serviceId);
+    if (service === undefined) {
+      for (const record of usedLate(view, serviceId)) {
+        const { unused: _outdated, ...used } = record;
+        actions.set(record.id, writeRecord(record, used));
+      }
+      continue;
+    }
     for (const record of mountedRecords(view, service)) {
       if (record.isLeftover) {
         actions.set(record.id, deleteRecord(record));
@@ -248,6 +257,18 @@ export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
   return { actions: [...actions.values()], wakeAt: null, notes: [] };
 }
 
+/** The records that still count as unused, although a task that has outlasted its service has started on them. */
+function usedLate(view: StateView, serviceId: ServiceId): VolumeLocation[] {
+  return view
+    .tasksOfService(serviceId)
+    .filter(hasRun)
+    .flatMap((task) =>
+      recordedVolumes(view, task)
+        .flatMap(({ id }) => view.get('volume', id) ?? [])
+        .filter(({ unused, user }) => unused === true && user?.taskId === task.id),
+    );
+}
+
 function optOutOf(view: StateView, service: Service, name: string): Pick<VolumeLocation, 'isOptedOut'> {
   const isOptedOut = service.spec.volumePolicies?.some(
     ({ noBackup, source }) => noBackup && namesVolume(view, service, source, name),
@@ -278,7 +299,7 @@ function leftovers(view: StateView, service: Service): VolumeLocation[] {
 }
 
 /** The deferred services whose tasks may have created data that a pending task mounts. The scheduler does not wait for their turn. */
-function awaitedServices(view: StateView, { scope }: PlanContext): Service[] {
+function awaitedServices(view: StateView, { scope }: PlanContext): Iterable<ServiceId> {
   if (scope === undefined || scope.deferred.size === 0) return [];
   const [ids, names] = [new Set<ServiceId | undefined>(), new Set<string>()];
   for (const task of view.derived(waitingTasks).pending.values()) {
@@ -291,7 +312,7 @@ function awaitedServices(view: StateView, { scope }: PlanContext): Service[] {
     if (isSettled(record)) continue;
     ids.add(view.get('task', record.user?.taskId ?? '')?.serviceId).add(record.displaced?.serviceId);
   }
-  return [...scope.deferred.intersection(ids)].flatMap((id) => view.get('service', id) ?? []);
+  return scope.deferred.intersection(ids);
 }
 
 /** A record for required data that is older than its service, while the first task waits for the one node that has it. */

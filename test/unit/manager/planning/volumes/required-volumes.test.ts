@@ -508,10 +508,9 @@ it('a start that is reported after the service is gone still counts for the next
   cluster.create(spec, 'next');
   cluster.settle();
   cluster.setNode(first.nodeId, 'ready', 'drain');
-  report(cluster, first.nodeId, { engineId: 'engine', local: ['data-1'], other: [] });
+  // The node's list of volumes is older than the start.
+  report(cluster, first.nodeId, { engineId: 'engine', local: [], other: [] });
   reportContainer(cluster, first, 'shutdown', { exitCode: 143 });
-  // The reaper may leave the ended task for a later plan.
-  cluster.apply(planScheduling(cluster.store, planContext(cluster.nowMs)).actions);
   cluster.settle();
   const [next] = cluster.store.tasksOfService('next' as ServiceId);
   assert.match(next?.status.error ?? '', new RegExp(`waiting for node host-${first.nodeId}`));
