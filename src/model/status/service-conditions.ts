@@ -355,8 +355,9 @@ function jobHealth(evidence: Evidence): HealthCondition {
     return degraded('Unschedulable', 'has tasks that cannot be scheduled');
   if (!isOver && evidence.unreachable.length > 0)
     return degraded('NodeDown', 'has tasks on a node that is down', AWAITS_NODE_HINT);
-  if (!isOver && evidence.slow.some(({ status }) => status.error !== ''))
-    return degraded('SlowStart', 'has tasks that cannot start');
+  const cannotStart = (task: Task): boolean =>
+    task.status.error !== '' || findCondition(task, 'Blocked')?.reason === 'Claimed';
+  if (!isOver && evidence.slow.some(cannotStart)) return degraded('SlowStart', 'has tasks that cannot start');
   if (!isOver && failsRepeatedly(evidence)) {
     if (leftOut?.reason !== 'running') return degraded('CrashLoop', 'keeps failing');
     const hint = `to end such a run, limit its restarts with ${settingName(formatOf(spec), 'restartLimit')}`;

@@ -106,7 +106,9 @@ function isEarlyExit({ service, nowMs }: Evidence, task: Task): boolean {
 
 /** Adds what is wrong with a task that is meant to run. */
 function noteDesired(evidence: Evidence, task: Task, phase: TaskPhase, isCurrent: boolean): void {
-  const origin = isCurrent && task.desiredState === 'ready' ? task.origin : undefined;
+  // An attempt that was released counts only at first, because it may be a slow start that succeeds.
+  const isFresh = phase === 'starting' && evidence.nowMs - task.meta.createdAt < GRACE_PERIOD_MS;
+  const origin = isCurrent && (task.desiredState === 'ready' || isFresh) ? task.origin : undefined;
   if (
     origin?.kind === 'ended' &&
     (origin.state === 'failed' || origin.state === 'rejected') &&

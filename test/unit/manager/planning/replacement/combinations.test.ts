@@ -5,7 +5,7 @@ import { serviceConditions } from '../../../../../src/model/status/service-condi
 import type { FakeCluster } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
-import { taskCountsOf } from '../../../../../src/manager/calls/views/services.ts';
+import { healthViewOf, taskCountsOf } from '../../../../../src/manager/calls/views/services.ts';
 import { EXIT_UNCONFIRMED } from '../../../../support/released-sentences.ts';
 
 const HOUR_MS = 3_600_000;
@@ -308,4 +308,43 @@ it('an update whose image cannot be pulled keeps failing between its attempts, w
   const kept = cluster.tasks().filter(({ desiredState }) => desiredState !== 'shutdown');
   assert.ok(kept.every(({ status }) => status.state !== 'rejected'));
   assert.equal(healthOf(cluster, kept).reason, 'CrashLoop');
+});
+
+it('a start-first update keeps failing while a released attempt pulls, without a task history', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode: replicated(1) });
+  cluster.settle();
+  cluster.fate = ({ spec }) => (spec.container.image === 'missing' ? 'rejected' : 'run');
+  cluster.update((spec) => ({
+    ...spec,
+    update: { ...spec.update, order: 'start-first', failureAction: 'continue' },
+    task: { ...spec.task, container: { ...spec.task.container, image: 'missing' } },
+  }));
+  cluster.advance(300_000);
+  cluster.fate = () => 'hang';
+  cluster.advance(20_000);
+  const kept = cluster.tasks().filter(({ desiredState }) => desiredState !== 'shutdown');
+  assert.ok(kept.every(({ desiredState }) => desiredState === 'running'));
+  assert.equal(healthOf(cluster, kept).reason, 'CrashLoop');
+});
+
+it("a gang whose member waits for another service's claim says so", () => {
+  const cluster = currentCluster();
+  const volume = { driverOptions: { type: 'nfs' } };
+  const mounts = [{ type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data', volume }] as const;
+  const on = (label: string) =>
+    makeTaskSpec({
+      placement: { constraints: [`node.labels.db==${label}`] },
+      container: { mounts },
+      whenCutOff: 'stop',
+    });
+  const mode = { kind: 'replicated-job', maxConcurrent: 2, totalCompletions: 2, gang: true } as const;
+  cluster.create({ mode, task: on('never') });
+  cluster.settle();
+  cluster.create({ name: 'other', mode: replicated(1), task: on('yes') }, 'next');
+  cluster.advance(HOUR_MS);
+  const context = { view: cluster.store, nowMs: () => cluster.nowMs };
+  const [health] = healthViewOf(context as never, cluster.service()).conditions ?? [];
+  assert.equal(health?.type, 'Degraded');
+  assert.match(health.cause ?? '', /of another service writes its volume/);
 });
