@@ -12,7 +12,7 @@ import { type BudgetLedger, newLedger, newPlanBuilder } from '../orchestrator/pl
 import { displaceTasks, type Replacement } from '../replacement/replace.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
 import { type Pipeline, preparePipeline } from '../scheduler/pipeline.ts';
-import { replacedTasks } from '../scheduler/replaced.ts';
+import { isBeingReplaced, replacedTasks } from '../scheduler/replaced.ts';
 import type { Preempt, RoomRequest } from '../scheduler/nominations.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
 import type { PlanContext } from '../../state/planner.ts';
@@ -94,7 +94,7 @@ function findRoom(
   const accept = (task: Task, eviction: Eviction): void => {
     search.commit(eviction);
     usage.place(eviction.info, task);
-    pipeline.placed(eviction.info);
+    pipeline.placed(eviction.info, isBeingReplaced(view, task));
     evictions.set(task, eviction);
   };
   for (const task of tasks) {

@@ -212,6 +212,7 @@ export function placedRivals(view: StateView, task: Task): Task[] {
 
 /** The tasks that were released before `held` had its node, fit on none, and so have to leave it their claim. */
 export function unplacedRivals(view: StateView, held: Task): Task[] {
+  if (held.nodeId === '') return [];
   return bySlotVolume(view, held, claimKeys.volume).filter(
     (one) => foundNoNode(one) && placedRivals(view, one).some(({ id }) => id === held.id),
   );

@@ -26,19 +26,23 @@ export function replacedTasks(
 ): ReadonlyMap<string, number> {
   if (!view.tasksOfService(serviceId).some(holdsPlace)) return NONE;
   const counts = new Map<string, number>();
-  for (const task of beingReplaced(view, serviceId))
+  for (const task of beingReplaced(view, serviceId).values())
     if (holdsPlace(task) && task.id !== without) tally(counts, task.nodeId, 1);
   return counts;
 }
 
-const known = newMemo<ReadonlySet<TaskId>>();
-
 /** Whether the task is being replaced. It may still need a node, as the restart of a canary's original does. */
 export function isBeingReplaced(view: StateView, { id, serviceId }: Task): boolean {
-  return known(view, serviceId, () => new Set(beingReplaced(view, serviceId).map((one) => one.id))).has(id);
+  return beingReplaced(view, serviceId).has(id);
 }
 
-function beingReplaced(view: StateView, serviceId: ServiceId): Task[] {
+const known = newMemo<ReadonlyMap<TaskId, Task>>();
+
+function beingReplaced(view: StateView, serviceId: ServiceId): ReadonlyMap<TaskId, Task> {
+  return known(view, serviceId, () => new Map(findReplaced(view, serviceId).map((task) => [task.id, task])));
+}
+
+function findReplaced(view: StateView, serviceId: ServiceId): Task[] {
   const service = view.get('service', serviceId);
   if (service?.spec.mode.kind !== 'replicated') return [];
   const isUpdating = service.updateStatus !== undefined && service.updateStatus.completedAt === undefined;

@@ -268,8 +268,9 @@ function placePreassigned(draft: Draft, key: string, tasks: readonly Task[]): vo
 
 function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
   const first = group[0] as Task;
-  // A copy, so that the ranking still spreads the group's own tasks.
-  const replaced = new Map(replacedIn(draft, first.serviceId));
+  const counts = replacedIn(draft, first.serviceId);
+  // The ranking keeps the earlier counts, so that it spreads the group's own tasks.
+  const replaced = group.some((task) => isBeingReplaced(draft.view, task)) ? new Map(counts) : counts;
   const binding = volumeBinding(draft.view, first, draft.context);
   const waiting = awaitingPlaces(draft, group, replaced, binding);
   for (const task of waiting) setWaitingMessage(draft, task, AWAITS_PLACE);
