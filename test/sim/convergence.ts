@@ -6,7 +6,7 @@ import { isActive, isTerminalState, isUp } from '../../src/model/task-state.ts';
 import { neededRecords } from '../support/fixtures/needed-records.ts';
 import { TASK_DEADLINE_ERROR } from '../support/released-sentences.ts';
 import type { ManagerHost } from './world/manager-host.ts';
-import { shortfalls } from './model/services.ts';
+import { isOverrun, shortfalls } from './model/services.ts';
 import { type Healed, readState } from './model/state.ts';
 import { programBlocker } from './model/waits.ts';
 import { startsSlowly } from './world/runtime.ts';
@@ -119,9 +119,8 @@ function describe(task: Task): string {
  */
 function isChurning(store: Store, task: Task, nowMs: number): boolean {
   if (isTerminalState(task.status.state)) return false;
-  const schedule = store.get('service', task.serviceId)?.spec.schedule;
   const isRepeated =
-    (schedule?.whenRunning === 'replace' && !schedule.suspended) ||
+    isOverrun(store.get('service', task.serviceId), task) ||
     task.eviction === TASK_DEADLINE_ERROR ||
     (task.providers !== undefined && programBlocker(readState(store, nowMs), task) !== null);
   return isRepeated && nowMs - task.meta.updatedAt <= stopTimeMs(task.spec) + REPORT_MS;

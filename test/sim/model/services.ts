@@ -139,13 +139,22 @@ function taskShortfall(state: Healed, service: Service, task: Task): Shortfall |
   }
   return state.serves(task)
     ? null
-    : { what, blocker: blockerOf(state, task) ?? overrunBlocker(service, task) };
+    : { what, blocker: blockerOf(state, task) ?? overrunBlocker(state, service, task) };
 }
 
-/** Each run is replaced after a minute, before the tasks of the run before it have stopped. */
-function overrunBlocker({ spec: { schedule } }: Service, { spec }: Task): Blocker {
-  const isReplaced = schedule?.whenRunning === 'replace' && !schedule.suspended;
-  return isReplaced && stopTimeMs(spec) > 60_000 ? 'Repeating' : null;
+/** Whether each run is replaced after a minute, before the tasks of the run before it have stopped. */
+export function isOverrun(service: Service | undefined, { spec }: Task): boolean {
+  const schedule = service?.spec.schedule;
+  return schedule?.whenRunning === 'replace' && !schedule.suspended && stopTimeMs(spec) > 60_000;
+}
+
+/** Such a job's task waits for the one before it, or has only just got its node. */
+function overrunBlocker(state: Healed, service: Service, task: Task): Blocker {
+  const isStopping = (one: Task): boolean => !isWanted(one) && isPlaced(one);
+  const isUnderWay = isPlaced(task)
+    ? state.nowMs - task.meta.updatedAt < 10_000
+    : tasksOf(state, service.id).some(isStopping);
+  return isOverrun(service, task) && isUnderWay ? 'Repeating' : null;
 }
 
 /** In the healed cluster, the move or the replacement that a drain waits for needs a blocker of its own. */

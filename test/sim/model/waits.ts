@@ -118,7 +118,7 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
   );
   if (isSuperseded && isPaused(service) && task.status.error === '') return 'UpdatePaused';
   // The old task keeps its place until the image is there.
-  const isPulling = task.status.error === '' && slotMates(state, task).some(isPlaced);
+  const isPulling = task.prepull !== undefined && slotMates(state, task).some(isPlaced);
   if (isPulling && programBlocker(state, task) === 'Unpullable') return 'Unpullable';
   if (!hasPlace(state, task)) return 'Unschedulable';
   // The task says that no node takes it, but one does, unless that lacks room for a provider's next run.

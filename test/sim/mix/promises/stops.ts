@@ -78,9 +78,8 @@ function successorProblem(store: Store, service: Service, task: Task, slot: read
   const isFutile = ({ spec, desiredState }: Task): boolean => desiredState === 'ready' && isUnpullable(spec);
   if (successors.length > 0 && successors.every(isFutile)) return 'cannot be pulled';
   // Of two outdated tasks, the update keeps the older one, which need not start again.
-  const next = slot
-    .filter(isWanted)
-    .map(({ spec, status }) => (status.state === 'running' ? null : startProblem(store, spec)));
+  if (successors.some(({ status }) => status.state === 'running')) return null;
+  const next = slot.filter(isWanted).map(({ spec }) => startProblem(store, spec));
   const [problem = null] =
     next.length === 0 && task.slot === 0 ? [startProblem(store, service.spec.task)] : next;
   return problem === null || next.includes(null) ? null : `needs ${problem}`;
