@@ -217,13 +217,11 @@ it("a task that fits nowhere gives up its claim on its slot's volume, once", () 
   const live = () => [...cluster.store.all('task')].filter(({ desiredState }) => desiredState !== 'shutdown');
   const before = live();
   assert.deepEqual(
-    before
-      .map(({ serviceId, desiredState, status }) => [serviceId === 'next', desiredState, status.state])
-      .sort(),
-    [
-      [false, 'ready', 'pending'],
-      [true, 'running', 'running'],
-    ],
+    new Set(before.map(({ serviceId, desiredState, status }) => [serviceId, desiredState, status.state])),
+    new Set([
+      [cluster.service().id, 'ready', 'pending'],
+      ['next', 'running', 'running'],
+    ]),
   );
   cluster.advance(DAY_MS);
   assert.deepEqual(
