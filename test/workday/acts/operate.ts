@@ -269,12 +269,14 @@ export const operateActs: Acts = {
       turn.touch();
       const { storage, volume } = env.release;
       for (const server of deletes && storage === 'named' ? turn.model.servers : []) {
-        const left = (await turn.on(server).sh('docker volume ls -q')).split('\n');
-        turn.expect(
-          'wrong result',
-          !left.includes(`${env.stack}_${volume}`),
-          `${server} still has the volume`,
-        );
+        const name = `${env.stack}_${volume}`;
+        if (!(await turn.on(server).sh('docker volume ls -q')).split('\n').includes(name)) continue;
+        // Compose may have made its own copy on the first server, which the stack never used.
+        const rows = await turn
+          .on(server)
+          .sh(`cat "$(docker volume inspect -f '{{.Mountpoint}}' ${name})/rows" 2>/dev/null || true`);
+        const isOfCompose = env.acts.includes('compose-up') && server === turn.model.servers[0];
+        turn.expect('wrong result', isOfCompose && rows.trim() === '', `${server} still has the volume`);
       }
       // A `device` keeps its files, but the next volume is in the present checkout, as under Compose.
       const isLeftBehind = storage === 'device' && env.directory === 'moved';
