@@ -87,7 +87,10 @@ export function userOf(task: Task): NonNullable<VolumeLocation['user']> {
 
 function recordOf(view: StateView, volume: LocalVolume, task: Task, nodeId: NodeId): VolumeLocation {
   const { id, name, directory } = volume;
-  const place = { id, meta: NEW_META, nodeId, name, user: userOf(task), ...(directory && { directory }) };
+  // The record's time never goes back, so that earlier tasks stay earlier even if a leader's clock does.
+  const times = [id, removedId(id)].map((one) => view.get('volume', one)?.user?.createdAt ?? 0);
+  const user = { ...userOf(task), createdAt: Math.max(task.meta.createdAt, ...times) };
+  const place = { id, meta: NEW_META, nodeId, name, user, ...(directory && { directory }) };
   const service = view.get('service', task.serviceId);
   if (service === undefined) return place;
   const record = { ...place, ...optOutOf(view, service, name) };

@@ -515,3 +515,20 @@ it('a start that is reported after the service is gone still counts for the next
   const [next] = cluster.store.tasksOfService('next' as ServiceId);
   assert.match(next?.status.error ?? '', new RegExp(`waiting for node host-${first.nodeId}`));
 });
+
+it("a record stays with the task that started empty, although the leader's clock has gone back", () => {
+  const cluster = new FakeCluster();
+  cluster.create(specWith({ source: 'data-{{.Task.Slot}}' }));
+  cluster.settle();
+  const first = current(cluster);
+  cluster.nowMs -= 60_000;
+  cluster.stopsAtOnce = false;
+  cluster.setNode(first.nodeId, 'ready', 'drain');
+  cluster.settle();
+  reportContainer(cluster, first, 'shutdown', { exitCode: 143 });
+  cluster.settle();
+  abandon(cluster, 'data-1');
+  cluster.settle();
+  assert.notEqual(current(cluster).nodeId, first.nodeId);
+  assert.equal(cluster.store.get('volume', 'data-1')?.nodeId, current(cluster).nodeId);
+});
