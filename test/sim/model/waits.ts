@@ -113,10 +113,12 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
   if (task.spec.waitsFor !== undefined)
     return service?.spec.task.waitsFor === undefined ? null : 'AwaitingObject';
   // A group takes only the newest task of a slot.
-  const isSuperseded = slotMates(state, task).some(
-    (one) => isWanted(one) && one.specVersion > task.specVersion,
-  );
-  if (isSuperseded && isPaused(service) && task.status.error === '') return 'UpdatePaused';
+  const newer = slotMates(state, task).filter((one) => isWanted(one) && one.specVersion > task.specVersion);
+  if (newer.length > 0 && task.status.error === '') {
+    if (isPaused(service)) return 'UpdatePaused';
+    if (providerNames(task).length + groupOf(state, task).length > 1 && newer.some(isStuck))
+      return 'AwaitingPredecessor';
+  }
   // The old task keeps its place until the image is there.
   const isPulling = task.prepull !== undefined && slotMates(state, task).some(isPlaced);
   if (isPulling && programBlocker(state, task) === 'Unpullable') return 'Unpullable';

@@ -13,7 +13,6 @@ import { codedMessage, plainError } from '../../../model/status/texts.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
-import { isPaused } from '../../../model/status/service-status.ts';
 import {
   foundNoNode,
   holdsPlace,
@@ -81,10 +80,8 @@ export function placeGroups(
     if (preset !== undefined) assignTo(run, task, task, preset);
     const member = groups.memberOf(task);
     if (member === undefined) continue;
-    // Only a slot's newest task is placed. A paused update keeps the older one, whose refusal would get
-    // outdated.
-    if (member.current !== task && isPaused(member.service.updateStatus) && foundNoNode(task))
-      placer.wait(task, codedMessage({ code: 'Superseded' }));
+    // Only a slot's newest task is placed. An update may keep the older one, whose refusal would get outdated.
+    if (member.current !== task && foundNoNode(task)) placer.wait(task, codedMessage({ code: 'Superseded' }));
     if (member.current !== task || done.has(member)) continue;
     // A removed provider still finds its sharers, but they no longer find it: they would get two statuses in turn.
     if (member.service.pendingDelete) continue;
