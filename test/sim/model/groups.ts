@@ -118,6 +118,16 @@ export function awaitedRuns(state: State, task: Task): Task[] {
     }));
 }
 
+/** The next attempt of each provider of the task's group whose node has rejected it. */
+export function awaitedAttempts(state: State, task: Task): Task[] {
+  const providers = groupOf(state, task).flatMap((one) =>
+    providerNames(one).flatMap((name) => providerOf(state, one, name) ?? []),
+  );
+  return [...new Set(providers)]
+    .filter((one) => hasEnded(one) && one.desiredState === 'ready' && !isGlobal(serviceOf(state, one)))
+    .map((one) => ({ ...one, id: `next-${one.id}` as Task['id'], nodeId: '', status: task.status }));
+}
+
 /** The other services that sharing connects the task's service to, whatever their slots. */
 export function linkedServices(state: State, { serviceId }: Pick<Task, 'serviceId'>): Service[] {
   const uses = (a: Service, b: Service): boolean =>

@@ -4,7 +4,7 @@
  */
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
 import { mountsOf } from './homes.ts';
-import { awaitedRuns, canProvide, groupOf, providerNames, providerOf } from './groups.ts';
+import { awaitedAttempts, awaitedRuns, canProvide, groupOf, providerNames, providerOf } from './groups.ts';
 import { hasPlace } from './placement.ts';
 import {
   hasEnded,
@@ -124,8 +124,10 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
   if (isPulling && programBlocker(state, task) === 'Unpullable') return 'Unpullable';
   if (!hasPlace(state, task)) return 'Unschedulable';
   // The task says that no node takes it, but one does, unless that lacks room for a provider's next run.
-  if (task.status.error !== '')
-    return hasPlace(withTasks(state, awaitedRuns(state, task)), task) ? null : 'Unschedulable';
+  if (task.status.error !== '') {
+    const awaited = [...awaitedRuns(state, task), ...awaitedAttempts(state, task)];
+    return hasPlace(withTasks(state, awaited), task) ? null : 'Unschedulable';
+  }
   const cannotProvide = (name: string): boolean => {
     const provider = providerOf(state, task, name);
     return !canProvide(provider, task) || isStuck(provider);
