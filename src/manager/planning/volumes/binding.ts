@@ -157,12 +157,15 @@ function bindToData(search: Search, isJob: boolean): VolumeBinding | null {
       : bindBoth(bindRequired(search, required), anonymous);
   if (required.length > 0) return bindRequired(search, required);
   // A job, such as a backup, follows the data of the service it works on.
-  const shared = isJob ? bindToOtherServices(search, true) : null;
+  const shared = isJob ? bindToOtherServices(search, () => true) : null;
   // Further replicas that share a volume name are expected to get their own copies.
-  const mayWait =
-    !hasRetiredRecord(view, volumes) && (task.slot <= 1 || volumes.some(({ isPerSlot }) => isPerSlot));
+  const mayWait: MayWait = ({ isPerSlot }) =>
+    (task.slot <= 1 || isPerSlot) && !hasRetiredRecord(view, volumes);
   return shared ?? bindToOptional(search, data, mayWait, anonymous);
 }
+
+/** Whether the task waits for a copy of this volume that is not its own. */
+type MayWait = (volume: { readonly isPerSlot: boolean }) => boolean;
 
 interface Search {
   readonly view: StateView;
@@ -179,14 +182,14 @@ interface Search {
 function bindToOptional(
   search: Search,
   data: readonly TaskData[],
-  mayWait: boolean,
+  mayWait: MayWait,
   anonymous: VolumeBinding | null,
 ): VolumeBinding | null {
   // The machine of a removed node may have rejoined. The slot finds that data through the node's report.
   const homes = recordedNamed(data)
     .filter((one) => one.record.removedFrom === undefined && homeOf(one) !== undefined)
     .sort((a, b) => placedAt(b.record) - placedAt(a.record));
-  if (homes.length > 0) return bindPreferred(search, homes) ?? bindToOtherServices(search, false);
+  if (homes.length > 0) return bindPreferred(search, homes) ?? bindToOtherServices(search, () => false);
   return bindToOtherServices(search, mayWait) ?? bindToReporters(search, mayWait) ?? anonymous;
 }
 
@@ -396,7 +399,7 @@ function bindPreferred(search: Search, homes: readonly RecordedData[]): VolumeBi
 }
 
 /** Binds to the data of other services that use the same volume name, preferring the same slot. */
-function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | null {
+function bindToOtherServices(search: Search, mayWait: MayWait): VolumeBinding | null {
   const { view, task } = search;
   const found = localVolumes(task).flatMap(({ name, isPerSlot }) =>
     view
@@ -410,15 +413,12 @@ function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | 
         const mode = view.byName('service', user.service)?.spec.mode.kind;
         const sameSlot = view.get('volume', locationId(name, user.service, Math.max(1, task.slot)));
         const rank = (mode === 'replicated' ? 0 : 2) + (sameSlot?.nodeId === record.nodeId ? 0 : 1);
-        return [{ name, info, rank }];
+        return [{ name, info, isPerSlot, rank }];
       }),
   );
   const best = found.reduce((lowest, { rank }) => Math.min(lowest, rank), Infinity);
-  return bindToCopies(
-    search,
-    found.filter(({ rank }) => rank === best),
-    mayWait,
-  );
+  const copies = found.filter(({ rank }) => rank === best);
+  return bindToCopies(search, copies, found.some(mayWait));
 }
 
 /** The node on which a record's task is about to start without its data. */
@@ -431,7 +431,7 @@ function destinationOf(view: StateView, { displaced }: VolumeLocation): NodeInfo
  * Binds to volumes that nodes report but no record covers: created manually, by another orchestrator, or before a
  * rejoin.
  */
-function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null {
+function bindToReporters(search: Search, mayWait: MayWait): VolumeBinding | null {
   const { view, task } = search;
   const usage = view.derived(clusterUsage);
   const found = localVolumes(task).flatMap(({ name, id, isPerSlot }) => {
@@ -441,10 +441,10 @@ function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null
     return reporters.flatMap((node) => {
       if (volumesByKey(view, name).some((one) => isOutdatedOn(view, one, node.id))) return [];
       const info = usage.get(node.id);
-      return info !== undefined && isCandidate(task, info, isPerSlot) ? [{ name, info }] : [];
+      return info !== undefined && isCandidate(task, info, isPerSlot) ? [{ name, info, isPerSlot }] : [];
     });
   });
-  return bindToCopies(search, found, mayWait);
+  return bindToCopies(search, found, found.some(mayWait));
 }
 
 /** Binds a project's task to the anonymous volumes of its slot, unless a constraint excludes their node. */
