@@ -413,10 +413,13 @@ function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: b
   // After a leader's clock went back, a successor looks older than the task that the record names.
   if (known.unused === true && hasTakenOver(view, task, known)) return true;
   if (known.unused === true || hasFormer) return ageMs < 0 || known.user.taskId === task.id;
+  if (known.user.service === task.serviceAnnotations.name) return false;
+  // A service that requires the data takes it over from one that only prefers it.
+  const service = view.get('service', task.serviceId);
+  if (known.required === false && service?.pendingDelete === false && isRequiredBy(view, service, known))
+    return true;
   // A renamed service takes over the volumes of its slots.
-  return (
-    ageMs < 0 && known.user.service !== task.serviceAnnotations.name && ownerOf(view, known) === undefined
-  );
+  return ageMs < 0 && ownerOf(view, known) === undefined;
 }
 
 /** Moves a record to its {@link removedId}, unless it is there already. */

@@ -532,3 +532,29 @@ it("a record stays with the task that started empty, although the leader's clock
   assert.notEqual(current(cluster).nodeId, first.nodeId);
   assert.equal(cluster.store.get('volume', 'data-1')?.nodeId, current(cluster).nodeId);
 });
+
+it("a slot's data is required although a service that only prefers it has used it first", () => {
+  const source = 'data-{{.Task.Slot}}';
+  const cluster = database({ source, placement: { volumeAffinity: 'preferred' } });
+  cluster.create(specWith({ name: 'db', source }), 'db');
+  cluster.settle();
+  assert.deepEqual(places(cluster, 'db'), ['n3']);
+  cluster.setNode('n3', 'down');
+  cluster.advance(DAY_MS);
+  assert.deepEqual(places(cluster, 'db'), []);
+});
+
+it("a further replica waits for no other copy of a shared volume, also if it has a slot's volume", () => {
+  const cluster = new FakeCluster();
+  cluster.addNode('n4', { spec: { availability: 'pause' }, description: { volumes: listing(['shared']) } });
+  const mounts = ['shared', 'data-{{.Task.Slot}}'].map(
+    (source, index) => ({ type: 'volume', source, target: `/${index}` }) as const,
+  );
+  const task = makeTaskSpec({ container: { mounts }, placement: { volumeAffinity: 'required' } });
+  cluster.create({ mode: { kind: 'replicated', replicas: 2 }, task });
+  cluster.advance(DAY_MS);
+  assert.deepEqual(
+    cluster.up().map(({ slot }) => slot),
+    [2],
+  );
+});
