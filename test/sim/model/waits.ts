@@ -11,6 +11,7 @@ import {
   type Healed,
   isExclusive,
   isGang,
+  isGlobal,
   isJob,
   isLost,
   isPaused,
@@ -107,6 +108,13 @@ function firstBlocker(state: Healed, task: Task): Blocker {
     : null;
 }
 
+/** Whether a node has rejected the task of this global service. It has no provider until the next attempt. */
+function isBetweenAttempts(state: State, name: string): boolean {
+  const service = serviceNamed(state, name);
+  const isRejected = (one: Task): boolean => hasEnded(one) && one.desiredState === 'ready';
+  return isGlobal(service) && tasksOf(state, service?.id ?? '').some(isRejected);
+}
+
 function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | undefined) => boolean): Blocker {
   const service = serviceOf(state, task);
   // A task lacks an object only as long as its service does.
@@ -125,6 +133,7 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
   if (!hasPlace(state, task)) return 'Unschedulable';
   // The task says that no node takes it, but one does, unless that lacks room for a provider's next run.
   if (task.status.error !== '') {
+    if (providerNames(task).some((name) => isBetweenAttempts(state, name))) return 'ProviderRestarts';
     const awaited = [...awaitedRuns(state, task), ...awaitedAttempts(state, task)];
     return hasPlace(withTasks(state, awaited), task) ? null : 'Unschedulable';
   }

@@ -308,7 +308,9 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           written.set(key, {
             source,
             run,
-            origin: last && originAfter(last, run),
+            // A slot that has worked without the volume has no earlier place to return to.
+            origin:
+              last && !unmounted.get(slotOf(run.record))?.hasWorked ? originAfter(last, run) : undefined,
             isReported:
               last?.isReported === true && hasDataOf(run, last) && !unmounted.has(slotOf(run.record)),
           });
