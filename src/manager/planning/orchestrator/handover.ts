@@ -19,6 +19,7 @@ import { isGuardedFrom, isWorthKeeping } from '../replacement/held-rollouts.ts';
 import { startsAfter, stopTask } from '../replacement/replace.ts';
 import { handoverRules } from '../replacement/rules.ts';
 import { hasSettled } from '../replacement/settling.ts';
+import { isLost } from './node-fit.ts';
 import { isPrepared, mayDisplace, reasonToKeep } from './stop-first.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { restartCause } from './restart.ts';
@@ -79,7 +80,8 @@ export function handoverOutcome(
       if (phase === 'up') return 'completed';
       return isStuck(builder, view, next, terms) ? rule.ifStuck : 'waiting';
     case 'once-prepared-elsewhere':
-      return next.nodeId !== old.nodeId && isPrepared(builder, next) ? 'completed' : 'waiting';
+      if (next.nodeId === old.nodeId || isLost(view.get('node', next.nodeId))) return 'waiting';
+      return isPrepared(builder, next) ? 'completed' : 'waiting';
     case 'by-update-order':
       if (hasSettled(builder, service, next) || isSpent(view, service, handover)) return 'completed';
       return earlyStop(builder, view, service, handover, terms.order ?? null);

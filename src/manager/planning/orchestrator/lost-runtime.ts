@@ -9,6 +9,7 @@
  */
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { localVolumes } from '../../../model/placement/local-volumes.ts';
 import { outlastsEngine } from '../../../model/pod.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { handover, lacksRuntime, servesWithoutRuntime } from '../../../model/slots/slot-state.ts';
@@ -110,6 +111,8 @@ function isBound(view: StateView, task: Task): boolean {
     isExclusive(view, task) ||
     overlapObstacle(service.spec) !== null ||
     hasHome(view, task) ||
+    // A canary may have taken the slot's records to another node.
+    localVolumes(task).length > 0 ||
     // A pod's anonymous volumes end with its task, and under Compose they outlast an outage of the engine.
     (traitsOf(service.spec).keepsAnonymousVolumes && task.spec.container.mounts.some(isAnonymousVolume))
   );

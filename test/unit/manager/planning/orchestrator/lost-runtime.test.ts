@@ -5,7 +5,14 @@ import { SUPPORTED_FEATURE_LEVEL } from '../../../../../src/base/feature-level.t
 import { endpointOf } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 import { planEnforcement } from '../../../../../src/manager/planning/orchestrator/constraint-enforcer.ts';
 import type { NodeDescription } from '../../../../../src/model/objects.ts';
-import { makeNode, planContext } from '../../../../support/fixtures/planner.ts';
+import {
+  makeNode,
+  makeService,
+  makeStore,
+  makeTask,
+  makeTaskSpec,
+  planContext,
+} from '../../../../support/fixtures/planner.ts';
 import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
 
 async function withoutEngine(services: string): Promise<StackCluster> {
@@ -73,3 +80,21 @@ for (const [what, services, nodes] of [
     assert.equal(serving(cluster), nodes);
   });
 }
+
+for (const [what, mounts, nextNode, stops] of [
+  ['its successor is prepared', [], 'n2', true],
+  ["its successor's node was removed", [], 'removed', false],
+  ['no record tells of its volume', [{ type: 'volume', source: 'data', target: '/d' }], 'n2', false],
+] as const)
+  test(`a task ${stops ? 'stops' : 'stays'} if ${what}`, () => {
+    const spec = makeTaskSpec({ container: { mounts } });
+    const store = makeStore({
+      nodes: [makeNode('n1', { description: { runtimes: [] } }), makeNode('n2')],
+      services: [makeService('svc', { spec: { task: spec } })],
+      tasks: [
+        makeTask('old', { spec, node: 'n1', status: { state: 'running' } }),
+        makeTask('successor', { spec, node: nextNode, desiredState: 'ready', status: { state: 'ready' } }),
+      ],
+    });
+    assert.equal(planEnforcement(store, planContext()).actions.length > 0, stops);
+  });
