@@ -45,8 +45,11 @@ export function blockerOf(state: Healed, task: Task, path: readonly Task[] = [])
   // A sharer meets its volumes only once its provider runs.
   if (program === 'ProviderRestarts') return program;
   const node = nodeOf(state, task);
-  if (node !== undefined && mountsOf(task).some(({ name }) => state.wasDeleted(node, name)))
-    return 'VolumeDeleted';
+  const volumes = [
+    ...mountsOf(task).map(({ name }) => name),
+    `swarmd-anonymous-${task.serviceId}-${task.slot}`,
+  ];
+  if (node !== undefined && volumes.some((name) => state.wasDeleted(node, name))) return 'VolumeDeleted';
   if (program !== null) return program;
   if (task.providers?.some(({ taskId }) => isStuck(state.tasks.find(({ id }) => id === taskId))))
     return 'AwaitingProvider';
