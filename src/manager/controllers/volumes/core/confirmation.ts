@@ -5,7 +5,7 @@ import type { ManagedVolume, VolumeOperation } from '../../../../model/volumes/o
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import { liveVolumes } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { doubtOf, doubtText, isSetAside, rivalsOf } from '../../../state/volume-doubts.ts';
+import { doubtOf, doubtText, isContested, isSetAside, rivalsOf } from '../../../state/volume-doubts.ts';
 import { currentHolder } from '../../../state/volume-index.ts';
 import { newVolume, nextEpoch, presentVolume } from './adoption.ts';
 import { type Draft, type Drafting, groupOf } from './drafts.ts';
@@ -29,6 +29,13 @@ export function findUnconfirmed(view: StateView, choice: VolumeChoice): ManagedV
   throw failedPrecondition(
     `several nodes had a volume ${choice.name}; first accept it with --node on each node that kept its own data`,
   );
+}
+
+/** An operation would record a rival's copy as a volume of its own, which ends the doubt without anybody's choice. */
+export function requireUncontested(view: StateView, copy: ManagedVolume): void {
+  if (!isContested(view, copy)) return;
+  const [doubt] = liveVolumes(view, copy.name).flatMap((one) => doubtOf(view, one) ?? []);
+  if (doubt !== undefined) throw failedPrecondition(doubtText(doubt));
 }
 
 /** The choice is final, so an owner without data is refused while a node with data can be chosen. */

@@ -32,7 +32,7 @@ import {
 import { findVolume, type VolumeChoice } from './lookup.ts';
 import { ended, planFailure, withNotes } from './outcomes.ts';
 import { put, withNodes, REMOVAL_TIMEOUT_MS } from './records.ts';
-import { draftConfirmation, findUnconfirmed } from './confirmation.ts';
+import { draftConfirmation, findUnconfirmed, requireUncontested } from './confirmation.ts';
 import { awaitsDefault, policyOf, captureOf, defaultTarget } from '../../../state/volume-policy.ts';
 import { cancelAdvice } from '../../../state/volume-commands.ts';
 import { isByDefault } from './queue.ts';
@@ -64,6 +64,7 @@ export function planRequest(
     const volume =
       (request.kind === 'accept' ? findUnconfirmed(view, request) : undefined) ??
       findVolume(view, request, nowMs, random);
+    requireUncontested(view, volume);
     return ok(plan({ view, volume, cause: request.cause ?? 'user', nowMs, random }, request));
   } catch (error) {
     if (error instanceof SwarmdError) return refuse({ code: error.code, message: error.message });

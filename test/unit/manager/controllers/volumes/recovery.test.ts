@@ -55,6 +55,7 @@ for (const [kind, policy, down] of [
     for (const text of [waitOf(rig), rig.refusal({ kind: 'accept', name })])
       assert.match(text, /may have moved from host-n1 to host-n2.*volume accept/);
     assert.notEqual(rig.refusal({ kind: 'backup', name, target: 'offsite' }), '');
+    assert.match(rig.refusal({ kind: 'backup', name, target: 'offsite', node: 'host-n2' }), /may have moved/);
     assert.equal((await rig.run({ kind: 'accept', name, node: 'host-n2' })).error, '');
     assert.deepEqual([rig.seen(), rig.disk(N1)], ['n2 newer newer', 'data.kept=one wal.kept=one']);
     assert.equal((await rig.run({ kind: 'move', name, to: N3 })).error, '');
