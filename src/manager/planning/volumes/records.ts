@@ -53,7 +53,7 @@ import {
 import { constraintsHold } from '../../../model/placement/constraint.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { type ManagedVolume, awaitsSettingAside } from '../../../model/volumes/objects.ts';
-import { namesVolume, openOperationOf } from '../../state/managed-volumes.ts';
+import { liveVolumes, namesVolume, openOperationOf } from '../../state/managed-volumes.ts';
 import { possibleRivals } from '../../state/volume-doubts.ts';
 import { isInDoubt } from '../../state/volume-holds.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
@@ -137,8 +137,7 @@ export function recordPlacement(view: StateView, task: Task, node: ClusterNode, 
   const named = volumes.flatMap((volume) => {
     const before = view.get('volume', volume.id);
     const isKept = before !== undefined && isInForce(view, before);
-    const hasData =
-      before === undefined && reportsVolume(node, volume.name) && !wasSetAside(view, volume.name);
+    const hasData = before === undefined && surelyHas(view, node, volume.name);
     const record = isKept
       ? before
       : { ...recordOf(view, volume, task, node.id), ...(hasData ? {} : { unused: true as const }) };
@@ -147,6 +146,12 @@ export function recordPlacement(view: StateView, task: Task, node: ClusterNode, 
     return [writeRecord(before, { ...record, displaced: displacement(task, node.id, warning) })];
   });
   return [...named, ...recordOutdatedCopy(view, task, node)];
+}
+
+/** A node's report may still list a volume that it has just set aside. */
+function surelyHas(view: StateView, node: ClusterNode, name: string): boolean {
+  if (!reportsVolume(node, name) || wasSetAside(view, name)) return false;
+  return !liveVolumes(view, name).some(({ left }) => left?.nodeIds.includes(node.id));
 }
 
 /** Warns if the slot's anonymous volumes were abandoned, and the node has earlier ones. */

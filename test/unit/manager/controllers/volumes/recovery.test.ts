@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { changeVolume } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 import { recovering } from '../../../../../src/manager/planning/replacement/recovery.ts';
+import { recordPlacement } from '../../../../../src/manager/planning/volumes/records.ts';
 import { rivalsOf } from '../../../../../src/manager/state/volume-doubts.ts';
 import { N1, N2, N3, type Policy, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
 import { listing, removeNode, report } from '../../../../support/fixtures/volumes.ts';
@@ -159,4 +160,13 @@ test('a node with newer data that is removed instead sets it aside if its machin
   rig.join('n4', N2);
   await rig.pass(60_000, 10_000);
   assert.deepEqual([rig.seen(), rig.disk(N2)], ['n1 one one', 'data.kept=newer wal.kept=newer']);
+});
+
+test("a new replica does not count on a volume that its node's last report lists, but that has moved away", async () => {
+  const rig = await VolumeRig.start();
+  await rig.run({ kind: 'move', name, to: N2 });
+  report(rig.cluster, N1, listing([name]));
+  const task = { ...(rig.cluster.active()[0] ?? assert.fail()), slot: 2 };
+  const actions = recordPlacement(rig.view, task, rig.cluster.node(N1), rig.cluster.nowMs);
+  assert.partialDeepStrictEqual(actions, [{ object: { name, unused: true } }]);
 });
