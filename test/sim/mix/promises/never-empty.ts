@@ -243,9 +243,10 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           (!isReported ||
             !isDeepStrictEqual(next.record.task.spec.placement, last.record.task.spec.placement)),
         anonymousApartFromNamed: engineId !== last.machine.engineId && returnsToNamed(last, next),
-        // A canary and its original that leave their node in one plan each get new volumes.
+        // A canary and its original each get new volumes, if both have their nodes before either has started.
         anonymousPlacedTogether:
-          index === writtenAt && next.record.specs.some(({ canary }) => canary !== undefined),
+          (index === writtenAt || ((index ?? Infinity) < writtenAt && !mounted.has(mountOf(next, source)))) &&
+          next.record.specs.some(({ canary }) => canary !== undefined),
         anonymousMoveUnsettled:
           origin !== undefined && (hasDataOf(next, origin) || wasSentFrom(next, origin.run)),
         // No task waits for a volume that its slot had stopped mounting.
