@@ -75,13 +75,19 @@ export function groupOf(state: State, task: Task): Task[] {
   return group;
 }
 
-/** The completed replicas that share with the group. They may start again, so its node must suit them. */
+/** The finished replicas that share with the group. They may start again, so its node must suit them. */
 export function restingSharers(state: State, group: readonly Task[]): Task[] {
   const isMember = (task: Task | undefined): boolean =>
     group.some(({ serviceId, slot }) => serviceId === task?.serviceId && slot === task.slot);
   return state.services
     .filter(({ spec }) => spec.mode.kind === 'replicated')
-    .flatMap((service) => currentTasks(state, service))
+    .flatMap((service) => {
+      const current = currentTasks(state, service);
+      const hasGivenUp = ({ finished, desiredState, slot }: Task): boolean =>
+        finished === true && desiredState !== 'remove' && !current.some((one) => one.slot === slot);
+      const failed = tasksOf(state, service.id).filter(hasGivenUp);
+      return [...current, ...new Map(failed.map((one) => [one.slot, one])).values()];
+    })
     .filter((one) => !isWanted(one) && !isMember(one))
     .filter((one) => providerNames(one).some((name) => isMember(providerOf(state, one, name))));
 }

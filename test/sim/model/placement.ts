@@ -181,7 +181,8 @@ export function hasPlace(healed: Healed, task: Task): boolean {
       tasksOf(state, task.serviceId).filter((one) => isWanted(one) && !isPlaced(one)),
     );
   const group = task.nodeId === '' ? groupOf(state, task) : [task];
-  if (group.length > 1) return state.nodes.some((node) => takesGroup(state, group, node));
+  if (group.length > 1 || (task.nodeId === '' && restingSharers(state, group).length > 0))
+    return state.nodes.some((node) => takesGroup(state, group, node));
   return fitsAll(state, [task]) && fitsAll(without(state, leavingTasks(state, task)), [task]);
 }
 

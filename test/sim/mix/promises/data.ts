@@ -140,6 +140,11 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
         const [from, to] = [ledger.machineOf(fromNode), ledger.machineOf(toNode)];
         if (phase === 'done') ledger.count(`check.${kind}.${cause}`);
         else if (heldSince !== undefined) ledger.count('check.holdFailed');
+        // A recovery fails a restore that its node may have finished. Either way, the owner has the volume's data.
+        for (const { name } of inherited.has(operation.id) && fromNode === toNode ? volumes : []) {
+          const volume = to?.engine.volumes.get(name);
+          if (volume !== undefined && kind === 'restore') volume.isOutdated = false;
+        }
         if (phase !== 'done' || epoch === undefined || !from || !to) continue;
         checkSwitch(operation, from, to, toNode);
         if (kind === 'move' || cause !== 'user') continue;
