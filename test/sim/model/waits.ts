@@ -41,6 +41,7 @@ export function blockerOf(state: Healed, task: Task, path: readonly Task[] = [])
   if (task.status.state === 'new') return firstBlocker(state, task);
   if (task.status.state === 'pending') return placementBlocker(state, task, isStuck);
   if (graceEnd(state, task) !== null && state.nowMs < graceLimit(state, task)) return 'NodeDown';
+  if (awaitsEarlierRun(state, task)) return 'EarlierRun';
   const program = programBlocker(state, task);
   // A sharer meets its volumes only once its provider runs.
   if (program === 'ProviderRestarts') return program;
@@ -54,6 +55,13 @@ export function blockerOf(state: Healed, task: Task, path: readonly Task[] = [])
   if (task.providers?.some(({ taskId }) => isStuck(state.tasks.find(({ id }) => id === taskId))))
     return 'AwaitingProvider';
   return task.desiredState === 'ready' ? startBlocker(state, task, isStuck) : null;
+}
+
+/** Runs of a fenced job may overlap, but not in one slot. */
+function awaitsEarlierRun(state: Healed, task: Task): boolean {
+  const isAhead = (one: Task): boolean =>
+    (one.jobIteration ?? 0) < (task.jobIteration ?? 0) && isWanted(one) && state.serves(one);
+  return task.desiredState === 'ready' && isExclusive(state, task) && slotMates(state, task).some(isAhead);
 }
 
 /** Why the task's program never runs for long, by the simulated engines' meaning of its command. */

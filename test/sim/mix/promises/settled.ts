@@ -62,7 +62,7 @@ const ownReasons: Readonly<Record<string, readonly string[]>> = {
 /** The waits for another task. If the service has a further blocker, that cause is judged instead. */
 const consequences = ['AwaitingTurn', 'AwaitingPredecessor', 'AwaitingGang', 'StartFirst', 'SharerHandover'];
 /** The blockers that only follow from what the user asked for, so that no condition has to name them. */
-const intended = ['Complete', 'Repeating', 'RestartPolicy', 'NodeNotUpdated', 'RolloutPaused'];
+const intended = ['Complete', 'Repeating', 'EarlierRun', 'RestartPolicy', 'NodeNotUpdated', 'RolloutPaused'];
 
 /** The main containers that serve on the cluster's machines. A pod is not ready while a sidecar waits to restart. */
 export function readyRuns(ledger: Ledger, store: Store): Run[] {
