@@ -1,6 +1,6 @@
 /** When a task must leave its node, and when it must not (docs/guides/workloads/disruptions.md). */
 import type { Service, Task } from '../../../src/model/objects.ts';
-import { awaitsMove, mountsOf } from './homes.ts';
+import { awaitsMove, hasVolume, mountsOf } from './homes.ts';
 import { groupOf, linkedServices, providerNames } from './groups.ts';
 import { hasPlatform, meetsConstraints, suits, taintEffects } from './rules.ts';
 import {
@@ -166,7 +166,11 @@ export function drainBlocker(state: State, task: Task): string | null {
 export function servesThroughDrain(state: State, task: Task): boolean {
   const service = serviceOf(state, task);
   if (service === undefined || !isOnDrainedNode(state, task) || !isReady(state, task)) return false;
-  const hasData = mountsOf(task).length > 0 || task.status.container?.hasLastingVolumes === true;
+  // An earlier version may have left anonymous volumes, and an older node does not tell who mounts them.
+  const hasAnonymous =
+    task.status.container?.hasLastingVolumes === true ||
+    state.nodes.some((node) => hasVolume(node, `swarmd-anonymous-${task.serviceId}-${task.slot}`));
+  const hasData = mountsOf(task).length > 0 || hasAnonymous;
   const isReplaced = task.spec.restart.condition !== 'none';
   const isAlone = companions(state, task).length === 1 && providerNames(task).length === 0;
   return startsFirst(service) && mayOverlap(state, task) && isReplaced && isAlone && !hasData;
