@@ -23,7 +23,7 @@ import {
   type Evidence,
   FAILURE_WINDOW_MS,
   GRACE_PERIOD_MS,
-  graceMsOf,
+  graceEndsAt,
   REPEATED_FAILURES,
 } from './service-evidence.ts';
 import {
@@ -85,7 +85,7 @@ export function nextHealthChangeMs({ updateStatus }: Service, tasks: readonly Ta
     consider((updateStatus.completedAt ?? 0) + ROLLBACK_WINDOW_MS);
   if (tasks.every(isUp)) return next;
   for (const task of tasks) {
-    consider(task.status.at + graceMsOf(task));
+    consider(graceEndsAt(task));
     consider(task.status.at + GRACE_PERIOD_MS);
     if (isTerminalState(task.status.state)) consider(endedAt(task) + FAILURE_WINDOW_MS);
   }

@@ -133,16 +133,17 @@ function noteDesired(evidence: Evidence, task: Task, phase: TaskPhase, isCurrent
   if (foundNoNode(task)) evidence.unschedulable.push(task);
   if (isExitUnconfirmed(task.status)) evidence.exited.push(task);
   else if (crashingMember(task.status) !== undefined) evidence.crashing.push(task);
-  else if (evidence.nowMs - task.status.at > graceMsOf(task)) {
+  else if (evidence.nowMs > graceEndsAt(task)) {
     if (phase === 'starting' && findCondition(task, 'Waiting')?.reason !== 'AwaitingTurn')
       evidence.slow.push(task);
     if (task.status.healthy === false) evidence.unhealthy.push(task);
   }
 }
 
-/** How long the task may have its status before that counts as a problem. */
-export function graceMsOf({ spec, status }: Task): number {
-  return status.state === 'running' && !isStarting(spec, status) ? UNHEALTHY_GRACE_MS : GRACE_PERIOD_MS;
+/** From when the task's status counts as a problem. A node whose clock is ahead must not put that off. */
+export function graceEndsAt({ spec, status, meta }: Task): number {
+  const isUp = status.state === 'running' && !isStarting(spec, status);
+  return Math.min(status.at, meta.updatedAt) + (isUp ? UNHEALTHY_GRACE_MS : GRACE_PERIOD_MS);
 }
 
 /** Returns a predicate for the tasks that a change such as scaling left in their slot, although they are older. */

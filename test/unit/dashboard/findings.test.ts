@@ -30,6 +30,7 @@ function task(
   over: Partial<Task> = {},
 ): Task {
   return aTask(`${of}-${state}-${ageMs}`, of, state, {
+    meta: { version: 1, createdAt: NOW - ageMs, updatedAt: NOW - ageMs },
     status: { state, at: NOW - ageMs, message: '', error },
     ...over,
   });

@@ -348,3 +348,14 @@ it("a gang whose member waits for another service's claim says so", () => {
   assert.equal(health?.type, 'Degraded');
   assert.match(health.cause ?? '', /of another service writes its volume/);
 });
+
+it("a start counts as slow, also if its node's clock is ahead", () => {
+  const cluster = currentCluster();
+  cluster.fate = () => 'hang';
+  cluster.create({ mode: replicated(1) });
+  cluster.advance(120_000);
+  const tasks = cluster
+    .tasks()
+    .map((task) => ({ ...task, status: { ...task.status, at: cluster.nowMs + HOUR_MS } }));
+  assert.equal(healthOf(cluster, tasks).reason, 'SlowStart');
+});
