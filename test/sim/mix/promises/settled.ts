@@ -103,14 +103,18 @@ function isHeld(ledger: Ledger, { rollout }: ServiceSpec, { task, specs: [then] 
 function wasDeleted({ machines, records }: Ledger, { id }: ClusterNode, volume: string): boolean {
   const machine = machines.findLast((one) => one.nodeId === id);
   const isIt = (name: string): boolean => (parseAnonymous(name)?.prefix ?? name) === volume;
-  if (machine === undefined || machine.engine.volumes.keys().some(isIt)) return false;
+  if (machine === undefined) return false;
+  const { volumes, pruned } = machine.engine;
+  // A rollback may need an earlier generation of a slot's anonymous volumes.
+  if (pruned.keys().some((name) => isIt(name) && !volumes.has(name))) return true;
+  if (volumes.keys().some(isIt)) return false;
   const former = machines.filter((one) => one.name === machine.name && one.nodeId !== id);
   // The managers cannot know whether a task on a lost node has started.
   const mayHaveWritten = ({ task, wasLost }: TaskRecord): boolean =>
     wasLost &&
     former.some((one) => one.nodeId === task.nodeId) &&
     mountsOf(task).some(({ name }) => name === volume);
-  return machine.engine.pruned.keys().some(isIt) || records.values().some(mayHaveWritten);
+  return records.values().some(mayHaveWritten);
 }
 
 /** The reasons that a task states although the model does not find them. It checks the others in any case. */
