@@ -25,8 +25,8 @@ import { unsettledOperations } from './stack-operations.ts';
 import { liveVolumes, openOperationOf, volumesByKey } from './managed-volumes.ts';
 import { sharerIndex } from './sharer-index.ts';
 import type { StateView } from './view.ts';
-import { currentHolder, reportsVolume, volumeIndex } from './volume-index.ts';
-import { isInForce } from './volume-locations.ts';
+import { currentHolder, reportsVolume, volumeIndex, isKnownAs } from './volume-index.ts';
+import { isInForce, recordsAt } from './volume-locations.ts';
 import { doubtOf, doubtText, pendingDoubt, seemsMoved } from './volume-doubts.ts';
 import { hostnameOf } from './hostname.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from './task-data.ts';
@@ -35,6 +35,7 @@ import { claimHold } from './volume-claims.ts';
 import { volumeArgument } from './volume-commands.ts';
 import { nodeNamedHold } from './node-named.ts';
 import { startsOnPausedNodes } from '../../model/placement/closed-nodes.ts';
+import { compareJoins, joinedSince } from './join-order.ts';
 
 /** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
 export function mountKeys(task: Task): string[] {
@@ -65,11 +66,32 @@ export function isHoldInForce({ phase, phaseSince, heldSince }: VolumeOperation)
 }
 
 /** Whether what the node has under the volume's name is not, or not yet, its data. */
-export function isOutdatedOn(view: StateView, { name, formerNodes }: ManagedVolume, nodeId: string): boolean {
-  return formerNodes.some((id) => {
+export function isOutdatedOn(view: StateView, volume: ManagedVolume, nodeId: string): boolean {
+  return volume.formerNodes.some((id) => {
     const former = view.get('node', id);
-    return id === nodeId || (former !== undefined && currentHolder(view, former, name).id === nodeId);
+    const holder = former && currentHolder(view, former, volume.name);
+    // A global service's task is placed as soon as the machine has rejoined, before the record follows.
+    return id === nodeId || holder?.id === nodeId || rejoinedFormer(view, volume, id)?.id === nodeId;
   });
+}
+
+/** The node as which a former owner's machine has joined again, unless tasks have their own volume of the name there. */
+export function rejoinedFormer(view: StateView, volume: ManagedVolume, id: NodeId): ClusterNode | undefined {
+  const [former, machine] = [view.get('node', id), volume.formerMachines?.[id]];
+  if (former !== undefined && former.status.state !== 'down') return undefined;
+  const candidates = [
+    ...(former === undefined ? [] : [currentHolder(view, former, volume.name)]),
+    ...[...view.all('node')].filter(
+      (node) =>
+        machine !== undefined &&
+        (former === undefined || compareJoins(node, former) > 0) &&
+        joinedSince(node, machine) &&
+        isKnownAs(node, machine.hostname, reportsVolume(node, volume.name) ? machine.engineId : ''),
+    ),
+  ];
+  return candidates.find(
+    ({ id: nodeId }) => nodeId !== id && recordsAt(view, { ...volume, nodeId }).length === 0,
+  );
 }
 
 /** Whether the node has an anonymous volume of this name that may be its slot's current data. */

@@ -38,6 +38,7 @@ import { waitingTasks } from './waiting-tasks.ts';
 import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from './volume-index.ts';
 import { isHome } from '../../model/volumes/directories.ts';
 import { isOfOtherCheckout } from './directories.ts';
+import { type ManagedVolume } from '../../model/volumes/objects.ts';
 
 /** After this long, a node has certainly reported a volume that a task created. */
 export const REPORTED_MS = 30_000;
@@ -99,6 +100,17 @@ export function holderOf(view: StateView, record: VolumeLocation): ClusterNode |
 /** The id of {@link holderOf}, or else that of the recorded node, which may have been removed. */
 export function holderIdOf(view: StateView, record: VolumeLocation): ClusterNode['id'] {
   return holderOf(view, record)?.id ?? record.nodeId;
+}
+
+/** The location records that lead tasks to the volume on this node. */
+export function recordsAt(
+  view: StateView,
+  { name, nodeId }: Pick<ManagedVolume, 'name' | 'nodeId'>,
+): VolumeLocation[] {
+  const index = view.derived(volumeIndex);
+  return [...new Set([...index.records(name), ...index.requiredOn(name, nodeId)])].filter(
+    (one) => locatesData(view, one) && (one.nodeId === nodeId || holderOf(view, one)?.id === nodeId),
+  );
 }
 
 /** When the volume's data came onto the recorded node. */

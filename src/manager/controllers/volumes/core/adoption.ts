@@ -16,6 +16,7 @@ import {
   namedRecords,
   isDeleted,
   placedAt,
+  recordsAt,
 } from '../../../state/volume-locations.ts';
 import type { Action } from '../../../state/actions.ts';
 import { joinedSince } from '../../../state/join-order.ts';
@@ -47,14 +48,6 @@ const ADOPTIONS_MAX = 200;
 const REJOIN_NOTICE_MS = 120_000;
 
 type Place = Pick<ManagedVolume, 'name' | 'nodeId'>;
-
-/** The location records that lead tasks to the volume on this node. */
-export function recordsAt(view: StateView, { name, nodeId }: Place): VolumeLocation[] {
-  const index = view.derived(volumeIndex);
-  return [...new Set([...index.records(name), ...index.requiredOn(name, nodeId)])].filter(
-    (one) => locatesData(view, one) && (one.nodeId === nodeId || holderOf(view, one)?.id === nodeId),
-  );
-}
 
 export function runningUser(view: StateView, { name, nodeId }: Place): Task | undefined {
   if (isLost(view.get('node', nodeId))) return undefined;

@@ -40,7 +40,6 @@ import {
   newVolume,
   nodesWith,
   presentVolume,
-  recordsAt,
   runningUser,
 } from './adoption.ts';
 import { refillNotes } from './content.ts';
@@ -57,6 +56,7 @@ import { leavingWarnings } from '../../../state/copy-warnings.ts';
 import { heirsOf } from '../../../planning/volumes/heirs.ts';
 import { nodeFlag, volumeArgument } from '../../../state/volume-commands.ts';
 import { renamedFor } from './node-named.ts';
+import { recordsAt } from '../../../state/volume-locations.ts';
 
 export interface Drafting {
   readonly view: StateView;

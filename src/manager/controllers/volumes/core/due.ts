@@ -11,7 +11,7 @@ import { lastGoodBackup, openOperations } from '../../../state/managed-volumes.t
 import type { PlanTime } from '../../../state/planner.ts';
 import type { StateView } from '../../../state/view.ts';
 import { usableCopies } from '../../../state/volume-conditions.ts';
-import { nodesWith, presentVolume, recordsAt, hasVanished } from './adoption.ts';
+import { nodesWith, presentVolume, hasVanished } from './adoption.ts';
 import { checkDueAt } from './checks.ts';
 import { recoveryBackup } from './lookup.ts';
 import type { VolumeRequest } from './requests.ts';
@@ -20,6 +20,7 @@ import { deepEqual } from '../../../../base/deep-equal.ts';
 import { awaitsHeir } from '../../../planning/volumes/heirs.ts';
 import { unsavedImportAt } from './restored.ts';
 import { finalBackupAt } from './final-backup.ts';
+import { recordsAt } from '../../../state/volume-locations.ts';
 
 /** The delay after a failure. It doubles with each further one. */
 const RETRY_MIN_MS = 10_000;

@@ -12,9 +12,10 @@ import {
   restoredBackup,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { accountsFor, newVolume, nodesWith, presentVolume, recordsAt } from './adoption.ts';
+import { accountsFor, newVolume, nodesWith, presentVolume } from './adoption.ts';
 import { savedRevisions } from '../../../state/stack-operations.ts';
 import { namePatterns } from '../../../planning/volumes/group.ts';
+import { recordsAt } from '../../../state/volume-locations.ts';
 
 export interface VolumeChoice {
   readonly name: string;

@@ -20,7 +20,7 @@ import { partsOf, unsettledOperations } from '../../../state/stack-operations.ts
 import { mixtureText } from '../../../../model/stack/backups.ts';
 import { isHookOwed, recoveryOf } from '../../../state/volume-conditions.ts';
 import { isInDoubt, isStale } from '../../../state/volume-holds.ts';
-import { displacedTasks, isSuperseded, presentVolume, recordsAt, rejoinedOwner } from './adoption.ts';
+import { displacedTasks, isSuperseded, presentVolume, rejoinedOwner } from './adoption.ts';
 import {
   changeVolume,
   MESSAGE_LENGTH_MAX,
@@ -39,6 +39,7 @@ import { currentHolder } from '../../../state/volume-index.ts';
 import { clusterSupports } from '../../../state/feature-levels.ts';
 import { isHome } from '../../../../model/volumes/directories.ts';
 import { imported, planSavingChoice, restoredFrom } from './restored.ts';
+import { recordsAt } from '../../../state/volume-locations.ts';
 
 const NOTES_MAX = 32;
 

@@ -1,6 +1,5 @@
 /** Keeps an idle volume's record true, and finds what is left to tidy on nodes. */
 import type { NodeId, VolumeId } from '../../../../model/ids.ts';
-import type { ClusterNode } from '../../../../model/objects.ts';
 import {
   type FormerMachine,
   type ManagedVolume,
@@ -8,19 +7,18 @@ import {
 } from '../../../../model/volumes/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { isUnusedGeneration } from '../../../state/anonymous-volumes.ts';
-import { isDeleted, ownerOf } from '../../../state/volume-locations.ts';
+import { isDeleted, ownerOf, recordsAt } from '../../../state/volume-locations.ts';
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf, managedVolumesNamed, openOperationOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { parseAnonymous } from '../../../../model/stack/project.ts';
-import { currentHolder, isKnownAs, reportsVolume, volumeIndex } from '../../../state/volume-index.ts';
+import { volumeIndex } from '../../../state/volume-index.ts';
 import {
   isLeftBehind,
   isProtected,
   isSuperseded,
   presentVolume,
-  recordsAt,
   rejoinedOwner,
   runningUser,
   directoryOn,
@@ -29,7 +27,6 @@ import { copiesWanted } from './copies.ts';
 import { needsRecovery } from './due.ts';
 import { atEpoch, withNotes } from './outcomes.ts';
 import { changeVolume, put, nodeRefusal, remove, withNodes } from './records.ts';
-import { compareJoins, joinedSince } from '../../../state/join-order.ts';
 import { confirmed, doubtOf } from '../../../state/volume-doubts.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
 import { policyOf } from '../../../state/volume-policy.ts';
@@ -39,6 +36,7 @@ import { hasMoved } from '../../../state/directories.ts';
 import { hostPathsNamed } from '../../../state/data-list.ts';
 import { withFinalBackup } from './final-backup.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
+import { rejoinedFormer } from '../../../state/volume-holds.ts';
 
 /** Removed nodes whose machines are still expected back. */
 const REMOVED_NODES_MAX = 8;
@@ -90,7 +88,7 @@ export function planUpkeep(view: StateView, volume: ManagedVolume, nowMs: number
   const isMember = (id: NodeId): boolean => view.get('node', id) !== undefined;
   const dropped = wantsNoCopies(view, volume) ? [volume, ...volume.copies].map(({ nodeId }) => nodeId) : [];
   const copies = volume.copies.filter(({ nodeId }) => isMember(nodeId) && !dropped.includes(nodeId));
-  const former = withNodes(volume.formerNodes.map((id) => successorOf(view, volume, id)?.id ?? id)).filter(
+  const former = withNodes(volume.formerNodes.map((id) => rejoinedFormer(view, volume, id)?.id ?? id)).filter(
     (nodeId) => presentVolume(view, { ...volume, nodeId }) === undefined,
   );
   const awaited = former
@@ -108,7 +106,7 @@ export function planUpkeep(view: StateView, volume: ManagedVolume, nowMs: number
   // The machine may leave and join once more before its data is set aside.
   const machines = Object.entries(volume.formerMachines ?? {})
     .filter(([id]) => id !== volume.nodeId)
-    .map(([id, machine]) => [successorOf(view, volume, id as NodeId)?.id ?? id, machine] as const)
+    .map(([id, machine]) => [rejoinedFormer(view, volume, id as NodeId)?.id ?? id, machine] as const)
     .filter(([id]) => formerNodes.includes(id as NodeId));
   const own = isMember(volume.nodeId) ? undefined : volume.formerMachines?.[volume.nodeId];
   if (own !== undefined) machines.push([volume.nodeId, own]);
@@ -165,25 +163,6 @@ function wantsNoCopies(view: StateView, volume: ManagedVolume): boolean {
     copiesWanted(view, names) === 0 &&
     // They may be all that is left of an emptied volume.
     !names.some((name) => presentVolume(view, { ...volume, name })?.content?.loss)
-  );
-}
-
-/** The node as which a former owner's machine has joined again, unless tasks have their own volume of the name there. */
-function successorOf(view: StateView, volume: ManagedVolume, id: NodeId): ClusterNode | undefined {
-  const [former, machine] = [view.get('node', id), volume.formerMachines?.[id]];
-  if (!isLost(former)) return undefined;
-  const candidates = [
-    ...(former === undefined ? [] : [currentHolder(view, former, volume.name)]),
-    ...[...view.all('node')].filter(
-      (node) =>
-        machine !== undefined &&
-        (former === undefined || compareJoins(node, former) > 0) &&
-        joinedSince(node, machine) &&
-        isKnownAs(node, machine.hostname, reportsVolume(node, volume.name) ? machine.engineId : ''),
-    ),
-  ];
-  return candidates.find(
-    ({ id: nodeId }) => nodeId !== id && recordsAt(view, { ...volume, nodeId }).length === 0,
   );
 }
 

@@ -12,12 +12,13 @@ import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { managedVolume, managedVolumesNamed } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import type { DeploymentContext } from '../../stacks/request.ts';
-import { newVolume, nodesWith, recordsAt } from '../core/adoption.ts';
+import { newVolume, nodesWith } from '../core/adoption.ts';
 import { readerOf } from '../core/drafts.ts';
 import { findVolume } from '../core/lookup.ts';
 import { dataOfStack, isBorrowed, isSameData, isShared } from './data.ts';
 import { type NewName, renamed, type Renaming } from './names.ts';
 import type { Source } from './points.ts';
+import { recordsAt } from '../../../state/volume-locations.ts';
 
 export interface Transfer extends Source {
   /** It is marked as removed if it has no data yet. */

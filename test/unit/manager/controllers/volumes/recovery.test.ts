@@ -7,6 +7,7 @@ import { recordPlacement } from '../../../../../src/manager/planning/volumes/rec
 import { rivalsOf } from '../../../../../src/manager/state/volume-doubts.ts';
 import { N1, N2, N3, type Policy, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
 import { listing, removeNode, report } from '../../../../support/fixtures/volumes.ts';
+import { isOutdatedOn } from '../../../../../src/manager/state/volume-holds.ts';
 
 const name = 'data';
 const POLICY: Policy = { backup: { to: 'offsite' }, copies: { count: 1, everyMs: 60_000 } };
@@ -158,6 +159,7 @@ test('a node with newer data that is removed instead sets it aside if its machin
   removeNode(rig.cluster, N2);
   await rig.pass(60_000, 10_000);
   rig.join('n4', N2);
+  assert.ok(isOutdatedOn(rig.view, rig.volume(), 'n4'), 'no task may start on it meanwhile');
   await rig.pass(60_000, 10_000);
   assert.deepEqual([rig.seen(), rig.disk(N2)], ['n1 one one', 'data.kept=newer wal.kept=newer']);
 });
