@@ -187,14 +187,21 @@ export function unhealthyData(ledger: Ledger): PromiseCheck {
     task.container.mounts.some(({ type, readOnly }) => type === 'volume' && !readOnly);
   return {
     committed(_, changes) {
-      for (const { table, id, after } of changes) {
+      for (const { table, id, before, after } of changes) {
         if (table !== 'task' || after?.status.error.includes(UNHEALTHY_ERROR) !== true) continue;
         const { main, specs = [] } = ledger.records.get(id) ?? {};
         if (main?.hasPassed !== true || !specs.every(isSoleWithData)) continue;
         if (after.status.state !== 'failed') ledger.count('check.unhealthy.kept');
         else if (specs.some(({ labels }) => labels[REPLACE_UNHEALTHY_LABEL] === 'true'))
           ledger.count('check.unhealthy.replaced');
-        else ledger.breach(`unhealthy: task ${id.slice(0, 5)} has failed, although it alone has its data`);
+        else
+          ledger.breach(`unhealthy: task ${id.slice(0, 5)} has failed, although it alone has its data`, {
+            // Its first check passed only while it was being stopped for a failed update.
+            neverHealthyInUpdate:
+              after.update?.failedAt !== undefined &&
+              after.update.runningAt === undefined &&
+              ['shutdown', 'remove'].includes(before?.desiredState ?? ''),
+          });
       }
     },
   };
