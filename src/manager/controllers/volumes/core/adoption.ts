@@ -263,10 +263,10 @@ export function rejoinedOwner(view: StateView, volume: ManagedVolume): ClusterNo
   // A machine returns with a new node id, so its tasks would not mount a volume with the former one in its name.
   const keepsName = (node: ClusterNode): boolean =>
     !volume.awaitsRecovery || (inheritedName(view, volume, node) ?? volume.name) === volume.name;
-  return holders.find(
-    (node) =>
-      node !== owner && keepsName(node) && presentVolume(view, { ...volume, nodeId: node.id }) === undefined,
-  );
+  // What a failed restore has left on a node of the same name is not the owner's data.
+  return holders
+    .filter((node) => node !== owner && !volume.formerNodes.includes(node.id))
+    .find((node) => keepsName(node) && presentVolume(view, { ...volume, nodeId: node.id }) === undefined);
 }
 
 /** Whether its tasks have gone on with other data, on other nodes. */

@@ -1,9 +1,10 @@
 /** Volumes whose node was removed from the cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { rejoinedOwner } from '../../../../../src/manager/controllers/volumes/core/adoption.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { mountOf, N1, N2, N3, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
-import { removeNode } from '../../../../support/fixtures/volumes.ts';
+import { listing, removeNode, report } from '../../../../support/fixtures/volumes.ts';
 import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { endpointOf } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 
@@ -43,6 +44,15 @@ for (const isClone of [false, true])
     await rig.pass(10_000);
     assert.equal(rig.volume('spare').nodeId, isClone ? N3 : 'n4');
   });
+
+test('a node does not become the owner through what a failed restore has left there', async () => {
+  const rig = await backedUp();
+  await lose(rig, N1);
+  rig.join('n4', N1);
+  report(rig.cluster, 'n4', listing([name]));
+  assert.equal(rejoinedOwner(rig.view, rig.volume())?.id, 'n4');
+  assert.equal(rejoinedOwner(rig.view, { ...rig.volume(), formerNodes: ['n4' as typeof N1] }), undefined);
+});
 
 test('a machine that joins again before its last node is down gets no second managed volume', async () => {
   const rig = await backedUp();
