@@ -396,12 +396,13 @@ function isStarting(task: Task): boolean {
 }
 
 /**
- * An unhealthy slow starter, or a task past its deadline, is a failure that the update may tolerate, and yet
- * stays.
+ * An unhealthy slow starter, a task that restarts in place, or one past its deadline, is a failure that the update may
+ * tolerate, and yet stays.
  */
 function isToleratedFailure(task: Task): boolean {
   const failedAt = task.update?.failedAt;
   if (failedAt === undefined) return false;
+  if (task.status.members?.some(({ exitsInRow }) => exitsInRow !== undefined) === true) return true;
   return mayStartSlowly(task, task.status) || failedAt - task.meta.createdAt >= UPDATE_START_DEADLINE_MS;
 }
 
