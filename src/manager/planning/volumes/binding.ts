@@ -147,10 +147,11 @@ function bindToData(search: Search, isJob: boolean): VolumeBinding | null {
   if (managed !== null) return managed;
   const volumes = localVolumes(task);
   const anonymous = hasAbandonedRecord(view, volumes) ? null : bindToAnonymous(search, data);
-  // They count as required, so a volume that only others have used does not draw the task away.
-  const isOwn = ({ record: { user } }: RecordedData): boolean =>
-    user?.service === task.serviceAnnotations.name && user.slot === task.slot;
-  if (anonymous?.untilMs === null && !required.some(isOwn))
+  // They count as required, so another service's volume, once it is mounted too, does not draw the task away.
+  if (
+    anonymous?.untilMs === null &&
+    required.every(({ record }) => record.user?.service !== task.serviceAnnotations.name)
+  )
     return required.length === 0
       ? unlessAmbiguous(search, data, anonymous)
       : bindBoth(bindRequired(search, required), anonymous);

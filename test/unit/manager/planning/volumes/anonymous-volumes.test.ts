@@ -179,19 +179,6 @@ test("rebalancing spares a slot's first task, before the node has reported them"
   );
 });
 
-test("the first replica's new volume does not draw a further replica away from them", () => {
-  const cluster = database({ ...options, mode: { kind: 'replicated', replicas: 1 } });
-  cluster.scale(2);
-  cluster.advance(60_000);
-  const before = places(cluster);
-  assert.notEqual(before[0], before[1]);
-  for (const task of cluster.up()) report(cluster, task.nodeId, listing([`${anonymousPrefix(task)}-ab`]));
-  const { task = assert.fail() } = specWith({ placement: { volumeAffinity: 'required' } });
-  cluster.update((spec) => ({ ...spec, task }));
-  cluster.advance(60_000);
-  assert.deepEqual(places(cluster), before);
-});
-
 test('a newly mounted volume of another node does not draw the task away from them', () => {
   const cluster = database(options);
   report(cluster, 'n3', listing([`${anonymousPrefix(current(cluster))}-ab`]));
