@@ -405,10 +405,23 @@ function hasTakenOver(view: StateView, task: Task, { user, meta }: VolumeLocatio
   );
 }
 
+/** Whether the task writes the record's data and its service requires that, while the record's own service does not. */
+function insistsOn(view: StateView, task: Task, record: VolumeLocation): boolean {
+  const [service, owner] = [view.get('service', task.serviceId), ownerOf(view, record)];
+  if (service?.pendingDelete !== false) return false;
+  if (owner === undefined ? record.required !== false : isRequiredBy(view, owner, record)) return false;
+  return (
+    writtenVolumes(task).some(({ name }) => name === volumeName(record)) &&
+    isRequiredBy(view, service, { ...record, required: false })
+  );
+}
+
 /** Whether the start of the task adds to what `known` says. Old tasks stay in the history, and must not undo it. */
 function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: boolean): boolean {
   const ageMs = placedAt(known) - task.meta.createdAt;
-  if (known.nodeId !== task.nodeId) return ageMs < 0;
+  // After a leader's clock went back, the task that was placed away from the data looks older than the record.
+  const isDisplaced = known.displaced?.taskId === task.id && isDesired(task) && runsNow(view, task);
+  if (known.nodeId !== task.nodeId) return ageMs < 0 || isDisplaced;
   if (known.abandoned === true) {
     // A task with a preset node gets no record when it is placed, and may have ended already.
     if (ageMs < 0 && task.meta.createdAt > known.meta.updatedAt) return true;
@@ -419,10 +432,7 @@ function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: b
   if (known.unused === true && hasTakenOver(view, task, known)) return true;
   if (known.unused === true || hasFormer) return ageMs < 0 || known.user.taskId === task.id;
   if (known.user.service === task.serviceAnnotations.name) return false;
-  // A service that requires the data takes it over from one that only prefers it.
-  const service = view.get('service', task.serviceId);
-  if (known.required === false && service?.pendingDelete === false && isRequiredBy(view, service, known))
-    return true;
+  if (insistsOn(view, task, known)) return true;
   // A renamed service takes over the volumes of its slots.
   return ageMs < 0 && ownerOf(view, known) === undefined;
 }

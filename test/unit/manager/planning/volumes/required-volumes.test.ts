@@ -558,3 +558,26 @@ it("a further replica waits for no other copy of a shared volume, also if it has
     [2],
   );
 });
+
+it("a record follows a task that was placed away from it, although the leader's clock has gone back", () => {
+  const cluster = database();
+  cluster.nowMs -= DAY_MS;
+  cluster.setNode('n3', 'down');
+  cluster.advance(DAY_MS / 2);
+  assert.notEqual(current(cluster).nodeId, 'n3');
+  assert.equal(cluster.store.get('volume', 'data/svc/1')?.nodeId, current(cluster).nodeId);
+});
+
+for (const readOnly of [true, false])
+  it(`a change to preferred ${readOnly ? 'ends' : 'does not end'} the wait for data that another service ${readOnly ? 'reads' : 'writes'}`, () => {
+    const source = 'data-{{.Task.Slot}}';
+    const cluster = database({ source });
+    const mounts = [{ type: 'volume', source, target: '/data', readOnly }] as const;
+    cluster.create({ name: 'other', task: makeTaskSpec({ container: { mounts } }) }, 'other');
+    cluster.settle();
+    place(cluster, { volumeAffinity: 'preferred' });
+    cluster.advance(60_000);
+    cluster.setNode('n3', 'down');
+    cluster.advance(DAY_MS);
+    assert.equal(places(cluster).length, readOnly ? 1 : 0);
+  });
