@@ -105,6 +105,7 @@ function nextStep(builder: PlanBuilder, view: StateView, task: Task, group: read
 function isBound(view: StateView, task: Task): boolean {
   const service = view.get('service', task.serviceId);
   if (service === undefined) return false;
+  const shared = view.get('node', task.nodeId)?.description.volumes?.other ?? [];
   return (
     isGlobal(service) ||
     !mayRestart(task, 'eviction') ||
@@ -112,7 +113,7 @@ function isBound(view: StateView, task: Task): boolean {
     overlapObstacle(service.spec) !== null ||
     hasHome(view, task) ||
     // A canary may have taken the slot's records to another node.
-    localVolumes(task).length > 0 ||
+    localVolumes(task).some(({ name }) => !shared.includes(name)) ||
     // A pod's anonymous volumes end with its task, and under Compose they outlast an outage of the engine.
     (traitsOf(service.spec).keepsAnonymousVolumes && task.spec.container.mounts.some(isAnonymousVolume))
   );

@@ -85,11 +85,17 @@ for (const [what, mounts, nextNode, stops] of [
   ['its successor is prepared', [], 'n2', true],
   ["its successor's node was removed", [], 'removed', false],
   ['no record tells of its volume', [{ type: 'volume', source: 'data', target: '/d' }], 'n2', false],
+  ['its volume is not local', [{ type: 'volume', source: 'nfs', target: '/d' }], 'n2', true],
 ] as const)
   test(`a task ${stops ? 'stops' : 'stays'} if ${what}`, () => {
     const spec = makeTaskSpec({ container: { mounts } });
     const store = makeStore({
-      nodes: [makeNode('n1', { description: { runtimes: [] } }), makeNode('n2')],
+      nodes: [
+        makeNode('n1', {
+          description: { runtimes: [], volumes: { engineId: 'e', local: [], other: ['nfs'] } },
+        }),
+        makeNode('n2'),
+      ],
       services: [makeService('svc', { spec: { task: spec } })],
       tasks: [
         makeTask('old', { spec, node: 'n1', status: { state: 'running' } }),
