@@ -24,7 +24,9 @@ import {
   FAILURE_WINDOW_MS,
   GRACE_PERIOD_MS,
   graceEndsAt,
+  releasedAt,
   REPEATED_FAILURES,
+  statusSince,
 } from './service-evidence.ts';
 import {
   errorDetail,
@@ -86,7 +88,7 @@ export function nextHealthChangeMs({ updateStatus }: Service, tasks: readonly Ta
   if (tasks.every(isUp)) return next;
   for (const task of tasks) {
     consider(graceEndsAt(task));
-    consider(task.status.at + GRACE_PERIOD_MS);
+    for (const atMs of [statusSince(task), releasedAt(task)]) consider(atMs + GRACE_PERIOD_MS);
     if (isTerminalState(task.status.state)) consider(endedAt(task) + FAILURE_WINDOW_MS);
   }
   return next;
@@ -145,7 +147,7 @@ function pauseHint({ spec, previousSpec, updateStatus }: Service): string {
 function blockedFirst(evidence: Evidence): Evidence {
   const { slow, recentFailures, nowMs } = evidence;
   const blocked = slow.filter((task) => findCondition(task, 'Blocked')?.reason === 'Retrying');
-  const isOver = recentFailures.every(({ status }) => nowMs - status.at >= GRACE_PERIOD_MS);
+  const isOver = recentFailures.every((task) => nowMs - statusSince(task) >= GRACE_PERIOD_MS);
   if (isOver && evidence.unreachable.length > 0) return { ...evidence, recentFailures: [] };
   return blocked.length > 0 && isOver ? { ...evidence, recentFailures: [], slow: blocked } : evidence;
 }
@@ -172,7 +174,7 @@ function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCo
       evidence.exited,
       evidence.unreachable,
     ].some((tasks) => tasks.length > 0);
-  const sinceFailureMs = nowMs - (recentFailures[0]?.status.at ?? 0);
+  const sinceFailureMs = recentFailures[0] === undefined ? Infinity : nowMs - statusSince(recentFailures[0]);
   // A slot that has given up is not retried, for example a migration that failed in two deployments.
   const hasGivenUp = abandoned.length > 0 && running + done.length + abandoned.length >= desired;
   const isRetrying =
@@ -227,7 +229,7 @@ function stableTasks({ tasks, recentFailures, nowMs }: Evidence): number {
       !isUnreachable(task) &&
       !isExitUnconfirmed(task.status) &&
       crashingMember(task.status) === undefined &&
-      (nowMs - task.status.at > GRACE_PERIOD_MS || !failing.has(placeOf(task))),
+      (nowMs - statusSince(task) > GRACE_PERIOD_MS || !failing.has(placeOf(task))),
   ).length;
 }
 

@@ -99,15 +99,14 @@ export function classify(service: ServiceView, tasks: readonly Task[], nowMs: nu
 
 function isEarlyExit({ service, nowMs }: Evidence, task: Task): boolean {
   if (task.status.state !== 'complete' || task.finished === true) return false;
-  const startedAt = task.delayedStart?.notBefore ?? task.meta.createdAt;
   const isRecent = nowMs - endedAt(task) < FAILURE_WINDOW_MS;
-  return isRecent && endedAt(task) - startedAt < GRACE_PERIOD_MS && looksLikeServer(service.spec);
+  return isRecent && endedAt(task) - releasedAt(task) < GRACE_PERIOD_MS && looksLikeServer(service.spec);
 }
 
 /** Adds what is wrong with a task that is meant to run. */
 function noteDesired(evidence: Evidence, task: Task, phase: TaskPhase, isCurrent: boolean): void {
   // An attempt that was released counts only at first, because it may be a slow start that succeeds.
-  const isFresh = phase === 'starting' && evidence.nowMs - task.meta.createdAt < GRACE_PERIOD_MS;
+  const isFresh = phase === 'starting' && evidence.nowMs - releasedAt(task) < GRACE_PERIOD_MS;
   const origin = isCurrent && (task.desiredState === 'ready' || isFresh) ? task.origin : undefined;
   if (
     origin?.kind === 'ended' &&
@@ -140,10 +139,20 @@ function noteDesired(evidence: Evidence, task: Task, phase: TaskPhase, isCurrent
   }
 }
 
-/** From when the task's status counts as a problem. A node whose clock is ahead must not put that off. */
-export function graceEndsAt({ spec, status, meta }: Task): number {
-  const isUp = status.state === 'running' && !isStarting(spec, status);
-  return Math.min(status.at, meta.updatedAt) + (isUp ? UNHEALTHY_GRACE_MS : GRACE_PERIOD_MS);
+/** The earliest time at which the task could start. */
+export function releasedAt({ delayedStart, meta }: Task): number {
+  return delayedStart?.notBefore ?? meta.createdAt;
+}
+
+/** Since when the task has its status. A node whose clock is ahead must not keep that recent. */
+export function statusSince({ status, meta }: Task): number {
+  return Math.min(status.at, meta.updatedAt);
+}
+
+/** From when the task's status counts as a problem. */
+export function graceEndsAt(task: Task): number {
+  const isUp = task.status.state === 'running' && !isStarting(task.spec, task.status);
+  return statusSince(task) + (isUp ? UNHEALTHY_GRACE_MS : GRACE_PERIOD_MS);
 }
 
 /** Returns a predicate for the tasks that a change such as scaling left in their slot, although they are older. */
