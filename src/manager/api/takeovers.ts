@@ -4,7 +4,8 @@
  */
 import type { Service } from '../../model/objects.ts';
 import { isStoppedService } from '../../model/stack/stopped.ts';
-import { hasLeftSlot, isHeldBack, mayHaveStarted } from '../../model/task-state.ts';
+import { placeOf } from '../../model/slots/slot.ts';
+import { hasLeftSlot, isDesired, isHeldBack, mayHaveStarted } from '../../model/task-state.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
 import { heirOf } from '../../stacks/plan/renames.ts';
 import { stackOf } from '../admission/patterns.ts';
@@ -19,8 +20,9 @@ function mayWrite(view: StateView, { id, spec, pendingDelete }: Service): boolea
   const tasks = [...view.tasksOfService(id)];
   if (tasks.some((task) => mayHaveStarted(task) || isHeldBack(task))) return true;
   if (pendingDelete || isStoppedService(spec)) return false;
-  const finished = tasks.filter((task) => task.finished === true && !hasLeftSlot(task));
-  return finished.length < (spec.mode.kind === 'replicated' ? spec.mode.replicas : 1);
+  if (tasks.some((task) => isDesired(task) && task.finished !== true)) return true;
+  const finished = new Set(tasks.filter((task) => task.finished === true && !hasLeftSlot(task)).map(placeOf));
+  return finished.size < (spec.mode.kind === 'replicated' ? spec.mode.replicas : 1);
 }
 
 export function withTakeovers(view: StateView, created: Service, deployedWith?: readonly string[]): Service {
