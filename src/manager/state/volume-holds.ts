@@ -67,30 +67,33 @@ export function isHoldInForce({ phase, phaseSince, heldSince }: VolumeOperation)
 
 /** Whether what the node has under the volume's name is not, or not yet, its data. */
 export function isOutdatedOn(view: StateView, volume: ManagedVolume, nodeId: string): boolean {
+  const node = view.get('node', nodeId);
   return volume.formerNodes.some((id) => {
     const former = view.get('node', id);
-    const holder = former && currentHolder(view, former, volume.name);
+    if (id === nodeId || (former !== undefined && currentHolder(view, former, volume.name).id === nodeId))
+      return true;
     // A global service's task is placed as soon as the machine has rejoined, before the record follows.
-    return id === nodeId || holder?.id === nodeId || rejoinedFormer(view, volume, id)?.id === nodeId;
+    return node !== undefined && isRejoinedFormer(view, volume, id, node);
   });
 }
 
-/** The node as which a former owner's machine has joined again, unless tasks have their own volume of the name there. */
-export function rejoinedFormer(view: StateView, volume: ManagedVolume, id: NodeId): ClusterNode | undefined {
+/** Whether a former owner's machine has joined again as `node`, where tasks have no volume of the name of their own. */
+export function isRejoinedFormer(
+  view: StateView,
+  volume: ManagedVolume,
+  id: NodeId,
+  node: ClusterNode,
+): boolean {
   const [former, machine] = [view.get('node', id), volume.formerMachines?.[id]];
-  if (former !== undefined && former.status.state !== 'down') return undefined;
-  const candidates = [
-    ...(former === undefined ? [] : [currentHolder(view, former, volume.name)]),
-    ...[...view.all('node')].filter(
-      (node) =>
-        machine !== undefined &&
-        (former === undefined || compareJoins(node, former) > 0) &&
-        joinedSince(node, machine) &&
-        isKnownAs(node, machine.hostname, reportsVolume(node, volume.name) ? machine.engineId : ''),
-    ),
-  ];
-  return candidates.find(
-    ({ id: nodeId }) => nodeId !== id && recordsAt(view, { ...volume, nodeId }).length === 0,
+  if (node.id === id || (former !== undefined && former.status.state !== 'down')) return false;
+  const isKnown =
+    machine !== undefined &&
+    (former === undefined || compareJoins(node, former) > 0) &&
+    joinedSince(node, machine) &&
+    isKnownAs(node, machine.hostname, reportsVolume(node, volume.name) ? machine.engineId : '');
+  return (
+    (isKnown || (former !== undefined && currentHolder(view, former, volume.name).id === node.id)) &&
+    recordsAt(view, { ...volume, nodeId: node.id }).length === 0
   );
 }
 

@@ -64,7 +64,6 @@ export function planRequest(
     const volume =
       (request.kind === 'accept' ? findUnconfirmed(view, request) : undefined) ??
       findVolume(view, request, nowMs, random);
-    requireUncontested(view, volume);
     return ok(plan({ view, volume, cause: request.cause ?? 'user', nowMs, random }, request));
   } catch (error) {
     if (error instanceof SwarmdError) return refuse({ code: error.code, message: error.message });
@@ -89,6 +88,7 @@ export function planDraft(
   { volumes, backupIds, toNode, ...details }: Draft & Pick<VolumeOperation, 'partOf' | 'excluded'>,
 ): PlannedRequest {
   const { view, volume, cause, nowMs, random } = drafting;
+  for (const one of volumes) requireUncontested(view, one);
   const refusal = ['backup', 'copy', 'move'].includes(kind) ? captureRefusal(view, volumes, kind) : null;
   if (refusal !== null) throw failedPrecondition(refusal);
   const deleted = volumes.find(

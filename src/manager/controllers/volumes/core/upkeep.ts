@@ -1,5 +1,6 @@
 /** Keeps an idle volume's record true, and finds what is left to tidy on nodes. */
 import type { NodeId, VolumeId } from '../../../../model/ids.ts';
+import type { ClusterNode } from '../../../../model/objects.ts';
 import {
   type FormerMachine,
   type ManagedVolume,
@@ -13,7 +14,7 @@ import type { Action } from '../../../state/actions.ts';
 import { backupsOf, managedVolumesNamed, openOperationOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { parseAnonymous } from '../../../../model/stack/project.ts';
-import { volumeIndex } from '../../../state/volume-index.ts';
+import { currentHolder, volumeIndex } from '../../../state/volume-index.ts';
 import {
   isLeftBehind,
   isProtected,
@@ -36,7 +37,7 @@ import { hasMoved } from '../../../state/directories.ts';
 import { hostPathsNamed } from '../../../state/data-list.ts';
 import { withFinalBackup } from './final-backup.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import { rejoinedFormer } from '../../../state/volume-holds.ts';
+import { isRejoinedFormer } from '../../../state/volume-holds.ts';
 
 /** Removed nodes whose machines are still expected back. */
 const REMOVED_NODES_MAX = 8;
@@ -88,7 +89,7 @@ export function planUpkeep(view: StateView, volume: ManagedVolume, nowMs: number
   const isMember = (id: NodeId): boolean => view.get('node', id) !== undefined;
   const dropped = wantsNoCopies(view, volume) ? [volume, ...volume.copies].map(({ nodeId }) => nodeId) : [];
   const copies = volume.copies.filter(({ nodeId }) => isMember(nodeId) && !dropped.includes(nodeId));
-  const former = withNodes(volume.formerNodes.map((id) => rejoinedFormer(view, volume, id)?.id ?? id)).filter(
+  const former = withNodes(volume.formerNodes.map((id) => successorOf(view, volume, id)?.id ?? id)).filter(
     (nodeId) => presentVolume(view, { ...volume, nodeId }) === undefined,
   );
   const awaited = former
@@ -106,7 +107,7 @@ export function planUpkeep(view: StateView, volume: ManagedVolume, nowMs: number
   // The machine may leave and join once more before its data is set aside.
   const machines = Object.entries(volume.formerMachines ?? {})
     .filter(([id]) => id !== volume.nodeId)
-    .map(([id, machine]) => [rejoinedFormer(view, volume, id as NodeId)?.id ?? id, machine] as const)
+    .map(([id, machine]) => [successorOf(view, volume, id as NodeId)?.id ?? id, machine] as const)
     .filter(([id]) => formerNodes.includes(id as NodeId));
   const own = isMember(volume.nodeId) ? undefined : volume.formerMachines?.[volume.nodeId];
   if (own !== undefined) machines.push([volume.nodeId, own]);
@@ -164,6 +165,16 @@ function wantsNoCopies(view: StateView, volume: ManagedVolume): boolean {
     // They may be all that is left of an emptied volume.
     !names.some((name) => presentVolume(view, { ...volume, name })?.content?.loss)
   );
+}
+
+/** The node as which a former owner's machine has joined again. The one that reports its volume comes first. */
+function successorOf(view: StateView, volume: ManagedVolume, id: NodeId): ClusterNode | undefined {
+  const former = view.get('node', id);
+  if (!isLost(former)) return undefined;
+  return [
+    ...(former === undefined ? [] : [currentHolder(view, former, volume.name)]),
+    ...view.all('node'),
+  ].find((node) => isRejoinedFormer(view, volume, id, node));
 }
 
 export interface Chore {
