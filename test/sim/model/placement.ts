@@ -66,7 +66,7 @@ function isKeptAway(state: Healed, task: Task, node: ClusterNode, homes: readonl
   const awaited = homes.filter(({ isAwaited }) => isAwaited);
   const isOutOfReach = ({ node: home, volume, isRequired }: Home): boolean =>
     home === undefined ||
-    (isRequired && state.wasDeleted(home, volume)) ||
+    (isRequired && state.wasDeleted(home, volume, task)) ||
     obstacles(state, task, home, true).length > 0;
   // Of several copies that are not its own, the task may have chosen any. Those of anonymous volumes are in
   // doubt.

@@ -28,7 +28,7 @@ export interface Healed extends State {
   /** Whether the task's main container runs on its engine, and is healthy. */
   serves(task: Task): boolean;
   /** Whether the node's engine lacks the volume because somebody deleted it. */
-  wasDeleted(node: ClusterNode, volume: string): boolean;
+  wasDeleted(node: ClusterNode, volume: string, task: Task): boolean;
   /** Whether a move of the volume was seen to fail, or to be refused while its data was in doubt. */
   couldNotMove(volume: string): boolean;
   /** Whether the task was stopped after a deadline that its service had at some time. */

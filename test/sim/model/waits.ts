@@ -3,7 +3,7 @@
  * that one has a blocker too, so two tasks that wait for each other have none.
  */
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
-import { mountsOf } from './homes.ts';
+import { homesOf, mountsOf } from './homes.ts';
 import { awaitedAttempts, awaitedRuns, canProvide, groupOf, providerNames, providerOf } from './groups.ts';
 import { hasPlace } from './placement.ts';
 import {
@@ -50,7 +50,8 @@ export function blockerOf(state: Healed, task: Task, path: readonly Task[] = [])
     ...mountsOf(task).map(({ name }) => name),
     `swarmd-anonymous-${task.serviceId}-${task.slot}`,
   ];
-  if (node !== undefined && volumes.some((name) => state.wasDeleted(node, name))) return 'VolumeDeleted';
+  if (node !== undefined && volumes.some((name) => state.wasDeleted(node, name, task)))
+    return 'VolumeDeleted';
   if (program !== null) return program;
   if (task.providers?.some(({ taskId }) => isStuck(state.tasks.find(({ id }) => id === taskId))))
     return 'AwaitingProvider';
@@ -119,10 +120,13 @@ function firstBlocker(state: Healed, task: Task): Blocker {
     : null;
 }
 
-/** Whether a node has rejected the task of this global service. It has no provider until the next attempt. */
-function isBetweenAttempts(state: State, name: string): boolean {
+/** Whether the node with the sharer's data has rejected this global provider's task, and awaits the next attempt. */
+function isBetweenAttempts(state: State, sharer: Task, name: string): boolean {
   const service = serviceNamed(state, name);
-  const isRejected = (one: Task): boolean => hasEnded(one) && one.desiredState === 'ready';
+  const isRejected = (one: Task): boolean =>
+    hasEnded(one) &&
+    one.desiredState === 'ready' &&
+    homesOf(state, sharer).some(({ node }) => node?.id === one.nodeId);
   return isGlobal(service) && tasksOf(state, service?.id ?? '').some(isRejected);
 }
 
@@ -144,7 +148,7 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
   if (!hasPlace(state, task)) return 'Unschedulable';
   // The task says that no node takes it, but one does, unless that lacks room for a provider's next run.
   if (task.status.error !== '') {
-    if (providerNames(task).some((name) => isBetweenAttempts(state, name))) return 'ProviderRestarts';
+    if (providerNames(task).some((name) => isBetweenAttempts(state, task, name))) return 'ProviderRestarts';
     const awaited = [...awaitedRuns(state, task), ...awaitedAttempts(state, task)];
     return hasPlace(withTasks(state, awaited), task) ? null : 'Unschedulable';
   }

@@ -2,7 +2,7 @@
  * In the healed cluster, the engines run what each service asks for. For every difference, the naive model
  * must find a blocker by itself, and the service's conditions must admit that something is in the way.
  */
-import { parseAnonymous } from '../../../../src/model/stack/project.ts';
+import { isOfOtherGeneration, parseAnonymous } from '../../../../src/model/stack/project.ts';
 import { listTasks } from '../../../../src/manager/api/services.ts';
 import { healthViewOf, type ReadContext } from '../../../../src/manager/calls/views/services.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
@@ -100,14 +100,20 @@ function isHeld(ledger: Ledger, { rollout }: ServiceSpec, { task, specs: [then] 
 }
 
 /** Whether the volume was deleted from the node's machine, or may have been by a reinstallation. */
-function wasDeleted({ machines, records }: Ledger, { id }: ClusterNode, volume: string): boolean {
+function wasDeleted(
+  { machines, records }: Ledger,
+  { id }: ClusterNode,
+  volume: string,
+  { spec }: Task,
+): boolean {
   const machine = machines.findLast((one) => one.nodeId === id);
   const isIt = (name: string): boolean => (parseAnonymous(name)?.prefix ?? name) === volume;
   if (machine === undefined) return false;
   const { volumes, pruned } = machine.engine;
   // A rollback may need an earlier generation of a slot's anonymous volumes.
-  if (pruned.keys().some((name) => isIt(name) && !volumes.has(name))) return true;
-  if (volumes.keys().some(isIt)) return false;
+  const isNeeded = (name: string): boolean => isIt(name) && !isOfOtherGeneration(name, spec);
+  if (volumes.keys().some(isNeeded)) return false;
+  if (pruned.keys().some(isNeeded)) return true;
   const former = machines.filter((one) => one.name === machine.name && one.nodeId !== id);
   // The managers cannot know whether a task on a lost node has started.
   const mayHaveWritten = ({ task, wasLost }: TaskRecord): boolean =>
@@ -159,7 +165,7 @@ export function healedState(ledger: Ledger, store: Store, nowMs: number, steadyS
     ...readState(store, nowMs),
     steadySinceMs,
     serves: ({ id }) => serving.has(id),
-    wasDeleted: (node, volume) => wasDeleted(ledger, node, volume),
+    wasDeleted: (node, volume, task) => wasDeleted(ledger, node, volume, task),
     couldNotMove: (volume) => ledger.failedMoves.has(volume),
     missedDeadline: ({ id }) => ledger.records.get(id)?.missedDeadline === true,
     failedInPlace: ({ id }) => {
