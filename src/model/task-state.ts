@@ -72,6 +72,7 @@ interface Observed {
     readonly state: TaskState;
     readonly healthy?: boolean;
     readonly error?: string;
+    readonly startedAt?: number;
     readonly container?: { readonly pid?: number; readonly exitCode?: number };
   };
   readonly outage?: string;
@@ -259,8 +260,9 @@ export function mayHaveStarted(task: Desired & Observed): boolean {
  * Whether the task is known to have run. A container runs before it is healthy, and leaves no exit code if
  * another program removes it.
  */
-export function hasRun({ status: { state, container } }: Observed): boolean {
+export function hasRun({ status: { state, container, startedAt } }: Observed): boolean {
   return (
+    startedAt !== undefined ||
     state === 'running' ||
     state === 'complete' ||
     container?.exitCode !== undefined ||

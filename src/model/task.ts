@@ -80,7 +80,7 @@ export interface TaskStatus {
   readonly members?: readonly MemberStatus[];
   /** The task's ports on its node's own address (process runtime, host-mode ports, network mode `host-ports`). */
   readonly ports?: readonly PortMapping[];
-  /** When a project's container started, by its node's clock. From feature level 9. */
+  /** When a project's container started, or any that was removed unseen, by its node's clock. From feature level 9. */
   readonly startedAt?: number;
   /** The first ports that a project's container or its image exposes, as `80/tcp`. From feature level 9. */
   readonly exposedPorts?: readonly string[];

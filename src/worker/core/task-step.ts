@@ -15,7 +15,13 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
 import { type CodedError, type CodedMessage, withoutOutdatedCodes } from '../../model/status/codes.ts';
 import { errorOf, evictionError, withWarnings } from '../../model/status/task-codes.ts';
-import { compareTaskStates, hasEnded, isTerminalState, type TaskState } from '../../model/task-state.ts';
+import {
+  compareTaskStates,
+  hasRun,
+  hasEnded,
+  isTerminalState,
+  type TaskState,
+} from '../../model/task-state.ts';
 import {
   type Advance,
   isBefore,
@@ -245,7 +251,14 @@ function replaceRemoved(local: LocalTask, seen: Observation | null, context: Ste
 /** Handles a task that is starting or running. */
 function keepUp(local: LocalTask, observed: Observation | null, context: StepContext): Advance | null {
   if (observed === null) {
-    return fail(local, context, "the task's container or process was removed by another program");
+    // It may have written data between its start and the first look at it.
+    const isUnseen = !local.neverRan && !hasRun(local);
+    const status = isUnseen ? { ...local.status, startedAt: local.status.at } : local.status;
+    return fail(
+      { ...local, status },
+      context,
+      "the task's container or process was removed by another program",
+    );
   }
   const restart = restartStep(local, observed, context);
   if (restart !== undefined) return restart;

@@ -5,7 +5,12 @@ import { LISTEN_ROUNDS_MAX } from '../../../src/worker/core/task-step.ts';
 import * as fc from 'fast-check';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { Task, TaskStatus } from '../../../src/model/objects.ts';
-import { compareTaskStates, type DesiredState, isTerminalState } from '../../../src/model/task-state.ts';
+import {
+  compareTaskStates,
+  type DesiredState,
+  hasRun,
+  isTerminalState,
+} from '../../../src/model/task-state.ts';
 import {
   DRAIN_MS,
   type Observation,
@@ -581,6 +586,22 @@ test('a listing that began before an operation does not override its result', ()
   done(bench, task.id, 'prepare', 'create', 'start');
   bench.feed({ kind: 'listed', runtime: 'process', since, tasks: [] });
   assert.equal(bench.last(task.id)?.state, 'running');
+});
+
+test('a task that vanished before the first look at it counts as having run', () => {
+  const bench = new Bench();
+  const task = makeTask();
+  const { id: taskId } = task;
+  bench.assign(task);
+  done(bench, taskId, 'prepare');
+  const container = { containerId: taskId, pid: 0 };
+  bench.held.set(taskId, { taskId, phase: 'created', container, ports: [], error: '' });
+  done(bench, taskId, 'create');
+  bench.held.delete(taskId);
+  done(bench, taskId, 'start');
+  bench.settle();
+  const status = bench.last(taskId) ?? assert.fail();
+  assert.deepEqual([status.state, hasRun({ status })], ['failed', true]);
 });
 
 test('a task that vanished from the runtime fails, and is never created and started twice', () => {
