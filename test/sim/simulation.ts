@@ -341,14 +341,14 @@ class Simulation {
     this.machines.tidy();
     const { time } = this;
     const from = time.nowMs;
-    const stoppingMs = Math.min(this.#mix?.stoppingMs ?? 0, CONVERGENCE_MS);
+    const waitingMs = Math.min(this.#mix?.stoppingMs ?? 0, CONVERGENCE_MS) + (this.#mix?.migratingMs ?? 0);
     let nextMs = from;
     let problems: readonly string[] = ['not checked yet'];
     const lastEvent =
       time.events + (this.#mix === null ? CONVERGENCE_EVENTS_MAX : MIX_CONVERGENCE_EVENTS_MAX);
     let index = 0;
     while (problems.length > 0 && this.failedAt === null) {
-      if (time.nowMs > from + CONVERGENCE_MS + stoppingMs || time.events > lastEvent) {
+      if (time.nowMs > from + CONVERGENCE_MS + waitingMs || time.events > lastEvent) {
         this.#fail(
           `liveness: ${Math.round(time.nowMs - from)} ms after healing:\n  ${problems.slice(0, 10).join('\n  ')}`,
         );

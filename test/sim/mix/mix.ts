@@ -129,6 +129,11 @@ export class Mix {
     );
   }
 
+  /** How long the deployment of a commit may wait for a migration that is running. */
+  get migratingMs(): number {
+    return (this.ledger.store?.count('attempt') ?? 0) > 0 ? 5 * 60_000 : 0;
+  }
+
   /** What the healed cluster has neither reached nor explained yet. */
   problems(steadySinceMs: number): string[] {
     const machines = this.#machines();
