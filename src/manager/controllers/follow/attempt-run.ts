@@ -66,6 +66,8 @@ export class AttemptRun {
   readonly #signal: AbortSignal;
   /** Ahead of the stored record. */
   #attempt: StoredAttempt;
+  /** A migration that keeps starting again gets no new time. */
+  #awaitsMigrationSinceMs = Infinity;
   #saving: Timer | null = null;
   #changes: StackChanges | null = null;
 
@@ -203,13 +205,16 @@ export class AttemptRun {
           runsOnce(view, service) &&
           [...view.tasksOfService(service.id)].some(
             ({ status, meta }) =>
-              status.state === 'running' && !isDue(meta.updatedAt, MIGRATION_WAIT_MS, nowMs()),
+              status.state === 'running' &&
+              !isDue(Math.min(meta.updatedAt, this.#awaitsMigrationSinceMs), MIGRATION_WAIT_MS, nowMs()),
           ),
       )?.spec.name;
     for (let announced = ''; ; await sleep(this.#clock, CHECK_MS, this.#signal)) {
       const operation = unsettledOperations(view, stack).find((one) => !hasEnded(one));
       const awaited = operation ? `the stack's ${operation.kind}` : migration();
       if (awaited === undefined) return;
+      if (operation === undefined)
+        this.#awaitsMigrationSinceMs = Math.min(this.#awaitsMigrationSinceMs, nowMs());
       if (awaited !== announced) this.#printLine(`Waiting for ${awaited} to end`);
       announced = awaited;
     }

@@ -212,6 +212,19 @@ for (const end of ['completes', 'has run for two minutes'])
     assert.equal(image('migrate'), 'once:3');
   });
 
+test('a migration that keeps starting again holds a push for two minutes in all', async (t) => {
+  const { cluster, push, image } = await aProject(t, shop('db:1', 'once:1', 'v1'));
+  cluster.lingers = ({ spec }) => spec.container.image === 'once:2' && RUNNING;
+  await push(shop('db:1', 'once:2', 'v1'), 3);
+  await push(shop('db:1', 'once:3', 'v1'), 1);
+  await cluster.skip(100);
+  const { id, nodeId, status } =
+    cluster.store.all('task').find(({ spec }) => spec.container.image === 'once:2') ?? assert.fail();
+  cluster.log.apply([{ kind: 'report-task', id, nodeId, status: { ...status, message: 'started again' } }]);
+  await cluster.skip(25);
+  assert.equal(image('migrate'), 'once:3');
+});
+
 test('the third failed poll in a row raises one alert, also across leaders', async (t) => {
   const { cluster, git, alerts, elect } = await aProject(t);
   const poll = async (...outages: boolean[]): Promise<void> => {
