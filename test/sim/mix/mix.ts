@@ -131,7 +131,7 @@ export class Mix {
 
   /** How long the deployment of a commit may wait for a migration that is running. */
   get migratingMs(): number {
-    return (this.ledger.store?.count('attempt') ?? 0) > 0 ? 5 * 60_000 : 0;
+    return (this.ledger.store?.count('attempt') ?? 0) > 0 ? 120_000 : 0;
   }
 
   /** What the healed cluster has neither reached nor explained yet. */

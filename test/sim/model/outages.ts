@@ -61,6 +61,8 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
       task.specVersion !== service.specVersion &&
       JSON.stringify([task.spec, task.endpointSpec]) !==
         JSON.stringify([service.spec.task, service.spec.endpoint]),
+    identityChanged:
+      (task.firstOrdinal === undefined) !== (service.spec.identity === undefined) && !isJob(service),
     dependencyRestarted: task.specVersion < (service.dependencyStatus?.restartVersion ?? 0),
     nodeClosed: node.spec.availability === 'drain' || reason === 'Left' || reason === 'Restored',
     engineLost: !node.description.runtimes.includes(task.spec.runtime),
