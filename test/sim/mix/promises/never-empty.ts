@@ -26,6 +26,8 @@ interface Written {
   origin?: Written | undefined;
   /** The state has shown this writer as running, or one of its direct predecessors on the same data. */
   isReported?: boolean;
+  /** The slot's tasks that were running on other machines when this writer started. */
+  readonly besides?: readonly string[];
   /** Of an origin: the slot need not return to it. */
   mayBeLeft?: true;
 }
@@ -223,7 +225,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   }
 
   function exemptionsOf(
-    { source, run: last, lapse: earlier, origin, isReported }: Written,
+    { source, run: last, lapse: earlier, origin, isReported, besides = [] }: Written,
     next: Run,
     isAnonymous: boolean,
   ): Conditions {
@@ -259,6 +261,10 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         anonymousPlacedTogether:
           (index === writtenAt || ((index ?? Infinity) < writtenAt && !mounted.has(mountOf(next, source)))) &&
           next.record.specs.some(({ canary }) => canary !== undefined),
+        // A canary and its original have volumes on two nodes, and the slot goes on with those of either.
+        anonymousOfOtherVersion:
+          next.record.specs.some(({ canary }) => canary !== undefined) &&
+          besides.some((id) => next.machine.engine.volumes.get(source)?.writers.has(id)),
         anonymousMoveUnsettled:
           origin !== undefined && (hasDataOf(next, origin) || wasSentFrom(next, origin.run)),
         // No task waits for a volume that its slot had stopped mounting.
@@ -321,6 +327,10 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           written.set(key, {
             source,
             run,
+            besides: ledger
+              .runs()
+              .filter((one) => one.machine !== run.machine && slotOf(one.record) === slotOf(run.record))
+              .map(({ container }) => container.taskId),
             // A slot that has worked without the volume has no earlier place to return to.
             origin:
               last && !unmounted.get(slotOf(run.record))?.hasWorked ? originAfter(last, run) : undefined,
