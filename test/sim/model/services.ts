@@ -1,6 +1,5 @@
 /** Compares a service of the healed cluster with its spec, and finds a blocker for each difference. */
 import type { Service, Task } from '../../../src/model/objects.ts';
-import { stopTimeMs } from '../../../src/model/pod.ts';
 import type { VolumeOperation } from '../../../src/model/volumes/objects.ts';
 import { dependencyBlocker } from './dependencies.ts';
 import { groupOf } from './groups.ts';
@@ -145,7 +144,7 @@ function taskShortfall(state: Healed, service: Service, task: Task): Shortfall |
 /** Whether each run is replaced after a minute, before the tasks of the run before it have stopped. */
 export function isOverrun(service: Service | undefined, { spec }: Task): boolean {
   const schedule = service?.spec.schedule;
-  return schedule?.whenRunning === 'replace' && !schedule.suspended && stopTimeMs(spec) > 60_000;
+  return schedule?.whenRunning === 'replace' && !schedule.suspended && spec.container.stopGraceMs > 60_000;
 }
 
 /** Such a job's task waits for the one before it, or has only just got its node. */
