@@ -77,7 +77,13 @@ export class Departures {
     if (name === oldName) return false;
     const departures = name === otherName(oldName) ? [this.#removedAt, this.#renamedAt] : [this.#removedAt];
     const releasedAt = this.#releasedAt.get(next.id) ?? 0;
-    return departures.some((leftAt) => (leftAt.get(old.serviceId) ?? Infinity) <= releasedAt);
+    // A plan that lets the old task start too was made before its service's removal.
+    const isPlanOlder =
+      this.#releasedAt.get(old.id) === releasedAt && this.#removedAt.get(old.serviceId) === releasedAt - 1;
+    return departures.some(
+      (leftAt) =>
+        (leftAt.get(old.serviceId) ?? Infinity) <= releasedAt && !(isPlanOlder && leftAt === this.#removedAt),
+    );
   }
 
   /** A renamed service has left the file, even if the deployment fails to remove it. */
