@@ -159,8 +159,8 @@ function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCo
   const evidence = pause === null ? blockedFirst(all) : all;
   const { service, recentFailures, unschedulable, abandoned, done, slow, unhealthy, crashing, nowMs } =
     evidence;
-  const { running, desired } = service.taskCounts;
-  const isShort = !isFilled;
+  const [{ running }, desired] = [service.taskCounts, expectedTasks(evidence)];
+  const isShort = !isFilled || desired > service.taskCounts.desired;
   const keepsExiting = isShort && evidence.earlyExits.length >= REPEATED_FAILURES;
   const hasCause =
     keepsExiting ||
@@ -211,6 +211,12 @@ function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCo
   };
 }
 
+/** A global service's count leaves out the nodes whose tasks have failed for good. */
+function expectedTasks({ service, abandoned }: Evidence): number {
+  const { spec, taskCounts } = service;
+  return taskCounts.desired + (spec.mode.kind === 'global' ? new Set(abandoned.map(placeOf)).size : 0);
+}
+
 function failsRepeatedly({ recentFailures, repeatedErrors, crashing }: Evidence): boolean {
   return recentFailures.length >= REPEATED_FAILURES || repeatedErrors.length + crashing.length > 0;
 }
@@ -235,7 +241,7 @@ function stableTasks({ tasks, recentFailures, nowMs }: Evidence): number {
 
 function problemReason(evidence: Evidence): ProblemReason {
   const { unschedulable, abandoned, slow, unreachable, exited, service } = evidence;
-  if (service.taskCounts.running >= service.taskCounts.desired) return 'Unhealthy';
+  if (service.taskCounts.running >= expectedTasks(evidence)) return 'Unhealthy';
   if (abandoned.length > 0) return stopReason(abandoned) ?? 'TaskFailed';
   if (unschedulable.length > 0) return 'Unschedulable';
   if (unreachable.length > 0) return 'NodeDown';

@@ -359,3 +359,16 @@ it("a start counts as slow, also if its node's clock is ahead", () => {
     .map((task) => ({ ...task, status: { ...task.status, at: cluster.nowMs + HOUR_MS } }));
   assert.equal(healthOf(cluster, tasks).reason, 'SlowStart');
 });
+
+it('a global service whose tasks have failed for good is unavailable', () => {
+  const cluster = currentCluster();
+  const task = makeTaskSpec();
+  cluster.create({
+    mode: { kind: 'global' },
+    task: { ...task, restart: { ...task.restart, condition: 'none' } },
+  });
+  cluster.settle();
+  for (const one of cluster.up()) cluster.report(one, 'failed');
+  cluster.advance(HOUR_MS);
+  assert.partialDeepStrictEqual(healthOf(cluster), { type: 'Unavailable', reason: 'TaskFailed' });
+});
