@@ -70,6 +70,7 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
     leaseOver: isFenced && downMs >= Math.max(13 * heartbeatMs, heartbeatMs < 1_000 ? 0 : 30_000),
     unhealthy: hasStandIn && !isLost(node) && task.status.healthy === false,
     gang: isGang(service),
+    downTooLong: isLost(node) && downMs >= (before.cluster?.spec.orphanAfterMs ?? Infinity),
     completedElsewhere:
       isJob(service) &&
       mates.some((one) => one.jobIteration === task.jobIteration && one.status.state === 'complete'),

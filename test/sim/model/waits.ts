@@ -237,8 +237,7 @@ export function isClaimed(state: Healed, task: Task): boolean {
       other.serviceId !== task.serviceId &&
       isWanted(other) &&
       other.status.state === 'pending' &&
-      task.status.state === 'pending' &&
-      !hasPlace(state, task);
+      (task.status.state === 'new' || (task.status.state === 'pending' && !hasPlace(state, task)));
     if (other === task || !(isPlaced(other) || isAhead) || other.desiredState === 'ready') return false;
     const common = written(other).filter(({ name }) => written(task).some((one) => one.name === name));
     const isNamesake = other.serviceAnnotations.name === task.serviceAnnotations.name;
