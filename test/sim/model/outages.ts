@@ -70,7 +70,11 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
     leaseOver: isFenced && downMs >= Math.max(13 * heartbeatMs, heartbeatMs < 1_000 ? 0 : 30_000),
     unhealthy: hasStandIn && !isLost(node) && task.status.healthy === false,
     gang: isGang(service),
-    downTooLong: isLost(node) && downMs >= (before.cluster?.spec.orphanAfterMs ?? Infinity),
+    // Only at the end of its wait: a task that was already recallable stays so.
+    downTooLong:
+      task.outage === 'waiting' &&
+      downMs >= (before.cluster?.spec.orphanAfterMs ?? Infinity) &&
+      after.tasks.some((one) => one.id === task.id && one.status.state === 'orphaned'),
     completedElsewhere:
       isJob(service) &&
       mates.some((one) => one.jobIteration === task.jobIteration && one.status.state === 'complete'),
