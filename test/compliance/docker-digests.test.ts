@@ -37,7 +37,7 @@ test('docker service create and docker stack deploy run the image that a tag cur
   });
   const docker = async (input: string, ...args: readonly string[]): Promise<void> => {
     const env = { DOCKER_HOST: `unix://${api.socketPath}`, DOCKER_CONFIG: directory };
-    const { code, stderr } = await execCommand(['docker', ...args], { env, input, timeoutMs: 60_000 });
+    const { code, stderr } = await execCommand(['docker', ...args], { env, input });
     assert.equal(code, 0, stderr);
   };
   await docker('', 'service', 'create', '-d', '--name', 'web', 'app:1');

@@ -51,7 +51,7 @@ after(() => bed.remove());
 /** Runs a command that must succeed against a node's daemon. */
 async function docker({ daemon, directory }: Node, ...args: readonly string[]): Promise<string> {
   const env = { DOCKER_HOST: `unix://${daemon.socketPath}`, DOCKER_CONFIG: directory };
-  return (await execChecked([COMMAND, ...args], { env, timeoutMs: 120_000 })).trim();
+  return (await execChecked([COMMAND, ...args], { env })).trim();
 }
 
 /** Replaces the log drivers of the engine that was recorded with those of the engine under test, which has others. */

@@ -47,7 +47,7 @@ let h1: EngineNode;
 let h2: EngineNode;
 
 async function swarmd(...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await h1.daemon.cli(args, { timeoutMs: 180_000 });
+  const { code, stdout, stderr } = await h1.daemon.cli(args);
   assert.equal(code, 0, stdout + stderr);
   return stdout + stderr;
 }

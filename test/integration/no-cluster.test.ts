@@ -27,7 +27,7 @@ describe('daemons in no cluster', () => {
 
   async function attempt(daemon: Daemon, ...args: readonly string[]): Promise<ExecResult> {
     const command = ['docker', '-H', `unix://${daemon.socketPath}`, ...args];
-    return await cluster.place.exec(command, { timeoutMs: 120_000 });
+    return await cluster.place.exec(command);
   }
 
   async function docker(daemon: Daemon, ...args: readonly string[]): Promise<string> {

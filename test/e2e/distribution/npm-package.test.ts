@@ -51,7 +51,7 @@ async function checkClient(project: string): Promise<void> {
   copyFileSync(join(projectRoot, 'examples/work-queue/queue.ts'), join(project, 'queue.mts'));
   const types = ['--types', 'node', '--typeRoots', join(projectRoot, 'node_modules/@types')];
   const tsc = [join(projectRoot, 'node_modules/.bin/tsc'), '--noEmit', '--strict', '--module', 'nodenext'];
-  await execChecked([...tsc, '--ignoreConfig', ...types, 'queue.mts'], { cwd: project, timeoutMs: 120_000 });
+  await execChecked([...tsc, '--ignoreConfig', ...types, 'queue.mts'], { cwd: project });
 }
 
 const installedAt = (path: string): Installed => ({ host, command: [path], env: { PATH } });

@@ -34,7 +34,7 @@ test('each commit is built and deployed, written files last, and a broken build 
   t.after(() => bed.remove());
   const repository = new TestRepository(join(bed.directory, 'shop'));
   const swarmd = async (exitCode: number, ...args: string[]): Promise<string> => {
-    const { code, stdout, stderr } = await daemon.cli(args, { timeoutMs: 180_000 });
+    const { code, stdout, stderr } = await daemon.cli(args);
     assert.equal(code, exitCode, `${stdout}${stderr}`);
     return `${stdout}${stderr}`;
   };

@@ -136,7 +136,7 @@ test('a piped run ends with its input, and has all its output once, its exit cod
   const script = 'printf early-; cat; echo why >/dev/termination-log; exit 3';
   const flags = ['-qi', '--rm', '--restart=Never', '--image', BUSYBOX_IMAGE, '--command'];
   const argv = ['kubectl', 'run', 'piped', ...flags, '--', 'sh', '-c', script];
-  const { code, stdout, stderr } = await one.host.exec(argv, { env, input: 'in', timeoutMs: 60_000 });
+  const { code, stdout, stderr } = await one.host.exec(argv, { env, input: 'in' });
   assert.deepEqual([code, stdout, stderr], [3, 'early-in', 'pod shop/piped terminated (Error)\nwhy\n']);
 });
 

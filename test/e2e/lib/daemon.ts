@@ -132,7 +132,7 @@ export class Daemon {
 
   /** Runs a command that must succeed; returns its standard output. */
   async run(...args: readonly string[]): Promise<string> {
-    const { code, stdout, stderr } = await this.cli(args, { timeoutMs: 180_000 });
+    const { code, stdout, stderr } = await this.cli(args);
     if (code !== 0) throw new Error(`swarmd ${args.join(' ')}: exit code ${code}\n${stdout}${stderr}`);
     return stdout;
   }

@@ -10,7 +10,10 @@ export interface ExecResult {
   readonly stderr: string;
 }
 
-/** How to run a command: a bound (default 30 s), text for its input, variables added to the environment. */
+/** It only ends a command that hangs. One that runs restic a dozen times takes half a minute on a busy machine. */
+const COMMAND_MS_MAX = 180_000;
+
+/** How to run a command: another bound, text for its input, variables added to the environment. */
 export interface ExecOptions {
   readonly timeoutMs?: number;
   readonly input?: string;
@@ -20,7 +23,7 @@ export interface ExecOptions {
 
 /** Runs a command to its end. A failing command is a result; one that cannot start or takes too long rejects. */
 export async function execCommand(argv: readonly string[], options: ExecOptions = {}): Promise<ExecResult> {
-  const timeoutMs = options.timeoutMs ?? 30_000;
+  const timeoutMs = options.timeoutMs ?? COMMAND_MS_MAX;
   const child = spawn(argv[0] as string, argv.slice(1), {
     cwd: options.cwd,
     env: { ...process.env, ...options.env },

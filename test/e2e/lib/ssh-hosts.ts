@@ -57,7 +57,7 @@ export class Laptop {
   /** Runs a program without a controlling terminal, so that ssh never prompts whoever runs the tests. */
   async exec(argv: readonly string[], options: ExecOptions = {}): Promise<ExecResult> {
     const env = { ...this.#env, ...options.env };
-    return await this.host.exec(['setsid', '--wait', ...argv], { timeoutMs: 180_000, ...options, env });
+    return await this.host.exec(['setsid', '--wait', ...argv], { ...options, env });
   }
 
   async cli(args: readonly string[], options?: ExecOptions): Promise<ExecResult> {

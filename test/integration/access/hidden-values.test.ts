@@ -169,7 +169,7 @@ const inputs: Readonly<Record<string, (stack: string) => Promise<unknown>>> = {
         }),
       },
     });
-    await manager.cli(['stack', 'deploy', '--atomic', '-c', path, stack], { timeoutMs: 120_000 });
+    await manager.cli(['stack', 'deploy', '--atomic', '-c', path, stack]);
     assert.equal((await manager.call('stack.inspect', { stack })).atomic?.state, 'rolled-back');
   },
 };

@@ -191,7 +191,7 @@ describe('the quickstart', () => {
           assert.equal((await serving.ended).code, 0, serving.output());
           continue;
         }
-        const { code, stdout, stderr } = await node.place.exec(command, { timeoutMs: 60_000 });
+        const { code, stdout, stderr } = await node.place.exec(command);
         assert.equal(code, 0, `${args.join(' ')}\n${stdout}${stderr}`);
       }
     } finally {
