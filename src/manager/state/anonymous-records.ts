@@ -5,14 +5,12 @@
  */
 import type { NodeId, ServiceId, VolumeId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task, VolumeLocation } from '../../model/objects.ts';
-import { constraintsHold } from '../../model/placement/constraint.ts';
-import { isPerNodeRecord, perNodeId, removedId, volumeName } from '../../model/placement/local-volumes.ts';
-import { requiredOf } from '../../model/placement/requirements.ts';
+import { perNodeId, removedId, volumeName } from '../../model/placement/local-volumes.ts';
 import { anonymousPrefix, serviceOfPrefix } from '../../model/stack/project.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
-import { hasAbandonedRecord, holderOf, recordedVolumes } from './volume-locations.ts';
+import { hasAbandonedRecord, holderOf, isSentAway, recordedVolumes } from './volume-locations.ts';
 import { nodesOfMachine } from './volume-index.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 
@@ -51,16 +49,6 @@ export function slotRecord(view: StateView, task: Task): VolumeLocation | undefi
 export function recordedHome(view: StateView, prefix: string): ClusterNode | undefined {
   const record = anonymousRecord(view, prefix);
   return record && holderOf(view, record);
-}
-
-/**
- * Whether a new constraint excludes the record's node. A node that has lost a label is no request to move.
- */
-function isSentAway(view: StateView, task: Task, record: VolumeLocation): boolean {
-  if (isPerNodeRecord(record)) return false;
-  const home = holderOf(view, record);
-  const added = requiredOf(task).filter(({ text }) => !record.user?.constraints.includes(text));
-  return home !== undefined && !constraintsHold(added, home);
 }
 
 /** The slot's record, unless the task is asked to leave it. */

@@ -10,6 +10,7 @@ import { constraintsHold } from '../../model/placement/constraint.ts';
 import {
   abandonAdvice,
   isAnonymousRecord,
+  isPerNodeRecord,
   isPerSlotRecord,
   isRequiredData,
   type LocalVolume,
@@ -31,6 +32,7 @@ import {
   type VolumeLocation,
 } from '../../model/objects.ts';
 import { requiredOf } from '../../model/placement/requirements.ts';
+import { anonymousPrefix } from '../../model/stack/project.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { holdsPlace, isTerminalState } from '../../model/task-state.ts';
 import type { StateView } from './view.ts';
@@ -224,7 +226,10 @@ function requiredRecord(view: StateView, task: Task, volume: LocalVolume): Volum
   );
 }
 
-/** `up` keeps replicas together with a constraint, but `service scale` adds none. */
+/**
+ * `up` keeps replicas together with a constraint, but `service scale` adds none. A replica that has anonymous volumes
+ * elsewhere stays with them, and gets a copy of its own.
+ */
 function dataOfFirstReplica(
   view: StateView,
   service: Service,
@@ -240,7 +245,23 @@ function dataOfFirstReplica(
   )
     return undefined;
   const first = dataRecord(view, locationId(name, spec.name, 1));
-  return first !== undefined && isRequiredBy(view, service, first) ? first : undefined;
+  if (first === undefined || !isRequiredBy(view, service, first)) return undefined;
+  return hasAnonymousApart(view, task, holderIdOf(view, first)) ? undefined : first;
+}
+
+/** Whether the slot has anonymous volumes on another node than this one, and no constraint sends it away. */
+function hasAnonymousApart(view: StateView, task: Task, nodeId: string): boolean {
+  const record = dataRecord(view, anonymousPrefix(task) as VolumeLocation['id']);
+  if (record === undefined || holderIdOf(view, record) === nodeId) return false;
+  return !isSentAway(view, task, record);
+}
+
+/** Whether a new constraint excludes the record's node. A node that has lost a label is no request to move. */
+export function isSentAway(view: StateView, task: Task, record: VolumeLocation): boolean {
+  if (isPerNodeRecord(record)) return false;
+  const home = holderOf(view, record);
+  const added = requiredOf(task).filter(({ text }) => !record.user?.constraints.includes(text));
+  return home !== undefined && !constraintsHold(added, home);
 }
 
 function writes(task: Task, volume: LocalVolume): boolean {

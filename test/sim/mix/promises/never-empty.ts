@@ -172,17 +172,6 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       .some((volume) => volume?.isLocal === true && [...volume.writers].some(isOfService));
   }
 
-  /** Whether `next` is a further replica, and mounts a new volume that the first replica has on its node. */
-  function joinsFirstReplica(last: Run, next: Run): boolean {
-    const { serviceAnnotations, slot, nodeId } = next.record.task;
-    return namedVolumes(next.container)
-      .filter(({ source }) => slot > 1 && !namedVolumes(last.container).some((one) => one.source === source))
-      .some(
-        ({ source }) =>
-          ledger.store?.get('volume', `${source}/${serviceAnnotations.name}/1`)?.nodeId === nodeId,
-      );
-  }
-
   function wasSentFrom(next: Run, last: Run): boolean {
     return placements.get(next.container.taskId)?.excluded.has(last.machine.engineId) === true;
   }
@@ -255,8 +244,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           wasSentFrom(next, last) &&
           (!isReported ||
             !isDeepStrictEqual(next.record.task.spec.placement, last.record.task.spec.placement)),
-        anonymousApartFromNamed:
-          engineId !== last.machine.engineId && (returnsToNamed(last, next) || joinsFirstReplica(last, next)),
+        anonymousApartFromNamed: engineId !== last.machine.engineId && returnsToNamed(last, next),
         // A canary and its original each get new volumes, if both have their nodes before either has started.
         anonymousPlacedTogether:
           (index === writtenAt || ((index ?? Infinity) < writtenAt && !mounted.has(mountOf(next, source)))) &&

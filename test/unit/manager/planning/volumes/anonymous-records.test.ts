@@ -45,6 +45,24 @@ function project() {
   return cluster;
 }
 
+test('a further replica stays with them when the first one gets a named volume, and the update completes', () => {
+  const cluster = project();
+  cluster.scale(2);
+  cluster.advance(60_000);
+  const before = places(cluster);
+  assert.notEqual(before[0], before[1]);
+  for (const task of cluster.up()) report(cluster, task.nodeId, listing([`${anonymousPrefix(task)}-ab`]));
+  const { task = assert.fail() } = specWith({ placement: { volumeAffinity: 'required' } });
+  cluster.update((spec) => ({ ...spec, task }));
+  cluster.advance(20_000);
+  assert.deepEqual([places(cluster), cluster.service().updateStatus?.state], [before, 'completed']);
+  const second = cluster.up().find(({ slot }) => slot === 2);
+  assert.match(volumeWarnings(cluster.store, second).join(), /node host-n3 has another volume of that name/);
+  cluster.scale(3);
+  cluster.advance(5_000);
+  assert.deepEqual(places(cluster), [...before, before[0]]);
+});
+
 test('after a stop that ends before their node has reported them', () => {
   for (const isReportedMeanwhile of [false, true]) {
     const cluster = project();
