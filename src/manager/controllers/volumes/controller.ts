@@ -4,7 +4,8 @@
  */
 import { backoffMs } from '../../../base/backoff.ts';
 import { sleep } from '../../../base/clock.ts';
-import { errorMessage, toSwarmdError } from '../../../base/errors.ts';
+import { errorMessage, hasCode, toSwarmdError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../model/ids.ts';
 import { deletedVolume } from '../../../model/volumes/checks.ts';
 import {
   hasEnded,
@@ -24,6 +25,8 @@ import {
   hasStatedPolicies,
 } from '../../state/managed-volumes.ts';
 import { isInDoubt } from '../../state/volume-holds.ts';
+import { reportsVolume } from '../../state/volume-index.ts';
+import { REPORTED_MS } from '../../state/volume-locations.ts';
 import { Rounds } from '../rounds.ts';
 import { planAdoptions, runningUser } from './core/adoption.ts';
 import { backUpStack, dropSavedRevisions, restoreStack } from './stacks/flows.ts';
@@ -308,6 +311,7 @@ export class VolumeController {
     try {
       if (setsAside) ({ keptAs } = await job.step(nodeId, 'setAside', { volume: refOf(volume) }));
       await job.step(nodeId, 'discard', { volume: refOf(volume), keepsRepository });
+      if (setsAside) await untilUnreported(job, volume.name, nodeId);
     } catch (error) {
       this.#abort.signal.throwIfAborted();
       log.warn('failed to tidy up after a volume', { volume: volume.name, error: errorMessage(error) });
@@ -332,4 +336,20 @@ export class VolumeController {
         : planRefusedChore(view, latest, chore, nodeEpoch),
     );
   }
+}
+
+/**
+ * Until then the node counts as a former one, so that nothing takes its last report for the data. It goes on reporting
+ * another stack's volume of that name.
+ */
+async function untilUnreported(job: Job, name: string, nodeId: NodeId): Promise<void> {
+  const isReported = (): boolean => {
+    const node = job.dependencies.view.get('node', nodeId);
+    return node !== undefined && reportsVolume(node, name);
+  };
+  await job
+    .until(() => (isReported() ? `the node still reports volume ${name}` : null), REPORTED_MS)
+    .catch((error: unknown) => {
+      if (!hasCode(error, 'TIMEOUT')) throw error;
+    });
 }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { rejoinedOwner } from '../../../../../src/manager/controllers/volumes/core/adoption.ts';
+import { changeVolume } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { mountOf, N1, N2, N3, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
 import { listing, removeNode, report } from '../../../../support/fixtures/volumes.ts';
@@ -52,6 +53,20 @@ test('a node does not become the owner through what a failed restore has left th
   report(rig.cluster, 'n4', listing([name]));
   assert.equal(rejoinedOwner(rig.view, rig.volume())?.id, 'n4');
   assert.equal(rejoinedOwner(rig.view, { ...rig.volume(), formerNodes: ['n4' as typeof N1] }), undefined);
+});
+
+test('nor through its last report, once that has been set aside', async () => {
+  const rig = await backedUp();
+  await lose(rig, N1);
+  rig.join('n4', N1);
+  report(rig.cluster, 'n4', listing([name]));
+  rig.late.add('n4');
+  rig.cluster.apply(changeVolume(rig.volume(), { formerNodes: ['n4' as typeof N1] }));
+  await rig.pass(10_000);
+  assert.ok(rig.steps.includes('setAside n4'));
+  rig.late.clear();
+  await rig.pass(10_000);
+  assert.deepEqual([rig.volume().nodeId, rig.volume().formerNodes], [N1, []]);
 });
 
 test('a machine that joins again before its last node is down gets no second managed volume', async () => {
