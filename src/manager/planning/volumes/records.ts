@@ -85,11 +85,15 @@ export function userOf(task: Task): NonNullable<VolumeLocation['user']> {
   };
 }
 
+/** A record's time never goes back, so that earlier tasks stay earlier even if a leader's clock does. */
+function userAfter(task: Task, records: readonly (VolumeLocation | undefined)[]): ReturnType<typeof userOf> {
+  const times = records.map((record) => record?.user?.createdAt ?? 0);
+  return { ...userOf(task), createdAt: Math.max(task.meta.createdAt, ...times) };
+}
+
 function recordOf(view: StateView, volume: LocalVolume, task: Task, nodeId: NodeId): VolumeLocation {
   const { id, name, directory } = volume;
-  // The record's time never goes back, so that earlier tasks stay earlier even if a leader's clock does.
-  const times = [id, removedId(id)].map((one) => view.get('volume', one)?.user?.createdAt ?? 0);
-  const user = { ...userOf(task), createdAt: Math.max(task.meta.createdAt, ...times) };
+  const user = userAfter(task, [view.get('volume', id), view.get('volume', removedId(id))]);
   const place = { id, meta: NEW_META, nodeId, name, user, ...(directory && { directory }) };
   const service = view.get('service', task.serviceId);
   if (service === undefined) return place;
@@ -124,7 +128,7 @@ export function recordEmptyStart(record: VolumeLocation, task: Task): Action {
   return writeRecord(record, {
     ...record,
     nodeId: displaced.nodeId,
-    user: userOf(task),
+    user: userAfter(task, [record]),
     unused: true,
     displaced,
   });
@@ -273,7 +277,7 @@ function usedLate(view: StateView, serviceId: ServiceId): VolumeLocation[] {
     .flatMap((task) =>
       recordedVolumes(view, task)
         .flatMap(({ id }) => view.get('volume', id) ?? [])
-        .filter(({ unused, user }) => unused === true && user?.taskId === task.id),
+        .filter((one) => one.unused === true && one.nodeId === task.nodeId && isNews(view, task, one, false)),
     );
 }
 

@@ -493,28 +493,39 @@ it('a start that is reported after the service has given up its volume still cou
   assert.deepEqual([nodeId, unused], [first.nodeId, undefined]);
 });
 
-it('a start that is reported after the service is gone still counts for the next service of its name', () => {
-  const cluster = new FakeCluster();
-  const spec = specWith({ source: 'data-{{.Task.Slot}}' });
-  cluster.fate = () => 'hang';
-  cluster.stopsAtOnce = false;
-  cluster.create(spec);
-  cluster.settle();
-  const first = current(cluster);
-  cluster.setNode(first.nodeId, 'down');
-  cluster.remove();
-  cluster.settle();
-  assert.equal(cluster.store.count('service'), 0);
-  cluster.create(spec, 'next');
-  cluster.settle();
-  cluster.setNode(first.nodeId, 'ready', 'drain');
-  // The node's list of volumes is older than the start.
-  report(cluster, first.nodeId, { engineId: 'engine', local: [], other: [] });
-  reportContainer(cluster, first, 'shutdown', { exitCode: 143 });
-  cluster.settle();
-  const [next] = cluster.store.tasksOfService('next' as ServiceId);
-  assert.match(next?.status.error ?? '', new RegExp(`waiting for node host-${first.nodeId}`));
-});
+for (const isSuccessor of [false, true])
+  it(`a start that ${isSuccessor ? 'a successor' : 'the task'} reports after the service is gone still counts for the next service of its name`, () => {
+    const cluster = new FakeCluster();
+    const spec = specWith({ source: 'data-{{.Task.Slot}}' });
+    cluster.fate = () => 'hang';
+    cluster.stopsAtOnce = false;
+    cluster.create(spec);
+    cluster.settle();
+    if (isSuccessor) {
+      const replaced = current(cluster);
+      cluster.advance(1_000);
+      cluster.updateImage('app:2');
+      cluster.settle();
+      const { id, nodeId, status } = replaced;
+      cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state: 'shutdown' } }]);
+      cluster.settle();
+      assert.notEqual(current(cluster).id, cluster.store.get('volume', 'data-1')?.user?.taskId);
+    }
+    const first = current(cluster);
+    cluster.setNode(first.nodeId, 'down');
+    cluster.remove();
+    cluster.settle();
+    assert.equal(cluster.store.count('service'), 0);
+    cluster.create(spec, 'next');
+    cluster.settle();
+    cluster.setNode(first.nodeId, 'ready', 'drain');
+    // The node's list of volumes is older than the start.
+    report(cluster, first.nodeId, { engineId: 'engine', local: [], other: [] });
+    reportContainer(cluster, first, 'shutdown', { exitCode: 143 });
+    cluster.settle();
+    const [next] = cluster.store.tasksOfService('next' as ServiceId);
+    assert.match(next?.status.error ?? '', new RegExp(`waiting for node host-${first.nodeId}`));
+  });
 
 it("a record stays with the task that started empty, although the leader's clock has gone back", () => {
   const cluster = new FakeCluster();
