@@ -1,5 +1,6 @@
 /** Mutants that let two exclusive tasks run at once. */
 import { DispatcherServer } from '../../../../src/manager/cluster/dispatcher/server.ts';
+import { claimKeys } from '../../../../src/manager/state/claim-index.ts';
 import { WriterIndex } from '../../../../src/manager/state/writer-index.ts';
 import { renameTheme } from '../../draws.ts';
 import { patch, planWith } from '../../patches.ts';
@@ -53,6 +54,21 @@ export const exclusiveMutants = {
     violation: /^one writer, renamed/,
     patch: () => patch(WriterIndex.prototype, 'writersOf', () => () => []),
     stake: calm(renameTheme),
+  },
+  'ignore-removed-writers': {
+    promise: 'one-writer',
+    skipsHealing: true,
+    defect: 'a service does not wait for the tasks of a removed one that wrote its volume',
+    violation: /^one writer, removed/,
+    patch: () => patch(WriterIndex.prototype, 'writersOf', () => () => []),
+    stake: calm(['commonVolume', 'grace', 'remove']),
+  },
+  'claim-every-volume': {
+    promise: 'settled',
+    defect: 'a claim on one volume holds all others',
+    violation: /which says Claimed/,
+    patch: () => patch(claimKeys, 'volume', () => () => 'volume'),
+    stake: calm(['fence', 'slotVolume']),
   },
   'ignore-identity': {
     ...noExclusiveTask,
