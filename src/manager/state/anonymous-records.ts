@@ -10,7 +10,7 @@ import { anonymousPrefix, serviceOfPrefix } from '../../model/stack/project.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
-import { hasAbandonedRecord, holderOf, isSentAway, recordedVolumes } from './volume-locations.ts';
+import { holderOf, isSentAway, requiresAnonymous } from './volume-locations.ts';
 import { nodesOfMachine } from './volume-index.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 
@@ -68,12 +68,6 @@ export function isMoving(view: StateView, { spec }: Service, task: Task): boolea
 /** Whether the service has dropped that constraint again. */
 export function isMoveUndone(view: StateView, service: Service, task: Task): boolean {
   return isMoving(view, service, task) && !isMoving(view, service, { ...task, spec: service.spec.task });
-}
-
-/** Whether the task waits for them without limit. Abandoning a named volume gives them up too. */
-export function requiresAnonymous(view: StateView, task: Task): boolean {
-  const { volumeAffinity } = (view.get('service', task.serviceId)?.spec.task ?? task.spec).placement;
-  return volumeAffinity !== 'preferred' && !hasAbandonedRecord(view, recordedVolumes(view, task));
 }
 
 /** False for the first task after `up -V`, which is to get empty volumes. */

@@ -22,13 +22,20 @@ import { anonymousPrefix } from '../../model/stack/project.ts';
 import { holdsTasks, type ManagedVolume, type OperationKind } from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
-import { bindingRecord, hasGeneration, requiresAnonymous } from './anonymous-records.ts';
+import { bindingRecord, hasGeneration } from './anonymous-records.ts';
 import { anonymousHolders, mayHaveStartedAnew } from './anonymous-volumes.ts';
 import { liveVolumes, liveVolumesOn, openOperationOf } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import { type Doubt, doubtOf } from './volume-doubts.ts';
 import { isRejoined, volumeIndex } from './volume-index.ts';
-import { dataRecord, holderOf, isDeleted, recordedVolumes, requiredCopies } from './volume-locations.ts';
+import {
+  dataRecord,
+  holderOf,
+  isDeleted,
+  recordedVolumes,
+  requiredCopies,
+  requiresAnonymous,
+} from './volume-locations.ts';
 import { unclaimedBy } from './node-named.ts';
 
 /** Where the records and reports put the data. */

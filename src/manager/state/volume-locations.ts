@@ -4,6 +4,7 @@
  * - `required` is a property of the data, kept in its record. It outlives the setting, the service and the node.
  * - It ends when a person abandons the volume, or changes its service to `preferred`. A rollback is no such change.
  */
+import type { VolumeId } from '../../model/ids.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { asksForNodes } from '../../model/placement/spreading.ts';
 import { constraintsHold } from '../../model/placement/constraint.ts';
@@ -227,33 +228,34 @@ function requiredRecord(view: StateView, task: Task, volume: LocalVolume): Volum
 }
 
 /**
- * `up` keeps replicas together with a constraint, but `service scale` adds none. A replica that has anonymous volumes
- * elsewhere stays with them, and gets a copy of its own.
+ * The record that a further replica follows; undefined if the service's replicas each get a copy. `up` keeps
+ * replicas together with a constraint, but `service scale` adds none.
  */
+export function firstReplicaId(view: StateView, task: Task, name: string): VolumeId | undefined {
+  const spec = view.get('service', task.serviceId)?.spec;
+  if (task.slot <= 1 || spec?.mode.kind !== 'replicated') return undefined;
+  return traitsOf(spec).sharesVolumes && !asksForNodes(spec) ? locationId(name, spec.name, 1) : undefined;
+}
+
 function dataOfFirstReplica(
   view: StateView,
   service: Service,
   task: Task,
   { name }: LocalVolume,
 ): VolumeLocation | undefined {
-  const { spec } = service;
-  if (
-    task.slot <= 1 ||
-    !traitsOf(spec).sharesVolumes ||
-    spec.mode.kind !== 'replicated' ||
-    asksForNodes(spec)
-  )
-    return undefined;
-  const first = dataRecord(view, locationId(name, spec.name, 1));
+  const id = firstReplicaId(view, task, name);
+  const first = id && dataRecord(view, id);
   if (first === undefined || !isRequiredBy(view, service, first)) return undefined;
-  return hasAnonymousApart(view, task, holderIdOf(view, first)) ? undefined : first;
+  // A replica that has anonymous volumes elsewhere stays with them, and gets a copy of its own.
+  const own = dataRecord(view, anonymousPrefix(task) as VolumeId);
+  if (own === undefined || holderIdOf(view, own) === holderIdOf(view, first)) return first;
+  return requiresAnonymous(view, task) && !isSentAway(view, task, own) ? undefined : first;
 }
 
-/** Whether the slot has anonymous volumes on another node than this one, and no constraint sends it away. */
-function hasAnonymousApart(view: StateView, task: Task, nodeId: string): boolean {
-  const record = dataRecord(view, anonymousPrefix(task) as VolumeLocation['id']);
-  if (record === undefined || holderIdOf(view, record) === nodeId) return false;
-  return !isSentAway(view, task, record);
+/** Whether the task waits for its anonymous volumes without limit. Abandoning a named volume gives them up too. */
+export function requiresAnonymous(view: StateView, task: Task): boolean {
+  const { volumeAffinity } = (view.get('service', task.serviceId)?.spec.task ?? task.spec).placement;
+  return volumeAffinity !== 'preferred' && !hasAbandonedRecord(view, recordedVolumes(view, task));
 }
 
 /** Whether a new constraint excludes the record's node. A node that has lost a label is no request to move. */

@@ -35,6 +35,7 @@ import { isBeingReplaced, replacedTasks } from './replaced.ts';
 import { rankFor } from './shortlist.ts';
 import { clusterUsage, type ClusterUsage, type UnschedulableResult } from './usage.ts';
 import { stoppingUser, type VolumeBinding, volumeBinding, waitClause } from '../volumes/binding.ts';
+import { firstReplicaId } from '../../state/volume-locations.ts';
 import { recordPlacement } from '../volumes/records.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isCanary } from '../../../model/canary/status.ts';
@@ -358,10 +359,13 @@ function placeGang(draft: Draft, key: string, tasks: readonly Task[]): void {
  * Whether this plan writes a volume record that determines where the task goes. The task then waits for the next
  * iteration.
  */
-function isRecordPending({ volumes, records }: Draft, task: Task): boolean {
+function isRecordPending({ view, volumes, records }: Draft, task: Task): boolean {
   if (volumes.size === 0) return false;
   return localVolumes(task).some(
-    ({ id, name }) => records.has(id) || (volumes.get(name) ?? task.serviceId) !== task.serviceId,
+    ({ id, name }) =>
+      records.has(id) ||
+      records.has(firstReplicaId(view, task, name) ?? id) ||
+      (volumes.get(name) ?? task.serviceId) !== task.serviceId,
   );
 }
 

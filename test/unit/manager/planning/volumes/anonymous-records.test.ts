@@ -63,6 +63,32 @@ test('a further replica stays with them when the first one gets a named volume, 
   assert.deepEqual(places(cluster), [...before, before[0]]);
 });
 
+for (const replicas of [1, 2])
+  test(`replicas share their volume again after it was abandoned, with ${replicas} waiting for it`, () => {
+    const cluster = project();
+    const { task = assert.fail() } = specWith({ placement: { volumeAffinity: 'required' } });
+    cluster.update((spec) => {
+      const mounts = [
+        ...spec.task.container.mounts.map((one) => ({ ...one, target: '/own' })),
+        ...task.container.mounts,
+      ];
+      return { ...spec, task: { ...task, container: { ...task.container, mounts } } };
+    });
+    cluster.advance(10_000);
+    cluster.scale(2);
+    cluster.advance(10_000);
+    report(cluster, 'n3', listing(['data', ...cluster.up().map((one) => `${anonymousPrefix(one)}-ab`)]));
+    cluster.scale(replicas);
+    cluster.advance(60_000);
+    cluster.setNode('n3', 'down');
+    cluster.advance(600_000);
+    cluster.apply(planAbandonment(cluster.store, 'data', null).value);
+    cluster.advance(10_000);
+    cluster.scale(2);
+    cluster.advance(10_000);
+    assert.deepEqual(places(cluster), ['n1', 'n1']);
+  });
+
 test('after a stop that ends before their node has reported them', () => {
   for (const isReportedMeanwhile of [false, true]) {
     const cluster = project();
