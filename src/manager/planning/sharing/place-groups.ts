@@ -34,7 +34,7 @@ import type { StateView } from '../../state/view.ts';
 import { explainFit, type GroupFit, innerConflict, withGroupFit } from './group-fit.ts';
 import { GroupRanking } from './group-ranking.ts';
 import { Groups, type Member, memberName, usableTask } from '../replacement/groups.ts';
-import { budgetWait } from '../replacement/budgets.ts';
+import { budgetWait, spend } from '../replacement/budgets.ts';
 import { waitCondition } from '../replacement/wait-texts.ts';
 import { isPulled } from '../../state/prepulls.ts';
 import { groupSpec, sharerIndex } from '../../state/sharer-index.ts';
@@ -172,14 +172,16 @@ function placeTogether(run: Run, members: readonly Member[]): CodedError | null 
   if ('error' in home) return home;
   const pending = candidates.filter(({ member }) => isPlaceable(member));
   const builder = newPlanBuilder(run.time);
+  const ledger = newLedger();
   let unpulled: Member | undefined;
   for (const { member } of candidates) {
     const { service, tasks, current } = member;
     if (current === undefined || current.nodeId === '' || current.nodeId === home.node.id) continue;
     const replaced = isLive(current) ? tasks.filter(isLive) : [current];
     for (const task of replaced) {
-      const wait = budgetWait(newLedger(), run.view, task, 'followers');
+      const wait = budgetWait(ledger, run.view, task, 'followers');
       if (wait !== null) return plainError(waitCondition(run.view, task, wait).message);
+      spend(ledger, run.view, [task]);
     }
     const next = replaceTasks(builder, run.view, service, replaced, {
       cause: 'sharing',

@@ -32,6 +32,24 @@ for (const [where, allowed, expected] of [
     assert.deepEqual(nodes(), [expected]);
   });
 
+test('an update does not take a group off a drained node while its sharers together would exceed their budget', () => {
+  const cluster = currentCluster(2);
+  cluster.create({ mode, task: on('n1,n2'), disruptionBudget: { minAvailable: 1 } }, 'vpn');
+  const task = makeTaskSpec({ shares });
+  cluster.create({ mode: { ...mode, replicas: 2 }, task, disruptionBudget: { minAvailable: 1 } }, 'app');
+  cluster.settle();
+  cluster.setNode('n1', 'ready', 'drain');
+  cluster.advance(60_000);
+  cluster.updateImage('vpn:2', 'vpn');
+  cluster.advance(60_000);
+  const nodes = (): string[] => cluster.up('app').map(({ nodeId }) => nodeId);
+  assert.deepEqual(nodes(), ['n1', 'n1']);
+  assert.match(cluster.active('vpn').at(-1)?.status.error ?? '', /budget of service app holds the drain/);
+  cluster.update(({ disruptionBudget: _none, ...spec }) => spec, 'app');
+  cluster.advance(60_000);
+  assert.deepEqual(nodes(), ['n2', 'n2']);
+});
+
 test('a sharer names its provider instead of the nodes once that has ended for good', () => {
   const cluster = currentCluster();
   cluster.create({ mode, task: makeTaskSpec({ restart: { condition: 'none' } }) }, 'vpn');
