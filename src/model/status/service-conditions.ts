@@ -211,10 +211,11 @@ function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCo
   };
 }
 
-/** A global service's count leaves out the nodes whose tasks have failed for good. */
-function expectedTasks({ service, abandoned }: Evidence): number {
-  const { spec, taskCounts } = service;
-  return taskCounts.desired + (spec.mode.kind === 'global' ? new Set(abandoned.map(placeOf)).size : 0);
+/** A global service's count leaves out the nodes whose tasks have ended for good, as Docker's does. */
+function expectedTasks({ service, abandoned, done }: Evidence): number {
+  const { spec, taskCounts, runsOnce } = service;
+  if (spec.mode.kind !== 'global' || abandoned.length === 0) return taskCounts.desired;
+  return taskCounts.desired + new Set([...abandoned, ...(runsOnce ? [] : done)].map(placeOf)).size;
 }
 
 function failsRepeatedly({ recentFailures, repeatedErrors, crashing }: Evidence): boolean {

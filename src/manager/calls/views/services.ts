@@ -8,6 +8,7 @@ import { isUpToDate } from '../../../model/task-currency.ts';
 import { foundNoNode, isHeldBack, isUnreachable, taskStateRank } from '../../../model/task-state.ts';
 import type { HealthCondition, ServiceConditions } from '../../../model/status/conditions.ts';
 import { serviceConditions } from '../../../model/status/service-conditions.ts';
+import { nodeVerdict } from '../../planning/orchestrator/global.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
 import { WaitReader } from '../../planning/replacement/wait-reader.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
@@ -63,8 +64,20 @@ function withOwnConditions(
   const taskCounts = taskCountsOf(view, service, tasks);
   const counted: ServiceView = { ...service, taskCounts, ...(isOnce ? { runsOnce: true } : {}) };
   const waits = new WaitReader(view, { nowMs });
-  const shown = tasks.map((task) => (isHeldBack(task) || foundNoNode(task) ? waits.withWait(task) : task));
+  const shown = withoutFormerPlaces(view, service, tasks).map((task) =>
+    isHeldBack(task) || foundNoNode(task) ? waits.withWait(task) : task,
+  );
   return { ...counted, conditions: serviceConditions(counted, shown, nodes, nowMs) };
+}
+
+/** A global service does not miss a task that ended for good on a node where it is no longer to run. */
+function withoutFormerPlaces(view: StateView, service: Service, tasks: readonly Task[]): readonly Task[] {
+  if (service.spec.mode.kind !== 'global' || !tasks.some(({ finished }) => finished)) return tasks;
+  const verdictOf = nodeVerdict(view, service);
+  return tasks.filter(({ finished, nodeId }) => {
+    const node = view.get('node', nodeId);
+    return finished !== true || (node !== undefined && verdictOf(node) !== 'stop');
+  });
 }
 
 /**

@@ -360,15 +360,33 @@ it("a start counts as slow, also if its node's clock is ahead", () => {
   assert.equal(healthOf(cluster, tasks).reason, 'SlowStart');
 });
 
-it('a global service whose tasks have failed for good is unavailable', () => {
-  const cluster = currentCluster();
+it('a global service misses the tasks that have failed for good, as long as their nodes are to run them', () => {
+  const cluster = currentCluster(3);
   const task = makeTaskSpec();
   cluster.create({
     mode: { kind: 'global' },
     task: { ...task, restart: { ...task.restart, condition: 'none' } },
   });
   cluster.settle();
-  for (const one of cluster.up()) cluster.report(one, 'failed');
-  cluster.advance(HOUR_MS);
-  assert.partialDeepStrictEqual(healthOf(cluster), { type: 'Unavailable', reason: 'TaskFailed' });
+  const after = (change: () => void): string => {
+    change();
+    cluster.advance(HOUR_MS);
+    const context = { view: cluster.store, nowMs: () => cluster.nowMs };
+    const [health] = healthViewOf(context as never, cluster.service()).conditions ?? [];
+    return `${health?.type} ${health?.reason}`;
+  };
+  const end = (nodeId: string, state: 'failed' | 'complete') => () =>
+    cluster.report(
+      cluster.up().find((one) => one.nodeId === nodeId),
+      state,
+    );
+  assert.deepEqual(
+    [
+      end('n3', 'failed'),
+      end('n2', 'complete'),
+      () => cluster.setNode('n3', 'ready', 'drain'),
+      end('n1', 'failed'),
+    ].map(after),
+    ['Degraded TaskFailed', 'Degraded TaskFailed', 'Available Running', 'Unavailable TaskFailed'],
+  );
 });
