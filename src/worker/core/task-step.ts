@@ -78,7 +78,14 @@ export function advance(local: LocalTask, context: StepContext): Advance | null 
   if (local.task === null) return context.complete || context.leaving ? endStray(local) : null;
   if (hasEnded(local)) return settle(local, context);
   if (local.observed === 'unknown') return { kind: 'run', operation: 'inspect' };
-  return down ? bringDown(local, local.observed, context) : bringUp(local, local.observed, context);
+  return (down ? bringDown : bringUp)(withUnseenRun(local), local.observed, context);
+}
+
+/** A container that is gone after its start may have written data before the first look at it. */
+function withUnseenRun(local: LocalTask): LocalTask {
+  const { observed, status, neverRan } = local;
+  if (observed !== null || status.state !== 'starting' || neverRan || hasRun(local)) return local;
+  return { ...local, status: { ...status, startedAt: status.at } };
 }
 
 /** Whether the task must be stopped. */
@@ -250,16 +257,8 @@ function replaceRemoved(local: LocalTask, seen: Observation | null, context: Ste
 
 /** Handles a task that is starting or running. */
 function keepUp(local: LocalTask, observed: Observation | null, context: StepContext): Advance | null {
-  if (observed === null) {
-    // It may have written data between its start and the first look at it.
-    const isUnseen = !local.neverRan && !hasRun(local);
-    const status = isUnseen ? { ...local.status, startedAt: local.status.at } : local.status;
-    return fail(
-      { ...local, status },
-      context,
-      "the task's container or process was removed by another program",
-    );
-  }
+  if (observed === null)
+    return fail(local, context, "the task's container or process was removed by another program");
   const restart = restartStep(local, observed, context);
   if (restart !== undefined) return restart;
   switch (observed.phase) {

@@ -95,7 +95,11 @@ class Bench {
   perform(id: TaskId, operation: Operation): void {
     const held = this.held.get(id);
     const put = (phase: Observation['phase'], exitCode?: number): void => {
-      const container = { containerId: id, pid: 1, ...(exitCode === undefined ? {} : { exitCode }) };
+      const container = {
+        containerId: id,
+        pid: phase === 'created' ? 0 : 1,
+        ...(exitCode === undefined ? {} : { exitCode }),
+      };
       this.held.set(id, { taskId: id, phase, container, ports: [], error: '' });
     };
     if (operation === 'create' && held === undefined) put('created');
@@ -406,6 +410,22 @@ test("a project's routed task must listen, however healthy, and its drain is lef
   bench.feed({ kind: 'assignments', complete: false, put: [], remove: [], unrouted: [task.id] });
   assert.equal(bench.pending.get(task.id)?.operation, 'stop');
 });
+
+for (const isStopped of [false, true])
+  test(`a task has run if its container is gone after the start${isStopped ? ', and it is told to stop' : ''}`, () => {
+    const bench = new Bench();
+    const task = makeTask();
+    bench.assign(task);
+    done(bench, task.id, 'prepare', 'create');
+    if (isStopped) bench.assign({ ...task, desiredState: 'shutdown' });
+    bench.pending.delete(task.id);
+    bench.feed({ kind: 'done', taskId: task.id, operation: 'start', observed: null });
+    const status = bench.last(task.id) ?? assert.fail();
+    assert.deepEqual(
+      [status.state, status.startedAt !== undefined],
+      [isStopped ? 'shutdown' : 'failed', true],
+    );
+  });
 
 test('a task that is stopped for failing a safe update keeps the reason', () => {
   const bench = new Bench();
