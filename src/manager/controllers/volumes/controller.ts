@@ -33,7 +33,7 @@ import { backUpStack, dropSavedRevisions, restoreStack } from './stacks/flows.ts
 import { type Due, nextDue, RETRY_MAX_MS } from './core/due.ts';
 import { obstacle, planFailure, planPruning } from './core/outcomes.ts';
 import { mayBegin } from './core/queue.ts';
-import { MESSAGE_LENGTH_MAX, put, refOf, withFailure } from './core/records.ts';
+import { MESSAGE_LENGTH_MAX, nodeRefusal, put, refOf, withFailure } from './core/records.ts';
 import { planRequest } from './core/requests.ts';
 import { planForgetting } from './core/retention.ts';
 import { type Chore, choresOf, planChoreEnd, planRefusedChore, planUpkeep } from './core/upkeep.ts';
@@ -338,18 +338,19 @@ export class VolumeController {
   }
 }
 
-/**
- * Until then the node counts as a former one, so that nothing takes its last report for the data. It goes on reporting
- * another stack's volume of that name.
- */
+/** Until then the node counts as a former one, so that nothing takes its last report for the data. */
 async function untilUnreported(job: Job, name: string, nodeId: NodeId): Promise<void> {
+  const { view } = job.dependencies;
   const isReported = (): boolean => {
-    const node = job.dependencies.view.get('node', nodeId);
+    const node = view.get('node', nodeId);
     return node !== undefined && reportsVolume(node, name);
   };
   await job
     .until(() => (isReported() ? `the node still reports volume ${name}` : null), REPORTED_MS)
     .catch((error: unknown) => {
-      if (!hasCode(error, 'TIMEOUT')) throw error;
+      // A node that is still in contact has another stack's volume of that name.
+      const isInContact =
+        job.dependencies.connectionOf(nodeId) !== null && nodeRefusal(view, nodeId) === null;
+      if (!hasCode(error, 'TIMEOUT') || !isInContact) throw error;
     });
 }

@@ -55,19 +55,25 @@ test('a node does not become the owner through what a failed restore has left th
   assert.equal(rejoinedOwner(rig.view, { ...rig.volume(), formerNodes: ['n4' as typeof N1] }), undefined);
 });
 
-test('nor through its last report, once that has been set aside', async () => {
-  const rig = await backedUp();
-  await lose(rig, N1);
-  rig.join('n4', N1);
-  report(rig.cluster, 'n4', listing([name]));
-  rig.late.add('n4');
-  rig.cluster.apply(changeVolume(rig.volume(), { formerNodes: ['n4' as typeof N1] }));
-  await rig.pass(10_000);
-  assert.ok(rig.steps.includes('setAside n4'));
-  rig.late.clear();
-  await rig.pass(10_000);
-  assert.deepEqual([rig.volume().nodeId, rig.volume().formerNodes], [N1, []]);
-});
+for (const isLost of [false, true])
+  test(`nor through its last report once that is set aside${isLost ? ', if the node is then lost' : ''}`, async () => {
+    const rig = await backedUp();
+    await lose(rig, N1);
+    rig.join('n4', N1);
+    report(rig.cluster, 'n4', listing([name]));
+    rig.late.add('n4');
+    rig.cluster.apply(changeVolume(rig.volume(), { formerNodes: ['n4' as typeof N1] }));
+    await rig.pass(10_000);
+    assert.ok(rig.steps.includes('setAside n4'));
+    if (isLost) {
+      rig.setState('n4', 'down');
+      await rig.pass(60_000);
+      rig.setState('n4', 'ready');
+    }
+    rig.late.clear();
+    await rig.pass(10_000);
+    assert.deepEqual([rig.volume().nodeId, rig.volume().formerNodes], [N1, []]);
+  });
 
 test('a machine that joins again before its last node is down gets no second managed volume', async () => {
   const rig = await backedUp();
