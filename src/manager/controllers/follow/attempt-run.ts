@@ -66,8 +66,8 @@ export class AttemptRun {
   readonly #signal: AbortSignal;
   /** Ahead of the stored record. */
   #attempt: StoredAttempt;
-  /** A migration that keeps starting again gets no new time. */
-  #awaitsMigrationSinceMs = Infinity;
+  /** By service name. A migration that keeps starting again gets no new time. */
+  readonly #awaitedSinceMs = new Map<string, number>();
   #saving: Timer | null = null;
   #changes: StackChanges | null = null;
 
@@ -206,15 +206,18 @@ export class AttemptRun {
           [...view.tasksOfService(service.id)].some(
             ({ status, meta }) =>
               status.state === 'running' &&
-              !isDue(Math.min(meta.updatedAt, this.#awaitsMigrationSinceMs), MIGRATION_WAIT_MS, nowMs()),
+              !isDue(
+                Math.min(meta.updatedAt, this.#awaitedSinceMs.get(service.spec.name) ?? Infinity),
+                MIGRATION_WAIT_MS,
+                nowMs(),
+              ),
           ),
       )?.spec.name;
     for (let announced = ''; ; await sleep(this.#clock, CHECK_MS, this.#signal)) {
       const operation = unsettledOperations(view, stack).find((one) => !hasEnded(one));
       const awaited = operation ? `the stack's ${operation.kind}` : migration();
       if (awaited === undefined) return;
-      if (operation === undefined)
-        this.#awaitsMigrationSinceMs = Math.min(this.#awaitsMigrationSinceMs, nowMs());
+      if (operation === undefined) this.#awaitedSinceMs.getOrInsert(awaited, nowMs());
       if (awaited !== announced) this.#printLine(`Waiting for ${awaited} to end`);
       announced = awaited;
     }
