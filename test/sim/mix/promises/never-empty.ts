@@ -10,6 +10,7 @@ import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import type { VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import { meetsConstraints } from '../../model/rules.ts';
 import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
+import { isWanted } from '../../model/state.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { SLOT_PATH } from '../service-settings.ts';
 import { endedOperations } from './data.ts';
@@ -318,6 +319,9 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
             besides: ledger
               .runs()
               .filter((one) => one.machine !== run.machine && slotOf(one.record) === slotOf(run.record))
+              .filter(
+                ({ record: { task } }) => isWanted(task) && task.specVersion !== run.record.task.specVersion,
+              )
               .map(({ container }) => container.taskId),
             // A slot that has worked without the volume has no earlier place to return to.
             origin:

@@ -202,9 +202,11 @@ export function rollouts(ledger: Ledger): PromiseCheck {
       breach(step, `starts as one of ${extra} extra tasks, ${surge} allowed`, {
         canary: isCanary(service, task),
         // A task that waits for its node is replaced out of turn.
-        oldTaskOnLostNode: (places.get(placeOf(task)) ?? []).every(
-          (one) => one.id === task.id || store.get('node', one.nodeId)?.status.state === 'down',
-        ),
+        oldTaskOnLostNode:
+          places
+            .get(placeOf(task))
+            ?.every((one) => one.id === task.id || store.get('node', one.nodeId)?.status.state === 'down') ===
+          true,
       });
   }
 
