@@ -104,6 +104,10 @@ export class Ledger {
   hasLostEntries = false;
   /** By node, when the managers last saw it down. */
   readonly #outages = new Map<string, { readonly fromMs: number; toMs: number }>();
+  /** By index, when each entry was first applied. */
+  readonly #appliedAt = new Map<number, number>();
+  /** When the current entry was proposed, if any of its objects tells. */
+  #proposedAt = Infinity;
   #index = 0;
   #isRewound = false;
 
@@ -140,6 +144,17 @@ export class Ledger {
     );
   }
 
+  /**
+   * Whether the plan of the current entry may be older than entry `index`: it is the entry before, or a slow disk
+   * had yet to commit it when the current one was proposed.
+   */
+  mayBeNewerThanPlan(index: number): boolean {
+    if (index >= this.#index - 1) return true;
+    const appliedAt = this.#appliedAt.get(index) ?? -Infinity;
+    // After a clock went back, all earlier entries would look late.
+    return Math.floor(appliedAt) > this.#proposedAt && appliedAt <= (this.#appliedAt.get(this.#index) ?? 0);
+  }
+
   /** The node's machine, which may have rejoined as another. */
   machineOf(nodeId: string): Machine | undefined {
     const engineId = this.machines.findLast((one) => one.nodeId === nodeId)?.engineId;
@@ -170,6 +185,8 @@ export class Ledger {
     if (store.index <= this.#index || changes === null) return;
     this.#index = store.index;
     this.store = store;
+    this.#appliedAt.set(store.index, atMs);
+    this.#proposedAt = changes.find(({ after }) => after !== null)?.after?.meta.updatedAt ?? Infinity;
     if (this.#isRewound && this.hasLostEntries) this.#noteLoss(store);
     this.#isRewound = false;
     for (const change of changes) this.#record(store, change, atMs);

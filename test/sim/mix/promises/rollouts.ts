@@ -127,7 +127,9 @@ interface Step {
 }
 
 export function rollouts(ledger: Ledger): PromiseCheck {
-  /** The plan may be older than the entry before its own, so what that entry changed is not held against it. */
+  /** What the last entries changed, by their indexes. */
+  const history = new Map<number, ReturnType<typeof nothing>>();
+  /** What has changed that the current entry's plan may not have known, and that is not held against it. */
   let recent = nothing();
 
   function breach({ service, task, exemptions }: Step, what: string, own: Conditions = {}): void {
@@ -264,6 +266,9 @@ export function rollouts(ledger: Ledger): PromiseCheck {
   return {
     committed(store, changes) {
       const next = nothing();
+      for (const index of history.keys()) if (!ledger.mayBeNewerThanPlan(index)) history.delete(index);
+      const all = (key: keyof typeof next) => new Set(history.values().flatMap((one) => one[key]));
+      recent = { ready: all('ready'), unready: all('unready'), services: all('services') };
       for (const { table, id, before, after } of changes) {
         if (table === 'service' && before && before.specVersion !== after?.specVersion) next.services.add(id);
         const service = table === 'task' && after && store.get('service', after.serviceId);
@@ -296,7 +301,7 @@ export function rollouts(ledger: Ledger): PromiseCheck {
         )
           begun.delete(`${service.id}.${after.slot}`);
       }
-      recent = next;
+      history.set(store.index, next);
     },
   };
 }

@@ -24,7 +24,7 @@ export function safeUpdates(ledger: Ledger): PromiseCheck {
         if (table === 'service' && after && isGuarded(after) && hasPaused(after) && !hasPaused(before))
           for (const old of sharingTraffic(readState(store, atMs), after))
             ledger.breach(`safe update: the failed version stays beside ${nameOf(old)}`, {
-              plannedBeforeStart: old.meta.version >= store.index - 1,
+              plannedBeforeStart: ledger.mayBeNewerThanPlan(old.meta.version),
             });
         if (table !== 'task' || !before || !after || !isWanted(before) || isWanted(after)) continue;
         // Its node has refused it, so nothing is stopped.

@@ -102,8 +102,7 @@ export function stops(ledger: Ledger): PromiseCheck {
     const slot = [...store.tasksOfService(service.id)].filter(
       (one) => one.slot === task.slot && one.id !== task.id,
     );
-    // The plan may be older than the entry before its own.
-    const plannedBeforeStart = runningAt.get(task.id) === task.meta.version - 1;
+    const plannedBeforeStart = ledger.mayBeNewerThanPlan(runningAt.get(task.id) ?? -1);
     // A sharer stops with a removed provider, on any node.
     const providerRemoved = task.providers?.some((one) => !store.byName('service', one.service)) === true;
     if (cause === 'engine' && isBoundToNode(task.spec))
