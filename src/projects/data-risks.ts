@@ -1,17 +1,31 @@
 /** Finds the ways in which a deployment would part services from their data, or give a database two servers (ADR 169). */
+import { firstNames } from '../base/counted.ts';
+import { deepEqual } from '../base/deep-equal.ts';
 import { abandonAdvice, fallbackAdvice } from '../model/placement/local-volumes.ts';
+import { allMounts } from '../model/pod.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import type { StackInventory } from '../model/stack/project.ts';
+import { isOfOtherGeneration, parseAnonymous, type StackInventory } from '../model/stack/project.ts';
 import { overlaps } from '../model/volumes/directories.ts';
 import type { Directory } from '../model/volumes/home.ts';
 import { lossAdvice, lossText } from '../model/volumes/loss-texts.ts';
+import { mountDigest } from '../model/volumes/mount-digest.ts';
+import { isAnonymousVolume } from '../model/volumes/mounts.ts';
 import type { FoundData, Whereabouts } from '../model/volumes/whereabouts.ts';
 import { boundData } from '../model/volumes/written-data.ts';
 import type { Findings } from '../stacks/plan/project/data-checks.ts';
 import { directoryOf } from '../stacks/plan/project/directory-volumes.ts';
 import { START_EMPTY } from '../stacks/plan/project/stay-with-data.ts';
 import { engineVolumes } from '../stacks/plan/project/ties.ts';
-import { dataByTarget, isDeclaredVolume, replacedData, type Replacement } from '../stacks/plan/renames.ts';
+import {
+  dataByTarget,
+  hasSameImage,
+  heirOf,
+  imageOf,
+  isDeclaredVolume,
+  replacedData,
+  type Replacement,
+  targetOf,
+} from '../stacks/plan/renames.ts';
 
 export interface RiskFacts {
   readonly stack: string;
@@ -19,13 +33,16 @@ export interface RiskFacts {
   readonly services: readonly ServiceSpec[];
   readonly inactive: readonly ServiceSpec[];
   readonly deployed: readonly ServiceSpec[];
+  /** Of the deployed services, by name. */
+  readonly ids: ReadonlyMap<string, string>;
   readonly inventory: StackInventory;
   /** Whether a path of the node has no files; undefined from another machine. */
   isVacant(path: string): boolean | undefined;
 }
 
 export function dataRisks(facts: RiskFacts): Findings {
-  const { errors, warnings } = replacedVolumes(facts);
+  const left = [replacedVolumes(facts), unmountedVolumes(facts), leftAnonymous(facts)];
+  const [errors, warnings] = [left.flatMap((one) => one.errors), left.flatMap((one) => one.warnings)];
   const renamed = renamedProject(facts);
   const lost = misplacedData(facts).flatMap((one) =>
     'loss' in one ? `${lossText(one)}; ${lossAdvice(one)}` : [],
@@ -130,19 +147,109 @@ function renamedProject(facts: RiskFacts): Findings {
   return found;
 }
 
+function wantsEmpty(spec: ServiceSpec | undefined): boolean {
+  return spec?.task.placement.volumeAffinity === 'preferred';
+}
+
+function mountedBy(services: readonly ServiceSpec[]): Set<string> {
+  return new Set(engineVolumes(services).map(({ name }) => name));
+}
+
 /** After `down`, only the records tell which volumes a service had. */
 function replacedWhileDown(facts: RiskFacts): Omit<Replacement, 'target'>[] {
   const { services, inactive, deployed, inventory } = facts;
-  const mounted = new Set(engineVolumes([...services, ...inactive]).map(({ name }) => name));
-  return inventory.records.flatMap(({ name, service }) => {
-    const spec = services.find((one) => one.name === service);
-    if (spec === undefined || mounted.has(name) || deployed.some((one) => one.name === service)) return [];
+  const mounted = mountedBy([...services, ...inactive]);
+  const fresh = services.filter((spec) => {
     const data = dataOf([spec]);
-    const after = data.find(isDeclaredVolume);
-    if (after === undefined || !isDeclaredVolume(name) || !data.every((one) => startsEmpty(facts, one)))
-      return [];
-    return { service, before: name, after, isGuess: !isDatabase(facts, name) };
+    return (
+      !facts.ids.has(spec.name) && data.some(isDeclaredVolume) && data.every((one) => startsEmpty(facts, one))
+    );
   });
+  return inventory.records.flatMap(({ name, service }) => {
+    if (mounted.has(name) || !isDeclaredVolume(name)) return [];
+    const isServer = isDatabase(facts, name);
+    const isGone = deployed.length === 0 && [...services, ...inactive].every((one) => one.name !== service);
+    // A database's service may have been renamed together with its volume.
+    const spec =
+      isServer && isGone && fresh.length === 1 ? fresh[0] : fresh.find((one) => one.name === service);
+    const after = spec && dataOf([spec]).find(isDeclaredVolume);
+    return spec && after ? { service: spec.name, before: name, after, isGuess: !isServer || isGone } : [];
+  });
+}
+
+/** The anonymous volumes that the deployed service uses. */
+function anonymousOf({ inventory, ids }: RiskFacts, { name, task }: ServiceSpec): string[] {
+  return inventory.nodes
+    .flatMap(({ volumes }) => volumes.map((one) => one.name))
+    .filter((one) => parseAnonymous(one)?.serviceId === ids.get(name) && !isOfOtherGeneration(one, task));
+}
+
+/** Where a service gets a volume or a bind at the path of an anonymous volume. */
+function replacedAnonymous(facts: RiskFacts): Replacement[] {
+  return facts.services.flatMap((spec) => {
+    const old = facts.deployed.find(({ name }) => name === spec.name);
+    if (old === undefined) return [];
+    return [...dataByTarget(spec)].flatMap(([target, after]) => {
+      const before = anonymousOf(facts, old).find((name) => name.includes(`-${mountDigest(target)}`));
+      if (before === undefined || dataByTarget(old).has(target)) return [];
+      return { service: spec.name, target, before, after, isGuess: false };
+    });
+  });
+}
+
+/** Anonymous volumes belong to a service, so its successor under another name does not get them. */
+function leftAnonymous(facts: RiskFacts): Findings {
+  const { services, inactive, deployed, ids } = facts;
+  const found: Findings = { errors: [], warnings: [] };
+  for (const old of deployed) {
+    const names = anonymousOf(facts, old);
+    if (names.length === 0 || [...services, ...inactive].some(({ name }) => name === old.name)) continue;
+    const heir = heirOf(old, services, deployed);
+    const next = heir ?? services.find((one) => !ids.has(one.name) && hasSameImage(one, old));
+    if (next === undefined || wantsEmpty(next)) continue;
+    const text = `${next.name} would not get the anonymous volumes of ${old.name}, and a rollback does not bring them back: ${firstNames(names, 3)}. To keep their data, keep the service's name`;
+    if (heir && names.some((name) => isDatabase(facts, name))) found.errors.push(`${text}; ${START_EMPTY}`);
+    else found.warnings.push(text);
+  }
+  return found;
+}
+
+/** Where a service loses a volume, or gets it at another path. Under Compose, an image's `VOLUME` keeps the earlier one. */
+function unmountedVolumes(facts: RiskFacts): Findings {
+  const { services, inactive, deployed } = facts;
+  const found: Findings = { errors: [], warnings: [] };
+  for (const spec of services) {
+    const old = deployed.find(({ name }) => name === spec.name);
+    if (old === undefined || wantsEmpty(spec) || !hasSameImage(old, spec)) continue;
+    const others = mountedBy([...services, ...inactive].filter((one) => one !== spec));
+    const mounts = allMounts(spec.task).filter((one) => !isAnonymousVolume(one));
+    const earlier = dataByTarget(old);
+    for (const [target, name] of earlier) {
+      if (!isDeclaredVolume(name) || !isHeld(facts, name) || mounts.some((one) => targetOf(one) === target))
+        continue;
+      const paths = mounts.flatMap((one) => (one.source === name ? targetOf(one) : []));
+      const isServer = isDatabase(facts, name);
+      if (paths.some((path) => earlier.get(path) === name)) continue;
+      if (!isServer && (paths.length > 0 || others.has(name))) continue;
+      const text = `${spec.name} would no longer have volume ${name} at ${target}. To keep its data there, mount it at that path again`;
+      // A new version or setting may expect the data at the new path.
+      if (!isServer || others.has(name) || (paths.length > 0 && !isSetUpAlike(old, spec)))
+        found.warnings.push(text);
+      else
+        found.errors.push(
+          `${text}; ${paths.length > 0 ? `to change the path, first mount it at both` : START_EMPTY}`,
+        );
+    }
+  }
+  return found;
+}
+
+function isSetUpAlike(a: ServiceSpec, b: ServiceSpec): boolean {
+  const setUp = (spec: ServiceSpec): unknown => {
+    const { env, command, args } = spec.task.container;
+    return [imageOf(spec), env, command, args];
+  };
+  return deepEqual(setUp(a), setUp(b));
 }
 
 function replacedVolumes(facts: RiskFacts): Findings {
@@ -152,9 +259,12 @@ function replacedVolumes(facts: RiskFacts): Findings {
     services,
     deployed.filter(({ name }) => inactive.every((one) => one.name !== name)),
   );
-  for (const { service, before, after, isGuess } of [...replaced, ...replacedWhileDown(facts)]) {
-    const isMeant =
-      services.find(({ name }) => name === service)?.task.placement.volumeAffinity === 'preferred';
+  for (const { service, before, after, isGuess } of [
+    ...replaced,
+    ...replacedWhileDown(facts),
+    ...replacedAnonymous(facts),
+  ]) {
+    const isMeant = wantsEmpty(services.find(({ name }) => name === service));
     const path = pathOf(before, deployed);
     const hasData = path === undefined ? isHeld(facts, before) : facts.isVacant(path) === false;
     // Another way of deploying may keep the same files in another volume.
@@ -162,7 +272,8 @@ function replacedVolumes(facts: RiskFacts): Findings {
     const isSame = from !== null && to !== null && overlaps(from, to);
     if (isMeant || !(isDatabase(facts, before) || (hasData && !isSame)) || !startsEmpty(facts, after))
       continue;
-    const isRenamed = path === undefined && isDeclaredVolume(before) && isDeclaredVolume(after);
+    const isRenamed =
+      path === undefined && !parseAnonymous(before) && isDeclaredVolume(before) && isDeclaredVolume(after);
     const text = `${service} would start on a new ${pathOf(after, services) ? `directory ${pathOf(after, services)}` : `volume ${after}`}, while the earlier data is in ${path ?? `volume ${before}`}. To keep the data, ${isRenamed ? `give the volume "name: ${before}"` : 'mount that again, or copy it first'}`;
     if (!isGuess && (isRenamed || isDatabase(facts, before))) found.errors.push(`${text}; ${START_EMPTY}`);
     else found.warnings.push(text);

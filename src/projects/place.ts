@@ -147,6 +147,7 @@ export async function keepWithData(
       : services,
     inactive: facts.inactive,
     deployed: specs,
+    ids: new Map(deployed.map(({ id, spec }) => [spec.name, id])),
     inventory: found,
     isVacant: (path: string) => (isRemote ? undefined : isVacant(files, path)),
   };

@@ -6,8 +6,8 @@ import { imageOf, POSTGRES_IMAGE, versionFileOf, WITNESS_IMAGE } from './world/i
 /** Texts by their path. */
 export type Files = Readonly<Record<string, string>>;
 
-function storageOf({ storage, volume }: Project): { mount: string; definition?: object } {
-  const mount = `${volume}:/data`;
+function storageOf({ storage, volume, slip }: Project): { mount: string; definition?: object } {
+  const mount = `${volume}:${slip === 'path' ? '/date' : '/data'}`;
   return {
     named: { mount, definition: {} },
     external: { mount, definition: { external: true, name: '${ENVIRONMENT}-rows' } },
@@ -71,7 +71,7 @@ function servicesOf(project: Project): object {
         STOP_SECONDS: project.stopSeconds,
         ...(project.database === 'one-file' && { DATABASE_FILE: 'app.db' }),
       },
-      volumes: [storageOf(project).mount],
+      volumes: project.slip === 'line' ? [] : [storageOf(project).mount],
     },
     ...(project.worker && { worker: { ...image, command: 'witness worker', ...restart, ...withKey({}) } }),
     ...(project.migration && { migrate: { ...image, command: 'witness migrate', depends_on: afterDb } }),

@@ -31,6 +31,8 @@ export interface Project {
   readonly storage: 'named' | 'external' | 'anonymous' | 'bind' | 'absolute' | 'device';
   /** The key of its volume. */
   readonly volume: string;
+  /** A mistake in the database's mount: another path, or no line at all. */
+  readonly slip: 'path' | 'line' | null;
   readonly stopSeconds: number;
   readonly restart: boolean;
   readonly healthchecks: boolean;
@@ -77,6 +79,7 @@ export const SIMPLEST: Project = {
   database: 'witness',
   storage: 'named',
   volume: 'rows',
+  slip: null,
   stopSeconds: 0,
   restart: false,
   healthchecks: false,

@@ -1,17 +1,22 @@
 /** Recognizes what a new version of a file has renamed, by the data that its services write (ADR 169). */
-import { repositoryOf } from '../../model/image-reference.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
+import { repositoryOf, withoutDigest } from '../../model/image-reference.ts';
+import { clusterDigest, clusterReference, UNKNOWN_DIGEST } from '../../model/images/reference.ts';
+import type { Mount, ServiceSpec } from '../../model/spec.ts';
 import { asVolumes, isProjectPathName } from '../../model/volumes/directories.ts';
 import { isNamedVolume } from '../../model/volumes/mounts.ts';
 import { inheritableData, sameData, writtenPath } from '../../model/volumes/written-data.ts';
 import { allMounts } from '../../model/pod.ts';
+
+export function targetOf({ target }: Mount): string {
+  return target.replace(/(?<=.)\/+$/, '');
+}
 
 /** A key of `writtenData` for each path in the container. */
 export function dataByTarget({ task }: ServiceSpec): Map<string, string> {
   return new Map(
     allMounts(asVolumes(task)).flatMap((mount) => {
       const data = isNamedVolume(mount) && !mount.readOnly ? mount.source : writtenPath(mount);
-      return data === undefined ? [] : [[mount.target, data]];
+      return data === undefined ? [] : [[targetOf(mount), data]];
     }),
   );
 }
@@ -21,8 +26,14 @@ function programOf({ task: { container } }: ServiceSpec): string {
   return JSON.stringify([...(container.command ?? []), ...(container.args ?? [])].slice(0, 2));
 }
 
-function hasSameImage(a: ServiceSpec, b: ServiceSpec): boolean {
-  return repositoryOf(a.task.container.image) === repositoryOf(b.task.container.image);
+/** The image's name and tag, spelled alike whether or not a deployment has shared it. */
+export function imageOf({ task: { container } }: ServiceSpec): string {
+  const { image } = container;
+  return withoutDigest(clusterDigest(image) === null ? clusterReference(image, UNKNOWN_DIGEST) : image);
+}
+
+export function hasSameImage(a: ServiceSpec, b: ServiceSpec): boolean {
+  return repositoryOf(imageOf(a)) === repositoryOf(imageOf(b));
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Someone edits the project, and deploys it in the usual way. */
 import { edit, open } from '../checkouts.ts';
 import { compose, deployed, deployWith, ship, upCommand, usualCommand } from '../deployments.ts';
-import { type Environment, isCurrent, isFollowed, isProject, LAPTOPS } from '../model.ts';
+import { type Environment, hasSoleServer, isCurrent, isFollowed, isProject, LAPTOPS } from '../model.ts';
 import { isBuilt, type Project, type Values } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
 
@@ -91,6 +91,11 @@ export const editActs: Acts = {
     when: ({ head }) => head.storage === 'named' || head.storage === 'external',
     play: (turn, { head }) =>
       ship(turn, { volume: `rows${turn.fresh()}` }, { mayRefuse: head.storage === 'named' }),
+  },
+  'mistype-volume': {
+    needsCalm: true,
+    when: (env) => env.head.storage === 'named' && hasSoleServer(env) && isCurrent(env) && isProject(env),
+    play: (turn) => ship(turn, { slip: turn.dice.pick(['path', 'line'] as const) }, { mayRefuse: true }),
   },
   'rename-project': {
     weight: 1,

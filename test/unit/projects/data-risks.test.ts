@@ -1,0 +1,89 @@
+/** Edits of a compose file that would part a service from its data. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { clusterReference, UNKNOWN_DIGEST } from '../../../src/model/images/reference.ts';
+import { mountDigest } from '../../../src/model/volumes/mount-digest.ts';
+import { dataRisks } from '../../../src/projects/data-risks.ts';
+import { load } from '../../support/fixtures/stack-files.ts';
+
+const ANONYMOUS = `swarmd-anonymous-iddb-1-${mountDigest('/own')}`;
+const DB = 'db: {image: pg:1, volumes: [data:/data]}';
+const DUMP = 'dump: {image: tar, volumes: [data:/in]}';
+
+const specsOf = (services: string) =>
+  load(`services: {${services}}\nvolumes: {data: {}, rows: {}}`, { stack: 'shop', isProject: true }).services;
+
+/** The first finding, after `refused:` or `warned:`. The deployed images were shared through the cluster. */
+function verdict(
+  before: string,
+  after: string,
+  { databases = ['shop_data'], held = [], isDown = false } = {},
+) {
+  const deployed = (isDown ? [] : specsOf(before)).map((spec) => {
+    const container = {
+      ...spec.task.container,
+      image: clusterReference(spec.task.container.image, UNKNOWN_DIGEST),
+    };
+    return { ...spec, task: { ...spec.task, container } };
+  });
+  const volumes = ['shop_data', ...held].map((name) => ({ name }));
+  const { errors, warnings } = dataRisks({
+    stack: 'shop',
+    services: specsOf(after),
+    inactive: [],
+    deployed,
+    ids: new Map(deployed.map(({ name }) => [name, name.replace('shop_', 'id')])),
+    inventory: {
+      nodes: [{ volumes, databases }],
+      records: [{ name: 'shop_data', service: 'shop_db' }],
+    } as never,
+    isVacant: () => true,
+  });
+  return [...errors.map((one) => `refused: ${one}`), ...warnings.map((one) => `warned: ${one}`)].join('\n');
+}
+
+test('a database keeps its volume at its path', () => {
+  const lost = /^refused: shop_db would no longer have volume shop_data at \/data\..*$/;
+  for (const volumes of ['', 'data:/date', '/data', 'rows:/other'])
+    assert.match(verdict(DB, `db: {image: pg:1, volumes: [${volumes}]}`), lost, volumes);
+  assert.equal(verdict(DB, 'db: {image: pg:1, volumes: [data:/data/]}'), '');
+  assert.equal(verdict(DB, 'db: {image: pg:1, deploy: {placement: {x-volume-affinity: preferred}}}'), '');
+});
+
+test('its path changes with a new version or setting, or in two steps', () => {
+  for (const keys of ['image: pg:2', 'image: pg:1, environment: [PGDATA=/new]'])
+    assert.match(verdict(DB, `db: {${keys}, volumes: [data:/new]}`), /^warned/);
+  const both = 'db: {image: pg:1, volumes: [data:/data, data:/new]}';
+  assert.deepEqual([verdict(DB, both), verdict(both, 'db: {image: pg:1, volumes: [data:/new]}')], ['', '']);
+});
+
+test('another volume, or one that another service keeps, may be taken away', () => {
+  assert.match(verdict(DB, 'db: {image: pg:1}', { databases: [] }), /^warned/);
+  assert.equal(verdict(DB, 'db: {image: pg:1, volumes: [data:/new]}', { databases: [] }), '');
+  assert.match(verdict(`${DB}, ${DUMP}`, `${DB}, dump: {image: tar}`), /^warned/);
+});
+
+for (const isDown of [false, true])
+  test(`a service that is renamed together with its volume is noticed${isDown ? ' after down' : ''}`, () => {
+    assert.match(
+      verdict(DB, 'pg: {image: pg:1, volumes: [rows:/data]}', { isDown }),
+      /^warned: shop_pg would start on a new volume shop_rows.*"name: shop_data"$/,
+    );
+  });
+
+test('anonymous volumes are not left behind in silence', () => {
+  for (const [after, text] of [
+    ['pg: {image: pg:1, volumes: [data:/data]}', 'shop_pg would not get the anonymous volumes of shop_db'],
+    ['db: {image: pg:1, volumes: [data:/data, rows:/own]}', `the earlier data is in volume ${ANONYMOUS}`],
+  ] as const) {
+    assert.match(verdict(DB, after, { held: [ANONYMOUS] }), new RegExp(`^warned: .*${text}`));
+    assert.match(
+      verdict(DB, after, { held: [ANONYMOUS], databases: [ANONYMOUS] }),
+      new RegExp(`^refused: .*${text}`),
+    );
+  }
+  assert.equal(
+    verdict(DB, 'db: {image: pg:2, volumes: [data:/data, rows:/more]}', { held: [ANONYMOUS] }),
+    '',
+  );
+});
