@@ -193,9 +193,19 @@ function moveAdvice(facts: ProjectFacts, part: readonly Member[]): string {
       ((immovablePath(spec) !== undefined && away.nodeIds.some((id) => isPinnedTo(spec.task, id))) ||
         !placementCheck(withPins(spec.task, () => to.id).placement)(to)),
   );
+  const volume = away.what.slice('volume '.length);
+  // A move would set that node's copy aside.
+  if (holdersOf(facts.inventory, volume).includes(to.id))
+    return `Node ${to.description.hostname} has a copy of its own; ${otherCopyAdvice(facts, volume, away.nodeIds)} and repeat this command. Or `;
   if (isTied) return 'To go on, ';
   const from = away.nodeIds.length > 1 ? ` --node ${away.nodeIds[0]}` : '';
-  return `Run "swarmd volume move ${away.what.slice('volume '.length)} ${to.description.hostname}${from}", or `;
+  return `Run "swarmd volume move ${volume} ${to.description.hostname}${from}", or `;
+}
+
+/** The records keep the services with the copies on `nodeIds`, whatever their constraints. */
+function otherCopyAdvice(facts: ProjectFacts, volume: string, nodeIds: readonly string[]): string {
+  const commands = nodeIds.map((id) => `"swarmd volume abandon ${volume} --node ${hostsOf(facts, [id])}"`);
+  return `to use that, run "swarmd down" and ${commands.join(' and ')},`;
 }
 
 /** The part of the data that tasks on `current` lose when all of them run on `home`. */
@@ -260,7 +270,9 @@ function splitWarnings(facts: ProjectFacts, members: readonly Member[], homes: H
     if (!isSplit(users)) return [];
     const places = users.map((member) => {
       const home = homes.get(member);
-      return `${member.spec.name} (${hostsOf(facts, home === undefined ? member.current : [home]) || 'any node'})`;
+      // Further replicas may be on their way to other nodes.
+      const known = member.current.length > 1 || replicasOf(member.spec) <= 1 ? member.current : [];
+      return `${member.spec.name} (${hostsOf(facts, home === undefined ? known : [home]) || 'any node'})`;
     });
     return `${what} is not shared between nodes, so the tasks of ${places.join(', ')} may see different files. To share the files, first save every copy. Then run "swarmd down", keep the data on one node only, and let all of them run there`;
   });
