@@ -46,7 +46,7 @@ import {
   dropLaterHelmRecords,
 } from '../../records/stacks/kubernetes-objects.ts';
 import { restored, undoneFileWarnings } from './restored.ts';
-import { retriedServices, retriedSlots } from './retries.ts';
+import { pausedUpdateWarnings, resumedServices, retriedServices, retriedSlots } from './retries.ts';
 import { withPermittedHttps } from './virtual-hosts.ts';
 import { secretWarnings } from './volume-secrets.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
@@ -110,10 +110,13 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   const removed = plan.removed.map(({ spec }) => ({ ...spec, dependsOn: [] }));
   requireNoCycle(view, [...removed, ...plan.definition.services]);
   const updated = writtenServices(context, plan, request);
+  const isFile = request.definition !== null && !request.with && request.isFromSource !== true;
   const retried =
     request.retry === true
       ? retriedServices(view, plan, updated, context.nowMs(), request.skipDependencies)
-      : new Map<string, Service>();
+      : isFile
+        ? resumedServices(view, plan, context.nowMs())
+        : new Map<string, Service>();
   const changed = withSharedData(request, plan, new Map([...updated, ...retried]));
   const all = [...withKeysAdopted(view, plan, changed, request.definition === null)];
   const written = new Map(all.filter(([name, { adoptsKeys }]) => updated.has(name) || adoptsKeys));
@@ -144,6 +147,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
         ? []
         : leftVolumeWarnings(view, plan.definition.services)),
       ...followWarnings(view, request),
+      ...(isFile && request.retry !== true ? pausedUpdateWarnings(plan, retried) : []),
       ...serviceStopWarnings(view, [...written.values()], plan.removed),
       ...left,
       ...higherKeepWarnings(view, stated, plan.definition.services),

@@ -8,6 +8,7 @@ import { hasSucceededEarly } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { restarted, withoutRestartAfter } from '../../planning/dependencies/restarts.ts';
 import {
@@ -106,13 +107,44 @@ function acceptingRollbacks(view: StateView, service: Service): Service {
 }
 
 function retried(view: StateView, service: Service, nowMs: number): Service {
-  const { spec, updateStatus, canaryStatus } = service;
+  const { spec, canaryStatus } = service;
   if (isJob(spec)) return hasGivenUp(view, service) ? startUpdate(service, spec, nowMs) : service;
   if (canaryStatus === undefined && hasStoppedSlot(view, service) && !runsInPart(view, service))
     return withStorableHold(view, holdRestart(service, restarted(service, nowMs)));
-  return isPaused(updateStatus) && !wouldSpread(view, service, nowMs)
-    ? startUpdate(service, spec, nowMs)
+  return resumed(view, service, nowMs);
+}
+
+function resumed(view: StateView, service: Service, nowMs: number): Service {
+  return isPaused(service.updateStatus) && !wouldSpread(view, service, nowMs)
+    ? startUpdate(service, service.spec, nowMs)
     : service;
+}
+
+/** The services whose paused updates go on because their stack file is deployed again, by name. A project needs `up`. */
+export function resumedServices(view: StateView, plan: DeploymentPlan, nowMs: number): Map<string, Service> {
+  return new Map(
+    unchangedServices(plan)
+      .filter(({ spec }) => !traitsOf(spec).scalesWithoutResuming)
+      .flatMap((before) => {
+        const after = resumed(view, before, nowMs);
+        return after === before ? [] : [[after.spec.name, after]];
+      }),
+  );
+}
+
+/** Such a service counts as up to date, although some of its tasks are not. */
+export function pausedUpdateWarnings(plan: DeploymentPlan, again: ReadonlyMap<string, Service>): string[] {
+  return unchangedServices(plan)
+    .filter(({ updateStatus }) => updateStatus?.state === 'paused')
+    .map(({ spec: { name } }) =>
+      again.has(name)
+        ? `the paused update of ${name} goes on`
+        : `the update of ${name} stays paused, so its old tasks still run; to see why: swarmd service ps ${name}`,
+    );
+}
+
+function unchangedServices(plan: DeploymentPlan): Service[] {
+  return plan.services.flatMap((one) => (one.kind === 'unchanged' ? one.existing : []));
 }
 
 /** Whether the new version still keeps a slot down, so that resuming would cost one that serves. */

@@ -239,6 +239,25 @@ test('repeating a broken update costs no further replica, and it resumes once th
   assert.deepEqual(running(), ['b', 'b']);
 });
 
+test('so it is with a stack file, and the deployment says which happens', async () => {
+  const stack = new Project();
+  const deploy = async (image: string) => {
+    const { warnings } = await stack.apply(
+      target(`services: {web: {image: ${image}, deploy: {replicas: 2}}}`),
+    );
+    await stack.run(20);
+    const running = stack.store.all('task').filter(({ status }) => status.state === 'running');
+    return [warnings.join(), ...running.map(({ spec }) => spec.container.image)].join(' ');
+  };
+  stack.crashes = ({ spec }) => spec.container.image === 'b';
+  for (const image of 'ab') await deploy(image);
+  assert.match(await deploy('b'), /^the update of shop_web stays paused.* a$/);
+  stack.crashes = () => false;
+  await stack.run(10);
+  assert.equal(await deploy('b'), 'the paused update of shop_web goes on b b');
+  assert.equal(await deploy('b'), ' b b');
+});
+
 test('a paused rollout resumes only once its new task has settled', async () => {
   const project = new Project();
   const deploy = `deploy: {replicas: 2, x-rollout: {}, update_config: {delay: 60s, failure_action: rollback}}`;
