@@ -165,8 +165,9 @@ export function leftoverTexts(name: string, managed: ManagedVolumeView | undefin
   return [
     ...Array.from(
       Map.groupBy(managed?.backups ?? [], ({ target }) => target),
-      ([target, { length }]) =>
-        `${counted(length, 'backup')} at ${target}, for "swarmd volume restore ${name}", ${until('backups')}`,
+      // Without an id, the command would take the backup of a later volume of that name.
+      ([target, backups]) =>
+        `${counted(backups.length, 'backup')} at ${target}, for "swarmd volume restore ${name} --backup ${backups[0]?.id.slice(0, 12)}", ${until('backups')}`,
     ),
     ...(managed?.leftovers?.copies ?? []).map(
       (on) => `a copy of abandoned data on ${on}, ${until('copies')}`,

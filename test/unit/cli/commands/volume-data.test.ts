@@ -185,7 +185,7 @@ test('rm refuses what is in use, says what stays, and leaves backups restorable'
   assert.deepEqual((await run(0, 'volume rm shop_data')).trim().split('\n'), [
     'Deleted volume shop_data on vm',
     'Deleted its standby copy on far',
-    'Keeping 2 backups at offsite, for "swarmd volume restore shop_data", until "swarmd volume rm shop_data --leftovers backups"',
+    'Keeping 2 backups at offsite, for "swarmd volume restore shop_data --backup shop3", until "swarmd volume rm shop_data --leftovers backups"',
     `Keeping its earlier data, as volume ${KEPT}`,
   ]);
   assert.deepEqual(['shop_data', 'bank_data', KEPT].map(pathOf).map(existsSync), [false, true, true]);

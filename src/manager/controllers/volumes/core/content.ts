@@ -9,7 +9,7 @@ import {
 } from '../../../../model/volumes/objects.ts';
 import type { Captured } from '../../../../model/volumes/steps.ts';
 import { clusterSupports } from '../../../state/feature-levels.ts';
-import { backupsOf, lastGoodBackup } from '../../../state/managed-volumes.ts';
+import { backupsOf, lastGoodBackup, predecessorsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { isProtected } from './adoption.ts';
 import { compact } from '../../../../base/compact.ts';
@@ -104,6 +104,17 @@ export function refillNotes(view: StateView, volume: ManagedVolume, backup: Volu
     : '';
   return [
     `volume ${volume.name} was found with none of its earlier files, and the restored backup may lack them too${advice}`,
+  ];
+}
+
+/** A volume that was deleted by mistake and created again soon has backups of its own. */
+export function recreationNotes(view: StateView, volume: ManagedVolume, backup: VolumeBackup): string[] {
+  const [earlier] = predecessorsOf(view, volume).flatMap(({ id }) => lastGoodBackup(view, id) ?? []);
+  const isRecent = backup.at - volume.meta.createdAt < REFILL_ROUTINE_DAYS * 86_400_000;
+  if (earlier === undefined || backup.volumeId !== volume.id || !isRecent || earlier.at > backup.at)
+    return [];
+  return [
+    `volume ${volume.name} was created again before this backup; to get the data of the earlier volume, run "swarmd volume restore ${volumeArgument(view, volume)} --backup ${earlier.id}"`,
   ];
 }
 

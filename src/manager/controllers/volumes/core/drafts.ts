@@ -42,7 +42,7 @@ import {
   presentVolume,
   runningUser,
 } from './adoption.ts';
-import { refillNotes } from './content.ts';
+import { recreationNotes, refillNotes } from './content.ts';
 import { finalNotes } from './final-backup.ts';
 import { skippedHookNote } from './hooks.ts';
 import { type BackupChoice, findBackup, recoveryBackup } from './lookup.ts';
@@ -332,7 +332,7 @@ export function replacementNotes(
   const notes = backupNotes(view, one.name, backup);
   const [copy] = copiesOf(view, one);
   const refills = refillNotes(view, one, backup);
-  notes.push(...refills);
+  notes.push(...refills, ...recreationNotes(view, one, backup));
   if (copy === undefined || (copy.at <= backup.at && refills.length === 0)) return notes;
   const value = copy.at > backup.at ? 'is newer than this backup' : 'has its earlier files';
   const loss = `volume ${one.name}: the standby copy on node ${hostnameOf(view, copy.nodeId)} ${value}, and a restore deletes it`;
