@@ -16,10 +16,14 @@ interface Absence {
 }
 
 export function withCauses(
-  problems: readonly ClusterProblem[],
+  found: readonly ClusterProblem[],
   { nodes, nowMs }: Facts,
   command: NodeCommand,
 ): ClusterProblem[] {
+  const awaited = new Set(found.filter(isServiceHealth).flatMap((one) => awaitedNodesOf(one)?.nodeIds ?? []));
+  const problems = found.map((one) =>
+    one.code === 'NodeLeft' && awaited.has(one.subject.id) ? stillNeeded(one) : one,
+  );
   const absent = new Map(
     nodes
       .filter(({ state, availability }) => state !== 'ready' || availability === 'drain')
@@ -44,6 +48,12 @@ export function withCauses(
       ? { ...one, level: 'progress' }
       : one,
   );
+}
+
+/** A node that has left does not return by itself, and removing it may give up the data that a service waits for. */
+function stillNeeded(problem: ClusterProblem): ClusterProblem {
+  const fix = 'join that machine again, and move its services and their data before it leaves';
+  return { ...problem, level: 'broken', fix };
 }
 
 /** Undefined unless every node that the problem waits for has lost its engine. */

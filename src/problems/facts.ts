@@ -63,10 +63,17 @@ export function commandFor(words: string, { name }: { readonly name: string }): 
 
 export type NodeCommand = (words: string, node: Pick<NodeSummary, 'id' | 'name'>) => string;
 
+type NamedNode = Parameters<NodeCommand>[1];
+
 /** A command has a node's id if another node has its host name, as after a machine was installed again. */
-export function nodeCommands(nodes: Facts['nodes']): NodeCommand {
+export function nodeWords(nodes: readonly NamedNode[]): (node: NamedNode) => string {
   const byName = Map.groupBy(nodes, ({ name }) => name);
-  return (words, { id, name }) => commandFor(words, { name: byName.get(name)?.length === 1 ? name : id });
+  return ({ id, name }) => shellWord(byName.get(name)?.length === 1 ? name : id);
+}
+
+export function nodeCommands(nodes: Facts['nodes']): NodeCommand {
+  const wordFor = nodeWords(nodes);
+  return (words, node) => `swarmd ${words} ${wordFor(node)}`;
 }
 
 /** The problem of a row of the summary. */

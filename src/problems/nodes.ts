@@ -4,7 +4,7 @@ import type { NodeView } from '../model/api.ts';
 import type { ClusterProblem } from '../model/problems/problem.ts';
 import type { NodeSummary } from '../model/summary/api.ts';
 import { isReportedByNode } from '../model/summary/node.ts';
-import { CLUSTER, commandFor, fromRow, type NodeCommand, problem, subjectOf } from './facts.ts';
+import { CLUSTER, commandFor, fromRow, type NodeCommand, nodeWords, problem, subjectOf } from './facts.ts';
 
 export function problemsOfNode(
   node: Pick<NodeSummary, 'id' | 'name' | 'problems'>,
@@ -65,7 +65,7 @@ export function managerProblems(nodes: readonly Member[]): ClusterProblem[] {
 
 function moreManagers(nodes: readonly Member[], count: number): string {
   const workers = nodes.filter(({ manager, state }) => manager === undefined && state === 'ready');
-  const names = workers.map(({ name }) => shellWord(name)).toSorted();
+  const names = workers.map(nodeWords(nodes)).toSorted();
   return names.length < count
     ? 'to have three, add a server with "swarmd node add --manager ssh://USER@HOST"'
     : `to have three, run "swarmd node promote ${names.slice(0, count).join(' ')}"`;
