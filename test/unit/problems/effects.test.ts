@@ -28,6 +28,64 @@ test('a drained server that reboots is work in progress, until it is forgotten',
   assert.deepEqual([late.exitCode, firstCommand(late.output)], [1, ACTIVATE]);
 });
 
+test('a drained server that has left with data is broken at once, and no advice gives the data up first', async () => {
+  const rig = new ProblemRig();
+  await withData(rig);
+  await drain(rig);
+  rig.setStatus('n1', { state: 'down', reason: 'Left' });
+  await rig.pass(10_000);
+  const { exitCode, output } = await rig.try('swarmd status');
+  assert.equal(exitCode, 1);
+  assert.match(output, /Broken: node host-n1 has left the cluster\n.*Fix: +join that machine again/s);
+  assert.doesNotMatch(output, /maintenance|to forget it/);
+});
+
+test('a drain says when it will start a database empty, and its advice makes the database wait', async () => {
+  const rig = new ProblemRig();
+  await withData(rig, DATA);
+  const output = await rig.type('swarmd node update --availability drain host-n1');
+  assert.match(output, /after 5 minutes, web starts on another node without its data/);
+  await rig.type(firstCommand(output));
+  await rig.pass(600_000);
+  assert.deepEqual(rig.cluster.up(rig.view.byName('service', 'web').id), []);
+  await rig.type(ACTIVATE);
+  await rig.pass(10_000);
+  assert.doesNotMatch(await rig.type('swarmd node update --availability drain host-n1'), /without its data/);
+});
+
+test('a restore of a volume that was deleted and created again names the backup from before', async () => {
+  const rig = new ProblemRig();
+  const { volumes } = rig.nodes.disk('n1');
+  for (const content of ['rows', 'new']) {
+    volumes.set('data', content);
+    await rig.create(DATA);
+    await rig.type('swarmd volume backup data --to offsite');
+    await rig.type('swarmd service rm web');
+    await rig.pass(10_000);
+    if (content === 'rows') await rig.type('swarmd volume rm data');
+    await rig.pass(10_000);
+  }
+  const output = await rig.type('swarmd volume restore data');
+  assert.equal(volumes.get('data'), 'new');
+  await rig.type(firstCommand(output.slice(output.indexOf('was created again'))));
+  assert.equal(volumes.get('data'), 'rows');
+});
+
+test('a move names the copy that a replica has left behind, and works once that is deleted', async () => {
+  const rig = new ProblemRig();
+  await withData(rig, DATA);
+  for (const replicas of [2, 1]) {
+    await rig.type(`swarmd service scale -d web=${replicas}`);
+    await rig.pass(10_000);
+  }
+  const move = 'swarmd volume move -d data host-n2 --node host-n1';
+  const { output } = await rig.try(move);
+  assert.equal(firstCommand(output), 'swarmd volume rm data --node host-n2');
+  await rig.type(firstCommand(output));
+  await rig.pass(10_000);
+  await rig.type(move);
+});
+
 test('a drain that will start a database empty is an alarm at once, and its remedy keeps the data', async () => {
   const rig = new ProblemRig();
   await withData(rig, DATA);

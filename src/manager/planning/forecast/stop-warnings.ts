@@ -1,7 +1,7 @@
 /** What a command says when its change can stop tasks that nothing replaces. Cheap enough for every call, unlike a forecast. */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
-import { writtenSources } from '../../../model/placement/local-volumes.ts';
+import { VOLUME_WAIT_MS, writtenSources } from '../../../model/placement/local-volumes.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
 import { isZero } from '../../../model/workload/rollout-limits.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
@@ -17,6 +17,7 @@ import { couldPlace, draftSuccessor, reserveRoom } from '../scheduler/successor-
 import { clusterUsage } from '../scheduler/usage.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 import { resumesFailure } from '../update/start.ts';
+import { volumeBinding } from '../volumes/binding.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import type { DraftStore } from './forecast.ts';
@@ -136,10 +137,13 @@ export function nodeStopWarnings(
     (task) => isAvailable(store, task) && isDrained(after) && awaitsMove(store, task, after),
   );
   if (evicted.length === 0) return leavingWarnings(moving, before);
-  const names = new Set<string>();
+  const [names, timed] = [new Set<string>(), new Set<string>()];
   store.tentatively(nowMs, (apply) => {
     apply([{ kind: 'update', table: 'node', object: after, expect: before.meta.version }]);
-    for (const task of withoutRoom(store, evicted, nowMs)) names.add(task.serviceAnnotations.name);
+    for (const task of withoutRoom(store, evicted, nowMs)) {
+      names.add(task.serviceAnnotations.name);
+      if (soonLeavesData(store, task, nowMs)) timed.add(task.serviceAnnotations.name);
+    }
   });
   const copies = leavingWarnings(
     [...evicted, ...moving].filter(({ slot, serviceAnnotations: { name } }) => slot > 0 && !names.has(name)),
@@ -149,7 +153,19 @@ export function nodeStopWarnings(
   return [
     ...copies,
     `tasks of ${[...names].sort().join(', ')} have to leave ${after.description.hostname}, and no other node can take them now`,
+    ...[...timed]
+      .sort()
+      .map(
+        (name) =>
+          `after ${VOLUME_WAIT_MS / 60_000} minutes, ${name} starts on another node without its data; to make it wait, run "swarmd service update --detach --volume-affinity required ${name}", or drain with --move-volumes`,
+      ),
   ];
+}
+
+function soonLeavesData(view: StateView, task: Task, nowMs: number): boolean {
+  const service = view.get('service', task.serviceId);
+  const binding = service && volumeBinding(view, draftSuccessor(service, task, nowMs), { nowMs });
+  return (binding?.untilMs ?? null) !== null;
 }
 
 /** For a pod that is about to be evicted. */

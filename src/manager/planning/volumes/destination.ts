@@ -2,7 +2,8 @@
 import { nodeSupports } from '../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import { type ClusterNode, isNodeReady, type Task } from '../../../model/objects.ts';
+import { type ClusterNode, isNodeReady, type Task, type VolumeLocation } from '../../../model/objects.ts';
+import { nodeReference } from '../../state/node-reference.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
 import { allMounts } from '../../../model/pod.ts';
@@ -145,6 +146,17 @@ function takenName(view: StateView, { names, nodeId }: VolumeGroup, node: Cluste
   );
 }
 
+/** Scaling down leaves the copies of the further replicas behind. */
+function removalAdvice(view: StateView, name: string, node: ClusterNode): string {
+  const isLeft = ({ user }: VolumeLocation): boolean => {
+    const mode = view.byName('service', user?.service ?? '')?.spec.mode;
+    return mode?.kind === 'replicated' && (user?.slot ?? 0) > Math.max(1, mode.replicas);
+  };
+  const records = [...recordsOn(view, node.id)].filter((one) => volumeName(one) === name);
+  if (records.length === 0 || !records.every(isLeft)) return '';
+  return ` (that replica is gone; to delete its data, run "swarmd volume rm ${name} --node ${nodeReference(view, node.id)}")`;
+}
+
 /** A stopped slot has no running task that would protect its anonymous volumes. */
 function newerCopyOn(view: StateView, { names, nodeId }: VolumeGroup, node: ClusterNode): string | null {
   // The data of a lost node is restored only on request, or by the volume's policy.
@@ -237,7 +249,8 @@ export function destinationRefusal(
   const newer = isInPlace ? null : newerCopyOn(view, group, node);
   if (newer !== null) return newer;
   const taken = takenName(view, group, node);
-  if (taken !== undefined) return `${subject} has a volume ${taken} of another replica or service`;
+  if (taken !== undefined)
+    return `${subject} has a volume ${taken} of another replica or service${removalAdvice(view, taken, node)}`;
   return splitOf(view, group, nodeId) ?? (isInPlace ? null : misfit(view, group, info));
 }
 
