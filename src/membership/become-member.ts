@@ -318,14 +318,19 @@ export async function leaveRaftCluster(
   force: boolean,
   log: Logger,
 ): Promise<void> {
-  const voters = manager.status().members.filter((member) => member.voter).length;
+  const { members, leaderId } = manager.status();
+  const voters = members.filter((member) => member.voter).length;
   if (!force) {
     const name = nodeReference(manager.stateMachine.store, nodeId);
+    const advice =
+      voters <= 1
+        ? 'It is the last manager: leaving erases all current state of the swarm'
+        : leaderId === null
+          ? 'It reaches no majority of the managers, and may have the last copy of the state, which leaving erases. If the others are lost, run "swarmd init --force-new-cluster" here'
+          : `First run "swarmd node demote ${name}", so that the other ${voters === 2 ? 'manager' : 'managers'} can go on without it`;
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      voters <= 1
-        ? 'You are attempting to leave the swarm on a node that is participating as a manager. It is the last manager: leaving erases all current state of the swarm. Use --force to ignore this message'
-        : `You are attempting to leave the swarm on a node that is participating as a manager. First run "swarmd node demote ${name}", so that the other ${voters === 2 ? 'manager' : 'managers'} can go on without it. Use --force to ignore this message`,
+      `You are attempting to leave the swarm on a node that is participating as a manager. ${advice}. Use --force to ignore this message`,
     );
   }
   if (voters <= 1) return;

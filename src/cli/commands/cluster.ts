@@ -37,7 +37,7 @@ export function registerInit(program: SwarmdCommand, run: Run): void {
         printLine(
           cli,
           isForced
-            ? `Cluster forced: this machine (${node.nodeId}) is now its only manager, with the state it had.\nThe lost managers are listed as workers that are down. If one returns, it must leave and join again.\nNext, run "swarmd status", remove each lost manager with "swarmd node rm NODE", and add two managers with "swarmd node add --manager ssh://USER@HOST".\n`
+            ? `Cluster forced: this machine (${node.nodeId}) is now its only manager, with the state it had.\nThe lost managers are listed as workers that are down. Keep them turned off, or they may run the old cluster beside this one.\nNext, run "swarmd status", remove each lost manager with "swarmd node rm NODE", and add two managers with "swarmd node add --manager ssh://USER@HOST".\n`
             : `Cluster ${source === null ? 'initialized' : 'recovered'}: this machine (${node.nodeId}) is its first manager.\n`,
         );
         if (source !== null) await printRecovery(cli, api);

@@ -146,7 +146,7 @@ export async function removeNode(
   const name = node.description.hostname;
   if (isNodeUp(node) && !params.force) {
     throw failedPrecondition(
-      `node ${name} is not down and can't be removed; move its tasks and data with "swarmd node update --availability drain --move-volumes --wait ${name}", then run "swarmd leave" on it. The cluster loses any data that is still there, also if you remove the node now with --force`,
+      `node ${name} is not down and can't be removed; move its tasks and data with "swarmd node update --availability drain --move-volumes --wait ${name}", ${node.manager === undefined ? '' : 'demote it, '}then run "swarmd leave" on it. The cluster loses any data that is still there, also if you remove the node now with --force`,
     );
   }
   const raftId = node.manager?.raftId ?? 0;
