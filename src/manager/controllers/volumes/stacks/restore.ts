@@ -3,15 +3,18 @@ import { compact } from '../../../../base/compact.ts';
 import { failedPrecondition, invalidArgument, errorMessage, hasCode } from '../../../../base/errors.ts';
 import type { Caller } from '../../../../model/access/caller.ts';
 import { newId } from '../../../../model/ids.ts';
+import { STACK_LABEL } from '../../../../model/meta.ts';
 import { immovablePaths } from '../../../../model/placement/host-paths.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import type { StackRestoreChoice } from '../../../../model/stack/backups.ts';
 import { fileCopiesOf } from '../../../../model/stack/file-copies.ts';
 import type { StoredRevision } from '../../../../model/stack/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
+import { volumeGroup, type VolumeUser } from '../../../planning/volumes/group.ts';
 import { servicesOf } from '../../../records/stacks/revisions.ts';
 import { deployedServices, objectsOf } from '../../../records/stacks/snapshot.ts';
 import { reservedServiceId } from '../../../state/stack-operations.ts';
+import { mountKeys } from '../../../state/volume-holds.ts';
 import type { Deployment } from '../../stacks/deployment.ts';
 import type { DeploymentContext } from '../../stacks/request.ts';
 import { restored } from '../../stacks/restored.ts';
@@ -70,6 +73,7 @@ export function planStackRestore(
         ? `stack ${stack} has no services; its next deployment finds the data`
         : 'the services restart as they are; a migration that has completed does not run again',
     ...omissions,
+    ...sharedVolumeNotes(view, stack, transfers),
     ...(deployment?.plan.warnings ?? []),
     ...(revision ? hostFileNotes(view, renaming.after, transfers) : []),
     ...transfers
@@ -97,6 +101,18 @@ function requireDeployable(
     const command = commandOf(point, { stack: revision.stack, into: revision.stack });
     throw failedPrecondition(`${errorMessage(error)}\nTo restore the data alone: ${command}`);
   }
+}
+
+/** As after a project was renamed and kept its volumes. The caller may not be allowed to see the other stack. */
+function sharedVolumeNotes(view: StateView, stack: string, transfers: readonly Transfer[]): string[] {
+  const isForeign = ({ service, task }: VolumeUser, name: string): boolean =>
+    service.spec.labels[STACK_LABEL] !== stack && mountKeys(task).includes(name);
+  return transfers
+    .filter(({ to }) => volumeGroup(view, [to.name], to.nodeId).users.some((one) => isForeign(one, to.name)))
+    .map(
+      ({ to }) =>
+        `a service outside stack ${stack} uses ${to.name} too, and restarts on the restored data; "swarmd volume ls" names it`,
+    );
 }
 
 /** Code and settings that a service reads from its host are in neither the data nor the revision. */

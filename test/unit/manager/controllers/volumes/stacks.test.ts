@@ -492,3 +492,14 @@ test("a volume that got another's data is backed up once, soon, and keeps its sc
   await site.pass(60_000, 6_000);
   assert.deepEqual([ids(), site.running('staging')], [kept, 'db:5=own files:5=old web:5=']);
 });
+
+test("a restore says that it rewinds another stack's service too", async () => {
+  const site = await afterBadRelease();
+  const notes = async (): Promise<string[]> =>
+    (await site.restore()).notes.filter((one) => one.includes('outside stack'));
+  assert.deepEqual(await notes(), []);
+  const file = `{services: {db: {image: db, volumes: [db:/db], ${on(N1)}}}, volumes: {db: {name: shop_db}}}`;
+  await site.call('stack.apply', { ...target(file, {}, 'store'), prune: true, digest: null });
+  await site.pass(30_000, 6_000);
+  assert.match((await notes()).join(), /^a service outside stack shop uses shop_db too[^,]*,[^,]*$/);
+});
