@@ -6,7 +6,7 @@ import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts'
 import { isCompletedSlot } from '../../../model/slots/slot.ts';
 import { hasSucceededEarly } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
-import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
+import { hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
@@ -24,6 +24,7 @@ import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { startUpdate } from '../../planning/update/start.ts';
 import type { Action } from '../../state/actions.ts';
 import { dependencyIndex } from '../../state/dependency-index.ts';
+import { isPulled } from '../../state/prepulls.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
@@ -124,7 +125,12 @@ function resumed(view: StateView, service: Service, nowMs: number): Service {
 export function resumedServices(view: StateView, plan: DeploymentPlan, nowMs: number): Map<string, Service> {
   return new Map(
     unchangedServices(plan)
-      .filter(({ spec }) => !traitsOf(spec).scalesWithoutResuming)
+      .filter(
+        (one) =>
+          !traitsOf(one.spec).scalesWithoutResuming &&
+          isPaused(one.updateStatus) &&
+          isMended(view, one, nowMs),
+      )
       .flatMap((before) => {
         const after = resumed(view, before, nowMs);
         return after === before ? [] : [[after.spec.name, after]];
@@ -132,14 +138,32 @@ export function resumedServices(view: StateView, plan: DeploymentPlan, nowMs: nu
   );
 }
 
+/**
+ * Whether the cause of the pause is seen to be gone. In each slot that the update has reached, the new task works, or
+ * has its image at last and has never been tried. Otherwise each deployment of the stack could cost a replica.
+ */
+function isMended(view: StateView, service: Service, nowMs: number): boolean {
+  const isDirty = dirtyCheck(view, service);
+  return slotsOf(view, service).every(({ tasks, active }) => {
+    const reached = tasks.filter((one) => !isDirty(one));
+    if (reached.length === 0) return active.length > 0;
+    const isUntried =
+      !reached.some((one) => hasRun(one) || one.status.state === 'failed') &&
+      active.some((one) => isDirty(one) && isUp(one));
+    return reached
+      .filter(isActive)
+      .some((one) => settlesAt(service, one, nowMs) <= nowMs || (isUntried && isPulled(view, one)));
+  });
+}
+
 /** Such a service counts as up to date, although some of its tasks are not. */
 export function pausedUpdateWarnings(plan: DeploymentPlan, again: ReadonlyMap<string, Service>): string[] {
   return unchangedServices(plan)
-    .filter(({ updateStatus }) => updateStatus?.state === 'paused')
+    .filter(({ updateStatus }) => isPaused(updateStatus))
     .map(({ spec: { name } }) =>
       again.has(name)
         ? `the paused update of ${name} goes on`
-        : `the update of ${name} stays paused, so its old tasks still run; to see why: swarmd service ps ${name}`,
+        : `the update of ${name} stays paused; to see why: swarmd service ps ${name}`,
     );
 }
 

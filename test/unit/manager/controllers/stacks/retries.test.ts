@@ -239,24 +239,42 @@ test('repeating a broken update costs no further replica, and it resumes once th
   assert.deepEqual(running(), ['b', 'b']);
 });
 
-test('so it is with a stack file, and the deployment says which happens', async () => {
-  const stack = new Project();
-  const deploy = async (image: string) => {
-    const { warnings } = await stack.apply(
-      target(`services: {web: {image: ${image}, deploy: {replicas: 2}}}`),
-    );
-    await stack.run(20);
-    const running = stack.store.all('task').filter(({ status }) => status.state === 'running');
-    return [warnings.join(), ...running.map(({ spec }) => spec.container.image)].join(' ');
-  };
-  stack.crashes = ({ spec }) => spec.container.image === 'b';
-  for (const image of 'ab') await deploy(image);
-  assert.match(await deploy('b'), /^the update of shop_web stays paused.* a$/);
-  stack.crashes = () => false;
-  await stack.run(10);
-  assert.equal(await deploy('b'), 'the paused update of shop_web goes on b b');
-  assert.equal(await deploy('b'), ' b b');
-});
+for (const cause of ['crashes', 'lacksImage'] as const)
+  test(`so it is with a stack file whose service ${cause}, and the deployment says which happens`, async () => {
+    const stack = new Project();
+    const deploy = async (image: string) => {
+      const { warnings } = await stack.apply(
+        target(`services: {web: {image: ${image}, deploy: {replicas: 2}}}`),
+      );
+      await stack.run(20);
+      const running = stack.store.all('task').filter(({ status }) => status.state === 'running');
+      return [warnings.join(), ...running.map(({ spec }) => spec.container.image)].join(' ');
+    };
+    stack[cause] = ({ spec }) => spec.container.image === 'b';
+    for (const image of 'ab') await deploy(image);
+    assert.match(await deploy('b'), /^the update of shop_web stays paused.*shop_web( a)+$/);
+    stack[cause] = () => false;
+    await stack.run(10);
+    assert.equal(await deploy('b'), 'the paused update of shop_web goes on b b');
+    assert.equal(await deploy('b'), ' b b');
+  });
+
+for (const keys of [
+  'replicas: 3, restart_policy: {max_attempts: 1}',
+  'replicas: 3, update_config: {order: start-first}',
+  'replicas: 1',
+])
+  test(`deploying a broken stack file with {${keys}} again changes nothing`, async () => {
+    const stack = new Project();
+    const deploy = async (image: string) => {
+      await stack.apply(target(`services: {web: {image: ${image}, deploy: {${keys}}}}`));
+      await stack.run(20);
+      const reached = stack.store.all('task').filter(({ spec }) => spec.container.image === 'crash');
+      return [stack.service('shop_web').updateStatus?.state, new Set(reached.map(({ slot }) => slot)).size];
+    };
+    await deploy('a');
+    for (let i = 0; i < 3; i++) assert.deepEqual(await deploy('crash'), ['paused', 1]);
+  });
 
 test('a paused rollout resumes only once its new task has settled', async () => {
   const project = new Project();
