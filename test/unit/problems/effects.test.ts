@@ -36,7 +36,10 @@ test('a drained server that has left with data is broken at once, and no advice 
   await rig.pass(10_000);
   const { exitCode, output } = await rig.try('swarmd status');
   assert.equal(exitCode, 1);
-  assert.match(output, /Broken: node host-n1 has left the cluster\n.*Fix: +join that machine again/s);
+  assert.match(
+    output,
+    /Broken: node host-n1 has left the cluster\n.*Fix: +if it has data that you need, join that machine again/s,
+  );
   assert.doesNotMatch(output, /maintenance|to forget it/);
 });
 
@@ -50,6 +53,12 @@ test('a drain says when it will start a database empty, and its advice makes the
   assert.deepEqual(rig.cluster.up(rig.view.byName('service', 'web').id), []);
   await rig.type(ACTIVATE);
   await rig.pass(10_000);
+  assert.doesNotMatch(await rig.type('swarmd node update --availability drain host-n1'), /without its data/);
+});
+
+test('a drain does not say so of a service that no other node may take', async () => {
+  const rig = new ProblemRig();
+  await withData(rig, `${DATA} --constraint node.id==n1`);
   assert.doesNotMatch(await rig.type('swarmd node update --availability drain host-n1'), /without its data/);
 });
 

@@ -164,8 +164,8 @@ export function nodeStopWarnings(
 
 function soonLeavesData(view: StateView, task: Task, nowMs: number): boolean {
   const service = view.get('service', task.serviceId);
-  const binding = service && volumeBinding(view, draftSuccessor(service, task, nowMs), { nowMs });
-  return (binding?.untilMs ?? null) !== null;
+  if (service === undefined || suitsNoNode(view, service)) return false;
+  return (volumeBinding(view, draftSuccessor(service, task, nowMs), { nowMs })?.untilMs ?? null) !== null;
 }
 
 /** For a pod that is about to be evicted. */

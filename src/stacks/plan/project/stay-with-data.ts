@@ -204,8 +204,8 @@ function moveAdvice(facts: ProjectFacts, part: readonly Member[]): string {
 
 /** The records keep the services with the copies on `nodeIds`, whatever their constraints. */
 function otherCopyAdvice(facts: ProjectFacts, volume: string, nodeIds: readonly string[]): string {
-  const commands = nodeIds.map((id) => `"swarmd volume abandon ${volume} --node ${hostsOf(facts, [id])}"`);
-  return `to use that, run "swarmd down" and ${commands.join(' and ')},`;
+  const flags = ` --node ${hostsOf(facts, nodeIds.slice(0, 1))}`;
+  return `to use that and lose the data of the other, run "swarmd down" and "swarmd volume abandon ${volume}${flags}",`;
 }
 
 /** The part of the data that tasks on `current` lose when all of them run on `home`. */

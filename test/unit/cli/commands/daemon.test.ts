@@ -131,7 +131,7 @@ describe('init, join and daemon', () => {
     const { stdout, stderr } = await cli.run('init', '--force-new-cluster', '--advertise-addr', '10.0.0.9');
     assert.match(stderr, /so db could run twice.*\nwarning: a volume created.*\nwarning: a volume moved/);
     assert.match(stdout, /Cluster forced: this machine .* is now its only manager/);
-    assert.match(stdout, /it must leave and join again/);
+    assert.match(stdout, /Keep them turned off/);
     assert.deepEqual(started[0]?.mode, { kind: 'force-new-cluster' });
     assert.deepEqual(started[0]?.options.move, { advertise: { host: '10.0.0.9', port: 0 } });
     const refused = await cli.run('init', '--force-new-cluster', '--task-history-limit', '9');

@@ -1277,6 +1277,20 @@ test('a renamed service replaces the old one, and starts once that has stopped',
   );
 });
 
+test('a constraint on the node of another copy is not answered with a move onto that copy', async (t) => {
+  const { vm, far, write, up, start, down, run, homes } = await site(t);
+  write({ db: { ...DATA, ...on('vm') } });
+  await up();
+  start();
+  for (const engine of [vm, far]) engine.volumes.set('shop_data', OWN);
+  write({ db: { ...DATA, ...on('far') } });
+  assert.match(await up(1), /far has a copy of its own; .*"swarmd volume abandon shop_data --node vm"/);
+  await down(0);
+  await run(0, 'volume', 'abandon', 'shop_data', '--node', 'vm');
+  await up();
+  assert.deepEqual(homes(), { db: 'far' });
+});
+
 test('a renamed volume is refused, until it has the old name or an empty one is wanted', async (t) => {
   const { vm, write, up, start } = await site(t);
   write({ db: DATA });

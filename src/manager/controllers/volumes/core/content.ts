@@ -114,7 +114,7 @@ export function recreationNotes(view: StateView, volume: ManagedVolume, backup: 
   if (earlier === undefined || backup.volumeId !== volume.id || !isRecent || earlier.at > backup.at)
     return [];
   return [
-    `volume ${volume.name} was created again before this backup; to get the data of the earlier volume, run "swarmd volume restore ${volumeArgument(view, volume)} --backup ${earlier.id}"`,
+    `volume ${volume.name} was created again before this backup; to get the earlier volume's data back and lose newer writes, run "swarmd volume restore ${volumeArgument(view, volume)} --backup ${earlier.id}"`,
   ];
 }
 
