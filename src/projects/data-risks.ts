@@ -4,11 +4,12 @@ import { deepEqual } from '../base/deep-equal.ts';
 import { abandonAdvice, fallbackAdvice } from '../model/placement/local-volumes.ts';
 import { allMounts } from '../model/pod.ts';
 import type { ServiceSpec } from '../model/spec.ts';
+import { isOneOff } from '../model/stack/one-off.ts';
 import { isOfOtherGeneration, parseAnonymous, type StackInventory } from '../model/stack/project.ts';
 import { overlaps } from '../model/volumes/directories.ts';
 import type { Directory } from '../model/volumes/home.ts';
 import { lossAdvice, lossText } from '../model/volumes/loss-texts.ts';
-import { mountDigest } from '../model/volumes/mount-digest.ts';
+import { anonymousSuffix, mountPath } from '../model/volumes/mount-digest.ts';
 import { isAnonymousVolume } from '../model/volumes/mounts.ts';
 import type { FoundData, Whereabouts } from '../model/volumes/whereabouts.ts';
 import { boundData } from '../model/volumes/written-data.ts';
@@ -24,7 +25,6 @@ import {
   isDeclaredVolume,
   replacedData,
   type Replacement,
-  targetOf,
 } from '../stacks/plan/renames.ts';
 
 export interface RiskFacts {
@@ -35,13 +35,18 @@ export interface RiskFacts {
   readonly deployed: readonly ServiceSpec[];
   /** Of the deployed services, by name. */
   readonly ids: ReadonlyMap<string, string>;
+  /** The names of the services that the command deploys, and of those whose anonymous volumes it gives up. */
+  readonly chosen: readonly string[];
+  readonly renewed: readonly string[];
+  /** The images that the project builds. */
+  readonly built: readonly string[];
   readonly inventory: StackInventory;
   /** Whether a path of the node has no files; undefined from another machine. */
   isVacant(path: string): boolean | undefined;
 }
 
 export function dataRisks(facts: RiskFacts): Findings {
-  const left = [replacedVolumes(facts), unmountedVolumes(facts), leftAnonymous(facts)];
+  const left = [replacedVolumes(facts), unmountedData(facts), leftAnonymous(facts)];
   const [errors, warnings] = [left.flatMap((one) => one.errors), left.flatMap((one) => one.warnings)];
   const renamed = renamedProject(facts);
   const lost = misplacedData(facts).flatMap((one) =>
@@ -151,6 +156,10 @@ function wantsEmpty(spec: ServiceSpec | undefined): boolean {
   return spec?.task.placement.volumeAffinity === 'preferred';
 }
 
+function renewAdvice({ stack }: RiskFacts, service: string): string {
+  return `to start on empty anonymous volumes, run "swarmd up -V ${service.slice(stack.length + 1)}"`;
+}
+
 function mountedBy(services: readonly ServiceSpec[]): Set<string> {
   return new Set(engineVolumes(services).map(({ name }) => name));
 }
@@ -177,79 +186,112 @@ function replacedWhileDown(facts: RiskFacts): Omit<Replacement, 'target'>[] {
   });
 }
 
+/** The paths at which the service has anything but an anonymous volume. */
+function coveredPaths({ task }: ServiceSpec): string[] {
+  return allMounts(task).flatMap((one) => (isAnonymousVolume(one) ? [] : mountPath(one.target)));
+}
+
 /** The anonymous volumes that the deployed service uses. */
-function anonymousOf({ inventory, ids }: RiskFacts, { name, task }: ServiceSpec): string[] {
+function anonymousOf({ inventory, ids }: RiskFacts, spec: ServiceSpec): string[] {
+  const { name, task } = spec;
+  const covered = coveredPaths(spec).map((path) => anonymousSuffix(path, task));
   return inventory.nodes
     .flatMap(({ volumes }) => volumes.map((one) => one.name))
-    .filter((one) => parseAnonymous(one)?.serviceId === ids.get(name) && !isOfOtherGeneration(one, task));
+    .filter((one) => parseAnonymous(one)?.serviceId === ids.get(name) && !isOfOtherGeneration(one, task))
+    .filter((one) => !covered.some((suffix) => one.endsWith(suffix)));
+}
+
+/** The deployed services that this command changes, each with its new spec. */
+function changedServices({ services, deployed, chosen }: RiskFacts): [ServiceSpec, ServiceSpec][] {
+  return deployed.flatMap((old) => {
+    const spec = services.find(({ name }) => name === old.name);
+    return spec !== undefined && chosen.includes(spec.name) ? [[old, spec]] : [];
+  });
 }
 
 /** Where a service gets a volume or a bind at the path of an anonymous volume. */
 function replacedAnonymous(facts: RiskFacts): Replacement[] {
-  return facts.services.flatMap((spec) => {
-    const old = facts.deployed.find(({ name }) => name === spec.name);
-    if (old === undefined) return [];
+  return changedServices(facts).flatMap(([old, spec]) => {
+    const names = facts.renewed.includes(spec.name) ? [] : anonymousOf(facts, old);
     return [...dataByTarget(spec)].flatMap(([target, after]) => {
-      const before = anonymousOf(facts, old).find((name) => name.includes(`-${mountDigest(target)}`));
-      if (before === undefined || dataByTarget(old).has(target)) return [];
-      return { service: spec.name, target, before, after, isGuess: false };
+      const before = names.find((name) => name.endsWith(anonymousSuffix(target, old.task)));
+      return before === undefined ? [] : { service: spec.name, target, before, after, isGuess: false };
     });
   });
 }
 
 /** Anonymous volumes belong to a service, so its successor under another name does not get them. */
 function leftAnonymous(facts: RiskFacts): Findings {
-  const { services, inactive, deployed, ids } = facts;
+  const { services, inactive, deployed, ids, chosen, renewed } = facts;
   const found: Findings = { errors: [], warnings: [] };
   for (const old of deployed) {
-    const names = anonymousOf(facts, old);
+    const names = isOneOff(old) ? [] : anonymousOf(facts, old);
     if (names.length === 0 || [...services, ...inactive].some(({ name }) => name === old.name)) continue;
     const heir = heirOf(old, services, deployed);
     const next = heir ?? services.find((one) => !ids.has(one.name) && hasSameImage(one, old));
-    if (next === undefined || wantsEmpty(next)) continue;
-    const text = `${next.name} would not get the anonymous volumes of ${old.name}, and a rollback does not bring them back: ${firstNames(names, 3)}. To keep their data, keep the service's name`;
-    if (heir && names.some((name) => isDatabase(facts, name))) found.errors.push(`${text}; ${START_EMPTY}`);
+    if (next === undefined || !chosen.includes(next.name) || renewed.includes(next.name) || wantsEmpty(next))
+      continue;
+    const text = `${next.name} would not get the anonymous volumes of ${old.name}: ${firstNames(names, 3)}. To keep their data, keep the service's name`;
+    // Without an heir, the old service goes on running.
+    if (heir && names.some((name) => isDatabase(facts, name)))
+      found.errors.push(`${text}; ${renewAdvice(facts, next.name)}`);
     else found.warnings.push(text);
   }
   return found;
 }
 
-/** Where a service loses a volume, or gets it at another path. Under Compose, an image's `VOLUME` keeps the earlier one. */
-function unmountedVolumes(facts: RiskFacts): Findings {
-  const { services, inactive, deployed } = facts;
+/** Where a service loses its data, or gets it at another path. Under Compose, an image's `VOLUME` keeps the earlier volume. */
+function unmountedData(facts: RiskFacts): Findings {
+  const { services, inactive, inventory, deployed } = facts;
   const found: Findings = { errors: [], warnings: [] };
-  for (const spec of services) {
-    const old = deployed.find(({ name }) => name === spec.name);
-    if (old === undefined || wantsEmpty(spec) || !hasSameImage(old, spec)) continue;
-    const others = mountedBy([...services, ...inactive].filter((one) => one !== spec));
-    const mounts = allMounts(spec.task).filter((one) => !isAnonymousVolume(one));
-    const earlier = dataByTarget(old);
-    for (const [target, name] of earlier) {
-      if (!isDeclaredVolume(name) || !isHeld(facts, name) || mounts.some((one) => targetOf(one) === target))
+  for (const [old, spec] of changedServices(facts)) {
+    if (wantsEmpty(spec) || !hasSameImage(old, spec)) continue;
+    const [earlier, later] = [dataByTarget(old), dataByTarget(spec)];
+    const ofOthers = [
+      ...inventory.shared,
+      ...dataOf([...services, ...inactive].filter((one) => one !== spec)),
+    ];
+    for (const [target, data] of earlier) {
+      const paths = [...later].flatMap(([path, one]) => (one === data ? path : []));
+      if (coveredPaths(spec).includes(target) || paths.some((path) => earlier.get(path) === data)) continue;
+      const [isServer, isMoved] = [isDatabase(facts, data), paths.length > 0];
+      if (
+        !isServer &&
+        (isMoved || ofOthers.includes(data) || !isDeclaredVolume(data) || !isHeld(facts, data))
+      )
         continue;
-      const paths = mounts.flatMap((one) => (one.source === name ? targetOf(one) : []));
-      const isServer = isDatabase(facts, name);
-      if (paths.some((path) => earlier.get(path) === name)) continue;
-      if (!isServer && (paths.length > 0 || others.has(name))) continue;
-      const text = `${spec.name} would no longer have volume ${name} at ${target}. To keep its data there, mount it at that path again`;
-      // A new version or setting may expect the data at the new path.
-      if (!isServer || others.has(name) || (paths.length > 0 && !isSetUpAlike(old, spec)))
+      const hasOtherData = later
+        .values()
+        .some(
+          (one) =>
+            one !== data &&
+            (isDatabase(facts, one) || !(dataOf([old]).includes(one) || startsEmpty(facts, one))),
+        );
+      const text = `${spec.name} would no longer have ${pathOf(data, deployed) ?? `volume ${data}`} at ${target}. If it needs that data, mount it there again`;
+      // The service may be no server, or its new version or settings may expect the data at the new path.
+      if (
+        !isServer ||
+        ofOthers.includes(data) ||
+        hasOtherData ||
+        (isMoved && !isSetUpAlike(facts, old, spec))
+      )
         found.warnings.push(text);
       else
-        found.errors.push(
-          `${text}; ${paths.length > 0 ? `to change the path, first mount it at both` : START_EMPTY}`,
-        );
+        found.errors.push(`${text}; ${isMoved ? 'to change the path, first mount it at both' : START_EMPTY}`);
     }
   }
   return found;
 }
 
-function isSetUpAlike(a: ServiceSpec, b: ServiceSpec): boolean {
-  const setUp = (spec: ServiceSpec): unknown => {
-    const { env, command, args } = spec.task.container;
-    return [imageOf(spec), env, command, args];
+function isSetUpAlike({ built }: RiskFacts, old: ServiceSpec, spec: ServiceSpec): boolean {
+  const { image } = spec.task.container;
+  const [, digest = ''] = image.split('@');
+  if (built.includes(image) || !old.task.container.image.endsWith(digest)) return false;
+  const setUp = (one: ServiceSpec): unknown => {
+    const { env, command, args } = one.task.container;
+    return [imageOf(one), env, command, args];
   };
-  return deepEqual(setUp(a), setUp(b));
+  return deepEqual(setUp(old), setUp(spec));
 }
 
 function replacedVolumes(facts: RiskFacts): Findings {
@@ -275,7 +317,8 @@ function replacedVolumes(facts: RiskFacts): Findings {
     const isRenamed =
       path === undefined && !parseAnonymous(before) && isDeclaredVolume(before) && isDeclaredVolume(after);
     const text = `${service} would start on a new ${pathOf(after, services) ? `directory ${pathOf(after, services)}` : `volume ${after}`}, while the earlier data is in ${path ?? `volume ${before}`}. To keep the data, ${isRenamed ? `give the volume "name: ${before}"` : 'mount that again, or copy it first'}`;
-    if (!isGuess && (isRenamed || isDatabase(facts, before))) found.errors.push(`${text}; ${START_EMPTY}`);
+    if (!isGuess && (isRenamed || isDatabase(facts, before)))
+      found.errors.push(`${text}; ${parseAnonymous(before) ? renewAdvice(facts, service) : START_EMPTY}`);
     else found.warnings.push(text);
   }
   return found;

@@ -27,7 +27,7 @@ import { newVolumeLines } from './binds/new-volumes.ts';
 import { pathKind } from './binds/path-kind.ts';
 import { resolveBinds } from './binds/resolve.ts';
 import { bindUses } from './binds/uses.ts';
-import { dataRisks, movedData } from './data-risks.ts';
+import { dataRisks, movedData, type RiskFacts } from './data-risks.ts';
 import { registriesThrough } from './images.ts';
 import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
 import { clusterLevel } from './level.ts';
@@ -46,12 +46,13 @@ export interface PlacedPlan extends StackPlan {
   readonly outdated?: ReadonlySet<string>;
 }
 
-interface PlaceOptions {
+interface PlaceOptions extends Pick<RiskFacts, 'chosen' | 'renewed'> {
   readonly dryRun: boolean;
   /** Changes nothing, but refuses what a deployment would. */
   readonly readOnly: boolean;
   /** The command is about to build the plan's images, so it does not matter what their names mean now. */
   readonly builds: boolean;
+  readonly sparesDeployed: boolean;
 }
 
 /**
@@ -62,7 +63,7 @@ interface PlaceOptions {
 export async function keepWithData(
   ports: ProjectPorts,
   loaded: ProjectPlan,
-  { dryRun, readOnly, builds }: PlaceOptions,
+  { dryRun, readOnly, builds, chosen, renewed, sparesDeployed }: PlaceOptions,
 ): Promise<PlacedPlan> {
   const { api, files, registries = registriesThrough(api) } = ports;
   const isRemote = ports.onNode === undefined;
@@ -148,6 +149,9 @@ export async function keepWithData(
     inactive: facts.inactive,
     deployed: specs,
     ids: new Map(deployed.map(({ id, spec }) => [spec.name, id])),
+    chosen: chosen.filter((name) => !sparesDeployed || specs.every((one) => one.name !== name)),
+    renewed,
+    built,
     inventory: found,
     isVacant: (path: string) => (isRemote ? undefined : isVacant(files, path)),
   };

@@ -26,6 +26,10 @@ export interface PrepareOptions {
   /** Changes nothing, but the plan can be applied. */
   readonly readOnly?: boolean;
   readonly backup?: boolean;
+  /** The named services get new anonymous volumes. */
+  readonly renews?: boolean;
+  /** Services that are deployed already stay as they are. */
+  readonly sparesDeployed?: boolean;
 }
 
 export interface PreparedProject {
@@ -49,9 +53,18 @@ export async function prepareProject(
     readOnly = false,
   } = options;
   const builds = readOnly || ports.build === undefined ? 'none' : (options.builds ?? 'all');
+  const chosen = deps ? withPrerequisites(loaded.services, names) : names;
+  const renewed = options.renews ? names : [];
   const whole: PlacedPlan =
     loaded.manifests === undefined
-      ? await keepWithData(ports, loaded, { dryRun, readOnly, builds: builds === 'all' })
+      ? await keepWithData(ports, loaded, {
+          dryRun,
+          readOnly,
+          builds: builds === 'all',
+          chosen,
+          renewed,
+          sparesDeployed: options.sparesDeployed === true,
+        })
       : loaded;
   let plan = deps
     ? partOf(whole, withPrerequisites(whole.services, names))

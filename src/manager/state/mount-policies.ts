@@ -1,9 +1,9 @@
 /** Finds the data that a policy on a mount means, where no spec has its name. */
 import type { Service } from '../../model/objects.ts';
 import { hostData } from '../../model/placement/host-paths.ts';
-import { generationSuffix, parseAnonymous } from '../../model/stack/project.ts';
+import { parseAnonymous } from '../../model/stack/project.ts';
 import { boundPath } from '../../model/volumes/directories.ts';
-import { mountDigest } from '../../model/volumes/mount-digest.ts';
+import { anonymousSuffix } from '../../model/volumes/mount-digest.ts';
 import { isAnonymousVolume } from '../../model/volumes/mounts.ts';
 import { mountsOfVolume } from '../../model/volumes/policy-rules.ts';
 
@@ -13,6 +13,6 @@ export function isMountedAs({ id, spec }: Service, source: string, name: string)
       return hostData(spec, spec.task).some((one) => one.name === name && one.path === boundPath(mount));
     if (!isAnonymousVolume(mount)) return mount.source === name;
     if (parseAnonymous(name)?.serviceId !== id) return false;
-    return name.endsWith(`-${mountDigest(mount.target)}${generationSuffix(spec.task)}`);
+    return name.endsWith(anonymousSuffix(mount.target, spec.task));
   });
 }

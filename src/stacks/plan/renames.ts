@@ -1,22 +1,19 @@
 /** Recognizes what a new version of a file has renamed, by the data that its services write (ADR 169). */
 import { repositoryOf, withoutDigest } from '../../model/image-reference.ts';
 import { clusterDigest, clusterReference, UNKNOWN_DIGEST } from '../../model/images/reference.ts';
-import type { Mount, ServiceSpec } from '../../model/spec.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import { asVolumes, isProjectPathName } from '../../model/volumes/directories.ts';
+import { mountPath } from '../../model/volumes/mount-digest.ts';
 import { isNamedVolume } from '../../model/volumes/mounts.ts';
 import { inheritableData, sameData, writtenPath } from '../../model/volumes/written-data.ts';
 import { allMounts } from '../../model/pod.ts';
-
-export function targetOf({ target }: Mount): string {
-  return target.replace(/(?<=.)\/+$/, '');
-}
 
 /** A key of `writtenData` for each path in the container. */
 export function dataByTarget({ task }: ServiceSpec): Map<string, string> {
   return new Map(
     allMounts(asVolumes(task)).flatMap((mount) => {
       const data = isNamedVolume(mount) && !mount.readOnly ? mount.source : writtenPath(mount);
-      return data === undefined ? [] : [[targetOf(mount), data]];
+      return data === undefined ? [] : [[mountPath(mount.target), data]];
     }),
   );
 }

@@ -17,7 +17,7 @@ const specsOf = (services: string) =>
 function verdict(
   before: string,
   after: string,
-  { databases = ['shop_data'], held = [], isDown = false } = {},
+  { databases = ['shop_data'], held = [], isDown = false, ...more } = {},
 ) {
   const deployed = (isDown ? [] : specsOf(before)).map((spec) => {
     const container = {
@@ -34,10 +34,15 @@ function verdict(
     deployed,
     ids: new Map(deployed.map(({ name }) => [name, name.replace('shop_', 'id')])),
     inventory: {
+      shared: [],
       nodes: [{ volumes, databases }],
       records: [{ name: 'shop_data', service: 'shop_db' }],
     } as never,
     isVacant: () => true,
+    chosen: specsOf(after).map(({ name }) => name),
+    renewed: [],
+    built: [],
+    ...more,
   });
   return [...errors.map((one) => `refused: ${one}`), ...warnings.map((one) => `warned: ${one}`)].join('\n');
 }
@@ -46,13 +51,31 @@ test('a database keeps its volume at its path', () => {
   const lost = /^refused: shop_db would no longer have volume shop_data at \/data\..*$/;
   for (const volumes of ['', 'data:/date', '/data', 'rows:/other'])
     assert.match(verdict(DB, `db: {image: pg:1, volumes: [${volumes}]}`), lost, volumes);
-  assert.equal(verdict(DB, 'db: {image: pg:1, volumes: [data:/data/]}'), '');
+  assert.equal(verdict(DB, 'db: {image: pg:1, volumes: [data://data/]}'), '');
   assert.equal(verdict(DB, 'db: {image: pg:1, deploy: {placement: {x-volume-affinity: preferred}}}'), '');
 });
 
+test('so it keeps its bind, and its volume beside a reader', () => {
+  const bound = 'db: {image: pg:1, volumes: [/srv/pg:/data]}';
+  assert.match(verdict(bound, 'db: {image: pg:1}', { databases: ['/srv/pg'] }), /^refused/);
+  const reader = 'dump: {image: tar, volumes: [data:/in:ro]}';
+  assert.match(verdict(`${DB}, ${reader}`, `db: {image: pg:1}, ${reader}`), /^refused/);
+});
+
+test('a service that the command does not deploy, or whose data was migrated, is not refused', () => {
+  assert.equal(verdict(DB, 'db: {image: pg:1}', { chosen: [] }), '');
+  const migrated = { held: ['shop_rows'], databases: ['shop_data', 'shop_rows'] };
+  assert.match(verdict(DB, 'db: {image: pg:2, volumes: [rows:/new]}', migrated), /^warned/);
+});
+
 test('its path changes with a new version or setting, or in two steps', () => {
-  for (const keys of ['image: pg:2', 'image: pg:1, environment: [PGDATA=/new]'])
+  for (const keys of [
+    'image: pg:2',
+    `image: pg:1@sha256:${'a'.repeat(64)}`,
+    'image: pg:1, environment: [PGDATA=/new]',
+  ])
     assert.match(verdict(DB, `db: {${keys}, volumes: [data:/new]}`), /^warned/);
+  assert.match(verdict(DB, 'db: {image: pg:1, volumes: [data:/new]}', { built: ['pg:1'] }), /^warned/);
   const both = 'db: {image: pg:1, volumes: [data:/data, data:/new]}';
   assert.deepEqual([verdict(DB, both), verdict(both, 'db: {image: pg:1, volumes: [data:/new]}')], ['', '']);
 });
@@ -86,4 +109,8 @@ test('anonymous volumes are not left behind in silence', () => {
     verdict(DB, 'db: {image: pg:2, volumes: [data:/data, rows:/more]}', { held: [ANONYMOUS] }),
     '',
   );
+  const server = { held: [ANONYMOUS], databases: [ANONYMOUS] };
+  const covered = 'image: pg:1, volumes: [data:/own]';
+  assert.equal(verdict('db: {image: pg:1}', `db: {${covered}}`, { ...server, renewed: ['shop_db'] }), '');
+  assert.equal(verdict(`db: {${covered}}`, `pg: {${covered}}`, server), '');
 });

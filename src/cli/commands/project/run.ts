@@ -294,6 +294,7 @@ async function prepare(
   const { plan } = await prepareProject(projectPorts, whole, {
     names: [name],
     deps: flags.deps,
+    sparesDeployed,
     builds: flags.build === true ? 'all' : 'missing',
   });
   const present = sparesDeployed ? await api.call('service.list', { stack: plan.name }) : [];

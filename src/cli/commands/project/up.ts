@@ -170,7 +170,13 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   return await withApi(command, cli, async (api) => {
     const timeout = await timeoutLabels(api, loaded.name, flags.t);
     const ports = projectPortsOf(cli, command, api);
-    const choice = { names, deps: flags.deps, builds: flags.build ? 'all' : 'none' } as const;
+    const choice = {
+      names,
+      deps: flags.deps,
+      builds: flags.build ? 'all' : 'none',
+      renews: flags.renewAnonVolumes === true,
+      sparesDeployed: !flags.recreate,
+    } as const;
     const prepare = async (one: ProjectPorts): Promise<StackPlan> =>
       (await prepareProject(one, loaded, { ...choice, dryRun: true })).plan;
     const byHand = { ...projectIntent(cli, command), plan: loaded, project: selection, ports, prepare };

@@ -7,14 +7,9 @@
 import { resolve } from 'node:path/posix';
 import type Dockerode from 'dockerode';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
-import {
-  anonymousPrefix,
-  generationSuffix,
-  isAnonymousOf,
-  parseAnonymous,
-} from '../../../model/stack/project.ts';
+import { anonymousPrefix, isAnonymousOf, parseAnonymous } from '../../../model/stack/project.ts';
 import { taskName } from '../../../model/task-template.ts';
-import { mountDigest } from '../../../model/volumes/mount-digest.ts';
+import { anonymousSuffix, mountDigest } from '../../../model/volumes/mount-digest.ts';
 import { targetOf } from './mounts.ts';
 import { ANONYMOUS, type EngineVolume } from './volumes.ts';
 import { requireAnonymousVolumes } from '../existing-volumes.ts';
@@ -60,7 +55,7 @@ export async function lastingMounts(
   );
   const mounts = [...Mounts, ...ofImage];
   const nameOf = (mount: Dockerode.MountSettings): string =>
-    `${anonymousPrefix(task)}-${mountDigest(mount.Target)}${generationSuffix(task.spec)}`;
+    anonymousPrefix(task) + anonymousSuffix(mount.Target, task.spec);
   const names = mounts.filter(isAnonymous).map(nameOf);
   if (names.length > 0) await requireAnonymousVolumes(task, () => hasData(engine, task, names));
   const lasting = mounts.map(async (mount): Promise<Dockerode.MountSettings[]> => {
