@@ -172,7 +172,9 @@ export class Mix {
       (container: Container): void => {
         const run = ledger.runOf(machine, container);
         if (run === undefined) return;
-        if (container.member.id === container.taskId) run.record.main = container;
+        // After a recovery, a task may run on two machines. The end of the earlier run changes nothing.
+        const isLatest = event === 'started' || run.record.main === undefined;
+        if (isLatest && container.member.id === container.taskId) run.record.main = container;
         ledger.world.note(`engine: ${event} ${describeRun(run)} ${container.pod?.name ?? ''}`);
         for (const check of ledger.checks) check[event]?.(run);
       };
