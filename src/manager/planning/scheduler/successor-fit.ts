@@ -10,7 +10,7 @@ import { isPaused } from '../../../model/status/service-status.ts';
 import { hasStaticAddress, haveSameAddress } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
-import { holdsPlace, isDesired, isLive, isUp } from '../../../model/task-state.ts';
+import { holdsPlace, isDesired, isLive, isPending, isUp } from '../../../model/task-state.ts';
 import { priorityOf } from '../../../model/placement/priority.ts';
 import { requiredOf } from '../../../model/placement/requirements.ts';
 import type { PlanTime } from '../../state/planner.ts';
@@ -23,7 +23,7 @@ import { hostPortKeys, type NodeInfo } from './node-info.ts';
 import { preparePipeline } from './pipeline.ts';
 import { effectivePriority } from './queue.ts';
 import { clusterUsage } from './usage.ts';
-import { volumeBinding } from '../volumes/binding.ts';
+import { hasKnownVolumes, volumeBinding } from '../volumes/binding.ts';
 
 /** What a task of the service's spec in the slot of `old` would look like. */
 export function draftSuccessor(service: Service, old: Task, nowMs: number): Task {
@@ -100,7 +100,7 @@ export function couldPlaceGroup(
       old,
       task,
       mustStay: !replaced.includes(old) && isUp(old) && !isPulled(view, task),
-      fits: fitCheck(view, service, task, volumeBinding(view, task, time)?.nodes, replaced),
+      fits: fitCheck(view, service, task, holdersInGroup(view, task, time), replaced),
     };
   });
   const takesAll = (info: NodeInfo): boolean =>
@@ -111,6 +111,19 @@ export function couldPlaceGroup(
       return true;
     });
   return usage.nodes.some((info) => usage.attempt(() => takesAll(info)));
+}
+
+/** The nodes that the scheduler allows a member: it judges the successor if there is one, and lifts a wait that is over. */
+function holdersInGroup(view: StateView, draft: Task, time: PlanTime): ReadonlySet<NodeInfo> | undefined {
+  if (!hasKnownVolumes(view, draft)) return undefined;
+  const task =
+    Iterator.from(view.tasksOfService(draft.serviceId)).find(
+      (one) =>
+        one.slot === draft.slot && one.specVersion === draft.specVersion && isPending(one) && isDesired(one),
+    ) ?? draft;
+  const binding = volumeBinding(view, task, time);
+  const isOver = binding?.neverWaits === true || (binding?.untilMs ?? Infinity) <= time.nowMs;
+  return (isOver ? volumeBinding(view, task, time, true) : binding)?.nodes;
 }
 
 /** Places the tasks on one node, within the caller's `attempt`; false if none takes them all. */

@@ -220,6 +220,22 @@ for (const target of [{ service: 'store' }, { label: 'tier=back' }])
     assert.equal(cluster.nodes('store', 'app'), 'a a');
   });
 
+test("a provider's update goes on although it prefers a volume on a node that its sharer excludes", () => {
+  const app = { shares: [network('store')], on: 'a' };
+  const cluster = new Cluster().deploy({ store: { cpus: 3 }, app });
+  const node = cluster.store.get('node', 'b') as ClusterNode;
+  const description = { ...node.description, volumes: { engineId: 'e', local: ['cache'], other: [] } };
+  applyAll(cluster.store, [
+    { kind: 'update', table: 'node', object: { ...node, description }, expect: node.meta.version },
+  ]);
+  const mounts = [{ type: 'volume', source: 'cache', target: '/d', readOnly: false }] as const;
+  cluster.deploy({ store: { cpus: 3, task: { container: { mounts } } }, app }).wait(60_000);
+  assert.equal(cluster.nodes('store', 'app'), 'a- a');
+  cluster.wait(VOLUME_WAIT_MS);
+  assert.deepEqual([cluster.one('store').status.state, cluster.one('store').specVersion], ['running', 2]);
+  assert.equal(cluster.nodes('store', 'app'), 'a a');
+});
+
 test('a group whose data is on two nodes waits, and then goes to the data of its provider', () => {
   const withVolume = (source: string) => ({
     task: { container: { mounts: [{ type: 'volume', source, target: '/d', readOnly: false }] } },
