@@ -27,7 +27,7 @@ import { newVolumeLines } from './binds/new-volumes.ts';
 import { pathKind } from './binds/path-kind.ts';
 import { resolveBinds } from './binds/resolve.ts';
 import { bindUses } from './binds/uses.ts';
-import { dataRisks, movedData, type RiskFacts } from './data-risks.ts';
+import { dataRisks, movedData } from './data-risks.ts';
 import { registriesThrough } from './images.ts';
 import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
 import { clusterLevel } from './level.ts';
@@ -37,6 +37,7 @@ import { mayCall } from './permitted.ts';
 import type { ApiCaller, ProjectFiles, ProjectPorts } from './ports.ts';
 import { listPushed } from './pushed.ts';
 import { reportLines, warnOf } from './report.ts';
+import type { RiskFacts } from './risk-facts.ts';
 
 const NO_ROOM =
   "warning: other nodes get no copy of the project's read-only files, because the cluster has no room for more secrets; remove unused secrets and configs";

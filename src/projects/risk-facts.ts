@@ -1,0 +1,53 @@
+/** What `up` knows of a project's data when it looks for risks. */
+import type { ServiceSpec } from '../model/spec.ts';
+import { type StackInventory } from '../model/stack/project.ts';
+import { dataByTarget } from '../stacks/plan/renames.ts';
+
+export interface RiskFacts {
+  readonly stack: string;
+  /** With their directories. */
+  readonly services: readonly ServiceSpec[];
+  readonly inactive: readonly ServiceSpec[];
+  readonly deployed: readonly ServiceSpec[];
+  /** Of the deployed services, by name. */
+  readonly ids: ReadonlyMap<string, string>;
+  /** The names of the services that the command deploys, and of those whose anonymous volumes it gives up. */
+  readonly chosen: readonly string[];
+  readonly renewed: readonly string[];
+  /** The images that the project builds. */
+  readonly built: readonly string[];
+  readonly inventory: StackInventory;
+  /** Whether a path of the node has no files; undefined from another machine. */
+  isVacant(path: string): boolean | undefined;
+}
+
+/** The path of a key of `dataByTarget`; undefined for a volume. */
+export function pathOf(data: string, services: readonly ServiceSpec[]): string | undefined {
+  if (data.startsWith('/')) return data;
+  return services.flatMap(({ task }) => task.placement.directories ?? []).find(({ name }) => name === data)
+    ?.path;
+}
+
+export function isHeld({ inventory }: RiskFacts, name: string): boolean {
+  return inventory.nodes.some(({ volumes }) => volumes.some((one) => one.name === name));
+}
+
+export function startsEmpty(facts: RiskFacts, data: string): boolean {
+  const path = pathOf(data, facts.services);
+  return path === undefined ? !isHeld(facts, data) : facts.isVacant(path) === true;
+}
+
+export function isDatabase(
+  { inventory, deployed }: Pick<RiskFacts, 'deployed' | 'inventory'>,
+  data: string,
+): boolean {
+  const place = pathOf(data, deployed) ?? data;
+  return inventory.nodes.some(({ databases = [], misplaced = [] }) => {
+    const moved = misplaced.find(({ name }) => name === data);
+    return databases.includes(moved && 'found' in moved ? moved.found : place);
+  });
+}
+
+export function dataOf(services: readonly ServiceSpec[]): string[] {
+  return services.flatMap((spec) => [...dataByTarget(spec).values()]);
+}
