@@ -44,8 +44,9 @@ export function replaceSlot(
     cause: 'update',
     order: isKept ? 'place-first' : order,
     ...(passesOn && ({ order: 'stop-first', marks: { kept: true } } as const)),
-    // A task that waits for its turn has no deadline, so the update does not watch it.
-    ...(!old.some(awaitsTurn) && { successor: { update: { startedAt } } }),
+    // A task that waits for its turn has no deadline, so the update does not watch it. Beside a task that serves,
+    // it would then count as a leftover, and be replaced without end.
+    ...((isKept || !old.some(awaitsTurn)) && { successor: { update: { startedAt } } }),
   });
 }
 

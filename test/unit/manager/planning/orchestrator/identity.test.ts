@@ -339,6 +339,22 @@ test('rebalancing leaves the slots below a partition', () => {
   assert.deepEqual([moves(2), moves(3)], [1, 0]);
 });
 
+test('an update gives one successor to a member that runs although a restore lost its release', () => {
+  const cluster = members({ mode: replicated(2) });
+  cluster.settle();
+  const { id } = inSlot(cluster, 2);
+  const object = { ...inSlot(cluster, 2), desiredState: 'ready', awaitsTurn: true } as const;
+  cluster.afterApply = () => {};
+  cluster.apply([{ kind: 'update', table: 'task', object, expect: object.meta.version }]);
+  cluster.fate = () => 'hang';
+  cluster.update((spec) => ({
+    ...spec,
+    task: makeTaskSpec({ placement: { constraints: ['node.id==none'] } }),
+  }));
+  for (let i = 0; i < 5; i++) cluster.turn();
+  assert.equal(cluster.tasks().filter((one) => one.slot === 2 && one.id !== id).length, 1);
+});
+
 test('an update stays open for a member that runs although a restore lost its release', () => {
   const cluster = members({ mode: replicated(2), identity: { start: 'ordered', partition: 1 } });
   cluster.fate = () => 'hang';
