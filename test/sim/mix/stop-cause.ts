@@ -87,6 +87,10 @@ function isUpdated({ spec, specVersion, updateStatus }: Service, task: Task): bo
   return updateStatus?.state.endsWith('completed') === false || !isDeepStrictEqual(task.spec, spec.task);
 }
 
+function isUpdating(service: Service, task: Task): boolean {
+  return isUpdated(service, task) && !service.updateStatus?.state.endsWith('paused');
+}
+
 /** @param known the causes of the tasks that were given up earlier. */
 export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, StopCause>): StopCause {
   const service = store.get('service', task.serviceId);
@@ -116,6 +120,8 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
       continue;
     }
     const cause = known.get(taskId) ?? (provider && stopCause(store, provider, known));
+    // The sharer's own update may have stopped it, and so freed its provider to leave.
+    if (cause === 'drain' && isUpdating(service, task)) return 'updateOrDrain';
     return cause === undefined || cause === 'update' ? 'providerReplaced' : cause;
   }
   if (!isDrained && followsGroup(store, task)) return 'groupMoved';
@@ -123,7 +129,7 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
   if (!hasEngine && task.eviction !== undefined && isUpdated(service, task)) return 'engine';
   if (isUpdated(service, task) && !isDrained) return 'update';
   // Each of the two may have stopped it within its own limits, unless the update is paused.
-  if (isUpdated(service, task) && !service.updateStatus?.state.endsWith('paused')) return 'updateOrDrain';
+  if (isUpdating(service, task)) return 'updateOrDrain';
   if (isDrained) return node.spec.forceDrain === true ? 'forcedDrain' : 'drain';
   const siblings = [...store.tasksOfService(service.id)];
   if (!siblings.some((one) => one.slot === task.slot && isWanted(one))) return 'noSuccessor';
