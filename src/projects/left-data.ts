@@ -108,8 +108,8 @@ function leftAnonymous(facts: RiskFacts): Findings {
     if (next === undefined || !chosen.includes(next.name) || renewed.includes(next.name) || wantsEmpty(next))
       continue;
     const text = `${next.name} would not get the anonymous volumes of ${old.name}: ${firstNames(names, 3)}. To keep their data, keep the service's name`;
-    // Without an heir, the old service goes on running.
-    if (heir && names.some((name) => isDatabase(facts, name)))
+    // Otherwise the old service goes on running.
+    if ((heir || facts.prunes) && names.some((name) => isDatabase(facts, name)))
       found.errors.push(`${text}; ${renewAdvice(facts, next.name)}`);
     else found.warnings.push(text);
   }

@@ -47,7 +47,7 @@ export interface PlacedPlan extends StackPlan {
   readonly outdated?: ReadonlySet<string>;
 }
 
-interface PlaceOptions extends Pick<RiskFacts, 'chosen' | 'renewed'> {
+interface PlaceOptions extends Pick<RiskFacts, 'chosen' | 'renewed' | 'prunes'> {
   readonly dryRun: boolean;
   /** Changes nothing, but refuses what a deployment would. */
   readonly readOnly: boolean;
@@ -64,7 +64,7 @@ interface PlaceOptions extends Pick<RiskFacts, 'chosen' | 'renewed'> {
 export async function keepWithData(
   ports: ProjectPorts,
   loaded: ProjectPlan,
-  { dryRun, readOnly, builds, chosen, renewed, sparesDeployed }: PlaceOptions,
+  { dryRun, readOnly, builds, chosen, renewed, prunes, sparesDeployed }: PlaceOptions,
 ): Promise<PlacedPlan> {
   const { api, files, registries = registriesThrough(api) } = ports;
   const isRemote = ports.onNode === undefined;
@@ -152,6 +152,7 @@ export async function keepWithData(
     ids: new Map(deployed.map(({ id, spec }) => [spec.name, id])),
     chosen: chosen.filter((name) => !sparesDeployed || specs.every((one) => one.name !== name)),
     renewed,
+    prunes,
     built,
     inventory: found,
     isVacant: (path: string) => (isRemote ? undefined : isVacant(files, path)),

@@ -28,6 +28,8 @@ export interface PrepareOptions {
   readonly backup?: boolean;
   /** The named services get new anonymous volumes. */
   readonly renews?: boolean;
+  /** The services that have left the file are removed. */
+  readonly prunes?: boolean;
   /** Services that are deployed already stay as they are. */
   readonly sparesDeployed?: boolean;
 }
@@ -63,6 +65,7 @@ export async function prepareProject(
           builds: builds === 'all',
           chosen,
           renewed,
+          prunes: options.prunes === true,
           sparesDeployed: options.sparesDeployed === true,
         })
       : loaded;

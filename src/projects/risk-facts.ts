@@ -14,6 +14,8 @@ export interface RiskFacts {
   /** The names of the services that the command deploys, and of those whose anonymous volumes it gives up. */
   readonly chosen: readonly string[];
   readonly renewed: readonly string[];
+  /** The command removes the services that have left the file. */
+  readonly prunes: boolean;
   /** The images that the project builds. */
   readonly built: readonly string[];
   readonly inventory: StackInventory;

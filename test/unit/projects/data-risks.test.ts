@@ -41,6 +41,7 @@ function verdict(
     isVacant: () => true,
     chosen: specsOf(after).map(({ name }) => name),
     renewed: [],
+    prunes: false,
     built: [],
     ...more,
   });
@@ -110,6 +111,11 @@ test('anonymous volumes are not left behind in silence', () => {
     '',
   );
   const server = { held: [ANONYMOUS], databases: [ANONYMOUS] };
+  for (const prunes of [false, true])
+    assert.match(
+      verdict('db: {image: pg:1}', 'pg: {image: pg:1}', { ...server, prunes }),
+      prunes ? /^refused/ : /^warned/,
+    );
   const covered = 'image: pg:1, volumes: [data:/own]';
   assert.equal(verdict('db: {image: pg:1}', `db: {${covered}}`, { ...server, renewed: ['shop_db'] }), '');
   assert.equal(verdict(`db: {${covered}}`, `pg: {${covered}}`, server), '');

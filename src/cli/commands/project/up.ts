@@ -175,6 +175,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       deps: flags.deps,
       builds: flags.build ? 'all' : 'none',
       renews: flags.renewAnonVolumes === true,
+      prunes: options.prune,
       sparesDeployed: !flags.recreate,
     } as const;
     const prepare = async (one: ProjectPorts): Promise<StackPlan> =>

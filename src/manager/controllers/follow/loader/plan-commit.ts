@@ -60,14 +60,15 @@ export async function planCommit(
     build: async (plan) => (images = await build(plan, values, ports)),
   };
   if (job !== undefined) return { plan: await planJob(projectPorts, written, names, spec.resolveImage) };
+  const orphans = orphanPolicy(input, spec.prune || undefined);
   const { plan, whole, backup } = await prepareProject(projectPorts, written, {
+    prunes: orphans === 'remove',
     names,
     dryRun,
     backup: spec.project?.backup === true,
   });
   const digest = digestOf(written, ports.files, images);
   if (spec.project === undefined) return { plan, digest };
-  const orphans = orphanPolicy(input, spec.prune || undefined);
   if (orphans === 'warn') await warnOfOrphans(projectPorts, whole);
   await warnOfDisabled(projectPorts, plan);
   const target = {

@@ -89,7 +89,11 @@ export async function planDraft(
       plan,
       existing.map(({ spec }) => spec),
     );
-    planned = (await prepareProject({ ...cluster, files }, loaded, { readOnly: true }).catch(rethrow)).plan;
+    planned = (
+      await prepareProject({ ...cluster, files }, loaded, { readOnly: true, prunes: choices.prune }).catch(
+        rethrow,
+      )
+    ).plan;
     options = { ...options, retry: true, withImages: watchingTags(cluster, options.withImages, false) };
   }
   await warnOfDisabled(cluster, planned);
