@@ -52,7 +52,7 @@ export function withCauses(
 
 /** A node that has left does not return by itself, and removing it may give up the data that a service waits for. */
 function stillNeeded(problem: ClusterProblem): ClusterProblem {
-  const fix = 'if it has data that you need, join that machine again, and drain it with --move-volumes';
+  const fix = `if it has data that you need, first join that machine again; then, ${problem.fix}`;
   return { ...problem, level: 'broken', fix };
 }
 

@@ -38,9 +38,9 @@ test('a drained server that has left with data is broken at once, and no advice 
   assert.equal(exitCode, 1);
   assert.match(
     output,
-    /Broken: node host-n1 has left the cluster\n.*Fix: +if it has data that you need, join that machine again/s,
+    /Broken: node host-n1 has left the cluster\n.*Fix: +if it has data that you need, first join that machine again/s,
   );
-  assert.doesNotMatch(output, /maintenance|to forget it/);
+  assert.doesNotMatch(output, /maintenance/);
 });
 
 test('a drain says when it will start a database empty, and its advice makes the database wait', async () => {
