@@ -109,9 +109,11 @@ function unmoved(ledger: Ledger, store: Store, state: Healed, node: ClusterNode)
 export function unfinishedOperations(ledger: Ledger, store: Store, state: Healed): string[] {
   const open = store.all('volumeOperation').filter((one) => !hasEnded(one));
   const held = open.filter((one) => ledger.exempt(obstaclesOf(ledger, store, state, one)));
-  const isExcused = ({ cause, phase, meta }: VolumeOperation): boolean =>
+  const isExcused = ({ cause, phase, meta, whole }: VolumeOperation): boolean =>
     ledger.exempt({
       queuedBehindHold: phase === 'queued' && held.length > 0,
+      // Each part is judged by itself.
+      stackAwaitsPart: open.some(({ id }) => whole?.parts.includes(id)),
       // Copies follow each other without end.
       routineOperation:
         cause === 'policy' && phase !== 'holding' && Math.abs(state.nowMs - meta.createdAt) <= ROUTINE_MS,
