@@ -23,7 +23,7 @@ import { hostPortKeys, type NodeInfo } from './node-info.ts';
 import { preparePipeline } from './pipeline.ts';
 import { effectivePriority } from './queue.ts';
 import { clusterUsage } from './usage.ts';
-import { hasKnownVolumes, volumeBinding } from '../volumes/binding.ts';
+import { hasKnownVolumes, isWaitOver, volumeBinding } from '../volumes/binding.ts';
 
 /** What a task of the service's spec in the slot of `old` would look like. */
 export function draftSuccessor(service: Service, old: Task, nowMs: number): Task {
@@ -122,7 +122,7 @@ function holdersInGroup(view: StateView, draft: Task, time: PlanTime): ReadonlyS
         one.slot === draft.slot && one.specVersion === draft.specVersion && isPending(one) && isDesired(one),
     ) ?? draft;
   const binding = volumeBinding(view, task, time);
-  const isOver = binding?.neverWaits === true || (binding?.untilMs ?? Infinity) <= time.nowMs;
+  const isOver = binding !== null && isWaitOver(binding, time.nowMs);
   return (isOver ? volumeBinding(view, task, time, true) : binding)?.nodes;
 }
 

@@ -23,7 +23,7 @@ import { type Pipeline, preparePipeline } from '../scheduler/pipeline.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
 import { unschedulable } from '../scheduler/refusal.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
-import { type VolumeBinding, volumeBinding, waitClause } from '../volumes/binding.ts';
+import { isWaitOver, type VolumeBinding, volumeBinding, waitClause } from '../volumes/binding.ts';
 import { earlier, type PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { type Groups, type Member, memberName, usableTask } from '../replacement/groups.ts';
@@ -85,8 +85,7 @@ export function withGroupFit<T>(
       const task = withoutInnerAffinities(nextTask(view, member, waiting), members);
       const isPinned = home !== undefined && isLive(member.current as Task) && localVolumes(task).length > 0;
       const binding = isPinned ? pinnedTo(home, task) : volumeBinding(view, task, time, isWaitOnly);
-      const endMs = binding?.neverWaits ? 0 : (binding?.untilMs ?? 0);
-      if (endMs > time.nowMs) untilMs = earlier(untilMs, endMs);
+      if (binding !== null && !isWaitOver(binding, time.nowMs)) untilMs = earlier(untilMs, binding.untilMs);
       return {
         member,
         task,

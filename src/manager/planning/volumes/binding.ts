@@ -79,6 +79,11 @@ export interface VolumeBinding {
   readonly hasRemedy?: boolean;
 }
 
+/** Whether the task would not wait for its nodes any longer, so that its sharing group may go elsewhere. */
+export function isWaitOver({ neverWaits, untilMs }: VolumeBinding, nowMs: number): boolean {
+  return neverWaits === true || (untilMs ?? Infinity) <= nowMs;
+}
+
 /** Data that a location record describes. */
 type RecordedData = TaskData & { readonly record: VolumeLocation };
 
