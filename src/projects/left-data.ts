@@ -1,4 +1,4 @@
-/** Finds the edits of a file that would start a service without its data. It refuses only what is no guess (ADR 169). */
+/** Finds the edits of a file that would start a service without its data. ADR 169 says which are refused. */
 import { firstNames } from '../base/counted.ts';
 import { deepEqual } from '../base/deep-equal.ts';
 import { allMounts } from '../model/pod.ts';
@@ -33,7 +33,7 @@ function wantsEmpty(spec: ServiceSpec | undefined): boolean {
 }
 
 function renewAdvice({ stack }: RiskFacts, service: string): string {
-  return `to start on empty anonymous volumes, run "swarmd up -V ${service.slice(stack.length + 1)}"`;
+  return `${START_EMPTY}, or run "swarmd up -V ${service.slice(stack.length + 1)}"`;
 }
 
 function mountedBy(services: readonly ServiceSpec[]): Set<string> {
@@ -98,19 +98,25 @@ function replacedAnonymous(facts: RiskFacts): Replacement[] {
 
 /** Anonymous volumes belong to a service, so its successor under another name does not get them. */
 function leftAnonymous(facts: RiskFacts): Findings {
-  const { services, inactive, deployed, ids, chosen, renewed } = facts;
+  const { services, inactive, deployed, ids, chosen, renewed, prunes } = facts;
   const found: Findings = { errors: [], warnings: [] };
   for (const old of deployed) {
     const names = isOneOff(old) ? [] : anonymousOf(facts, old);
     if (names.length === 0 || [...services, ...inactive].some(({ name }) => name === old.name)) continue;
     const heir = heirOf(old, services, deployed);
     const next = heir ?? services.find((one) => !ids.has(one.name) && hasSameImage(one, old));
-    if (next === undefined || !chosen.includes(next.name) || renewed.includes(next.name) || wantsEmpty(next))
+    const isServer = names.some((name) => isDatabase(facts, name));
+    if (next === undefined) {
+      if (prunes && isServer)
+        found.warnings.push(
+          `${old.name} is removed, and a rollback does not return its database in ${firstNames(names, 3)}`,
+        );
       continue;
+    }
+    if (!(prunes || chosen.includes(next.name)) || renewed.includes(next.name) || wantsEmpty(next)) continue;
     const text = `${next.name} would not get the anonymous volumes of ${old.name}: ${firstNames(names, 3)}. To keep their data, keep the service's name`;
     // Otherwise the old service goes on running.
-    if ((heir || facts.prunes) && names.some((name) => isDatabase(facts, name)))
-      found.errors.push(`${text}; ${renewAdvice(facts, next.name)}`);
+    if ((heir || prunes) && isServer) found.errors.push(`${text}; ${renewAdvice(facts, next.name)}`);
     else found.warnings.push(text);
   }
   return found;
@@ -154,16 +160,25 @@ function unmountedData(facts: RiskFacts): Findings {
   return found;
 }
 
-function hasOtherUser({ services, inactive, inventory }: RiskFacts, { spec, data }: Unmounted): boolean {
-  const others = [...services, ...inactive].filter((one) => one !== spec);
-  return inventory.shared.includes(data) || dataOf(others).includes(data);
+/** Whether two keys of `dataByTarget` are one volume, or paths of which one has the other. */
+function sharesFiles({ services, deployed }: RiskFacts, a: string, b: string): boolean {
+  const [one, other] = [a, b].map((data) => pathOf(data, [...services, ...deployed]));
+  return a === b || (one !== undefined && other !== undefined && overlaps(one, other));
+}
+
+function hasOtherUser(facts: RiskFacts, { spec, data }: Unmounted): boolean {
+  const others = [...facts.services, ...facts.inactive].filter((one) => one !== spec);
+  return [...facts.inventory.shared, ...dataOf(others)].some((one) => sharesFiles(facts, one, data));
 }
 
 /** The service may be no server, may go on with migrated data, or may now expect its data at the new path. */
 function mayBeMeant(facts: RiskFacts, unmounted: Unmounted): boolean {
   const { old, spec, data, isMoved } = unmounted;
   const isMigrated = (one: string): boolean =>
-    one !== data && (isDatabase(facts, one) || (!dataOf([old]).includes(one) && !startsEmpty(facts, one)));
+    one !== data &&
+    (isDatabase(facts, one) ||
+      sharesFiles(facts, one, data) ||
+      (!dataOf([old]).includes(one) && isHeld(facts, one)));
   return (
     hasOtherUser(facts, unmounted) ||
     dataOf([spec]).some(isMigrated) ||

@@ -153,7 +153,7 @@ export async function keepWithData(
     chosen: chosen.filter((name) => !sparesDeployed || specs.every((one) => one.name !== name)),
     renewed,
     prunes,
-    built,
+    built: builds ? built : [],
     inventory: found,
     isVacant: (path: string) => (isRemote ? undefined : isVacant(files, path)),
   };

@@ -16,7 +16,7 @@ export interface RiskFacts {
   readonly renewed: readonly string[];
   /** The command removes the services that have left the file. */
   readonly prunes: boolean;
-  /** The images that the project builds. */
+  /** The images that the command builds. */
   readonly built: readonly string[];
   readonly inventory: StackInventory;
   /** Whether a path of the node has no files; undefined from another machine. */

@@ -59,6 +59,13 @@ test('a database keeps its volume at its path', () => {
 test('so it keeps its bind, and its volume beside a reader', () => {
   const bound = 'db: {image: pg:1, volumes: [/srv/pg:/data]}';
   assert.match(verdict(bound, 'db: {image: pg:1}', { databases: ['/srv/pg'] }), /^refused/);
+  const beside = (keys: string): string =>
+    `db: {image: pg:1, volumes: [/srv/pg/data:/data]}, dump: {image: tar, ${keys}}`;
+  assert.match(verdict(beside('volumes: [/srv/pg:/in]'), beside(''), { databases: ['/srv/pg'] }), /^warned/);
+  assert.match(
+    verdict(DB, 'db: {image: pg:1, volumes: [/srv/logs:/logs]}', { isVacant: () => false }),
+    /^refused/,
+  );
   const reader = 'dump: {image: tar, volumes: [data:/in:ro]}';
   assert.match(verdict(`${DB}, ${reader}`, `db: {image: pg:1}, ${reader}`), /^refused/);
 });
@@ -116,6 +123,14 @@ test('anonymous volumes are not left behind in silence', () => {
       verdict('db: {image: pg:1}', 'pg: {image: pg:1}', { ...server, prunes }),
       prunes ? /^refused/ : /^warned/,
     );
+  assert.match(
+    verdict('db: {image: pg:1}', 'pg: {image: pg:1}', { ...server, prunes: true, chosen: [] }),
+    /^refused/,
+  );
+  assert.match(
+    verdict('db: {image: pg:1}', 'web: {image: web}', { ...server, prunes: true }),
+    /^warned: shop_db is removed/,
+  );
   const covered = 'image: pg:1, volumes: [data:/own]';
   assert.equal(verdict('db: {image: pg:1}', `db: {${covered}}`, { ...server, renewed: ['shop_db'] }), '');
   assert.equal(verdict(`db: {${covered}}`, `pg: {${covered}}`, server), '');

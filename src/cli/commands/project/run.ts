@@ -295,6 +295,7 @@ async function prepare(
     names: [name],
     deps: flags.deps,
     sparesDeployed,
+    prunes: flags.removeOrphans === true,
     builds: flags.build === true ? 'all' : 'missing',
   });
   const present = sparesDeployed ? await api.call('service.list', { stack: plan.name }) : [];

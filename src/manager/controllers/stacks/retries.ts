@@ -163,7 +163,7 @@ export function pausedUpdateWarnings(plan: DeploymentPlan, again: ReadonlyMap<st
     .map(({ spec: { name } }) =>
       again.has(name)
         ? `the paused update of ${name} goes on`
-        : `the update of ${name} stays paused until its new tasks work; if you have just fixed the cause, deploy again in a moment. To see why: swarmd service ps ${name}`,
+        : `the update of ${name} stays paused, because its new tasks have not worked so far; to see why: swarmd service ps ${name}; once you have fixed the cause: swarmd service update ${name}`,
     );
 }
 
