@@ -53,7 +53,8 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
   return {
     ...graceCuts(before, after, task),
     updated:
-      task.jobIteration !== service.jobIteration ||
+      // The same plan may begin the job's next run.
+      task.jobIteration !== (serviceOf(after, task) ?? service).jobIteration ||
       slotMates(after, task).some((one) => !isEarlier(one) && one.update !== undefined),
     surplus: mates.some((one) => isEarlier(one) && isKept(one)),
     providerGone: task.providers?.some(({ taskId }) => isGone(taskId)) === true,
