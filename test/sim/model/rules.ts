@@ -106,10 +106,16 @@ function passesTaints({ nodes }: State, spec: TaskSpec, node: ClusterNode): bool
 }
 
 /** A node whose overlay is dead gets no task that needs it, unless no other node takes tasks. */
-function hasOverlay({ nodes }: State, { spec }: Task, node: ClusterNode): boolean {
+function hasOverlay({ nodes }: State, { spec, endpointSpec }: Task, node: ClusterNode): boolean {
   const isDead = ({ description }: ClusterNode): boolean =>
     description.conditions?.some(({ type }) => type === 'NetworkUnavailable') === true;
-  return spec.networks.length === 0 || !isDead(node) || nodes.filter(isOpen).every(isDead);
+  const { ports = [], routedPorts = [], exposed = [] } = endpointSpec ?? {};
+  const isEntered =
+    ports.some(({ publishMode }) => publishMode === 'ingress') ||
+    routedPorts.length > 0 ||
+    exposed.some(({ ingress }) => ingress);
+  const needsOverlay = spec.networks.length > 0 || (spec.runtime === 'docker' && isEntered);
+  return !needsOverlay || !isDead(node) || nodes.filter(isOpen).every(isDead);
 }
 
 /** A task keeps its reservations and ports until it has ended, even while it stops. */
