@@ -3,10 +3,10 @@
  * Invariant: no spec changes, so a retry makes no revision and keeps every rollback target.
  */
 import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
-import { isCompletedSlot } from '../../../model/slots/slot.ts';
+import { byCreation, isCompletedSlot } from '../../../model/slots/slot.ts';
 import { hasSucceededEarly } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
-import { hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
+import { hasFailed, hasRun, isActive, isCompleted, isUp } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
@@ -18,7 +18,7 @@ import {
   withStorableHold,
 } from '../../planning/orchestrator/hold.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
-import { keepsStoppedTasks } from '../../state/kept-containers.ts';
+import { fitsService, keepsStoppedTasks } from '../../state/kept-containers.ts';
 import { settlesAt } from '../../planning/replacement/settling.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { startUpdate } from '../../planning/update/start.ts';
@@ -71,10 +71,19 @@ export function retriedSlots(view: StateView, plan: DeploymentPlan): Action[] {
 /** The service and the further actions for `compose start`. Slots that run stay as they are. */
 export function startedAgain(view: StateView, service: Service): { service: Service; actions: Action[] } {
   const actions = isJob(service.spec) ? [] : reopenSlots(view, service);
-  return {
-    service: actions.length === 0 || hasActiveTask(view, service) ? service : holdStart(service),
-    actions,
-  };
+  const held = actions.length === 0 || hasActiveTask(view, service) ? service : holdStart(service);
+  return { service: skipDependencies(view, held, outlivedFailures(view, service)), actions };
+}
+
+/** The one-shots whose failure the service has outlived in this version. A start only returns to that state. */
+function outlivedFailures(view: StateView, service: Service): string[] {
+  const ran = [...view.tasksOfService(service.id)].filter((one) => hasRun(one) && fitsService(service, one));
+  return (service.spec.dependsOn ?? []).flatMap(({ service: name, condition }) => {
+    const oneShot = condition === 'completed' ? view.byName('service', name) : undefined;
+    const runs = oneShot ? [...view.tasksOfService(oneShot.id)].sort(byCreation) : [];
+    const failure = runs.slice(runs.findLastIndex(isCompleted) + 1).find(hasFailed);
+    return failure && ran.some(({ status }) => status.at > failure.status.at) ? name : [];
+  });
 }
 
 /** A restart of the whole service would cost the running slots their containers. */

@@ -6,6 +6,7 @@ import { checkConfinement } from '../../../../../src/manager/admission/confineme
 import { proposalOf } from '../../../../../src/manager/admission/proposal.ts';
 import { startedAgain } from '../../../../../src/manager/controllers/stacks/retries.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { started, stopped } from '../../../../../src/model/stack/stopped.ts';
 import { ONE_SHOT_MS_MAX } from '../../../../../src/model/workload/one-shot.ts';
 import type { TaskStatus } from '../../../../../src/model/objects.ts';
 import { toDefinition } from '../../../../../src/stacks/compose/definition.ts';
@@ -40,6 +41,26 @@ class Project extends StackCluster {
     const status: TaskStatus = { state: 'starting', at: this.log.nowMs, message: '', error: '', ...change };
     this.log.apply([{ kind: 'report-task', id, nodeId, status }]);
     await this.run(10);
+  }
+
+  async stop(...keys: string[]): Promise<void> {
+    for (const key of keys) await this.update(`shop_${key}`, stopped);
+    await this.run(5);
+  }
+
+  async start(...keys: string[]): Promise<void> {
+    for (const key of keys) {
+      const { id, meta, spec } = this.service(`shop_${key}`);
+      await this.call('service.update', { ref: id, version: meta.version, spec: started(spec), start: true });
+    }
+    await this.run(20);
+  }
+
+  /** The images. */
+  running(key: string): string[] {
+    return [...this.store.tasksOfService(this.service(`shop_${key}`).id)]
+      .filter(({ status }) => status.state === 'running')
+      .map(({ spec }) => spec.container.image);
   }
 
   states(key: string): string[] {
@@ -138,6 +159,40 @@ test('a skipped dependency does not hold that deployment, but holds the next', a
   await project.up(text('b'), true, skip);
   await project.up(text('c'), true, skip);
   assert.deepEqual(project.states('web'), ['shutdown', 'shutdown', 'running']);
+});
+
+function withMigration(migration: string, web: string): string {
+  const label = `deploy: {labels: [${PROJECT_LABEL}=true]}`;
+  return `migrate: {image: ${migration}, ${label}}, web: {image: ${web}, ${label}, depends_on: {migrate: {condition: service_completed_successfully}}}`;
+}
+
+for (const next of ['a', 'b'])
+  test(`a service starts again in the version that ran beside a failed migration, after up with ${next}`, async () => {
+    const project = new Project(LEVEL_0_4);
+    project.hasContainers = true;
+    await project.up(withMigration('once', 'a'));
+    await project.up(withMigration('crash', next));
+    for (const keys of [['web'], ['web', 'migrate']]) {
+      await project.stop(...keys);
+      await project.start('migrate', 'web');
+      assert.deepEqual(project.running('web'), ['a']);
+    }
+    await project.up(withMigration('crash', 'b'));
+    assert.deepEqual(project.running('web'), ['a']);
+    await project.up(withMigration('once-more', 'b'));
+    assert.deepEqual(project.running('web'), ['b']);
+  });
+
+test('a stopped service waits for a migration that has failed since', async () => {
+  const project = new Project(LEVEL_0_4);
+  project.hasContainers = true;
+  await project.up(withMigration('once', 'a'));
+  await project.stop('web');
+  project.crashes = ({ spec }) => spec.container.image === 'once';
+  for (let round = 0; round < 2; round++) {
+    await project.start('migrate', 'web');
+    assert.deepEqual(project.running('web'), []);
+  }
 });
 
 test('a skipped dependant restarts neither in turn, later nor for a rollback, but after the next update', async () => {
