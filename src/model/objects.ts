@@ -40,7 +40,14 @@ import type {
   SecretSpec,
   ServiceSpec,
 } from './spec.ts';
-import type { RevisionPart, Stack, StagedChunk, StoredRevision } from './stack/objects.ts';
+import type {
+  DataUse,
+  FormerOrigin,
+  RevisionPart,
+  Stack,
+  StagedChunk,
+  StoredRevision,
+} from './stack/objects.ts';
 import type { DependencyStatus } from './status/dependency-status.ts';
 import type { NodeDescription } from './status/node-description.ts';
 import type { NodeState, NodeStatus } from './status/node-status.ts';
@@ -56,7 +63,6 @@ import type { Election } from './status/slowness.ts';
 import type { Task } from './task.ts';
 import type { Directory } from './volumes/home.ts';
 import type { BackupTarget, ManagedVolume, VolumeBackup, VolumeOperation } from './volumes/objects.ts';
-import type { FormerOrigin } from './stack/objects.ts';
 import type { ProblemRecord } from './problems/record.ts';
 
 export type * from './status/node-description.ts';
@@ -266,11 +272,12 @@ export interface VolumeLocation {
   };
   /** The project's directory that the volume stands for. */
   readonly directory?: Directory;
-  /** The removed stack whose data this is, with its `checkouts` and its origin. Since feature level 10. */
+  /** The removed stack whose data this is, with its `checkouts`, its origin, and how `user.service` had the data. Since feature level 10. */
   readonly leftBy?: {
     readonly stack: string;
     readonly checkouts: readonly string[];
     readonly origin?: FormerOrigin;
+    readonly use?: DataUse;
   };
   /** No task has started on the volume yet, so it has no data. */
   readonly unused?: true;

@@ -1,8 +1,8 @@
 /** Finds the edits of a file that would start a service without its data. ADR 169 says which are refused. */
 import { firstNames } from '../base/counted.ts';
-import { deepEqual } from '../base/deep-equal.ts';
 import { allMounts } from '../model/pod.ts';
 import type { ServiceSpec } from '../model/spec.ts';
+import type { DataUse } from '../model/stack/objects.ts';
 import { isOneOff } from '../model/stack/one-off.ts';
 import { isOfOtherGeneration, parseAnonymous } from '../model/stack/project.ts';
 import { overlaps } from '../model/volumes/directories.ts';
@@ -16,10 +16,12 @@ import {
   dataByTarget,
   hasSameImage,
   heirOf,
-  imageOf,
   isDeclaredVolume,
   replacedData,
   type Replacement,
+  repositoryOfService,
+  setUpMark,
+  useOf,
 } from '../stacks/plan/renames.ts';
 import { dataOf, isDatabase, isHeld, pathOf, type RiskFacts, startsEmpty } from './risk-facts.ts';
 
@@ -122,31 +124,55 @@ function leftAnonymous(facts: RiskFacts): Findings {
   return found;
 }
 
-/** Data that a service no longer has at `target`. */
-interface Unmounted {
-  readonly old: ServiceSpec;
+/** Data that a service has had, as deployed or before `down`. */
+interface FormerData {
   readonly spec: ServiceSpec;
-  readonly target: string;
   readonly data: string;
+  readonly use: DataUse;
+  /** All that the service had. */
+  readonly all: readonly string[];
+  /** With its digest. Empty after `down`. */
+  readonly image: string;
+}
+
+function formerData(facts: RiskFacts): FormerData[] {
+  const { services, chosen, ids, inventory } = facts;
+  const deployed = changedServices(facts).flatMap(([old, spec]) => {
+    const all = [...new Set(dataOf([old]))];
+    return all.map((data) => ({ spec, data, use: useOf(old, data), all, image: old.task.container.image }));
+  });
+  const removed = services
+    .filter(({ name }) => chosen.includes(name) && !ids.has(name))
+    .flatMap((spec) => {
+      const own = inventory.records.filter(({ service }) => service === spec.name);
+      const uses = new Map(own.map(({ name, formerUse }) => [name, formerUse]));
+      return Array.from(uses, ([data, use]) => ({ spec, data, use, all: [...uses.keys()], image: '' }));
+    });
+  return [...deployed, ...removed].flatMap(({ use, ...one }) => (use === undefined ? [] : { ...one, use }));
+}
+
+/** Data that a service no longer has at `target`. */
+interface Unmounted extends FormerData {
+  readonly target: string;
   /** The service has it at a new path. */
   readonly isMoved: boolean;
 }
 
-function unmountedOf(old: ServiceSpec, spec: ServiceSpec): Unmounted[] {
-  const [earlier, later] = [dataByTarget(old), dataByTarget(spec)];
-  return [...earlier].flatMap(([target, data]) => {
-    const paths = [...later].flatMap(([path, one]) => (one === data ? path : []));
-    const isKept = coveredPaths(spec).includes(target) || paths.some((path) => earlier.get(path) === data);
-    return isKept ? [] : { old, spec, target, data, isMoved: paths.length > 0 };
-  });
+function unmountedOf(former: FormerData): Unmounted[] {
+  const { spec, data, use } = former;
+  const paths = useOf(spec, data)?.targets ?? [];
+  if (paths.some((path) => use.targets.includes(path))) return [];
+  return use.targets
+    .filter((target) => !coveredPaths(spec).includes(target))
+    .map((target) => ({ ...former, target, isMoved: paths.length > 0 }));
 }
 
 /** Under Compose, an image's `VOLUME` keeps the earlier volume at such a path. Here it gets an empty one. */
 function unmountedData(facts: RiskFacts): Findings {
   const found: Findings = { errors: [], warnings: [] };
-  const all = changedServices(facts)
-    .filter(([old, spec]) => !wantsEmpty(spec) && hasSameImage(old, spec))
-    .flatMap(([old, spec]) => unmountedOf(old, spec));
+  const all = formerData(facts)
+    .filter(({ spec, use }) => !wantsEmpty(spec) && use.repository === repositoryOfService(spec))
+    .flatMap(unmountedOf);
   for (const one of all) {
     const { spec, target, data, isMoved } = one;
     const text = `${spec.name} would no longer have ${pathOf(data, facts.deployed) ?? `volume ${data}`} at ${target}. If it needs that data, mount it there again`;
@@ -173,28 +199,21 @@ function hasOtherUser(facts: RiskFacts, { spec, data }: Unmounted): boolean {
 
 /** The service may be no server, may go on with migrated data, or may now expect its data at the new path. */
 function mayBeMeant(facts: RiskFacts, unmounted: Unmounted): boolean {
-  const { old, spec, data, isMoved } = unmounted;
+  const { all, spec, data, isMoved } = unmounted;
   const isMigrated = (one: string): boolean =>
     one !== data &&
-    (isDatabase(facts, one) ||
-      sharesFiles(facts, one, data) ||
-      (!dataOf([old]).includes(one) && isHeld(facts, one)));
+    (isDatabase(facts, one) || sharesFiles(facts, one, data) || (!all.includes(one) && isHeld(facts, one)));
   return (
     hasOtherUser(facts, unmounted) ||
     dataOf([spec]).some(isMigrated) ||
-    (isMoved && !isSetUpAlike(facts, old, spec))
+    (isMoved && !isSetUpAlike(facts, unmounted))
   );
 }
 
-function isSetUpAlike({ built }: RiskFacts, old: ServiceSpec, spec: ServiceSpec): boolean {
+function isSetUpAlike({ built }: RiskFacts, { spec, use, image: former }: FormerData): boolean {
   const { image } = spec.task.container;
   const [, digest = ''] = image.split('@');
-  if (built.includes(image) || !old.task.container.image.endsWith(digest)) return false;
-  const setUp = (one: ServiceSpec): unknown => {
-    const { env, command, args } = one.task.container;
-    return [imageOf(one), env, command, args];
-  };
-  return deepEqual(setUp(old), setUp(spec));
+  return !built.includes(image) && former.endsWith(digest) && use.setUp === setUpMark(spec);
 }
 
 function replacedVolumes(facts: RiskFacts): Findings {

@@ -45,9 +45,11 @@ export function credentialMarks(
     ...containers.flatMap((one) => [...one.env.filter(isCredentialEntry), ...commandEntries(one)]),
     ...secrets.flatMap(({ name, data }) => (used.has(name) ? `${splitVersion(name).stem}=${data}` : [])),
   ];
-  return [...new Set(entries)].map(
-    (entry) => `${variableName(entry)}=${hash('sha256', entry).slice(0, MARK_LENGTH)}`,
-  );
+  return [...new Set(entries)].map((entry) => `${variableName(entry)}=${markOf(entry)}`);
+}
+
+export function markOf(text: string): string {
+  return hash('sha256', text).slice(0, MARK_LENGTH);
 }
 
 /** The marked variables and secrets to which the services give another value. */

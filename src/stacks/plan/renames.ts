@@ -7,6 +7,8 @@ import { mountPath } from '../../model/volumes/mount-digest.ts';
 import { isNamedVolume } from '../../model/volumes/mounts.ts';
 import { inheritableData, sameData, writtenPath } from '../../model/volumes/written-data.ts';
 import { allMounts } from '../../model/pod.ts';
+import type { DataUse } from '../../model/stack/objects.ts';
+import { markOf } from './credential-marks.ts';
 
 /** A key of `writtenData` for each path in the container. */
 export function dataByTarget({ task }: ServiceSpec): Map<string, string> {
@@ -29,8 +31,25 @@ export function imageOf({ task: { container } }: ServiceSpec): string {
   return withoutDigest(clusterDigest(image) === null ? clusterReference(image, UNKNOWN_DIGEST) : image);
 }
 
+export function repositoryOfService(spec: ServiceSpec): string {
+  return repositoryOf(imageOf(spec));
+}
+
 export function hasSameImage(a: ServiceSpec, b: ServiceSpec): boolean {
-  return repositoryOf(imageOf(a)) === repositoryOf(imageOf(b));
+  return repositoryOfService(a) === repositoryOfService(b);
+}
+
+/** Changes with anything that may tell a program where its data is. */
+export function setUpMark(spec: ServiceSpec): string {
+  const { env, command, args } = spec.task.container;
+  return markOf(JSON.stringify([imageOf(spec), env.toSorted(), command, args]));
+}
+
+/** How the service has `data`, a key of `dataByTarget`; undefined if it does not write it. */
+export function useOf(spec: ServiceSpec, data: string): DataUse | undefined {
+  const targets = [...dataByTarget(spec)].flatMap(([target, one]) => (one === data ? target : []));
+  if (targets.length === 0) return undefined;
+  return { targets, repository: repositoryOfService(spec), setUp: setUpMark(spec) };
 }
 
 /**

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { clusterReference, UNKNOWN_DIGEST } from '../../../src/model/images/reference.ts';
 import { mountDigest } from '../../../src/model/volumes/mount-digest.ts';
 import { dataRisks } from '../../../src/projects/data-risks.ts';
+import { useOf } from '../../../src/stacks/plan/renames.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 const ANONYMOUS = `swarmd-anonymous-iddb-1-${mountDigest('/own')}`;
@@ -36,7 +37,7 @@ function verdict(
     inventory: {
       shared: [],
       nodes: [{ volumes, databases }],
-      records: [{ name: 'shop_data', service: 'shop_db' }],
+      records: [{ name: 'shop_data', service: 'shop_db', formerUse: useOf(specsOf(before)[0], 'shop_data') }],
     } as never,
     isVacant: () => true,
     chosen: specsOf(after).map(({ name }) => name),
@@ -48,13 +49,17 @@ function verdict(
   return [...errors.map((one) => `refused: ${one}`), ...warnings.map((one) => `warned: ${one}`)].join('\n');
 }
 
-test('a database keeps its volume at its path', () => {
-  const lost = /^refused: shop_db would no longer have volume shop_data at \/data\..*$/;
-  for (const volumes of ['', 'data:/date', '/data', 'rows:/other'])
-    assert.match(verdict(DB, `db: {image: pg:1, volumes: [${volumes}]}`), lost, volumes);
-  assert.equal(verdict(DB, 'db: {image: pg:1, volumes: [data://data/]}'), '');
-  assert.equal(verdict(DB, 'db: {image: pg:1, deploy: {placement: {x-volume-affinity: preferred}}}'), '');
-});
+for (const isDown of [false, true])
+  test(`a database keeps its volume at its path${isDown ? ' after down' : ''}`, () => {
+    const after = (keys: string): string => verdict(DB, `db: {${keys}}`, { isDown });
+    const lost = /^refused: shop_db would no longer have volume shop_data at \/data\..*$/m;
+    for (const volumes of ['', 'data:/date', '/data', 'rows:/other'])
+      assert.match(after(`image: pg:1, volumes: [${volumes}]`), lost, volumes);
+    assert.match(after('image: pg:2, volumes: [data:/new]'), /^warned/);
+    assert.equal(after('image: pg:1, volumes: [data://data/]'), '');
+    assert.equal(after('image: proxy'), '');
+    assert.equal(after('image: pg:1, deploy: {placement: {x-volume-affinity: preferred}}'), '');
+  });
 
 test('so it keeps its bind, and its volume beside a reader', () => {
   const bound = 'db: {image: pg:1, volumes: [/srv/pg:/data]}';
