@@ -1,4 +1,5 @@
 /** Finds objects by id, name or unique id prefix. NOT_FOUND errors suggest the nearest existing name. */
+import { firstNames } from '../../base/counted.ts';
 import { failedPrecondition, invalidArgument, SwarmdError } from '../../base/errors.ts';
 import type {
   ClusterNode,
@@ -23,6 +24,7 @@ export function pick<T extends Candidate>(
   ref: string,
   all: Iterable<T>,
   nameOf: (object: T) => string,
+  describe?: (namesake: T) => string,
 ): T {
   if (ref === '') throw invalidArgument(`the ${kind} name is empty; give a name or an id`);
   const named: T[] = [];
@@ -38,9 +40,13 @@ export function pick<T extends Candidate>(
   const found = named.length > 0 ? named : prefixed;
   if (found.length === 1) return found[0] as T;
   if (found.length > 1) {
+    const advice =
+      describe && named.length > 0
+        ? `use an id: ${firstNames(named.map(describe), 3)}`
+        : 'give more of the id';
     throw new SwarmdError(
       'AMBIGUOUS',
-      `${kind} ${ref} is ambiguous (${found.length} matches found); give more of the id`,
+      `${kind} ${ref} is ambiguous (${found.length} matches found); ${advice}`,
     );
   }
   const near = nearest(ref, names);
@@ -50,7 +56,8 @@ export function pick<T extends Candidate>(
 }
 
 export function findNode(view: StateView, ref: string): ClusterNode {
-  return pick('node', ref, view.all('node'), (node) => node.description.hostname);
+  const describe = ({ id, status }: ClusterNode): string => `${id} (${status.state})`;
+  return pick('node', ref, view.all('node'), (node) => node.description.hostname, describe);
 }
 
 export function findService(view: StateView, ref: string): Service {
