@@ -60,6 +60,12 @@ export function headline(problems: readonly ClusterProblem[], services: number):
     'not up yet',
   );
   if (starting !== undefined) return { severity: 'notice', text: starting };
+  const [draining] = are(
+    idsOf('node', ({ code }) => code === 'NodeDraining'),
+    'node',
+    'not drained yet',
+  );
+  if (draining !== undefined) return { severity: 'notice', text: draining };
   if (has('NotChecked'))
     return { severity: 'fine', text: 'No problem was found, but not everything was checked' };
   if (services === 0) return { severity: 'fine', text: 'The cluster is ready for its first service' };

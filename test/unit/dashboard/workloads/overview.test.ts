@@ -58,6 +58,8 @@ test('the headline names what is wrong, worst first', () => {
     headline([node('a')], [service('x', { reason: 'AwaitingPromotion' })]).text,
     'Nothing is wrong, with 1 update in progress',
   );
+  const draining = node('a', { problems: [{ ...CRASH, code: 'NodeDraining', severity: 'notice' }] });
+  assert.equal(headline([draining], []).text, '1 node is not drained yet');
   assert.equal(headline([node('a')], []).text, 'The cluster is ready for its first service');
 });
 
