@@ -146,13 +146,13 @@ export class Ledger {
 
   /**
    * Whether the plan of the current entry may be older than entry `index`: it is the entry before, or a slow disk
-   * had yet to commit it when the current one was proposed.
+   * had not committed it before the millisecond in which the current one was proposed.
    */
   mayBeNewerThanPlan(index: number): boolean {
     if (index >= this.#index - 1) return true;
     const appliedAt = this.#appliedAt.get(index) ?? -Infinity;
     // After a clock went back, all earlier entries would look late.
-    return Math.floor(appliedAt) > this.#proposedAt && appliedAt <= (this.#appliedAt.get(this.#index) ?? 0);
+    return appliedAt >= this.#proposedAt && appliedAt <= (this.#appliedAt.get(this.#index) ?? 0);
   }
 
   /** The node's machine, which may have rejoined as another. */
