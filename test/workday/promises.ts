@@ -230,11 +230,14 @@ export function* reportChecks(
     holds: status.code === 1 && namesIt(status.output),
     detail: `${subject}, but status says:\n${status.output}`,
   };
+  // A problem that returns before it was called resolved still has its alert.
+  const isOpen = (service: string): boolean =>
+    alerts.findLast(({ text }) => text.includes(`service ${service} `))?.type === 'alert.problem';
   if (trouble.isAlertDue)
     yield {
       rule: 'no alert',
       subject,
-      holds: alertsSince(trouble.sinceMs).some(namesIt),
+      holds: alertsSince(trouble.sinceMs).some(namesIt) || trouble.services.some(isOpen),
       detail: `${subject}, but no alert came`,
     };
 }

@@ -32,6 +32,13 @@ function defectsOf(env: Environment): NonNullable<Project['defect']>[] {
   ];
 }
 
+async function takeDown(turn: Turn): Promise<void> {
+  await (await open(turn)).must(compose(turn.env, 'down --remove-orphans'));
+  Object.assign(turn.env, { state: 'down', previous: null });
+  turn.env.orphans.clear();
+  turn.touch();
+}
+
 export const editActs: Acts = {
   'edit-code': { isBasic: true, weight: 3, play: (turn) => ship(turn, { code: turn.fresh() }) },
   'edit-variable': { play: (turn) => ship(turn, { greeting: turn.fresh() }) },
@@ -95,15 +102,17 @@ export const editActs: Acts = {
   'mistype-volume': {
     needsCalm: true,
     when: (env) => env.head.storage === 'named' && hasSoleServer(env) && isCurrent(env) && isProject(env),
-    play: (turn) => ship(turn, { slip: turn.dice.pick(['path', 'line'] as const) }, { mayRefuse: true }),
+    async play(turn, env) {
+      const slip = turn.dice.pick(['path', 'line'] as const);
+      if (!isFollowed(env) && turn.dice.oneIn(2)) await takeDown(turn);
+      await ship(turn, { slip }, { mayRefuse: true });
+    },
   },
   'rename-project': {
     weight: 1,
     when: (env) => env.branch === 'main' && !isFollowed(env) && env.head.storage !== 'anonymous',
     async play(turn, env) {
-      await (await open(turn)).must(compose(env, 'down --remove-orphans'));
-      env.state = 'down';
-      turn.touch();
+      await takeDown(turn);
       const name = `store${turn.fresh()}`;
       if (await ship(turn, { name }, { mayRefuse: true })) Object.assign(env, { stack: name, backup: null });
     },

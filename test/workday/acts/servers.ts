@@ -78,6 +78,13 @@ export async function statusWhenDown({ manager }: Turn, server: string): Promise
   return (await manager.try('swarmd status')).output;
 }
 
+/** Waits until the managers have decided between the tasks of a returned server and their stand-ins. */
+export async function awaitReturn({ manager }: Turn, server: string): Promise<void> {
+  const isReady = `swarmd node ls 2>/dev/null | grep -qE ' ${server} .*Ready'`;
+  const isUndecided = `swarmd node ps ${server} | grep -qE 'Shutdown +(Running|Unreachable)'`;
+  await manager.sh(`for _ in $(seq 40); do ${isReady} && ! ${isUndecided} && break; sleep 2; done`);
+}
+
 export const serverActs: Acts = {
   join: {
     weight: 1,
@@ -129,6 +136,7 @@ export const serverActs: Acts = {
       turn.note(`${server} reboots`);
       await powerOff(scene.on(server));
       await powerOn(scene.on(server), scene);
+      await awaitReturn(turn, server);
       touchServer(turn, server);
       turn.disturb();
     },
@@ -157,6 +165,7 @@ export const serverActs: Acts = {
       await deployWith(turn, at, ...usualCommand(turn, at));
       turn.note(`${first} is switched on`);
       await powerOn(scene.on(first), scene);
+      await awaitReturn(turn, first);
       await at.must(`swarmd context use ${servers[0]}; swarmd context rm managers`);
       touchServer(turn, first);
       turn.disturb();
@@ -179,6 +188,7 @@ export const serverActs: Acts = {
       const isCalledDown = new RegExp(`^Broken: services? .*${nameOf(env, 'db')}`, 'm').test(output);
       turn.expect('false alarm', !isCalledDown, `the database still runs, but status says:\n${output}`);
       await turn.on(server).must('systemctl start swarmd');
+      await awaitReturn(turn, server);
       touchServer(turn, server);
       turn.disturb();
     },

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ship, volumeOf } from '../deployments.ts';
-import type { Trouble, TroubleKind } from '../model.ts';
+import { isProject, type Trouble, type TroubleKind } from '../model.ts';
 import { containersOf, firstRemedy, missingRows, nameOf } from '../observation.ts';
 import type { Acts, Turn } from '../turn.ts';
 import { powerOff, powerOn } from '../world/world.ts';
-import { statusWhenDown } from './servers.ts';
+import { awaitReturn, statusWhenDown } from './servers.ts';
 
 /** A service of Swarm waits five minutes for the node that has its volume. */
 const EMPTY_START_MS = 330_000;
@@ -21,10 +21,11 @@ const REPAIRS: Record<TroubleKind, (turn: Turn, trouble: Trouble) => Promise<unk
     if (turn.env.backup === null) turn.model.isOver = true;
     else await turn.manager.must(`swarmd volume restore ${volumeOf(turn)}`);
   },
-  'server-off': (turn, { server, displaced = [] }) => {
+  'server-off': async (turn, { server, displaced = [] }) => {
     for (const service of displaced) turn.touched.add(service);
     turn.note(`${server} is switched on`);
-    return powerOn(turn.stage.scene.on(server), turn.stage.scene);
+    await powerOn(turn.stage.scene.on(server), turn.stage.scene);
+    await awaitReturn(turn, server);
   },
 };
 
@@ -102,6 +103,38 @@ export const troubleActs: Acts = {
         await observer.order(env),
         'the old version served until the service was scaled',
       );
+    },
+  },
+  'stop-after-failure': {
+    weight: 10,
+    states: ['troubled'],
+    when: ({ head }, { trouble }) => trouble?.kind === 'bad-release' && head.defect === 'migration',
+    async play(turn, env) {
+      await turn.manager.must(`swarmd compose -p ${env.stack} stop web`);
+      // It runs the migration again, and fails with it.
+      await turn.manager.try(`swarmd compose -p ${env.stack} start web`);
+      turn.touch(['web']);
+      turn.disturb();
+    },
+  },
+  'leave-with-data': {
+    weight: 4,
+    states: ['troubled'],
+    when: (env, { trouble, managers }) =>
+      trouble?.kind === 'drained' &&
+      !managers.has(trouble.server) &&
+      env.state === 'serving' &&
+      isProject(env) &&
+      trouble.services.includes(nameOf(env, 'db')),
+    async play(turn, env) {
+      const { server } = current(turn);
+      if (containersOf(turn.before, env, 'db').length > 0) return;
+      await turn.on(server).must('swarmd leave');
+      const output = await statusWhenDown(turn, server);
+      turn.expect('no alarm', /^Broken: /m.test(output), `the data has left, but status says:\n${output}`);
+      const remedy = firstRemedy(output) ?? '';
+      turn.expect('bad remedy', !remedy.includes('abandon'), `status gives up data:\n${output}`);
+      turn.model.isOver = true;
     },
   },
   'wait-for-alert': {
