@@ -17,7 +17,6 @@ import { isBindName } from '../../../model/volumes/directories.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { credentialMarks, variableName } from '../../../stacks/plan/credential-marks.ts';
 import { passwordFieldsAfter } from '../../../stacks/plan/password-fields.ts';
-import { useOf } from '../../../stacks/plan/renames.ts';
 import { stackOf } from '../../admission/patterns.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
@@ -93,10 +92,8 @@ export function keepCheckouts(view: StateView, stack: string, checkout?: readonl
     const earlier = record.leftBy?.stack === stack ? record.leftBy : undefined;
     if ((marks ?? origin ?? earlier?.origin) === undefined) return [];
     const checkouts = marks ?? earlier?.checkouts ?? [];
-    const user = view.byName('service', record.user?.service ?? '');
-    const use = user === undefined ? earlier?.use : useOf(user.spec, volumeName(record));
     // A node that has just started may not have reported its volumes yet.
-    const kept = compact({ origin: origin ?? earlier?.origin, use });
+    const kept = compact({ origin: origin ?? earlier?.origin });
     return put('volume', { ...record, leftBy: { stack, checkouts, ...kept } });
   });
 }

@@ -89,7 +89,6 @@ export async function stackInventory(
         service: service.startsWith(`${stack}_`) ? service : '',
         slot,
         isOrphaned: ownerOf(view, record) === undefined,
-        ...compact({ formerUse: record.leftBy?.stack === stack ? record.leftBy.use : undefined }),
         ...(isPerNodeRecord(record) && { isPerNode: true as const }),
       };
     });

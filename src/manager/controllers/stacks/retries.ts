@@ -4,6 +4,7 @@
  */
 import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { byCreation, isCompletedSlot } from '../../../model/slots/slot.ts';
+import type { ServiceDependency } from '../../../model/stack/dependencies.ts';
 import { hasSucceededEarly } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import { hasFailed, hasRun, isActive, isCompleted, isUp } from '../../../model/task-state.ts';
@@ -75,15 +76,33 @@ export function startedAgain(view: StateView, service: Service): { service: Serv
   return { service: skipDependencies(view, held, outlivedFailures(view, service)), actions };
 }
 
-/** The one-shots whose failure the service has outlived in this version. A start only returns to that state. */
+/**
+ * The failed one-shots beside which the service has run in this version, and the dependencies that they hold up.
+ * A start only returns to that state.
+ */
 function outlivedFailures(view: StateView, service: Service): string[] {
-  const ran = [...view.tasksOfService(service.id)].filter((one) => hasRun(one) && fitsService(service, one));
-  return (service.spec.dependsOn ?? []).flatMap(({ service: name, condition }) => {
-    const oneShot = condition === 'completed' ? view.byName('service', name) : undefined;
-    const runs = oneShot ? [...view.tasksOfService(oneShot.id)].sort(byCreation) : [];
-    const failure = runs.slice(runs.findLastIndex(isCompleted) + 1).find(hasFailed);
-    return failure && ran.some(({ status }) => status.at > failure.status.at) ? name : [];
-  });
+  const runsOf = (one: Service): Task[] => [...view.tasksOfService(one.id)].sort(byCreation);
+  const own = runsOf(service).filter((task) => hasRun(task) && fitsService(service, task));
+  const isOutlived = (oneShot: Service): boolean => {
+    const runs = runsOf(oneShot);
+    const failures = runs.slice(runs.findLastIndex(isCompleted) + 1).filter(hasFailed);
+    return (
+      failures.some((task) => fitsService(oneShot, task)) &&
+      failures.some((task) => own.some(({ status }) => status.at > task.status.at))
+    );
+  };
+  const found = new Map<string, boolean>();
+  const isStuck = ({ service: name, condition }: ServiceDependency): boolean =>
+    found.getOrInsertComputed(name, () => {
+      const one = view.byName('service', name);
+      if (one === undefined) return false;
+      const { hold } = one.dependencyStatus ?? {};
+      const causes = (one.spec.dependsOn ?? []).filter(isStuck);
+      const isHeldUp = hold !== undefined && causes.some((cause) => !hold.skipped?.includes(cause.service));
+      return isHeldUp || (condition === 'completed' && isOutlived(one));
+    });
+  for (const dependency of service.spec.dependsOn ?? []) isStuck(dependency);
+  return [...found.keys()].filter((name) => found.get(name));
 }
 
 /** A restart of the whole service would cost the running slots their containers. */

@@ -1,5 +1,6 @@
 /** Whether a safe update's version is still on trial, and which task is known to work (ADR 143). */
 import { isRollback, type Service, type Task } from '../../../model/objects.ts';
+import { byCreation } from '../../../model/slots/slot.ts';
 import { portProblem } from '../../../model/status/port-wait.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
@@ -21,8 +22,22 @@ export function isBroken(task: Task): boolean {
 
 /** Whether the previous spec is still the last that worked, and so stays the target of a rollback. */
 export function isOnTrial(service: Service, tasks: Iterable<Task>): boolean {
+  if (isHeldByFailure(service, tasks)) return true;
   if (!mayBeOnTrial(service)) return false;
   return service.updateStatus?.state === 'updating' || previousTasks(service, tasks).some(isSound);
+}
+
+/** Whether a project's service last ran its previous spec, because a dependency of the update has failed. */
+export function isHeldByFailure(service: Service, tasks: Iterable<Task>): boolean {
+  const { hold, wait } = service.dependencyStatus ?? {};
+  if (
+    hold === undefined ||
+    (wait?.state ?? 'waiting') === 'waiting' ||
+    !traitsOf(service.spec).keepsContainer
+  )
+    return false;
+  const last = [...tasks].filter(hasRun).sort(byCreation).slice(-1);
+  return previousTasks(service, last).length > 0;
 }
 
 function mayBeOnTrial({ spec, previousSpec, updateStatus }: Service): boolean {

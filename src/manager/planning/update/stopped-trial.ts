@@ -3,20 +3,13 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { isStoppedService, STOP_LABELS, stopped, withoutStop } from '../../../model/stack/stopped.ts';
-import { runSameTasks } from '../../../model/task-currency.ts';
 import { automaticRefusal } from '../../admission/spec-checks.ts';
 import { withCurrentPolicies } from './current-policies.ts';
 import type { StateView } from '../../state/view.ts';
-import { fallbackTask } from '../replacement/trial.ts';
+import { fallbackTask, isHeldByFailure } from '../replacement/trial.ts';
 import { withRestorableRoutes } from './restored-routes.ts';
 import { rolledBack, startUpdate } from './start.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';
-
-/** Whether the service still runs its previous spec, because a dependency of its update has failed. */
-function isHeldByFailure({ previousSpec, dependencyStatus: { hold, wait } = {} }: Service): boolean {
-  if (previousSpec === undefined || hold?.released === undefined) return false;
-  return wait !== undefined && wait.state !== 'waiting' && runSameTasks(hold.released, previousSpec);
-}
 
 /** The service as stopped at its good version. Null unless `spec` only stops it, or scales it to 0. */
 export function stoppedAtGoodVersion(
@@ -27,7 +20,7 @@ export function stoppedAtGoodVersion(
 ): Service | null {
   const { mode } = spec;
   const stops = isStoppedService(spec) || (mode.kind === 'replicated' && mode.replicas === 0);
-  const isBlocked = isStoppedService(spec) && isHeldByFailure(current);
+  const isBlocked = isStoppedService(spec) && isHeldByFailure(current, view.tasksOfService(current.id));
   if (!stops || !(isBlocked || fallbackTask(view, current) !== undefined)) return null;
   if (!deepEqual({ ...withoutStop(spec), mode }, { ...withoutStop(current.spec), mode })) return null;
   const undone = rolledBack(withCurrentPolicies(view, current), { message: '' }, nowMs, defaultTarget(view));

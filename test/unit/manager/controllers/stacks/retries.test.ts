@@ -183,6 +183,46 @@ for (const next of ['a', 'b'])
     assert.deepEqual(project.running('web'), ['b']);
   });
 
+async function afterFailedMigration(text = withMigration): Promise<Project> {
+  const project = new Project(LEVEL_0_4);
+  project.hasContainers = true;
+  await project.up(text('once', 'a'));
+  await project.up(text('crash', 'b'));
+  return project;
+}
+
+for (const stopsFirst of [false, true])
+  test(`so it does after a second failed release${stopsFirst ? ' onto the stopped service' : ''}`, async () => {
+    const project = await afterFailedMigration();
+    project.crashes = ({ spec }) => spec.container.image === 'broken';
+    if (stopsFirst) await project.stop('web');
+    await project.up(withMigration('broken', 'c'));
+    await project.stop('web');
+    await project.start('migrate', 'web');
+    assert.deepEqual(project.running('web'), ['a']);
+  });
+
+test('so it does if the migration holds up another one-shot', async () => {
+  const seed = 'seed: {image: once, depends_on: {migrate: {condition: service_completed_successfully}}}';
+  const project = await afterFailedMigration(
+    (migration, web) => `${withMigration(migration, web).replace('on: {migrate', 'on: {seed')}, ${seed}`,
+  );
+  await project.stop('web');
+  await project.start('migrate', 'seed', 'web');
+  assert.deepEqual(project.running('web'), ['a']);
+});
+
+test('a stopped service waits for a corrected migration that runs', async () => {
+  const project = await afterFailedMigration();
+  await project.stop('web');
+  await project.update('shop_migrate', (spec) => ({
+    ...spec,
+    task: { ...spec.task, container: { ...spec.task.container, image: 'slow' } },
+  }));
+  await project.start('web');
+  assert.deepEqual([project.running('migrate'), project.running('web')], [['slow'], []]);
+});
+
 test('a stopped service waits for a migration that has failed since', async () => {
   const project = new Project(LEVEL_0_4);
   project.hasContainers = true;
