@@ -40,14 +40,7 @@ import type {
   SecretSpec,
   ServiceSpec,
 } from './spec.ts';
-import type {
-  DataUse,
-  FormerOrigin,
-  RevisionPart,
-  Stack,
-  StagedChunk,
-  StoredRevision,
-} from './stack/objects.ts';
+import type { FormerOrigin, RevisionPart, Stack, StagedChunk, StoredRevision } from './stack/objects.ts';
 import type { DependencyStatus } from './status/dependency-status.ts';
 import type { NodeDescription } from './status/node-description.ts';
 import type { NodeState, NodeStatus } from './status/node-status.ts';
@@ -62,6 +55,7 @@ import type {
 import type { Election } from './status/slowness.ts';
 import type { Task } from './task.ts';
 import type { Directory } from './volumes/home.ts';
+import type { DataUse } from './volumes/data-use.ts';
 import type { BackupTarget, ManagedVolume, VolumeBackup, VolumeOperation } from './volumes/objects.ts';
 import type { ProblemRecord } from './problems/record.ts';
 
@@ -272,13 +266,14 @@ export interface VolumeLocation {
   };
   /** The project's directory that the volume stands for. */
   readonly directory?: Directory;
-  /** The removed stack whose data this is, with its `checkouts`, its origin, and how `user.service` had the data. Since feature level 10. */
+  /** The removed stack whose data this is, with its `checkouts` and its origin. Since feature level 10. */
   readonly leftBy?: {
     readonly stack: string;
     readonly checkouts: readonly string[];
     readonly origin?: FormerOrigin;
-    readonly use?: DataUse;
   };
+  /** How `user.service` had the data when it was removed. Since feature level 10. */
+  readonly formerUse?: DataUse;
   /** No task has started on the volume yet, so it has no data. */
   readonly unused?: true;
   /** The last task that was placed away from its data. */

@@ -2,10 +2,10 @@
 import { firstNames } from '../base/counted.ts';
 import { allMounts } from '../model/pod.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import type { DataUse } from '../model/stack/objects.ts';
 import { isOneOff } from '../model/stack/one-off.ts';
 import { isOfOtherGeneration, parseAnonymous } from '../model/stack/project.ts';
-import { overlaps } from '../model/volumes/directories.ts';
+import { dataByTarget, type DataUse, hasRepositoryOf, setUpMark, useOf } from '../model/volumes/data-use.ts';
+import { overlaps, pathInside } from '../model/volumes/directories.ts';
 import { anonymousSuffix, mountPath } from '../model/volumes/mount-digest.ts';
 import { isAnonymousVolume } from '../model/volumes/mounts.ts';
 import type { Findings } from '../stacks/plan/project/data-checks.ts';
@@ -13,17 +13,13 @@ import { directoryOf } from '../stacks/plan/project/directory-volumes.ts';
 import { START_EMPTY } from '../stacks/plan/project/stay-with-data.ts';
 import { engineVolumes } from '../stacks/plan/project/ties.ts';
 import {
-  dataByTarget,
   hasSameImage,
   heirOf,
   isDeclaredVolume,
   replacedData,
   type Replacement,
-  repositoryOfService,
-  setUpMark,
-  useOf,
 } from '../stacks/plan/renames.ts';
-import { dataOf, isDatabase, isHeld, pathOf, type RiskFacts, startsEmpty } from './risk-facts.ts';
+import { dataOf, formerPath, isDatabase, isHeld, pathOf, type RiskFacts, startsEmpty } from './risk-facts.ts';
 
 export function leftData(facts: RiskFacts): Findings {
   const all = [replacedVolumes(facts), unmountedData(facts), leftAnonymous(facts)];
@@ -42,8 +38,21 @@ function mountedBy(services: readonly ServiceSpec[]): Set<string> {
   return new Set(engineVolumes(services).map(({ name }) => name));
 }
 
-/** After `down`, only the records tell which volumes a service had. */
-function replacedWhileDown(facts: RiskFacts): Omit<Replacement, 'target'>[] {
+/** Where a service that was removed returns with other data at the same path. */
+function replacedWhileDown(facts: RiskFacts): Replacement[] {
+  const specs = [...facts.services, ...facts.inactive];
+  const mounted = [...mountedBy(specs), ...dataOf(specs)];
+  return removedData(facts).flatMap(({ spec, data: before, use }) =>
+    use.targets.flatMap((target) => {
+      const after = dataByTarget(spec).get(target);
+      if (after === undefined || mounted.some((one) => isWithin(facts, one, before))) return [];
+      return { service: spec.name, target, before, after, isGuess: !isDatabase(facts, before) };
+    }),
+  );
+}
+
+/** Guesses the same for a service that was renamed too, or that an earlier release has removed. */
+function guessedWhileDown(facts: RiskFacts): Omit<Replacement, 'target'>[] {
   const { services, inactive, deployed, inventory } = facts;
   const mounted = mountedBy([...services, ...inactive]);
   const fresh = services.filter((spec) => {
@@ -52,8 +61,9 @@ function replacedWhileDown(facts: RiskFacts): Omit<Replacement, 'target'>[] {
       !facts.ids.has(spec.name) && data.some(isDeclaredVolume) && data.every((one) => startsEmpty(facts, one))
     );
   });
+  const known = new Set(removedData(facts).map(({ data }) => data));
   return inventory.records.flatMap(({ name, service }) => {
-    if (mounted.has(name) || !isDeclaredVolume(name)) return [];
+    if (mounted.has(name) || known.has(name) || !isDeclaredVolume(name)) return [];
     const isServer = isDatabase(facts, name);
     const isGone = deployed.length === 0 && [...services, ...inactive].every((one) => one.name !== service);
     // A database's service may have been renamed together with its volume.
@@ -131,24 +141,24 @@ interface FormerData {
   readonly use: DataUse;
   /** All that the service had. */
   readonly all: readonly string[];
-  /** With its digest. Empty after `down`. */
-  readonly image: string;
 }
 
-function formerData(facts: RiskFacts): FormerData[] {
-  const { services, chosen, ids, inventory } = facts;
-  const deployed = changedServices(facts).flatMap(([old, spec]) => {
+function deployedData(facts: RiskFacts): FormerData[] {
+  return changedServices(facts).flatMap(([old, spec]) => {
     const all = [...new Set(dataOf([old]))];
-    return all.map((data) => ({ spec, data, use: useOf(old, data), all, image: old.task.container.image }));
+    return all.map((data) => ({ spec, data, use: useOf(old, data) as DataUse, all }));
   });
-  const removed = services
+}
+
+function removedData({ services, chosen, ids, inventory: { formerUses = [] } }: RiskFacts): FormerData[] {
+  return services
     .filter(({ name }) => chosen.includes(name) && !ids.has(name))
     .flatMap((spec) => {
-      const own = inventory.records.filter(({ service }) => service === spec.name);
-      const uses = new Map(own.map(({ name, formerUse }) => [name, formerUse]));
-      return Array.from(uses, ([data, use]) => ({ spec, data, use, all: [...uses.keys()], image: '' }));
+      const own = formerUses.filter(({ service }) => service === spec.name);
+      // Each slot has a record.
+      const uses = new Map(own.map(({ name, use }) => [name, use]));
+      return Array.from(uses, ([data, use]) => ({ spec, data, use, all: [...uses.keys()] }));
     });
-  return [...deployed, ...removed].flatMap(({ use, ...one }) => (use === undefined ? [] : { ...one, use }));
 }
 
 /** Data that a service no longer has at `target`. */
@@ -170,12 +180,12 @@ function unmountedOf(former: FormerData): Unmounted[] {
 /** Under Compose, an image's `VOLUME` keeps the earlier volume at such a path. Here it gets an empty one. */
 function unmountedData(facts: RiskFacts): Findings {
   const found: Findings = { errors: [], warnings: [] };
-  const all = formerData(facts)
-    .filter(({ spec, use }) => !wantsEmpty(spec) && use.repository === repositoryOfService(spec))
+  const all = [...deployedData(facts), ...removedData(facts)]
+    .filter(({ spec, use }) => !wantsEmpty(spec) && hasRepositoryOf(spec, use.image))
     .flatMap(unmountedOf);
   for (const one of all) {
     const { spec, target, data, isMoved } = one;
-    const text = `${spec.name} would no longer have ${pathOf(data, facts.deployed) ?? `volume ${data}`} at ${target}. If it needs that data, mount it there again`;
+    const text = `${spec.name} would no longer have ${formerPath(facts, data) ?? `volume ${data}`} at ${target}. If it needs that data, mount it there again`;
     if (!isDatabase(facts, data)) {
       const isLeft = !isMoved && isDeclaredVolume(data) && isHeld(facts, data) && !hasOtherUser(facts, one);
       if (isLeft) found.warnings.push(text);
@@ -186,34 +196,40 @@ function unmountedData(facts: RiskFacts): Findings {
   return found;
 }
 
-/** Whether two keys of `dataByTarget` are one volume, or paths of which one has the other. */
-function sharesFiles({ services, deployed }: RiskFacts, a: string, b: string): boolean {
-  const [one, other] = [a, b].map((data) => pathOf(data, [...services, ...deployed]));
-  return a === b || (one !== undefined && other !== undefined && overlaps(one, other));
+/** For two keys of `dataByTarget`: whether `part` is `whole`, or a path in it. */
+function isWithin(facts: RiskFacts, part: string, whole: string): boolean {
+  const [inner, outer] = [part, whole].map((data) => pathOf(data, facts.services) ?? formerPath(facts, data));
+  return part === whole || (inner !== undefined && outer !== undefined && pathInside(outer, inner) !== null);
 }
 
+/** A service that binds a directory above the data, such as the whole project, does not count. */
 function hasOtherUser(facts: RiskFacts, { spec, data }: Unmounted): boolean {
   const others = [...facts.services, ...facts.inactive].filter((one) => one !== spec);
-  return [...facts.inventory.shared, ...dataOf(others)].some((one) => sharesFiles(facts, one, data));
+  return [...facts.inventory.shared, ...dataOf(others)].some((one) => isWithin(facts, one, data));
 }
 
 /** The service may be no server, may go on with migrated data, or may now expect its data at the new path. */
 function mayBeMeant(facts: RiskFacts, unmounted: Unmounted): boolean {
   const { all, spec, data, isMoved } = unmounted;
+  const isReconfigured = !isSetUpAlike(facts, unmounted);
+  const hasFiles = (one: string): boolean =>
+    isHeld(facts, one) || (isReconfigured && !startsEmpty(facts, one));
   const isMigrated = (one: string): boolean =>
-    one !== data &&
-    (isDatabase(facts, one) || sharesFiles(facts, one, data) || (!all.includes(one) && isHeld(facts, one)));
+    isDatabase(facts, one) ||
+    isWithin(facts, one, data) ||
+    isWithin(facts, data, one) ||
+    (!all.includes(one) && hasFiles(one));
   return (
     hasOtherUser(facts, unmounted) ||
-    dataOf([spec]).some(isMigrated) ||
-    (isMoved && !isSetUpAlike(facts, unmounted))
+    dataOf([spec]).some((one) => one !== data && isMigrated(one)) ||
+    (isMoved && isReconfigured)
   );
 }
 
-function isSetUpAlike({ built }: RiskFacts, { spec, use, image: former }: FormerData): boolean {
+function isSetUpAlike({ built }: RiskFacts, { spec, use }: FormerData): boolean {
   const { image } = spec.task.container;
   const [, digest = ''] = image.split('@');
-  return !built.includes(image) && former.endsWith(digest) && use.setUp === setUpMark(spec);
+  return !built.includes(image) && use.image.endsWith(digest) && use.setUp === setUpMark(spec);
 }
 
 function replacedVolumes(facts: RiskFacts): Findings {
@@ -226,10 +242,11 @@ function replacedVolumes(facts: RiskFacts): Findings {
   for (const { service, before, after, isGuess } of [
     ...replaced,
     ...replacedWhileDown(facts),
+    ...guessedWhileDown(facts),
     ...replacedAnonymous(facts),
   ]) {
     const isMeant = wantsEmpty(services.find(({ name }) => name === service));
-    const path = pathOf(before, deployed);
+    const path = formerPath(facts, before);
     const hasData = path === undefined ? isHeld(facts, before) : facts.isVacant(path) === false;
     // Another way of deploying may keep the same files in another volume.
     const [from, to] = [directoryOf(facts.stack, before), directoryOf(facts.stack, after)];

@@ -1,7 +1,7 @@
 /** What `up` knows of a project's data when it looks for risks. */
 import type { ServiceSpec } from '../model/spec.ts';
 import { type StackInventory } from '../model/stack/project.ts';
-import { dataByTarget } from '../stacks/plan/renames.ts';
+import { dataByTarget } from '../model/volumes/data-use.ts';
 
 export interface RiskFacts {
   readonly stack: string;
@@ -30,6 +30,17 @@ export function pathOf(data: string, services: readonly ServiceSpec[]): string |
     ?.path;
 }
 
+/** The path that the data has had, as deployed or before `down`. */
+export function formerPath(
+  { deployed, inventory }: Pick<RiskFacts, 'deployed' | 'inventory'>,
+  data: string,
+): string | undefined {
+  const known = inventory.directories?.find(
+    ({ directory, hasMoved }) => directory.name === data && !hasMoved,
+  );
+  return pathOf(data, deployed) ?? known?.directory.path;
+}
+
 export function isHeld({ inventory }: RiskFacts, name: string): boolean {
   return inventory.nodes.some(({ volumes }) => volumes.some((one) => one.name === name));
 }
@@ -39,12 +50,9 @@ export function startsEmpty(facts: RiskFacts, data: string): boolean {
   return path === undefined ? !isHeld(facts, data) : facts.isVacant(path) === true;
 }
 
-export function isDatabase(
-  { inventory, deployed }: Pick<RiskFacts, 'deployed' | 'inventory'>,
-  data: string,
-): boolean {
-  const place = pathOf(data, deployed) ?? data;
-  return inventory.nodes.some(({ databases = [], misplaced = [] }) => {
+export function isDatabase(facts: Pick<RiskFacts, 'deployed' | 'inventory'>, data: string): boolean {
+  const place = formerPath(facts, data) ?? data;
+  return facts.inventory.nodes.some(({ databases = [], misplaced = [] }) => {
     const moved = misplaced.find(({ name }) => name === data);
     return databases.includes(moved && 'found' in moved ? moved.found : place);
   });

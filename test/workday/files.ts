@@ -7,7 +7,8 @@ import { imageOf, POSTGRES_IMAGE, versionFileOf, WITNESS_IMAGE } from './world/i
 export type Files = Readonly<Record<string, string>>;
 
 function storageOf({ storage, volume, slip }: Project): { mount: string; definition?: object } {
-  const mount = `${volume}:${slip === 'path' ? '/date' : '/data'}`;
+  const target = slip === 'path' ? '/date' : '/data';
+  const mount = `${volume}:${target}`;
   return {
     named: { mount, definition: {} },
     external: { mount, definition: { external: true, name: '${ENVIRONMENT}-rows' } },
@@ -16,7 +17,7 @@ function storageOf({ storage, volume, slip }: Project): { mount: string; definit
       definition: { driver: 'local', driver_opts: { type: 'none', o: 'bind', device: './pgdata' } },
     },
     anonymous: { mount: '/data' },
-    bind: { mount: './pgdata:/data' },
+    bind: { mount: `./pgdata:${target}` },
     absolute: { mount: '/srv/rows/${ENVIRONMENT}:/data' },
   }[storage];
 }

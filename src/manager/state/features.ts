@@ -296,6 +296,11 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => 'object' in action && ('checkouts' in action.object || 'leftBy' in action.object),
   },
   {
+    name: 'how a removed service had its data',
+    level: LEVEL_0_5,
+    isUsedBy: (action) => 'object' in action && 'formerUse' in action.object,
+  },
+  {
     name: 'following a pattern of tags, forced pushes, or only some services',
     level: LEVEL_0_5,
     isUsedBy: (action) =>

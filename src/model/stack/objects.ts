@@ -64,16 +64,6 @@ export interface FormerOrigin extends DeployedFrom {
   readonly followed?: DeployedFrom;
 }
 
-/** How a service has a volume. */
-export interface DataUse {
-  /** The paths in its containers. */
-  readonly targets: readonly string[];
-  /** Of its image. */
-  readonly repository: string;
-  /** A mark of its image, variables and command. */
-  readonly setUp: string;
-}
-
 export interface AtomicDeployment {
   readonly revision: number;
   /** The revision that a failure returns to; 0 if no service ran before. */

@@ -1,6 +1,6 @@
 /** Stacks that have Compose's meaning, and what the nodes hold of their data (ADR 97). */
 import type { ClusterNode, Task } from '../objects.ts';
-import type { DataUse } from './objects.ts';
+import type { DataUse } from '../volumes/data-use.ts';
 import type { Annotations, ServiceSpec } from '../spec.ts';
 import { type FeatureName, nodeSupports, supports } from '../../base/feature-level.ts';
 import type { Directory } from '../volumes/home.ts';
@@ -294,9 +294,9 @@ export interface StackInventory {
     readonly isOrphaned: boolean;
     /** It is a global service's, and so draws no task to its node. */
     readonly isPerNode?: true;
-    /** How the service had the data when its stack was last removed. */
-    readonly formerUse?: DataUse;
   }[];
+  /** How the stack's removed services had their volumes and directories. */
+  readonly formerUses?: readonly { readonly service: string; readonly name: string; readonly use: DataUse }[];
   /** The volumes that a service outside the stack mounts. */
   readonly shared: readonly string[];
 }

@@ -1,55 +1,17 @@
 /** Recognizes what a new version of a file has renamed, by the data that its services write (ADR 169). */
-import { repositoryOf, withoutDigest } from '../../model/image-reference.ts';
-import { clusterDigest, clusterReference, UNKNOWN_DIGEST } from '../../model/images/reference.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
-import { asVolumes, isProjectPathName } from '../../model/volumes/directories.ts';
-import { mountPath } from '../../model/volumes/mount-digest.ts';
-import { isNamedVolume } from '../../model/volumes/mounts.ts';
-import { inheritableData, sameData, writtenPath } from '../../model/volumes/written-data.ts';
 import { allMounts } from '../../model/pod.ts';
-import type { DataUse } from '../../model/stack/objects.ts';
-import { markOf } from './credential-marks.ts';
-
-/** A key of `writtenData` for each path in the container. */
-export function dataByTarget({ task }: ServiceSpec): Map<string, string> {
-  return new Map(
-    allMounts(asVolumes(task)).flatMap((mount) => {
-      const data = isNamedVolume(mount) && !mount.readOnly ? mount.source : writtenPath(mount);
-      return data === undefined ? [] : [[mountPath(mount.target), data]];
-    }),
-  );
-}
+import type { ServiceSpec } from '../../model/spec.ts';
+import { dataByTarget, hasRepositoryOf } from '../../model/volumes/data-use.ts';
+import { asVolumes, isProjectPathName } from '../../model/volumes/directories.ts';
+import { inheritableData, sameData } from '../../model/volumes/written-data.ts';
 
 /** Enough of the command to tell a server from its client or its worker, but not an edited option. */
 function programOf({ task: { container } }: ServiceSpec): string {
   return JSON.stringify([...(container.command ?? []), ...(container.args ?? [])].slice(0, 2));
 }
 
-/** The image's name and tag, spelled alike whether or not a deployment has shared it. */
-export function imageOf({ task: { container } }: ServiceSpec): string {
-  const { image } = container;
-  return withoutDigest(clusterDigest(image) === null ? clusterReference(image, UNKNOWN_DIGEST) : image);
-}
-
-export function repositoryOfService(spec: ServiceSpec): string {
-  return repositoryOf(imageOf(spec));
-}
-
 export function hasSameImage(a: ServiceSpec, b: ServiceSpec): boolean {
-  return repositoryOfService(a) === repositoryOfService(b);
-}
-
-/** Changes with anything that may tell a program where its data is. */
-export function setUpMark(spec: ServiceSpec): string {
-  const { env, command, args } = spec.task.container;
-  return markOf(JSON.stringify([imageOf(spec), env.toSorted(), command, args]));
-}
-
-/** How the service has `data`, a key of `dataByTarget`; undefined if it does not write it. */
-export function useOf(spec: ServiceSpec, data: string): DataUse | undefined {
-  const targets = [...dataByTarget(spec)].flatMap(([target, one]) => (one === data ? target : []));
-  if (targets.length === 0) return undefined;
-  return { targets, repository: repositoryOfService(spec), setUp: setUpMark(spec) };
+  return hasRepositoryOf(a, b.task.container.image);
 }
 
 /**

@@ -4,7 +4,8 @@ import { test } from 'node:test';
 import { clusterReference, UNKNOWN_DIGEST } from '../../../src/model/images/reference.ts';
 import { mountDigest } from '../../../src/model/volumes/mount-digest.ts';
 import { dataRisks } from '../../../src/projects/data-risks.ts';
-import { useOf } from '../../../src/stacks/plan/renames.ts';
+import { dataOf } from '../../../src/projects/risk-facts.ts';
+import { useOf } from '../../../src/model/volumes/data-use.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 const ANONYMOUS = `swarmd-anonymous-iddb-1-${mountDigest('/own')}`;
@@ -37,7 +38,10 @@ function verdict(
     inventory: {
       shared: [],
       nodes: [{ volumes, databases }],
-      records: [{ name: 'shop_data', service: 'shop_db', formerUse: useOf(specsOf(before)[0], 'shop_data') }],
+      records: [{ name: 'shop_data', service: 'shop_db' }],
+      formerUses: specsOf(before).flatMap((spec) =>
+        dataOf([spec]).map((name) => ({ service: spec.name, name, use: useOf(spec, name) })),
+      ),
     } as never,
     isVacant: () => true,
     chosen: specsOf(after).map(({ name }) => name),
@@ -52,9 +56,17 @@ function verdict(
 for (const isDown of [false, true])
   test(`a database keeps its volume at its path${isDown ? ' after down' : ''}`, () => {
     const after = (keys: string): string => verdict(DB, `db: {${keys}}`, { isDown });
-    const lost = /^refused: shop_db would no longer have volume shop_data at \/data\..*$/m;
+    const lost = /^refused: shop_db would no longer have volume shop_data at \/data\..*$/;
     for (const volumes of ['', 'data:/date', '/data', 'rows:/other'])
       assert.match(after(`image: pg:1, volumes: [${volumes}]`), lost, volumes);
+    for (const volumes of ['/srv/pg:/data', 'rows:/data, /srv/dumps:/dumps'])
+      assert.match(
+        verdict(DB, `db: {image: pg:1, volumes: [${volumes}]}`, {
+          isDown,
+          isVacant: (path) => path === '/srv/pg',
+        }),
+        /^refused: shop_db would start on a new .*shop_data.*$/,
+      );
     assert.match(after('image: pg:2, volumes: [data:/new]'), /^warned/);
     assert.equal(after('image: pg:1, volumes: [data://data/]'), '');
     assert.equal(after('image: proxy'), '');
@@ -71,6 +83,11 @@ test('so it keeps its bind, and its volume beside a reader', () => {
     verdict(DB, 'db: {image: pg:1, volumes: [/srv/logs:/logs]}', { isVacant: () => false }),
     /^refused/,
   );
+  const app = 'web: {image: web, volumes: [/srv:/app]}';
+  assert.match(
+    verdict(`${bound}, ${app}`, `db: {image: pg:1}, ${app}`, { databases: ['/srv/pg'] }),
+    /^refused/,
+  );
   const reader = 'dump: {image: tar, volumes: [data:/in:ro]}';
   assert.match(verdict(`${DB}, ${reader}`, `db: {image: pg:1}, ${reader}`), /^refused/);
 });
@@ -79,6 +96,8 @@ test('a service that the command does not deploy, or whose data was migrated, is
   assert.equal(verdict(DB, 'db: {image: pg:1}', { chosen: [] }), '');
   const migrated = { held: ['shop_rows'], databases: ['shop_data', 'shop_rows'] };
   assert.match(verdict(DB, 'db: {image: pg:2, volumes: [rows:/new]}', migrated), /^warned/);
+  const copied = 'db: {image: pg:1, environment: [PGDATA=/pg], volumes: [/srv/pg:/pg]}';
+  assert.match(verdict(DB, copied, { isVacant: () => false }), /^warned/);
 });
 
 test('its path changes with a new version or setting, or in two steps', () => {

@@ -101,7 +101,7 @@ export const editActs: Acts = {
   },
   'mistype-volume': {
     needsCalm: true,
-    when: (env) => env.head.storage === 'named' && hasSoleServer(env) && isCurrent(env) && isProject(env),
+    when: (env) => ['named', 'bind'].includes(env.head.storage) && hasSoleServer(env) && isCurrent(env),
     async play(turn, env) {
       const slip = turn.dice.pick(['path', 'line'] as const);
       if (!isFollowed(env) && turn.dice.oneIn(2)) await takeDown(turn);

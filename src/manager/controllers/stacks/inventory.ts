@@ -101,11 +101,17 @@ export async function stackInventory(
   const earlier = (
     checkout && stackCreatedAt === undefined ? earlierProjects(view, { stack, volumes, checkout }) : []
   ).filter((one) => one.stack !== stack && isInScope(caller, one.stack));
+  const formerUses = [...view.all('volume')].flatMap((record) => {
+    const { formerUse: use, user: { service = '' } = {} } = record;
+    const isKnown = use !== undefined && service.startsWith(`${stack}_`) && locatesData(view, record);
+    return isKnown ? { service, name: volumeName(record), use } : [];
+  });
   const inventory = {
     searched,
     nodes,
     records,
     shared,
+    ...(formerUses.length > 0 && { formerUses }),
     ...(isShortOfRoom && { isShortOfRoom }),
     ...(earlier.length > 0 && { earlierProjects: earlier }),
   };

@@ -63,6 +63,7 @@ import { hostnameOf } from '../../state/hostname.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { anonymousPrefix } from '../../../model/stack/project.ts';
 import { anonymousRecord, slotRecord } from '../../state/anonymous-records.ts';
+import { useOf } from '../../../model/volumes/data-use.ts';
 import { isBindName, isHome } from '../../../model/volumes/directories.ts';
 
 export function writeRecord(before: VolumeLocation | undefined, object: VolumeLocation): Action {
@@ -248,6 +249,8 @@ export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
       if (!deepEqual(record, next) && !actions.has(record.id))
         actions.set(record.id, writeRecord(record, next));
     }
+    for (const [record, next] of withFormerUses(view, service))
+      actions.set(record.id, writeRecord(record, next));
     for (const record of leftovers(view, service)) actions.set(record.id, writeRecord(undefined, record));
     for (const task of lastStarted(view, service)) {
       for (const volume of recordedVolumes(view, task)) {
@@ -291,6 +294,23 @@ function optOutOf(view: StateView, service: Service, name: string): Pick<VolumeL
 function needsRecords({ spec }: Pick<Service, 'spec'>): boolean {
   const { volumeAffinity, directories } = spec.task.placement;
   return !isGlobal({ spec }) || volumeAffinity === 'required' || directories !== undefined;
+}
+
+/** The changes of the records of a project's service that is being removed. `up` compares its next version with them. */
+function withFormerUses(
+  view: StateView,
+  { spec, pendingDelete }: Service,
+): [VolumeLocation, VolumeLocation][] {
+  if (!pendingDelete || !traitsOf(spec).isCheckedForRenames || !clusterSupports(view, 'checkouts')) return [];
+  if (view.byName('service', spec.name)?.pendingDelete === false) return [];
+  return view
+    .derived(volumeIndex)
+    .ofService.get(spec.name)
+    .flatMap((record) => {
+      const { formerUse, ...rest } = record;
+      const use = useOf(spec, volumeName(record));
+      return deepEqual(formerUse, use) ? [] : [[record, { ...rest, ...(use && { formerUse: use }) }]];
+    });
 }
 
 /** New records for a service that is being removed, and of whose data only its tasks tell. */
