@@ -35,9 +35,7 @@ export function formerPath(
   { deployed, inventory }: Pick<RiskFacts, 'deployed' | 'inventory'>,
   data: string,
 ): string | undefined {
-  const known = inventory.directories?.find(
-    ({ directory, hasMoved }) => directory.name === data && !hasMoved,
-  );
+  const known = inventory.directories?.find(({ directory }) => directory.name === data);
   return pathOf(data, deployed) ?? known?.directory.path;
 }
 
@@ -51,10 +49,11 @@ export function startsEmpty(facts: RiskFacts, data: string): boolean {
 }
 
 export function isDatabase(facts: Pick<RiskFacts, 'deployed' | 'inventory'>, data: string): boolean {
-  const place = formerPath(facts, data) ?? data;
+  // A directory that has moved to another node is a volume there.
+  const places = [data, formerPath(facts, data)];
   return facts.inventory.nodes.some(({ databases = [], misplaced = [] }) => {
     const moved = misplaced.find(({ name }) => name === data);
-    return databases.includes(moved && 'found' in moved ? moved.found : place);
+    return databases.some((one) => (moved && 'found' in moved ? one === moved.found : places.includes(one)));
   });
 }
 

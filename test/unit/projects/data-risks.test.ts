@@ -19,7 +19,7 @@ const specsOf = (services: string) =>
 function verdict(
   before: string,
   after: string,
-  { databases = ['shop_data'], held = [], isDown = false, ...more } = {},
+  { databases = ['shop_data'], held = [], directories = [], isDown = false, ...more } = {},
 ) {
   const deployed = (isDown ? [] : specsOf(before)).map((spec) => {
     const container = {
@@ -37,6 +37,7 @@ function verdict(
     ids: new Map(deployed.map(({ name }) => [name, name.replace('shop_', 'id')])),
     inventory: {
       shared: [],
+      directories,
       nodes: [{ volumes, databases }],
       records: [{ name: 'shop_data', service: 'shop_db' }],
       formerUses: specsOf(before).flatMap((spec) =>
@@ -90,6 +91,15 @@ test('so it keeps its bind, and its volume beside a reader', () => {
   );
   const reader = 'dump: {image: tar, volumes: [data:/in:ro]}';
   assert.match(verdict(`${DB}, ${reader}`, `db: {image: pg:1}, ${reader}`), /^refused/);
+});
+
+test('after down, a directory of the project is known by its record, also from another machine', () => {
+  const directory = { name: 'shop_data', path: '/srv/shop/data' };
+  const known = { isDown: true, databases: [directory.path], directories: [{ directory, hasMoved: true }] };
+  assert.match(
+    verdict(DB, 'db: {image: pg:1, volumes: [data:/date]}', known),
+    /^refused: .*\/srv\/shop\/data/,
+  );
 });
 
 test('a service that the command does not deploy, or whose data was migrated, is not refused', () => {
