@@ -80,6 +80,11 @@ export function holdsNewTasks({ dependencyStatus }: Versioned): boolean {
   return dependencyStatus?.hold !== undefined && dependencyStatus.hold.released === undefined;
 }
 
+/** Whether the service's change is held by a dependency that has failed or is failing. */
+export function awaitsFailedDependency({ dependencyStatus: { hold, wait } = {} }: Versioned): boolean {
+  return hold !== undefined && wait !== undefined && wait.state !== 'waiting';
+}
+
 /** Whether the last update of `dependency` leaves the dependant of this name running. */
 export function spares(dependency: Versioned | undefined, name: string): boolean {
   return dependency?.dependencyStatus?.spared?.includes(name) === true;

@@ -1,8 +1,9 @@
 /** What the team does while something is wrong. */
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
-import { ship, volumeOf } from '../deployments.ts';
-import { isProject, type Trouble, type TroubleKind } from '../model.ts';
+import { open } from '../checkouts.ts';
+import { ship, upCommand, volumeOf } from '../deployments.ts';
+import { isFollowed, isProject, type Trouble, type TroubleKind } from '../model.ts';
 import { containersOf, firstRemedy, missingRows, nameOf } from '../observation.ts';
 import type { Acts, Turn } from '../turn.ts';
 import { powerOff, powerOn } from '../world/world.ts';
@@ -111,7 +112,8 @@ export const troubleActs: Acts = {
     when: ({ head }, { trouble }) => trouble?.kind === 'bad-release' && head.defect === 'migration',
     async play(turn, env) {
       await turn.manager.must(`swarmd compose -p ${env.stack} stop web`);
-      // It runs the migration again, and fails with it.
+      // These run the migration again, and fail with it.
+      if (!isFollowed(env) && turn.dice.oneIn(2)) await (await open(turn)).try(upCommand(env));
       await turn.manager.try(`swarmd compose -p ${env.stack} start web`);
       turn.touch(['web']);
       turn.disturb();

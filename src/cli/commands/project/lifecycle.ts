@@ -8,6 +8,7 @@ import type { Labels } from '../../../model/meta.ts';
 import { prerequisitesOf, withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { predatesProjects } from '../../../model/stack/project.ts';
+import { awaitsFailedDependency, holdsNewTasks } from '../../../model/status/dependency-status.ts';
 import { hasEnded, isLive, isStopped } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
@@ -234,17 +235,37 @@ export function inStartOrder({ all, services }: DeployedProject): ServiceView[] 
   return names.flatMap((name) => all.filter(({ spec }) => spec.name === name));
 }
 
-async function start(
+/**
+ * Stops those of `services` that do not run because a dependency has failed, so that they can be started. The stop
+ * also returns each to the version that last ran.
+ */
+export async function withBlockedStopped(
   cli: CliEnv,
   api: ApiConnection,
   project: DeployedProject,
+  services: readonly ServiceView[],
+): Promise<DeployedProject> {
+  const changed = new Map<string, ServiceView>();
+  for (const one of services)
+    if (canStop(one) && holdsNewTasks(one) && awaitsFailedDependency(one))
+      changed.set(one.id, { ...one, ...(await changeService(cli, api, one.id, stopped)) });
+  const current = (one: ServiceView): ServiceView => changed.get(one.id) ?? one;
+  return { ...project, all: project.all.map(current), services: project.services.map(current) };
+}
+
+async function start(
+  cli: CliEnv,
+  api: ApiConnection,
+  deployed: DeployedProject,
   { waitTimeout }: Flags,
   command: SwarmdCommand,
 ): Promise<number> {
-  const { stack } = project;
+  const { stack } = deployed;
   const wait =
     waitTimeout === undefined ? {} : { waitMs: unwrap('wait-timeout', parseDurationMs(`${waitTimeout}s`)) };
-  if (project.all.length === 0) throw failedPrecondition(`project ${stack} is not deployed; use "swarmd up"`);
+  if (deployed.all.length === 0)
+    throw failedPrecondition(`project ${stack} is not deployed; use "swarmd up"`);
+  const project = await withBlockedStopped(cli, api, deployed, inStartOrder(deployed));
   const tasks = await api.call('task.list', { service: null, node: null, stack });
   const startsSlots = await clusterSupports(api, 'keptContainers');
   const services = inStartOrder(project).filter(

@@ -21,7 +21,14 @@ import { clusterSupports } from '../../../projects/level.ts';
 import { POLL_MS } from '../../wait/poll.ts';
 import { changeService, restarted, startService } from './change.ts';
 import { type DeployedProject, hasFinishedSlot, isStartable } from './deployed.ts';
-import { awaitServices, type Flags, inStartOrder, registerVerb, requireLastingVolumes } from './lifecycle.ts';
+import {
+  awaitServices,
+  type Flags,
+  inStartOrder,
+  registerVerb,
+  requireLastingVolumes,
+  withBlockedStopped,
+} from './lifecycle.ts';
 import { warnOfNewContainers, keepsNoContainer } from './lifecycle-notes.ts';
 import { timeoutLabels } from './stop-timeout.ts';
 import { warnOfEditedFiles } from './edited-files.ts';
@@ -40,12 +47,13 @@ export function registerRestart(compose: SwarmdCommand, run: Run): void {
 async function restart(
   cli: CliEnv,
   api: ApiConnection,
-  project: DeployedProject,
+  deployed: DeployedProject,
   { force = false, deps = true, timeout }: Flags,
   command: SwarmdCommand,
 ): Promise<number> {
+  const labels = await timeoutLabels(api, deployed.stack, timeout);
+  const project = await withBlockedStopped(cli, api, deployed, deployed.services);
   const { stack, all } = project;
-  const labels = await timeoutLabels(api, stack, timeout);
   const tasks = await api.call('task.list', { service: null, node: null, stack });
   const isInPlace = await inPlaceCheck(api, all, tasks);
   // A restart of the whole project must not start tonight's run.

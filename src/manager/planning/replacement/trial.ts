@@ -1,6 +1,7 @@
 /** Whether a safe update's version is still on trial, and which task is known to work (ADR 143). */
 import { isRollback, type Service, type Task } from '../../../model/objects.ts';
 import { byCreation } from '../../../model/slots/slot.ts';
+import { awaitsFailedDependency } from '../../../model/status/dependency-status.ts';
 import { portProblem } from '../../../model/status/port-wait.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
@@ -29,13 +30,7 @@ export function isOnTrial(service: Service, tasks: Iterable<Task>): boolean {
 
 /** Whether a project's service last ran its previous spec, because a dependency of the update has failed. */
 export function isHeldByFailure(service: Service, tasks: Iterable<Task>): boolean {
-  const { hold, wait } = service.dependencyStatus ?? {};
-  if (
-    hold === undefined ||
-    (wait?.state ?? 'waiting') === 'waiting' ||
-    !traitsOf(service.spec).keepsContainer
-  )
-    return false;
+  if (!awaitsFailedDependency(service) || !traitsOf(service.spec).keepsContainer) return false;
   const last = [...tasks].filter(hasRun).sort(byCreation).slice(-1);
   return previousTasks(service, last).length > 0;
 }
