@@ -65,7 +65,12 @@ export const editActs: Acts = {
   'rotate-key': { weight: 3, when: takesValues, play: (turn) => changeValue(turn, { key: turn.fresh() }) },
   'roll-back-and-rotate-key': {
     weight: 6,
-    when: (env) => isFollowed(env) && isCurrent(env) && env.previous?.envFile === env.head.envFile,
+    // The model does not know whether another greeting came from a commit.
+    when: (env) =>
+      isFollowed(env) &&
+      isCurrent(env) &&
+      env.previous?.envFile === env.head.envFile &&
+      env.previous.greeting === env.head.greeting,
     async play(turn, env) {
       const [at, key, previous] = [await open(turn), turn.fresh(), env.previous ?? env.release];
       await at.must(`swarmd stack rollback --detach=false ${env.stack}`);
@@ -75,7 +80,7 @@ export const editActs: Acts = {
         `swarmd stack values ${env.stack} ${previous.envFile ? '--secret-file app.env' : '--env-file .env'}`,
       );
       // The commit's settings replace what someone had changed by hand.
-      deployed(turn, { ...previous, key, greeting: env.head.greeting, replicas: env.head.replicas });
+      deployed(turn, { ...previous, key, replicas: env.head.replicas });
     },
   },
   'add-service': {
