@@ -1,13 +1,10 @@
 /** Finds the edits of a file that would start a service without its data. ADR 169 says which are refused. */
 import { firstNames } from '../base/counted.ts';
-import { allMounts } from '../model/pod.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { isOneOff } from '../model/stack/one-off.ts';
-import { isOfOtherGeneration, parseAnonymous } from '../model/stack/project.ts';
-import { dataByTarget, type DataUse, hasRepositoryOf, setUpMark, useOf } from '../model/volumes/data-use.ts';
-import { overlaps, pathInside } from '../model/volumes/directories.ts';
-import { anonymousSuffix, mountPath } from '../model/volumes/mount-digest.ts';
-import { isAnonymousVolume } from '../model/volumes/mounts.ts';
+import { parseAnonymous } from '../model/stack/project.ts';
+import { dataByTarget } from '../model/volumes/data-use.ts';
+import { overlaps } from '../model/volumes/directories.ts';
 import type { Findings } from '../stacks/plan/project/data-checks.ts';
 import { directoryOf } from '../stacks/plan/project/directory-volumes.ts';
 import { START_EMPTY } from '../stacks/plan/project/stay-with-data.ts';
@@ -19,15 +16,23 @@ import {
   replacedData,
   type Replacement,
 } from '../stacks/plan/renames.ts';
-import { dataOf, formerPath, isDatabase, isHeld, pathOf, type RiskFacts, startsEmpty } from './risk-facts.ts';
+import { anonymousAt, anonymousOf, changedServices, removedData } from './former-data.ts';
+import {
+  dataOf,
+  formerPath,
+  isDatabase,
+  isHeld,
+  isWithin,
+  pathOf,
+  type RiskFacts,
+  startsEmpty,
+  wantsEmpty,
+} from './risk-facts.ts';
+import { unmountedData } from './unmounted-data.ts';
 
 export function leftData(facts: RiskFacts): Findings {
   const all = [replacedVolumes(facts), unmountedData(facts), leftAnonymous(facts)];
   return { errors: all.flatMap((one) => one.errors), warnings: all.flatMap((one) => one.warnings) };
-}
-
-function wantsEmpty(spec: ServiceSpec | undefined): boolean {
-  return spec?.task.placement.volumeAffinity === 'preferred';
 }
 
 function renewAdvice({ stack }: RiskFacts, service: string): string {
@@ -74,35 +79,12 @@ function guessedWhileDown(facts: RiskFacts): Omit<Replacement, 'target'>[] {
   });
 }
 
-/** The paths at which the service has anything but an anonymous volume. */
-function coveredPaths({ task }: ServiceSpec): string[] {
-  return allMounts(task).flatMap((one) => (isAnonymousVolume(one) ? [] : mountPath(one.target)));
-}
-
-/** The anonymous volumes that the deployed service uses. */
-function anonymousOf({ inventory, ids }: RiskFacts, spec: ServiceSpec): string[] {
-  const { name, task } = spec;
-  const covered = coveredPaths(spec).map((path) => anonymousSuffix(path, task));
-  return inventory.nodes
-    .flatMap(({ volumes }) => volumes.map((one) => one.name))
-    .filter((one) => parseAnonymous(one)?.serviceId === ids.get(name) && !isOfOtherGeneration(one, task))
-    .filter((one) => !covered.some((suffix) => one.endsWith(suffix)));
-}
-
-/** The deployed services that this command changes, each with its new spec. */
-function changedServices({ services, deployed, chosen }: RiskFacts): [ServiceSpec, ServiceSpec][] {
-  return deployed.flatMap((old) => {
-    const spec = services.find(({ name }) => name === old.name);
-    return spec !== undefined && chosen.includes(spec.name) ? [[old, spec]] : [];
-  });
-}
-
 /** Where a service gets a volume or a bind at the path of an anonymous volume. */
 function replacedAnonymous(facts: RiskFacts): Replacement[] {
   return changedServices(facts).flatMap(([old, spec]) => {
-    const names = facts.renewed.includes(spec.name) ? [] : anonymousOf(facts, old);
+    if (facts.renewed.includes(spec.name)) return [];
     return [...dataByTarget(spec)].flatMap(([target, after]) => {
-      const before = names.find((name) => name.endsWith(anonymousSuffix(target, old.task)));
+      const before = anonymousAt(facts, old, target);
       return before === undefined ? [] : { service: spec.name, target, before, after, isGuess: false };
     });
   });
@@ -132,104 +114,6 @@ function leftAnonymous(facts: RiskFacts): Findings {
     else found.warnings.push(text);
   }
   return found;
-}
-
-/** Data that a service has had, as deployed or before `down`. */
-interface FormerData {
-  readonly spec: ServiceSpec;
-  readonly data: string;
-  readonly use: DataUse;
-  /** All that the service had. */
-  readonly all: readonly string[];
-}
-
-function deployedData(facts: RiskFacts): FormerData[] {
-  return changedServices(facts).flatMap(([old, spec]) => {
-    const all = [...new Set(dataOf([old]))];
-    return all.map((data) => ({ spec, data, use: useOf(old, data) as DataUse, all }));
-  });
-}
-
-function removedData({ services, chosen, ids, inventory: { formerUses = [] } }: RiskFacts): FormerData[] {
-  return services
-    .filter(({ name }) => chosen.includes(name) && !ids.has(name))
-    .flatMap((spec) => {
-      const own = formerUses.filter(({ service }) => service === spec.name);
-      // Each slot has a record.
-      const uses = new Map(own.map(({ name, use }) => [name, use]));
-      return Array.from(uses, ([data, use]) => ({ spec, data, use, all: [...uses.keys()] }));
-    });
-}
-
-/** Data that a service no longer has at `target`. */
-interface Unmounted extends FormerData {
-  readonly target: string;
-  /** The service has it at a new path. */
-  readonly isMoved: boolean;
-}
-
-function unmountedOf(former: FormerData): Unmounted[] {
-  const { spec, data, use } = former;
-  const paths = useOf(spec, data)?.targets ?? [];
-  if (paths.some((path) => use.targets.includes(path))) return [];
-  return use.targets
-    .filter((target) => !coveredPaths(spec).includes(target))
-    .map((target) => ({ ...former, target, isMoved: paths.length > 0 }));
-}
-
-/** Under Compose, an image's `VOLUME` keeps the earlier volume at such a path. Here it gets an empty one. */
-function unmountedData(facts: RiskFacts): Findings {
-  const found: Findings = { errors: [], warnings: [] };
-  const all = [...deployedData(facts), ...removedData(facts)]
-    .filter(({ spec, use }) => !wantsEmpty(spec) && hasRepositoryOf(spec, use.image))
-    .flatMap(unmountedOf);
-  for (const one of all) {
-    const { spec, target, data, isMoved } = one;
-    const text = `${spec.name} would no longer have ${formerPath(facts, data) ?? `volume ${data}`} at ${target}. If it needs that data, mount it there again`;
-    if (!isDatabase(facts, data)) {
-      const isLeft = !isMoved && isDeclaredVolume(data) && isHeld(facts, data) && !hasOtherUser(facts, one);
-      if (isLeft) found.warnings.push(text);
-    } else if (mayBeMeant(facts, one)) found.warnings.push(text);
-    else
-      found.errors.push(`${text}; ${isMoved ? 'to change the path, first mount it at both' : START_EMPTY}`);
-  }
-  return found;
-}
-
-/** For two keys of `dataByTarget`: whether `part` is `whole`, or a path in it. */
-function isWithin(facts: RiskFacts, part: string, whole: string): boolean {
-  const [inner, outer] = [part, whole].map((data) => pathOf(data, facts.services) ?? formerPath(facts, data));
-  return part === whole || (inner !== undefined && outer !== undefined && pathInside(outer, inner) !== null);
-}
-
-/** A service that binds a directory above the data, such as the whole project, does not count. */
-function hasOtherUser(facts: RiskFacts, { spec, data }: Unmounted): boolean {
-  const others = [...facts.services, ...facts.inactive].filter((one) => one !== spec);
-  return [...facts.inventory.shared, ...dataOf(others)].some((one) => isWithin(facts, one, data));
-}
-
-/** The service may be no server, may go on with migrated data, or may now expect its data at the new path. */
-function mayBeMeant(facts: RiskFacts, unmounted: Unmounted): boolean {
-  const { all, spec, data, isMoved } = unmounted;
-  const isReconfigured = !isSetUpAlike(facts, unmounted);
-  const hasFiles = (one: string): boolean =>
-    isHeld(facts, one) || (isReconfigured && !startsEmpty(facts, one));
-  const isMigrated = (one: string): boolean =>
-    isDatabase(facts, one) ||
-    isWithin(facts, one, data) ||
-    isWithin(facts, data, one) ||
-    (!all.includes(one) && hasFiles(one));
-  return (
-    hasOtherUser(facts, unmounted) ||
-    dataOf([spec]).some((one) => one !== data && isMigrated(one)) ||
-    (isMoved && isReconfigured)
-  );
-}
-
-function isSetUpAlike({ built }: RiskFacts, { spec, use }: FormerData): boolean {
-  const { image } = spec.task.container;
-  const [, digest = ''] = image.split('@');
-  return !built.includes(image) && use.image.endsWith(digest) && use.setUp === setUpMark(spec);
 }
 
 function replacedVolumes(facts: RiskFacts): Findings {

@@ -2,6 +2,7 @@
 import type { ServiceSpec } from '../model/spec.ts';
 import { type StackInventory } from '../model/stack/project.ts';
 import { dataByTarget } from '../model/volumes/data-use.ts';
+import { pathInside } from '../model/volumes/directories.ts';
 
 export interface RiskFacts {
   readonly stack: string;
@@ -37,6 +38,16 @@ export function formerPath(
 ): string | undefined {
   const known = inventory.directories?.find(({ directory }) => directory.name === data);
   return pathOf(data, deployed) ?? known?.directory.path;
+}
+
+/** For two keys of `dataByTarget`: whether `part` is `whole`, or a path in it. */
+export function isWithin(facts: RiskFacts, part: string, whole: string): boolean {
+  const [inner, outer] = [part, whole].map((data) => pathOf(data, facts.services) ?? formerPath(facts, data));
+  return part === whole || (inner !== undefined && outer !== undefined && pathInside(outer, inner) !== null);
+}
+
+export function wantsEmpty(spec: ServiceSpec | undefined): boolean {
+  return spec?.task.placement.volumeAffinity === 'preferred';
 }
 
 export function isHeld({ inventory }: RiskFacts, name: string): boolean {

@@ -1,5 +1,4 @@
-/** Where a service has its data, and what program it runs on it. Versions of a service are compared by this (ADR 169). */
-import { markOf } from '../../base/mark.ts';
+/** Where a service has its data, and which image it runs on it. Versions of a service are compared by this (ADR 169). */
 import { repositoryOf, withoutDigest } from '../image-reference.ts';
 import { clusterDigest, clusterReference, UNKNOWN_DIGEST } from '../images/reference.ts';
 import { allMounts } from '../pod.ts';
@@ -13,8 +12,6 @@ export interface DataUse {
   /** The paths in its containers. */
   readonly targets: readonly string[];
   readonly image: string;
-  /** A mark of its image, variables and command. */
-  readonly setUp: string;
 }
 
 /** A key of `writtenData` for each path in the container. */
@@ -28,7 +25,7 @@ export function dataByTarget({ task }: ServiceSpec): Map<string, string> {
 }
 
 /** The image's name and tag, spelled alike whether or not a deployment has shared it. */
-function tagOf(image: string): string {
+export function tagOf(image: string): string {
   return withoutDigest(clusterDigest(image) === null ? clusterReference(image, UNKNOWN_DIGEST) : image);
 }
 
@@ -36,15 +33,9 @@ export function hasRepositoryOf({ task }: ServiceSpec, image: string): boolean {
   return repositoryOf(tagOf(task.container.image)) === repositoryOf(tagOf(image));
 }
 
-/** Changes with anything that may tell a program where its data is. */
-export function setUpMark(spec: ServiceSpec): string {
-  const { image, env, command, args } = spec.task.container;
-  return markOf(JSON.stringify([tagOf(image), env.toSorted(), command, args]));
-}
-
 /** How the service has `data`, a key of `dataByTarget`; undefined if it does not write it. */
 export function useOf(spec: ServiceSpec, data: string): DataUse | undefined {
   const targets = [...dataByTarget(spec)].flatMap(([target, one]) => (one === data ? target : []));
   if (targets.length === 0) return undefined;
-  return { targets, image: spec.task.container.image, setUp: setUpMark(spec) };
+  return { targets, image: spec.task.container.image };
 }

@@ -74,7 +74,31 @@ for (const isDown of [false, true])
     assert.equal(after('image: pg:1, deploy: {placement: {x-volume-affinity: preferred}}'), '');
   });
 
-test('so it keeps its bind, and its volume beside a reader', () => {
+for (const isDown of [false, true])
+  test(`so it does under a new name${isDown ? ' after down' : ''}`, () => {
+    const after = (keys: string): string => verdict(DB, `pg: {image: pg:1, ${keys}}`, { isDown });
+    const lost = 'shop_pg would not have volume shop_data at /data, as shop_db had';
+    assert.match(after('volumes: [data:/date]'), new RegExp(`^refused: ${lost}.*if /date is right`));
+    assert.match(after(''), new RegExp(`^warned: ${lost}.*$`));
+    assert.equal(after('volumes: [data:/data]'), '');
+    assert.equal(
+      verdict(DB, 'pg: {image: pg:1, volumes: [data:/data]}, test: {image: pg:1}', { isDown }),
+      '',
+    );
+  });
+
+test('a mistyped path is refused beside another edit, and may be corrected', () => {
+  for (const variable of ['TZ=UTC', 'PGDATA=/data'])
+    for (const path of ['/dat', '/date'])
+      assert.match(
+        verdict(DB, `db: {image: pg:1, environment: [${variable}], volumes: [data:${path}]}`),
+        /^refused/,
+      );
+  const own = { held: [ANONYMOUS], databases: ['shop_data', ANONYMOUS] };
+  assert.equal(verdict(DB, 'db: {image: pg:1, volumes: [data:/own]}', own), '');
+});
+
+test('a database keeps its bind, and its volume beside a reader', () => {
   const bound = 'db: {image: pg:1, volumes: [/srv/pg:/data]}';
   assert.match(verdict(bound, 'db: {image: pg:1}', { databases: ['/srv/pg'] }), /^refused/);
   const beside = (keys: string): string =>

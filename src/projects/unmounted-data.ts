@@ -1,0 +1,108 @@
+/** Finds the data that a service would no longer have at its path, after a deleted or mistyped line. */
+import { dataByTarget, hasRepositoryOf, tagOf, useOf } from '../model/volumes/data-use.ts';
+import { pathInside } from '../model/volumes/directories.ts';
+import type { Findings } from '../stacks/plan/project/data-checks.ts';
+import { START_EMPTY } from '../stacks/plan/project/stay-with-data.ts';
+import { isDeclaredVolume } from '../stacks/plan/renames.ts';
+import {
+  anonymousAt,
+  coveredPaths,
+  deployedData,
+  type FormerData,
+  removedData,
+  renamedData,
+} from './former-data.ts';
+import {
+  dataOf,
+  formerPath,
+  isDatabase,
+  isHeld,
+  isWithin,
+  type RiskFacts,
+  startsEmpty,
+  wantsEmpty,
+} from './risk-facts.ts';
+
+interface Unmounted extends FormerData {
+  readonly target: string;
+  /** Where the service has the data now, if anywhere. */
+  readonly newTarget: string | undefined;
+}
+
+/** Under Compose, an image's `VOLUME` keeps the earlier volume at such a path. Here it gets an empty one. */
+export function unmountedData(facts: RiskFacts): Findings {
+  const found: Findings = { errors: [], warnings: [] };
+  const renamed = renamedData(facts).flatMap(unmountedOf);
+  const all = [
+    ...[...deployedData(facts), ...removedData(facts)].flatMap(unmountedOf),
+    ...renamed.filter((one) => !hasOtherUser(facts, one)),
+  ].filter((one) => !wantsEmpty(one.spec) && hasRepositoryOf(one.spec, one.use.image));
+  for (const one of all) {
+    const { data, newTarget } = one;
+    if (!isDatabase(facts, data)) {
+      const isLeft = newTarget === undefined && isDeclaredVolume(data) && isHeld(facts, data);
+      if (isLeft && !hasOtherUser(facts, one)) found.warnings.push(textOf(facts, one));
+    } else if (correctsPath(facts, one)) continue;
+    else if (mayBeMeant(facts, one)) found.warnings.push(textOf(facts, one));
+    else {
+      const way = newTarget ? `if ${newTarget} is right, first deploy it at both paths` : START_EMPTY;
+      found.errors.push(`${textOf(facts, one)}; ${way}`);
+    }
+  }
+  return found;
+}
+
+function unmountedOf(former: FormerData): Unmounted[] {
+  const { spec, data, use } = former;
+  const paths = useOf(spec, data)?.targets ?? [];
+  if (paths.some((path) => use.targets.includes(path))) return [];
+  return use.targets
+    .filter((target) => !coveredPaths(spec).includes(target))
+    .map((target) => ({ ...former, target, newTarget: paths[0] }));
+}
+
+function textOf(facts: RiskFacts, { spec, service, data, target }: Unmounted): string {
+  const place = `${formerPath(facts, data) ?? `volume ${data}`} at ${target}`;
+  return service === spec.name
+    ? `${service} would no longer have ${place}. If it needs that data, mount it there again`
+    : `${spec.name} would not have ${place}, as ${service} had. If it needs that data, mount it there`;
+}
+
+/** A service that binds a directory above the data, such as the whole project, does not count. */
+function hasOtherUser(facts: RiskFacts, { spec, data }: Unmounted): boolean {
+  const others = [...facts.services, ...facts.inactive].filter((one) => one !== spec);
+  return [...facts.inventory.shared, ...dataOf(others)].some((one) => isWithin(facts, one, data));
+}
+
+/** The earlier path was the wrong one: the server has made itself a database at the new path. */
+function correctsPath(facts: RiskFacts, { service, newTarget }: Unmounted): boolean {
+  const old = facts.deployed.find(({ name }) => name === service);
+  const volume = old && newTarget && anonymousAt(facts, old, newTarget);
+  return Boolean(volume && isDatabase(facts, volume));
+}
+
+/** The service may be no server or a new one, may go on with migrated data, or may expect its data at the new path. */
+function mayBeMeant(facts: RiskFacts, unmounted: Unmounted): boolean {
+  const { all, spec, service, data, newTarget } = unmounted;
+  const isMigrated = ([target, one]: [string, string]): boolean => {
+    if (one === data) return mayExpectAt(facts, unmounted, target);
+    if (isDatabase(facts, one) || isWithin(facts, one, data) || isWithin(facts, data, one)) return true;
+    if (all.includes(one)) return false;
+    return isHeld(facts, one) || (!startsEmpty(facts, one) && mayExpectAt(facts, unmounted, target));
+  };
+  return (
+    (service !== spec.name && newTarget === undefined) ||
+    hasOtherUser(facts, unmounted) ||
+    [...dataByTarget(spec)].some(isMigrated)
+  );
+}
+
+/** Whether the service has another version of its image, or a setting that names this path instead of the earlier one. */
+function mayExpectAt({ built }: RiskFacts, { spec, use, target }: Unmounted, path: string): boolean {
+  const { image, env, command, args } = spec.task.container;
+  const [, digest = ''] = image.split('@');
+  if (built.includes(image) || tagOf(image) !== tagOf(use.image) || !use.image.endsWith(digest)) return true;
+  return [...env, ...(command ?? []), ...(args ?? [])]
+    .flatMap((text) => text.split(/[\s=:,"']/))
+    .some((word) => pathInside(path, word) !== null && pathInside(target, word) === null);
+}
