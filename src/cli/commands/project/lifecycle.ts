@@ -236,17 +236,16 @@ export function inStartOrder({ all, services }: DeployedProject): ServiceView[] 
 }
 
 /**
- * Stops those of `services` that do not run because a dependency has failed, so that they can be started. The stop
- * also returns each to the version that last ran.
+ * Stops the services that do not run because a dependency has failed, so that they can be started. The stop
+ * also undoes their updates.
  */
-export async function withBlockedStopped(
+async function withBlockedStopped(
   cli: CliEnv,
   api: ApiConnection,
   project: DeployedProject,
-  services: readonly ServiceView[],
 ): Promise<DeployedProject> {
   const changed = new Map<string, ServiceView>();
-  for (const one of services)
+  for (const one of inStartOrder(project))
     if (canStop(one) && holdsNewTasks(one) && awaitsFailedDependency(one))
       changed.set(one.id, { ...one, ...(await changeService(cli, api, one.id, stopped)) });
   const current = (one: ServiceView): ServiceView => changed.get(one.id) ?? one;
@@ -265,7 +264,7 @@ async function start(
     waitTimeout === undefined ? {} : { waitMs: unwrap('wait-timeout', parseDurationMs(`${waitTimeout}s`)) };
   if (deployed.all.length === 0)
     throw failedPrecondition(`project ${stack} is not deployed; use "swarmd up"`);
-  const project = await withBlockedStopped(cli, api, deployed, inStartOrder(deployed));
+  const project = await withBlockedStopped(cli, api, deployed);
   const tasks = await api.call('task.list', { service: null, node: null, stack });
   const startsSlots = await clusterSupports(api, 'keptContainers');
   const services = inStartOrder(project).filter(

@@ -18,17 +18,11 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine, withAdvice } from '../../output/format.ts';
 import { clusterSupports } from '../../../projects/level.ts';
+import { holdsNewTasks } from '../../../model/status/dependency-status.ts';
 import { POLL_MS } from '../../wait/poll.ts';
 import { changeService, restarted, startService } from './change.ts';
 import { type DeployedProject, hasFinishedSlot, isStartable } from './deployed.ts';
-import {
-  awaitServices,
-  type Flags,
-  inStartOrder,
-  registerVerb,
-  requireLastingVolumes,
-  withBlockedStopped,
-} from './lifecycle.ts';
+import { awaitServices, type Flags, inStartOrder, registerVerb, requireLastingVolumes } from './lifecycle.ts';
 import { warnOfNewContainers, keepsNoContainer } from './lifecycle-notes.ts';
 import { timeoutLabels } from './stop-timeout.ts';
 import { warnOfEditedFiles } from './edited-files.ts';
@@ -47,13 +41,12 @@ export function registerRestart(compose: SwarmdCommand, run: Run): void {
 async function restart(
   cli: CliEnv,
   api: ApiConnection,
-  deployed: DeployedProject,
+  project: DeployedProject,
   { force = false, deps = true, timeout }: Flags,
   command: SwarmdCommand,
 ): Promise<number> {
-  const labels = await timeoutLabels(api, deployed.stack, timeout);
-  const project = await withBlockedStopped(cli, api, deployed, deployed.services);
   const { stack, all } = project;
+  const labels = await timeoutLabels(api, stack, timeout);
   const tasks = await api.call('task.list', { service: null, node: null, stack });
   const isInPlace = await inPlaceCheck(api, all, tasks);
   // A restart of the whole project must not start tonight's run.
@@ -81,7 +74,7 @@ async function restart(
   await warnOfEditedFiles(cli, api, command, services);
   warnOfCopies(cli, runningContainers(project));
   const canConverge = (one: ServiceView): boolean =>
-    !isInPlace(one) || isStartable(one, tasks) || !hasOpenUpdate(one);
+    !isInPlace(one) || isStartable(one, tasks) || holdsNewTasks(one) || !hasOpenUpdate(one);
   const written: Service[] = [];
   for (let rest = services; rest.length > 0;) {
     const wave = rest.filter((one) => !rest.some((other) => follows(one, other)));

@@ -3,7 +3,7 @@
  * Invariant: no spec changes, so a retry makes no revision and keeps every rollback target.
  */
 import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
-import { byCreation, isCompletedSlot } from '../../../model/slots/slot.ts';
+import { isCompletedSlot } from '../../../model/slots/slot.ts';
 import type { ServiceDependency } from '../../../model/stack/dependencies.ts';
 import { hasSucceededEarly } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
@@ -21,6 +21,7 @@ import {
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
 import { fitsService, keepsStoppedTasks } from '../../state/kept-containers.ts';
 import { settlesAt } from '../../planning/replacement/settling.ts';
+import { isBroken, lastRun } from '../../planning/replacement/trial.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { startUpdate } from '../../planning/update/start.ts';
 import type { Action } from '../../state/actions.ts';
@@ -73,23 +74,19 @@ export function retriedSlots(view: StateView, plan: DeploymentPlan): Action[] {
 export function startedAgain(view: StateView, service: Service): { service: Service; actions: Action[] } {
   const actions = isJob(service.spec) ? [] : reopenSlots(view, service);
   const held = actions.length === 0 || hasActiveTask(view, service) ? service : holdStart(service);
-  return { service: skipDependencies(view, held, outlivedFailures(view, service)), actions };
+  return { service: skipDependencies(view, held, failedMigrations(view, service)), actions };
 }
 
 /**
- * The failed one-shots beside which the service has run in this version, and the dependencies that they hold up.
- * A start only returns to that state.
+ * The one-shots whose version has only failed, and the dependencies that they hold up. The version that last ran
+ * starts without them, as it would have gone on running.
  */
-function outlivedFailures(view: StateView, service: Service): string[] {
-  const runsOf = (one: Service): Task[] => [...view.tasksOfService(one.id)].sort(byCreation);
-  const own = runsOf(service).filter((task) => hasRun(task) && fitsService(service, task));
-  const isOutlived = (oneShot: Service): boolean => {
-    const runs = runsOf(oneShot);
-    const failures = runs.slice(runs.findLastIndex(isCompleted) + 1).filter(hasFailed);
-    return (
-      failures.some((task) => fitsService(oneShot, task)) &&
-      failures.some((task) => own.some(({ status }) => status.at > task.status.at))
-    );
+function failedMigrations(view: StateView, service: Service): string[] {
+  const last = lastRun(view.tasksOfService(service.id));
+  if (last === undefined || !fitsService(service, last)) return [];
+  const hasOnlyFailed = (oneShot: Service): boolean => {
+    const runs = view.tasksOfService(oneShot.id).filter((task) => fitsService(oneShot, task));
+    return runs.some(isBroken) && !runs.some(isCompleted);
   };
   const found = new Map<string, boolean>();
   const isStuck = ({ service: name, condition }: ServiceDependency): boolean =>
@@ -99,7 +96,7 @@ function outlivedFailures(view: StateView, service: Service): string[] {
       const { hold } = one.dependencyStatus ?? {};
       const causes = (one.spec.dependsOn ?? []).filter(isStuck);
       const isHeldUp = hold !== undefined && causes.some((cause) => !hold.skipped?.includes(cause.service));
-      return isHeldUp || (condition === 'completed' && isOutlived(one));
+      return isHeldUp || (condition === 'completed' && hasOnlyFailed(one));
     });
   for (const dependency of service.spec.dependsOn ?? []) isStuck(dependency);
   return [...found.keys()].filter((name) => found.get(name));

@@ -31,8 +31,12 @@ export function isOnTrial(service: Service, tasks: Iterable<Task>): boolean {
 /** Whether a project's service last ran its previous spec, because a dependency of the update has failed. */
 export function isHeldByFailure(service: Service, tasks: Iterable<Task>): boolean {
   if (!awaitsFailedDependency(service) || !traitsOf(service.spec).keepsContainer) return false;
-  const last = [...tasks].filter(hasRun).sort(byCreation).slice(-1);
-  return previousTasks(service, last).length > 0;
+  const last = lastRun(tasks);
+  return last !== undefined && previousTasks(service, [last]).length > 0;
+}
+
+export function lastRun(tasks: Iterable<Task>): Task | undefined {
+  return [...tasks].filter(hasRun).sort(byCreation).at(-1);
 }
 
 function mayBeOnTrial({ spec, previousSpec, updateStatus }: Service): boolean {

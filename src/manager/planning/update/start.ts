@@ -28,7 +28,7 @@ import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
-import { isOnTrial } from '../replacement/trial.ts';
+import { isHeldByFailure, isOnTrial } from '../replacement/trial.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
@@ -97,7 +97,7 @@ export function resumesFailure({ spec: before, updateStatus }: Service, spec: Se
 function withOpenTarget(service: Service, changed: Service, tasks: Iterable<Task>): Service {
   const { spec, previousSpec, updateStatus } = service;
   const continues =
-    updateStatus?.state === 'updating'
+    updateStatus?.state === 'updating' || isHeldByFailure(service, tasks)
       ? isScaling(spec, changed.spec)
       : resumesFailure(service, changed.spec);
   if (previousSpec === undefined || isRestart(service)) return changed;

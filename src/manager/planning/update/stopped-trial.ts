@@ -1,15 +1,30 @@
 /** A stop undoes an update that has failed or is on trial, since no old task would guard the next start (ADR 143). */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import type { Service } from '../../../model/objects.ts';
+import { isRollback, type Service, type Task } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
+import type { ServiceDependency } from '../../../model/stack/dependencies.ts';
 import { isStoppedService, STOP_LABELS, stopped, withoutStop } from '../../../model/stack/stopped.ts';
+import { isActive, isCompleted } from '../../../model/task-state.ts';
 import { automaticRefusal } from '../../admission/spec-checks.ts';
 import { withCurrentPolicies } from './current-policies.ts';
 import type { StateView } from '../../state/view.ts';
-import { fallbackTask, isHeldByFailure } from '../replacement/trial.ts';
+import { fallbackTask, isHeldByFailure, lastRun } from '../replacement/trial.ts';
 import { withRestorableRoutes } from './restored-routes.ts';
 import { rolledBack, startUpdate } from './start.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';
+
+/** Whether the update is held by a failure, and no migration has succeeded since the previous version last ran. */
+function mayGoBack(view: StateView, service: Service): boolean {
+  const tasks = view.tasksOfService(service.id);
+  const last = lastRun(tasks);
+  if (last === undefined || !isHeldByFailure(service, tasks)) return false;
+  const isLater = (task: Task): boolean => isCompleted(task) && task.status.at > last.status.at;
+  const hasMigrated = ({ service: name, condition }: ServiceDependency): boolean => {
+    const one = condition === 'completed' ? view.byName('service', name) : undefined;
+    return one !== undefined && !isRollback(one.updateStatus) && view.tasksOfService(one.id).some(isLater);
+  };
+  return isActive(last) || !service.spec.dependsOn?.some(hasMigrated);
+}
 
 /** The service as stopped at its good version. Null unless `spec` only stops it, or scales it to 0. */
 export function stoppedAtGoodVersion(
@@ -20,7 +35,7 @@ export function stoppedAtGoodVersion(
 ): Service | null {
   const { mode } = spec;
   const stops = isStoppedService(spec) || (mode.kind === 'replicated' && mode.replicas === 0);
-  const isBlocked = isStoppedService(spec) && isHeldByFailure(current, view.tasksOfService(current.id));
+  const isBlocked = isStoppedService(spec) && mayGoBack(view, current);
   if (!stops || !(isBlocked || fallbackTask(view, current) !== undefined)) return null;
   if (!deepEqual({ ...withoutStop(spec), mode }, { ...withoutStop(current.spec), mode })) return null;
   const undone = rolledBack(withCurrentPolicies(view, current), { message: '' }, nowMs, defaultTarget(view));

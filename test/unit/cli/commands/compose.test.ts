@@ -820,9 +820,10 @@ test('restart during an update restarts both versions, and waits only for the on
   assert.deepEqual([restarts, answers], [2, []]);
 });
 
-test('start fails for a service that a failed dependency keeps down', async (t) => {
+test('start and restart fail for a service that a failed dependency keeps down', async (t) => {
   const { cli, compose } = await project(t, 'services: {db: {image: a}, web: {image: b, depends_on: [db]}}');
   await compose('up --no-wait');
   await cli.run('service', 'rm', 'app_db');
-  assert.match(await compose('start web', 1), /dependency app_db failed: it does not exist/);
+  for (const line of ['restart web', 'start web'])
+    assert.match(await compose(line, 1), /dependency app_db failed: it does not exist/);
 });

@@ -167,7 +167,7 @@ function withMigration(migration: string, web: string): string {
 }
 
 for (const next of ['a', 'b'])
-  test(`a service starts again in the version that ran beside a failed migration, after up with ${next}`, async () => {
+  test(`a service starts again in its old version after a failed migration, after up with ${next}`, async () => {
     const project = new Project(LEVEL_0_4);
     project.hasContainers = true;
     await project.up(withMigration('once', 'a'));
@@ -202,7 +202,36 @@ for (const stopsFirst of [false, true])
     assert.deepEqual(project.running('web'), ['a']);
   });
 
-test('so it does if the migration holds up another one-shot', async () => {
+test('so it does with its new number of replicas', async () => {
+  const project = await afterFailedMigration();
+  await project.update('shop_web', (spec) => ({ ...spec, mode: { ...spec.mode, replicas: 2 } }));
+  await project.run(10);
+  await project.stop('web');
+  await project.start('migrate', 'web');
+  assert.deepEqual(project.running('web'), ['a', 'a']);
+});
+
+for (const [migration, running] of [
+  ['crash', 'a'],
+  ['once-more', 'b'],
+])
+  test(`after stop and an up with the migration ${migration}, version ${running} starts`, async () => {
+    const project = new Project(LEVEL_0_4);
+    project.hasContainers = true;
+    const text = (one: string, web: string) =>
+      `${withMigration(one, web).replace('on: {', 'on: {cache: {condition: service_healthy}, ')}, cache: {image: ${web}}`;
+    await project.up(text('once', 'a'));
+    await project.stop('web');
+    project.crashes = ({ serviceAnnotations: { name } }) => name === 'shop_cache';
+    await project.up(text(migration, 'b'));
+    await project.stop('web');
+    project.crashes = () => false;
+    await project.up('cache: {image: c}');
+    await project.start('migrate', 'web');
+    assert.deepEqual(project.running('web'), [running]);
+  });
+
+test('the old version also starts if the migration holds up another one-shot', async () => {
   const seed = 'seed: {image: once, depends_on: {migrate: {condition: service_completed_successfully}}}';
   const project = await afterFailedMigration(
     (migration, web) => `${withMigration(migration, web).replace('on: {migrate', 'on: {seed')}, ${seed}`,
