@@ -103,6 +103,7 @@ const FEATURE_LEVELS = {
   wideTaskRows: LEVEL_0_4,
   certificateChoice: LEVEL_0_5,
   checkouts: LEVEL_0_5,
+  formerUses: LEVEL_0_5,
   deployerBuilds: LEVEL_0_5,
   diskUsers: LEVEL_0_5,
   fileDigests: LEVEL_0_5,

@@ -40,7 +40,14 @@ import type {
   SecretSpec,
   ServiceSpec,
 } from './spec.ts';
-import type { FormerOrigin, RevisionPart, Stack, StagedChunk, StoredRevision } from './stack/objects.ts';
+import type {
+  DataUse,
+  FormerOrigin,
+  RevisionPart,
+  Stack,
+  StagedChunk,
+  StoredRevision,
+} from './stack/objects.ts';
 import type { DependencyStatus } from './status/dependency-status.ts';
 import type { NodeDescription } from './status/node-description.ts';
 import type { NodeState, NodeStatus } from './status/node-status.ts';
@@ -55,7 +62,6 @@ import type {
 import type { Election } from './status/slowness.ts';
 import type { Task } from './task.ts';
 import type { Directory } from './volumes/home.ts';
-import type { DataUse } from './volumes/data-use.ts';
 import type { BackupTarget, ManagedVolume, VolumeBackup, VolumeOperation } from './volumes/objects.ts';
 import type { ProblemRecord } from './problems/record.ts';
 
@@ -273,7 +279,7 @@ export interface VolumeLocation {
     readonly origin?: FormerOrigin;
   };
   /** How `user.service` had the data when it was removed. Since feature level 10. */
-  readonly formerUse?: DataUse;
+  readonly formerUse?: DataUse & { readonly stack: string };
   /** No task has started on the volume yet, so it has no data. */
   readonly unused?: true;
   /** The last task that was placed away from its data. */

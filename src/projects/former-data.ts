@@ -1,9 +1,10 @@
 /** The data that the services of a file have had so far: as deployed, before `down`, or under another name. */
 import { allMounts } from '../model/pod.ts';
 import type { ServiceSpec } from '../model/spec.ts';
+import type { DataUse } from '../model/stack/objects.ts';
 import { isOneOff } from '../model/stack/one-off.ts';
 import { isOfOtherGeneration, parseAnonymous } from '../model/stack/project.ts';
-import { type DataUse, hasRepositoryOf, useOf } from '../model/volumes/data-use.ts';
+import { hasRepositoryOf, marksOf, useOf } from '../model/volumes/data-use.ts';
 import { anonymousSuffix, mountPath } from '../model/volumes/mount-digest.ts';
 import { isAnonymousVolume } from '../model/volumes/mounts.ts';
 import { dataOf, type RiskFacts } from './risk-facts.ts';
@@ -71,7 +72,7 @@ export function removedData(facts: RiskFacts): FormerData[] {
   return createdServices(facts).flatMap((spec) => formerData(facts, spec));
 }
 
-/** Of the services that have left the file, for each new service with the same image. */
+/** Of the services that have left the file, for each new service with the same image and command. */
 export function renamedData(facts: RiskFacts): FormerData[] {
   const { services, inactive, deployed, inventory } = facts;
   const departed = new Set([
@@ -81,5 +82,5 @@ export function renamedData(facts: RiskFacts): FormerData[] {
   return createdServices(facts)
     .filter(({ name }) => usesOf(facts, name).size === 0)
     .flatMap((spec) => [...departed].flatMap((service) => formerData(facts, spec, service)))
-    .filter(({ spec, use }) => hasRepositoryOf(spec, use.image));
+    .filter(({ spec, use }) => hasRepositoryOf(spec, use.image) && marksOf(spec).command === use.command);
 }

@@ -3,7 +3,7 @@ import { firstNames } from '../base/counted.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { isOneOff } from '../model/stack/one-off.ts';
 import { parseAnonymous } from '../model/stack/project.ts';
-import { dataByTarget } from '../model/volumes/data-use.ts';
+import { dataByTarget, hasRepositoryOf } from '../model/volumes/data-use.ts';
 import { overlaps } from '../model/volumes/directories.ts';
 import type { Findings } from '../stacks/plan/project/data-checks.ts';
 import { directoryOf } from '../stacks/plan/project/directory-volumes.ts';
@@ -56,7 +56,7 @@ function replacedWhileDown(facts: RiskFacts): Replacement[] {
   );
 }
 
-/** Guesses the same for a service that was renamed too, or that an earlier release has removed. */
+/** Guesses the same for a service with another name or image, or one that an earlier release has removed. */
 function guessedWhileDown(facts: RiskFacts): Omit<Replacement, 'target'>[] {
   const { services, inactive, deployed, inventory } = facts;
   const mounted = mountedBy([...services, ...inactive]);
@@ -66,7 +66,10 @@ function guessedWhileDown(facts: RiskFacts): Omit<Replacement, 'target'>[] {
       !facts.ids.has(spec.name) && data.some(isDeclaredVolume) && data.every((one) => startsEmpty(facts, one))
     );
   });
-  const known = new Set(removedData(facts).map(({ data }) => data));
+  const known = new Set([
+    ...replacedWhileDown(facts).map(({ before }) => before),
+    ...removedData(facts).flatMap(({ spec, data, use }) => (hasRepositoryOf(spec, use.image) ? data : [])),
+  ]);
   return inventory.records.flatMap(({ name, service }) => {
     if (mounted.has(name) || known.has(name) || !isDeclaredVolume(name)) return [];
     const isServer = isDatabase(facts, name);

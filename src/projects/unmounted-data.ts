@@ -1,6 +1,5 @@
 /** Finds the data that a service would no longer have at its path, after a deleted or mistyped line. */
-import { dataByTarget, hasRepositoryOf, tagOf, useOf } from '../model/volumes/data-use.ts';
-import { pathInside } from '../model/volumes/directories.ts';
+import { hasRepositoryOf, marksOf, tagOf, useOf } from '../model/volumes/data-use.ts';
 import type { Findings } from '../stacks/plan/project/data-checks.ts';
 import { START_EMPTY } from '../stacks/plan/project/stay-with-data.ts';
 import { isDeclaredVolume } from '../stacks/plan/renames.ts';
@@ -84,25 +83,24 @@ function correctsPath(facts: RiskFacts, { service, newTarget }: Unmounted): bool
 /** The service may be no server or a new one, may go on with migrated data, or may expect its data at the new path. */
 function mayBeMeant(facts: RiskFacts, unmounted: Unmounted): boolean {
   const { all, spec, service, data, newTarget } = unmounted;
-  const isMigrated = ([target, one]: [string, string]): boolean => {
-    if (one === data) return mayExpectAt(facts, unmounted, target);
+  const isMigrated = (one: string): boolean => {
+    if (one === data) return mayLookElsewhere(facts, unmounted);
     if (isDatabase(facts, one) || isWithin(facts, one, data) || isWithin(facts, data, one)) return true;
     if (all.includes(one)) return false;
-    return isHeld(facts, one) || (!startsEmpty(facts, one) && mayExpectAt(facts, unmounted, target));
+    return isHeld(facts, one) || (!startsEmpty(facts, one) && mayLookElsewhere(facts, unmounted));
   };
   return (
     (service !== spec.name && newTarget === undefined) ||
     hasOtherUser(facts, unmounted) ||
-    [...dataByTarget(spec)].some(isMigrated)
+    dataOf([spec]).some(isMigrated)
   );
 }
 
-/** Whether the service has another version of its image, or a setting that names this path instead of the earlier one. */
-function mayExpectAt({ built }: RiskFacts, { spec, use, target }: Unmounted, path: string): boolean {
-  const { image, env, command, args } = spec.task.container;
+/** Whether the service has another version of its image, or other paths in its settings. */
+function mayLookElsewhere({ built }: RiskFacts, { spec, use }: Unmounted): boolean {
+  const { image } = spec.task.container;
   const [, digest = ''] = image.split('@');
-  if (built.includes(image) || tagOf(image) !== tagOf(use.image) || !use.image.endsWith(digest)) return true;
-  return [...env, ...(command ?? []), ...(args ?? [])]
-    .flatMap((text) => text.split(/[\s=:,"']/))
-    .some((word) => pathInside(path, word) !== null && pathInside(target, word) === null);
+  const isSameImage =
+    !built.includes(image) && tagOf(image) === tagOf(use.image) && use.image.endsWith(digest);
+  return !isSameImage || marksOf(spec).paths !== use.paths;
 }

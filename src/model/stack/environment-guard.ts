@@ -2,9 +2,9 @@
  * Decides whether a deployment would replace one environment with another, or one application with another (ADR 174).
  * Invariant: what is unknown on either side is no difference, so a stack of an earlier release deploys as before.
  */
-import { hash } from 'node:crypto';
 import { basename, dirname } from 'node:path/posix';
 import { deepEqual } from '../../base/deep-equal.ts';
+import { markOf } from '../../base/mark.ts';
 import { isSameRepository, repositoryName } from '../follow/git-names.ts';
 import { refText, type SourceSpec } from '../follow/source.ts';
 import { repositoryOf } from '../image-reference.ts';
@@ -52,7 +52,7 @@ export function followedSide({ url, branch, tag, composeFiles, envFiles }: Sourc
 
 export function programOf({ name, task: { container } }: ServiceSpec, isBuilt = false): Program {
   const words = [...(container.command ?? []), ...(container.args ?? [])];
-  const command = hash('sha256', JSON.stringify(words)).slice(0, 4);
+  const command = markOf(JSON.stringify(words));
   return { service: name, command, ...(!isBuilt && { image: basename(repositoryOf(container.image)) }) };
 }
 

@@ -64,6 +64,17 @@ export interface FormerOrigin extends DeployedFrom {
   readonly followed?: DeployedFrom;
 }
 
+/** How a service has a volume or a directory. */
+export interface DataUse {
+  /** The paths in its containers. */
+  readonly targets: readonly string[];
+  readonly image: string;
+  /** A mark of its command. */
+  readonly command: string;
+  /** A mark of the paths in its variables and its command. */
+  readonly paths: string;
+}
+
 export interface AtomicDeployment {
   readonly revision: number;
   /** The revision that a failure returns to; 0 if no service ran before. */

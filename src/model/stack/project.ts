@@ -1,6 +1,6 @@
 /** Stacks that have Compose's meaning, and what the nodes hold of their data (ADR 97). */
 import type { ClusterNode, Task } from '../objects.ts';
-import type { DataUse } from '../volumes/data-use.ts';
+import type { DataUse } from './objects.ts';
 import type { Annotations, ServiceSpec } from '../spec.ts';
 import { type FeatureName, nodeSupports, supports } from '../../base/feature-level.ts';
 import type { Directory } from '../volumes/home.ts';

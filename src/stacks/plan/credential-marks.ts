@@ -1,12 +1,10 @@
 /** Notices that a password has changed, after the services that had it are gone (ADR 174). */
-import { hash } from 'node:crypto';
+import { markOf } from '../../base/mark.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { ContainerSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import { holdsCredential, isCredentialName } from './fields.ts';
 import { splitVersion } from './file-versions.ts';
 
-/** One in 65,536 values has the same mark, so a mark says little about a random password. Only deployers can read marks. */
-const MARK_LENGTH = 4;
 /** `--NAME VALUE`, `--NAME=VALUE` and `NAME=VALUE`. A value may have further settings. */
 const SETTING = /(?<![\w.-])(?:(--[\w.-]{1,64})(?:=| (?!-))|([\w.-]{1,64})=)(?=(\S{0,256}))/g;
 
@@ -33,7 +31,7 @@ export function commandEntries(container: ContainerSpec): string[] {
 
 /**
  * `NAME=MARK` for each variable, and each setting of a command, that looks like a password.
- * So too for each of `secrets` that the services use.
+ * So too for each of `secrets` that the services use. Only deployers can read the marks.
  */
 export function credentialMarks(
   services: readonly ServiceSpec[],
@@ -45,9 +43,7 @@ export function credentialMarks(
     ...containers.flatMap((one) => [...one.env.filter(isCredentialEntry), ...commandEntries(one)]),
     ...secrets.flatMap(({ name, data }) => (used.has(name) ? `${splitVersion(name).stem}=${data}` : [])),
   ];
-  return [...new Set(entries)].map(
-    (entry) => `${variableName(entry)}=${hash('sha256', entry).slice(0, MARK_LENGTH)}`,
-  );
+  return [...new Set(entries)].map((entry) => `${variableName(entry)}=${markOf(entry)}`);
 }
 
 /** The marked variables and secrets to which the services give another value. */

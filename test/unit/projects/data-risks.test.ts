@@ -81,6 +81,8 @@ for (const isDown of [false, true])
     assert.match(after('volumes: [data:/date]'), new RegExp(`^refused: ${lost}.*if /date is right`));
     assert.match(after(''), new RegExp(`^warned: ${lost}.*$`));
     assert.equal(after('volumes: [data:/data]'), '');
+    for (const job of ['command: backup, volumes: [data:/source]', 'command: pg_dump'])
+      assert.equal(after(job), '');
     assert.equal(
       verdict(DB, 'pg: {image: pg:1, volumes: [data:/data]}, test: {image: pg:1}', { isDown }),
       '',
@@ -88,12 +90,12 @@ for (const isDown of [false, true])
   });
 
 test('a mistyped path is refused beside another edit, and may be corrected', () => {
-  for (const variable of ['TZ=UTC', 'PGDATA=/data'])
-    for (const path of ['/dat', '/date'])
-      assert.match(
-        verdict(DB, `db: {image: pg:1, environment: [${variable}], volumes: [data:${path}]}`),
-        /^refused/,
-      );
+  const db = (variables: string, path: string): string =>
+    `db: {image: pg:1, environment: [${variables}], volumes: [data:${path}]}`;
+  assert.match(verdict(DB, db('TZ=UTC, URL=pg://db/shop', '/date')), /^refused/);
+  assert.match(verdict(db('KEY=/pg/key', '/pg/data'), db('KEY=/pg/key', '/pg')), /^refused/);
+  assert.match(verdict(db('PGDATA=/pg', '/pg'), DB), /^warned/);
+  assert.match(verdict(DB, 'db: {image: other, volumes: [rows:/new]}', { isDown: true }), /^refused/);
   const own = { held: [ANONYMOUS], databases: ['shop_data', ANONYMOUS] };
   assert.equal(verdict(DB, 'db: {image: pg:1, volumes: [data:/own]}', own), '');
 });

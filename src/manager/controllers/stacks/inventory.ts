@@ -103,7 +103,7 @@ export async function stackInventory(
   ).filter((one) => one.stack !== stack && isInScope(caller, one.stack));
   const formerUses = [...view.all('volume')].flatMap((record) => {
     const { formerUse: use, user: { service = '' } = {} } = record;
-    const isKnown = use !== undefined && service.startsWith(`${stack}_`) && locatesData(view, record);
+    const isKnown = use?.stack === stack && locatesData(view, record);
     return isKnown ? { service, name: volumeName(record), use } : [];
   });
   const inventory = {

@@ -23,6 +23,7 @@ import {
   type ClusterNode,
   isNodeUp,
   type Service,
+  STACK_LABEL,
   type Task,
   type VolumeLocation,
 } from '../../../model/objects.ts';
@@ -297,20 +298,19 @@ function needsRecords({ spec }: Pick<Service, 'spec'>): boolean {
 }
 
 /** The changes of the records of a project's service that is being removed. `up` compares its next version with them. */
-function withFormerUses(
-  view: StateView,
-  { spec, pendingDelete }: Service,
-): [VolumeLocation, VolumeLocation][] {
-  if (!pendingDelete || !traitsOf(spec).isCheckedForRenames || !clusterSupports(view, 'checkouts')) return [];
-  if (view.byName('service', spec.name)?.pendingDelete === false) return [];
-  return view
-    .derived(volumeIndex)
-    .ofService.get(spec.name)
-    .flatMap((record) => {
-      const { formerUse, ...rest } = record;
-      const use = useOf(spec, volumeName(record));
-      return deepEqual(formerUse, use) ? [] : [[record, { ...rest, ...(use && { formerUse: use }) }]];
-    });
+function withFormerUses(view: StateView, service: Service): [VolumeLocation, VolumeLocation][] {
+  const { spec, meta, pendingDelete } = service;
+  if (!pendingDelete || !traitsOf(spec).isCheckedForRenames || !clusterSupports(view, 'formerUses'))
+    return [];
+  const records = view.derived(volumeIndex).ofService.get(spec.name);
+  return records.flatMap((record) => {
+    const { formerUse, ...rest } = record;
+    // It may be about a later service of this name.
+    if (formerUse !== undefined && record.meta.version > meta.version) return [];
+    const use = useOf(spec, volumeName(record));
+    const next = { ...rest, ...(use && { formerUse: { ...use, stack: spec.labels[STACK_LABEL] ?? '' } }) };
+    return deepEqual(record, next) ? [] : [[record, next]];
+  });
 }
 
 /** New records for a service that is being removed, and of whose data only its tasks tell. */
