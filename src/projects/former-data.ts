@@ -1,12 +1,10 @@
 /** The data that the services of a file have had so far: as deployed, before `down`, or under another name. */
-import { allMounts } from '../model/pod.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { DataUse } from '../model/stack/objects.ts';
 import { isOneOff } from '../model/stack/one-off.ts';
 import { isOfOtherGeneration, parseAnonymous } from '../model/stack/project.ts';
-import { hasRepositoryOf, marksOf, useOf } from '../model/volumes/data-use.ts';
-import { anonymousSuffix, mountPath } from '../model/volumes/mount-digest.ts';
-import { isAnonymousVolume } from '../model/volumes/mounts.ts';
+import { coveredPaths, runsSameProgram, useOf } from '../model/volumes/data-use.ts';
+import { anonymousSuffix } from '../model/volumes/mount-digest.ts';
 import { dataOf, type RiskFacts } from './risk-facts.ts';
 
 export interface FormerData {
@@ -18,11 +16,6 @@ export interface FormerData {
   readonly use: DataUse;
   /** All the data that it had. */
   readonly all: readonly string[];
-}
-
-/** The paths at which the service has anything but an anonymous volume. */
-export function coveredPaths({ task }: ServiceSpec): string[] {
-  return allMounts(task).flatMap((one) => (isAnonymousVolume(one) ? [] : mountPath(one.target)));
 }
 
 /** The anonymous volumes that the deployed service uses. */
@@ -82,5 +75,5 @@ export function renamedData(facts: RiskFacts): FormerData[] {
   return createdServices(facts)
     .filter(({ name }) => usesOf(facts, name).size === 0)
     .flatMap((spec) => [...departed].flatMap((service) => formerData(facts, spec, service)))
-    .filter(({ spec, use }) => hasRepositoryOf(spec, use.image) && marksOf(spec).command === use.command);
+    .filter(({ spec, use }) => runsSameProgram(spec, use));
 }

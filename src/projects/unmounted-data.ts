@@ -1,16 +1,9 @@
 /** Finds the data that a service would no longer have at its path, after a deleted or mistyped line. */
-import { hasRepositoryOf, marksOf, tagOf, useOf } from '../model/volumes/data-use.ts';
+import { hasRepositoryOf, leftTargets, marksOf, tagOf, useOf } from '../model/volumes/data-use.ts';
 import type { Findings } from '../stacks/plan/project/data-checks.ts';
 import { START_EMPTY } from '../stacks/plan/project/stay-with-data.ts';
 import { isDeclaredVolume } from '../stacks/plan/renames.ts';
-import {
-  anonymousAt,
-  coveredPaths,
-  deployedData,
-  type FormerData,
-  removedData,
-  renamedData,
-} from './former-data.ts';
+import { anonymousAt, deployedData, type FormerData, removedData, renamedData } from './former-data.ts';
 import {
   dataOf,
   formerPath,
@@ -53,11 +46,8 @@ export function unmountedData(facts: RiskFacts): Findings {
 
 function unmountedOf(former: FormerData): Unmounted[] {
   const { spec, data, use } = former;
-  const paths = useOf(spec, data)?.targets ?? [];
-  if (paths.some((path) => use.targets.includes(path))) return [];
-  return use.targets
-    .filter((target) => !coveredPaths(spec).includes(target))
-    .map((target) => ({ ...former, target, newTarget: paths[0] }));
+  const newTarget = useOf(spec, data)?.targets[0];
+  return leftTargets(spec, data, use).map((target) => ({ ...former, target, newTarget }));
 }
 
 function textOf(facts: RiskFacts, { spec, service, data, target }: Unmounted): string {

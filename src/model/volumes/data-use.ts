@@ -6,9 +6,10 @@ import { allMounts } from '../pod.ts';
 import type { ServiceSpec } from '../spec.ts';
 import { programOf } from '../stack/environment-guard.ts';
 import type { DataUse } from '../stack/objects.ts';
+import { isJob } from '../workload/service-mode.ts';
 import { asVolumes } from './directories.ts';
 import { mountPath } from './mount-digest.ts';
-import { isNamedVolume } from './mounts.ts';
+import { isAnonymousVolume, isNamedVolume } from './mounts.ts';
 import { writtenPath } from './written-data.ts';
 
 /** A key of `writtenData` for each path in the container. */
@@ -42,4 +43,26 @@ export function useOf(spec: ServiceSpec, data: string): DataUse | undefined {
   const targets = [...dataByTarget(spec)].flatMap(([target, one]) => (one === data ? target : []));
   if (targets.length === 0) return undefined;
   return { targets, image: spec.task.container.image, ...marksOf(spec) };
+}
+
+export function runsSameProgram(spec: ServiceSpec, use: DataUse): boolean {
+  return hasRepositoryOf(spec, use.image) && marksOf(spec).command === use.command;
+}
+
+/** Whether `spec` would run the program of `other` on its data, at the same path. They may have different keys for it. */
+export function isTwin(spec: ServiceSpec, data: string, other: ServiceSpec, otherData = data): boolean {
+  const [own, use] = [useOf(spec, data), useOf(other, otherData)];
+  if (own === undefined || use === undefined || isJob(spec) || isJob(other)) return false;
+  return runsSameProgram(spec, use) && own.targets.some((target) => use.targets.includes(target));
+}
+
+/** The paths at which the service has anything but an anonymous volume. */
+export function coveredPaths({ task }: ServiceSpec): string[] {
+  return allMounts(task).flatMap((one) => (isAnonymousVolume(one) ? [] : mountPath(one.target)));
+}
+
+/** The earlier paths of the data at which the service now has nothing. None if it keeps the data at one of them. */
+export function leftTargets(spec: ServiceSpec, data: string, { targets }: DataUse): string[] {
+  if (useOf(spec, data)?.targets.some((path) => targets.includes(path))) return [];
+  return targets.filter((target) => !coveredPaths(spec).includes(target));
 }
