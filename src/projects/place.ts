@@ -27,6 +27,7 @@ import { newVolumeLines } from './binds/new-volumes.ts';
 import { pathKind } from './binds/path-kind.ts';
 import { resolveBinds } from './binds/resolve.ts';
 import { bindUses } from './binds/uses.ts';
+import { rivalServers } from './rival-servers.ts';
 import { dataRisks, movedData } from './data-risks.ts';
 import { registriesThrough } from './images.ts';
 import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
@@ -158,7 +159,13 @@ export async function keepWithData(
     isVacant: (path: string) => (isRemote ? undefined : isVacant(files, path)),
   };
   const risks = dataRisks(data);
-  const refusals = [...errors, ...risks.errors];
+  const rivals = await rivalServers(data, {
+    nodes,
+    services: async () =>
+      (await api.call('service.list', { stack: null })).flatMap((one) => (one.pendingDelete ? [] : one.spec)),
+    inventory: (other, server) => takeInventory(api, inventoryQuery(other, [server]), level),
+  });
+  const refusals = [...errors, ...risks.errors, ...rivals];
   if (!dryRun && refusals.length > 0) refuse(failedPrecondition(refusals.map(escapeValue).join('\n')));
   warnOf(ports, [...refusals.map((text) => `would be refused: ${text}`), ...warnings, ...risks.warnings]);
   reportLines(ports, [...lines, ...newVolumeLines(roots, services, found, explains)]);
