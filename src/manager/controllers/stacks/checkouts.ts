@@ -134,7 +134,10 @@ function unmarkedProjects(view: StateView, { stack, volumes }: CheckoutQuery): s
   const deployed = [...view.all('service')].flatMap(({ spec }) =>
     isUnmarkedProject(view, spec) ? stackOf(spec) : [],
   );
-  return [...removed.filter((name) => view.get('stack', name) === undefined), ...deployed];
+  // Docker's client deploys a stack without a record.
+  const isRemoved = (name: string): boolean =>
+    view.get('stack', name) === undefined && objectsOf(view, name).services.length === 0;
+  return [...removed.filter(isRemoved), ...deployed];
 }
 
 type CheckoutQuery = Required<Pick<InventoryQuery, 'stack' | 'volumes' | 'checkout'>>;

@@ -1402,3 +1402,31 @@ test('a project behind a link has the name of the link, unless it is deployed un
   cli.cwd = root;
   assert.deepEqual(Array.from(store.all('stack'), ({ id }) => id).sort(), ['current', 'old']);
 });
+
+test('stack deploy warns of a volume that is no longer at its path', async (t) => {
+  const { write, run, start } = await site(t);
+  const deploy = (db: object): Promise<string> => {
+    write({ db });
+    return run(0, 'stack', 'deploy', '--resolve-image', 'never', '-c', 'compose.yaml', 'shop');
+  };
+  await deploy(DATA);
+  start();
+  assert.doesNotMatch(await deploy({ ...DATA, environment: ['A=1'] }), /no longer/);
+  assert.match(await deploy({ volumes: ['data:/date'] }), /shop_db no longer has volume shop_data at \/data/);
+  assert.match(await deploy({}), /no longer has volume shop_data at \/date/);
+});
+
+test("a stack of Docker's client is not taken for the earlier name of a new project", async (t) => {
+  const { cli, store, vm, write, up, start, run } = await site(t);
+  const mount = ['--mount', 'source=crm_data,target=/data', '--constraint', 'node.hostname==vm'];
+  await run(0, 'service', 'create', '-d', '--name', 'crm_db', '-l', `${STACK_LABEL}=crm`, ...mount, 'x');
+  start();
+  vm.volumes.set('crm_data', {});
+  const node = store.get('node', cli.node.nodeId);
+  const description = { ...node.description, volumes: { engineId: 'e', local: ['crm_data'], other: [] } };
+  cli.node.log.apply([
+    { kind: 'update', table: 'node', object: { ...node, description }, expect: node.meta.version },
+  ]);
+  write({ db: DATA });
+  assert.doesNotMatch(await up(), /crm/);
+});
