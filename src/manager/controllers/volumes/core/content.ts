@@ -113,8 +113,10 @@ export function recreationNotes(view: StateView, volume: ManagedVolume, backup: 
   const isRecent = backup.at - volume.meta.createdAt < REFILL_ROUTINE_DAYS * 86_400_000;
   if (earlier === undefined || backup.volumeId !== volume.id || !isRecent || earlier.at > backup.at)
     return [];
+  // The managers do not know whether the files have moved with their checkout.
+  const isElsewhere = view.get('managedVolume', earlier.volumeId)?.directory?.path !== volume.directory?.path;
   return [
-    `volume ${volume.name} was created again before this backup; to get the earlier volume's data back and lose newer writes, run "swarmd volume restore ${volumeArgument(view, volume)} --backup ${earlier.id}"`,
+    `volume ${volume.name} was ${isElsewhere ? 'in another directory' : 'created again'} before this backup; to get the earlier volume's data back and lose newer writes, run "swarmd volume restore ${volumeArgument(view, volume)} --backup ${earlier.id}"`,
   ];
 }
 

@@ -26,6 +26,10 @@ import type { Renaming } from './names.ts';
 import { choosePoint, commandOf, finalPointNotes, type Point } from './points.ts';
 import { prepareReturn } from './resume.ts';
 import { type PlannedWhole, planWhole, requireIdle } from './whole.ts';
+import { constraintsHold } from '../../../../model/placement/constraint.ts';
+import { requiredOf } from '../../../../model/placement/requirements.ts';
+import { withPins } from '../../../../model/stack/project.ts';
+import { isTwin, useOf } from '../../../../model/volumes/data-use.ts';
 import { isHome } from '../../../../model/volumes/directories.ts';
 import type { StateView } from '../../../state/view.ts';
 
@@ -48,10 +52,10 @@ export function planStackRestore(
   const { transfers, notes: omissions } = planTransfers(context, point.sources, renaming);
   if (transfers.length === 0)
     throw failedPrecondition(['there is nothing to restore', ...omissions].join('; '));
-  const moved = revision && transfers.find(({ volume, to }) => volume.directory?.path !== to.directory?.path);
-  if (moved !== undefined)
+  const [conflict] = revision ? transfers.flatMap((one) => conflictOf(view, renaming, one) ?? []) : [];
+  if (conflict !== undefined)
     throw failedPrecondition(
-      `the backup's revision has ${moved.to.name} in another directory; to restore only the data, under the services that run now, run "${commandOf(point, { stack, into: stack })}"`,
+      `${conflict}; to restore only the data, under the services that run now, run "${commandOf(point, { stack, into: stack })}"`,
     );
   const id = newId(random);
   const command = commandOf(point, choice);
@@ -87,6 +91,31 @@ export function planStackRestore(
   return planWhole({ id, kind: 'restore', stack, notes, phaseSince: nowMs }, work, parts);
 }
 
+/** Why the services of the backup's revision could not run on the volume as it is now. */
+function conflictOf(view: StateView, { into, after }: Renaming, { volume, to }: Transfer): string | null {
+  if (volume.directory?.path !== to.directory?.path)
+    return `the backup's revision has ${to.name} in another directory`;
+  const node = view.get('node', to.nodeId);
+  if (node === undefined || isLost(node) || to.removed) return null;
+  const others = foreignUsers(view, into, to);
+  for (const spec of after.filter((one) => useOf(one, to.name) !== undefined)) {
+    // The constraint that `up` has added follows the data.
+    const constraints = requiredOf({ spec: withPins(spec.task, () => node.id) });
+    if (spec.mode.kind === 'replicated' && spec.mode.replicas === 1 && !constraintsHold(constraints, node))
+      return `the backup's revision does not let ${spec.name} run on ${to.hostname}, which has ${to.name}`;
+    const isNew = view.byName('service', spec.name) === undefined;
+    if (isNew && others.some(({ service }) => isTwin(spec, to.name, service.spec)))
+      return `a service of another stack has taken over ${to.name} from ${spec.name}`;
+  }
+  return null;
+}
+
+function foreignUsers(view: StateView, stack: string, { name, nodeId }: Transfer['to']): VolumeUser[] {
+  return volumeGroup(view, [name], nodeId).users.filter(
+    ({ service, task }) => service.spec.labels[STACK_LABEL] !== stack && mountKeys(task).includes(name),
+  );
+}
+
 /** The data stays within reach if its revision is not, as when another stack has taken its port. */
 function requireDeployable(
   context: DeploymentContext,
@@ -105,10 +134,8 @@ function requireDeployable(
 
 /** As after a project was renamed and kept its volumes. The caller may not be allowed to see the other stack. */
 function sharedVolumeNotes(view: StateView, stack: string, transfers: readonly Transfer[]): string[] {
-  const isForeign = ({ service, task }: VolumeUser, name: string): boolean =>
-    service.spec.labels[STACK_LABEL] !== stack && mountKeys(task).includes(name);
   return transfers
-    .filter(({ to }) => volumeGroup(view, [to.name], to.nodeId).users.some((one) => isForeign(one, to.name)))
+    .filter(({ to }) => foreignUsers(view, stack, to).length > 0)
     .map(
       ({ to }) =>
         `a service outside stack ${stack} uses ${to.name} too, and restarts on the restored data; "swarmd volume ls" names it`,

@@ -137,6 +137,8 @@ test('until it has moved, another checkout replaces it, and does not displace it
     await rig.run({ kind: 'backup', name, target: 'offsite' });
     assert.deepEqual(rig.volume(name).directory, other);
     assert.equal(rig.view.get('managedVolume', id)?.removed, true);
+    const { notes } = await rig.run({ kind: 'restore', name });
+    assert.equal(/was in another directory before/.test(notes.join()), other.path === '/srv/other/data');
   }
 });
 

@@ -503,3 +503,23 @@ test("a restore says that it rewinds another stack's service too", async () => {
   await site.pass(30_000, 6_000);
   assert.match((await notes()).join(), /^a service outside stack shop uses shop_db too[^,]*,[^,]*$/);
 });
+
+test('a revision is refused if its server would wait for the one that took over its data', async () => {
+  const site = await afterBadRelease();
+  await site.call('stack.remove', { stack: 'shop' });
+  const file = `{services: {db: {image: db, volumes: [db:/db], ${on(N1)}}}, volumes: {db: {name: shop_db}}}`;
+  await site.call('stack.apply', { ...target(file, {}, 'store'), prune: true, digest: null });
+  await site.pass(30_000, 6_000);
+  await assert.rejects(site.restore(), /another stack has taken over shop_db.*--into shop"$/);
+  assert.equal((await site.restore({ into: 'shop' })).error, '');
+  assert.equal(site.running('store'), 'db=old');
+});
+
+test('a revision is refused if its constraint excludes the node to which the data has moved', async () => {
+  const site = await afterBadRelease();
+  const file = '{services: {db: {image: db, volumes: [db:/db]}}, volumes: {db: {}}}';
+  await site.call('stack.apply', { ...target(file), prune: false, digest: null });
+  await site.pass(30_000, 6_000);
+  assert.equal((await site.run({ kind: 'move', name: 'shop_db', to: N3 })).error, '');
+  await assert.rejects(site.restore(), /does not let shop_db run on host-n3.*--into shop"$/);
+});
