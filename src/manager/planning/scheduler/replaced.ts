@@ -48,13 +48,12 @@ function findReplaced(view: StateView, serviceId: ServiceId): Task[] {
   const isUpdating = service.updateStatus !== undefined && service.updateStatus.completedAt === undefined;
   if (!isUpdating && !startsFirst(service.spec)) return [];
   const active = view.tasksOfService(serviceId).filter(isDesired);
-  const renewed = new Set(
-    active.filter(({ specVersion }) => specVersion === service.specVersion).map(({ slot }) => slot),
-  );
+  // A canary keeps its version when its service is scaled.
+  const newest = new Map<number, number>();
+  for (const { slot, specVersion } of active) newest.set(slot, Math.max(specVersion, newest.get(slot) ?? 0));
   return active.filter(
     ({ specVersion, slot, nodeId }) =>
-      (specVersion !== service.specVersion && renewed.has(slot)) ||
-      view.get('node', nodeId)?.spec.availability === 'drain',
+      specVersion !== newest.get(slot) || view.get('node', nodeId)?.spec.availability === 'drain',
   );
 }
 

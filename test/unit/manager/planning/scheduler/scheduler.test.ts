@@ -58,20 +58,22 @@ test('tasks that nobody wants, or that are not allocated, are left alone', () =>
   assert.deepEqual(assigned, ['job', 'waiting']);
 });
 
-test('a spread limit ignores a task that is being replaced, also if the same plan has placed it', () => {
-  const spec = makeTaskSpec({ placement: { spreadLimits: [{ key: 'node.hostname', maxSkew: 1 }] } });
-  const updateStatus = { state: 'updating', startedAt: NOW_MS, message: '' } as const;
-  const service = makeService('svc', { spec: { task: spec }, specVersion: 2, updateStatus });
-  const task = (id: string, slot: number, more = {}) => makeTask(id, { spec, slot, ...more });
-  const canary = task('canary', 1, { specVersion: 2, node: 'a', status: { state: 'running' } });
-  const store = makeStore({
-    nodes: ['a', 'b'].map((id) => makeNode(id)),
-    services: [service],
-    tasks: [canary, task('original', 1), task('next', 2)],
+// Scaling gives the service a version that its canary does not have.
+for (const specVersion of [2, 3])
+  test(`a spread limit ignores a task that is being replaced, also if the same plan has placed it (${specVersion})`, () => {
+    const spec = makeTaskSpec({ placement: { spreadLimits: [{ key: 'node.hostname', maxSkew: 1 }] } });
+    const updateStatus = { state: 'updating', startedAt: NOW_MS, message: '' } as const;
+    const service = makeService('svc', { spec: { task: spec }, specVersion, updateStatus });
+    const task = (id: string, slot: number, more = {}) => makeTask(id, { spec, slot, ...more });
+    const canary = task('canary', 1, { specVersion: 2, node: 'a', status: { state: 'running' } });
+    const store = makeStore({
+      nodes: ['a', 'b'].map((id) => makeNode(id)),
+      services: [service],
+      tasks: [canary, task('original', 1), task('next', 2)],
+    });
+    schedule(store);
+    assert.deepEqual([taskOf(store, 'original').nodeId, taskOf(store, 'next').nodeId], ['b', 'b']);
   });
-  schedule(store);
-  assert.deepEqual([taskOf(store, 'original').nodeId, taskOf(store, 'next').nodeId], ['b', 'b']);
-});
 
 test('a node must offer the runtime', () => {
   const process = makeTaskSpec({ runtime: 'process' });
