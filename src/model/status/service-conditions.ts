@@ -380,6 +380,8 @@ function jobHealth(evidence: Evidence): HealthCondition {
     return { type: 'Available', reason: 'Suspended', message: 'is suspended' };
   if (spec.schedule !== undefined && (lastRun === undefined || isOver))
     return { type: 'Available', reason: 'AwaitingSchedule', message: 'is waiting for its next run' };
+  if (service.scheduleStatus !== undefined && lastRun === undefined)
+    return { type: 'Available', reason: 'AwaitingSchedule', message: 'has not run, and has no schedule' };
   const followsProvider = (task: Task): boolean => isLive(task) && task.origin?.kind === 'provider';
   if (!isOver && taskCounts.running === 0 && evidence.tasks.some(followsProvider))
     return {

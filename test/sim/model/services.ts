@@ -266,7 +266,9 @@ function jobShortfalls(state: Healed, service: Service, inherited: Blocker): Sho
   );
   const blockers = {
     AwaitingSchedule:
-      schedule !== undefined && (service.scheduleStatus?.lastRun ?? { endedAt: 0 }).endedAt !== undefined,
+      // The schedule may have been removed before the first run.
+      (service.scheduleStatus !== undefined && service.scheduleStatus.lastRun === undefined) ||
+      (schedule !== undefined && service.scheduleStatus?.lastRun?.endedAt !== undefined),
     Suspended: job?.suspended === true,
     JobFailed: run?.outcome === 'failed' && mayHaveFailed(state, service),
     JobComplete:

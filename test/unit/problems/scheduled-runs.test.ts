@@ -185,3 +185,12 @@ describe('adding and removing a schedule', () => {
     assert.equal(rig.view.count('task'), 1);
   });
 });
+
+it('a job whose schedule is removed before its first run is not said to run', async () => {
+  const rig = new ProblemRig();
+  await rig.type('swarmd service create -d --name mail --mode replicated-job --schedule @yearly mail');
+  await rig.type('swarmd service update -d --schedule off mail');
+  await rig.pass(10_000);
+  const { conditions } = await rig.call('service.inspect', { ref: 'mail' });
+  assert.equal(conditions[0].message, 'has not run, and has no schedule');
+});
