@@ -41,6 +41,7 @@ function meets(state: Healed, service: Service, { condition }: ServiceDependency
   const { spec, updateStatus, scheduleStatus, jobIteration } = service;
   const { mode, selector } = spec;
   if (selector !== undefined) {
+    if (updateStatus?.state === 'rollback_completed') return false;
     if (selector.labels === undefined) return true;
     const isSelected = (task: Task): boolean =>
       task.spec.networks.some(({ target }) => spec.task.networks.some((one) => one.target === target)) &&
