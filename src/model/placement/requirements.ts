@@ -24,7 +24,7 @@ export function requiredConstraints(placement: Placement): Parsed {
 }
 
 /** The constraints that must hold, with the alternatives as one of them; empty if any is invalid. */
-export function requiredOf({ spec }: Pick<Task, 'spec'>): readonly Constraint[] {
+export function requiredOf({ spec }: Task): readonly Constraint[] {
   const required = requiredConstraints(spec.placement);
   return required.ok ? required.value : [];
 }

@@ -26,11 +26,11 @@ import type { Renaming } from './names.ts';
 import { choosePoint, commandOf, finalPointNotes, type Point } from './points.ts';
 import { prepareReturn } from './resume.ts';
 import { type PlannedWhole, planWhole, requireIdle } from './whole.ts';
-import { constraintsHold } from '../../../../model/placement/constraint.ts';
-import { requiredOf } from '../../../../model/placement/requirements.ts';
+import { placementCheck } from '../../../../model/placement/requirements.ts';
 import { withPins } from '../../../../model/stack/project.ts';
 import { isTwin, useOf } from '../../../../model/volumes/data-use.ts';
 import { isHome } from '../../../../model/volumes/directories.ts';
+import { traitsOf } from '../../../../model/workload/traits.ts';
 import type { StateView } from '../../../state/view.ts';
 
 /** @param by the non-admin who asks. */
@@ -52,7 +52,7 @@ export function planStackRestore(
   const { transfers, notes: omissions } = planTransfers(context, point.sources, renaming);
   if (transfers.length === 0)
     throw failedPrecondition(['there is nothing to restore', ...omissions].join('; '));
-  const [conflict] = revision ? transfers.flatMap((one) => conflictOf(view, renaming, one) ?? []) : [];
+  const [conflict] = revision ? conflictsOf(view, renaming, transfers) : [];
   if (conflict !== undefined)
     throw failedPrecondition(
       `${conflict}; to restore only the data, under the services that run now, run "${commandOf(point, { stack, into: stack })}"`,
@@ -91,23 +91,32 @@ export function planStackRestore(
   return planWhole({ id, kind: 'restore', stack, notes, phaseSince: nowMs }, work, parts);
 }
 
-/** Why the services of the backup's revision could not run on the volume as it is now. */
-function conflictOf(view: StateView, { into, after }: Renaming, { volume, to }: Transfer): string | null {
-  if (volume.directory?.path !== to.directory?.path)
-    return `the backup's revision has ${to.name} in another directory`;
-  const node = view.get('node', to.nodeId);
-  if (node === undefined || isLost(node) || to.removed) return null;
-  const others = foreignUsers(view, into, to);
-  for (const spec of after.filter((one) => useOf(one, to.name) !== undefined)) {
-    // The constraint that `up` has added follows the data.
-    const constraints = requiredOf({ spec: withPins(spec.task, () => node.id) });
-    if (spec.mode.kind === 'replicated' && spec.mode.replicas === 1 && !constraintsHold(constraints, node))
-      return `the backup's revision does not let ${spec.name} run on ${to.hostname}, which has ${to.name}`;
-    const isNew = view.byName('service', spec.name) === undefined;
-    if (isNew && others.some(({ service }) => isTwin(spec, to.name, service.spec)))
-      return `a service of another stack has taken over ${to.name} from ${spec.name}`;
+/** Why the services of the backup's revision could not run on the volumes as they are now. */
+function* conflictsOf(
+  view: StateView,
+  { into, after }: Renaming,
+  transfers: readonly Transfer[],
+): Generator<string> {
+  for (const { volume, to } of transfers) {
+    if (volume.directory?.path !== to.directory?.path)
+      yield `the backup's revision has ${to.name} in another directory`;
+    const namesakes = transfers.filter((one) => one.to.name === to.name);
+    for (const spec of after.filter((one) => useOf(one, to.name) !== undefined)) {
+      if (namesakes.every((one) => isExcluded(view, spec, one.to)))
+        yield `the backup's revision does not let ${spec.name} run on ${to.hostname}, which has ${to.name}`;
+      const isNew = view.byName('service', spec.name) === undefined;
+      if (isNew && foreignUsers(view, into, to).some(({ service }) => isTwin(spec, to.name, service.spec)))
+        yield `a service of another stack has taken over ${to.name} from ${spec.name}`;
+    }
   }
-  return null;
+}
+
+/** Whether the volume stays on a node that the service's only replica must not use. */
+function isExcluded(view: StateView, spec: ServiceSpec, { nodeId, removed }: Transfer['to']): boolean {
+  const node = view.get('node', nodeId);
+  if (node === undefined || isLost(node) || removed) return false;
+  const task = traitsOf(spec).pinFollowsData ? withPins(spec.task, () => nodeId) : spec.task;
+  return spec.mode.kind === 'replicated' && spec.mode.replicas === 1 && !placementCheck(task.placement)(node);
 }
 
 function foreignUsers(view: StateView, stack: string, { name, nodeId }: Transfer['to']): VolumeUser[] {

@@ -523,3 +523,19 @@ test('a revision is refused if its constraint excludes the node to which the dat
   assert.equal((await site.run({ kind: 'move', name: 'shop_db', to: N3 })).error, '');
   await assert.rejects(site.restore(), /does not let shop_db run on host-n3.*--into shop"$/);
 });
+
+test('services on different nodes may have volumes of one name', async () => {
+  const site = await Site.open();
+  const deploy = async (image: string): Promise<void> => {
+    const one = (node: string): string => `{image: ${image}, volumes: [data:/d], ${on(node)}}`;
+    const file = `{services: {a: ${one(N1)}, b: ${one(N2)}}, volumes: {data: {}}}`;
+    await site.call('stack.apply', { ...target(file), prune: true, digest: null });
+    await site.pass(30_000, 6_000);
+    site.write(image);
+  };
+  await deploy('old');
+  await site.backUp();
+  await deploy('new');
+  assert.equal((await site.restore()).error, '');
+  assert.equal(site.running(), 'old=old old=old');
+});
