@@ -3,7 +3,7 @@
  * Invariant: no spec changes, so a retry makes no revision and keeps every rollback target.
  */
 import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
-import { isCompletedSlot } from '../../../model/slots/slot.ts';
+import { byCreation, isCompletedSlot } from '../../../model/slots/slot.ts';
 import type { ServiceDependency } from '../../../model/stack/dependencies.ts';
 import { hasSucceededEarly } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
@@ -78,15 +78,21 @@ export function startedAgain(view: StateView, service: Service): { service: Serv
 }
 
 /**
- * The one-shots whose version has only failed, and the dependencies that they hold up. The version that last ran
+ * The one-shots that have failed, and the dependencies that they hold up. The version that last ran
  * starts without them, as it would have gone on running.
  */
 function failedMigrations(view: StateView, service: Service): string[] {
   const last = lastRun(view.tasksOfService(service.id));
   if (last === undefined || !fitsService(service, last)) return [];
-  const hasOnlyFailed = (oneShot: Service): boolean => {
-    const runs = view.tasksOfService(oneShot.id).filter((task) => fitsService(oneShot, task));
-    return runs.some(isBroken) && !runs.some(isCompleted);
+  const isFailed = (oneShot: Service): boolean => {
+    const runs = view
+      .tasksOfService(oneShot.id)
+      .filter((task) => fitsService(oneShot, task))
+      .sort(byCreation);
+    const success = runs.findLastIndex(isCompleted);
+    const failures = runs.slice(success + 1).filter(isBroken);
+    // A version that has worked may now fail for a reason that concerns the service too.
+    return failures.some(({ status }) => success === -1 || status.at < last.status.at);
   };
   const found = new Map<string, boolean>();
   const isStuck = ({ service: name, condition }: ServiceDependency): boolean =>
@@ -96,7 +102,7 @@ function failedMigrations(view: StateView, service: Service): string[] {
       const { hold } = one.dependencyStatus ?? {};
       const causes = (one.spec.dependsOn ?? []).filter(isStuck);
       const isHeldUp = hold !== undefined && causes.some((cause) => !hold.skipped?.includes(cause.service));
-      return isHeldUp || (condition === 'completed' && hasOnlyFailed(one));
+      return isHeldUp || (condition === 'completed' && isFailed(one));
     });
   for (const dependency of service.spec.dependsOn ?? []) isStuck(dependency);
   return [...found.keys()].filter((name) => found.get(name));

@@ -2,7 +2,7 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { isRollback, type Service, type Task } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import type { ServiceDependency } from '../../../model/stack/dependencies.ts';
+import { prerequisitesOf, withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isStoppedService, STOP_LABELS, stopped, withoutStop } from '../../../model/stack/stopped.ts';
 import { isActive, isCompleted } from '../../../model/task-state.ts';
 import { automaticRefusal } from '../../admission/spec-checks.ts';
@@ -19,11 +19,12 @@ function mayGoBack(view: StateView, service: Service): boolean {
   const last = lastRun(tasks);
   if (last === undefined || !isHeldByFailure(service, tasks)) return false;
   const isLater = (task: Task): boolean => isCompleted(task) && task.status.at > last.status.at;
-  const hasMigrated = ({ service: name, condition }: ServiceDependency): boolean => {
-    const one = condition === 'completed' ? view.byName('service', name) : undefined;
+  const specs = [...view.all('service')].map(({ spec }) => spec);
+  const hasMigrated = (name: string): boolean => {
+    const one = view.byName('service', name);
     return one !== undefined && !isRollback(one.updateStatus) && view.tasksOfService(one.id).some(isLater);
   };
-  return isActive(last) || !service.spec.dependsOn?.some(hasMigrated);
+  return isActive(last) || !withPrerequisites(specs, prerequisitesOf(service.spec)).some(hasMigrated);
 }
 
 /** The service as stopped at its good version. Null unless `spec` only stops it, or scales it to 0. */

@@ -241,6 +241,30 @@ test('the old version also starts if the migration holds up another one-shot', a
   assert.deepEqual(project.running('web'), ['a']);
 });
 
+test('the old version does not start after an indirect migration has succeeded', async () => {
+  const project = new Project(LEVEL_0_4);
+  project.hasContainers = true;
+  const text = (migration: string, seed: string, web: string) =>
+    `${withMigration(migration, web).replace('on: {migrate', 'on: {seed')}, seed: {image: ${seed}, depends_on: {migrate: {condition: service_completed_successfully}}}`;
+  await project.up(text('once', 'once', 'a'));
+  await project.stop('web');
+  await project.up(text('once-more', 'crash', 'b'));
+  await project.stop('web');
+  await project.start('seed', 'web');
+  assert.deepEqual(project.running('web'), []);
+});
+
+test('a service starts again that has served while its unchanged migration failed', async () => {
+  const project = new Project(LEVEL_0_4);
+  project.hasContainers = true;
+  await project.up(withMigration('once', 'a'));
+  project.crashes = ({ spec }) => spec.container.image === 'once';
+  await project.up(withMigration('once', 'a'));
+  await project.stop('web');
+  await project.start('migrate', 'web');
+  assert.deepEqual(project.running('web'), ['a']);
+});
+
 test('a stopped service waits for a corrected migration that runs', async () => {
   const project = await afterFailedMigration();
   await project.stop('web');
