@@ -1,11 +1,9 @@
 /** Finds a database that another stack runs. A second server would wait for its files, and take them at its next restart. */
 import { STACK_LABEL } from '../model/meta.ts';
 import type { ClusterNode } from '../model/objects.ts';
-import { constraintsHold } from '../model/placement/constraint.ts';
-import { requiredOf } from '../model/placement/requirements.ts';
+import { placementCheck } from '../model/placement/requirements.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { StackInventory } from '../model/stack/project.ts';
-import { isStoppedService } from '../model/stack/stopped.ts';
 import { isTwin } from '../model/volumes/data-use.ts';
 import { dataOf, isDatabase, pathOf, type RiskFacts, startsEmpty } from './risk-facts.ts';
 
@@ -26,7 +24,7 @@ export async function rivalServers(facts: RiskFacts, sources: RivalSources): Pro
   const found: string[] = [];
   for (const other of uses.length === 0 ? [] : await sources.services()) {
     const stack = other.labels[STACK_LABEL];
-    if (stack === undefined || stack === facts.stack || isStoppedService(other)) continue;
+    if (stack === undefined || stack === facts.stack) continue;
     for (const { spec, data } of uses) {
       const path = pathOf(data, [spec]);
       const theirs = dataOf([other]).find((one) => (pathOf(one, [other]) ?? one) === (path ?? data));
@@ -37,7 +35,7 @@ export async function rivalServers(facts: RiskFacts, sources: RivalSources): Pro
       );
       if (isDatabase({ deployed: [other], inventory: { ...inventory, nodes } }, theirs))
         found.push(
-          `${spec.name} would be a second server on ${path ?? `volume ${data}`}, the database of ${other.name}. Give it a ${path ? 'directory' : 'volume'} of its own, or stop that service first`,
+          `${spec.name} would be a second server on ${path ?? `volume ${data}`}, the database of ${other.name}. Give it a ${path ? 'directory' : 'volume'} of its own`,
         );
     }
   }
@@ -45,5 +43,8 @@ export async function rivalServers(facts: RiskFacts, sources: RivalSources): Pro
 }
 
 function mayBothRunOn(node: ClusterNode, ...specs: readonly ServiceSpec[]): boolean {
-  return specs.every(({ task }) => constraintsHold(requiredOf({ spec: task }), node));
+  return specs.every(
+    ({ mode, task }) =>
+      (mode.kind !== 'replicated' || mode.replicas > 0) && placementCheck(task.placement)(node),
+  );
 }

@@ -1,10 +1,10 @@
 /** Where a service has its data, and which program it runs on it. Versions of a service are compared by this (ADR 169). */
+import { basename } from 'node:path/posix';
 import { markOf } from '../../base/mark.ts';
 import { repositoryOf, withoutDigest } from '../image-reference.ts';
 import { clusterDigest, clusterReference, UNKNOWN_DIGEST } from '../images/reference.ts';
 import { allMounts } from '../pod.ts';
 import type { ServiceSpec } from '../spec.ts';
-import { programOf } from '../stack/environment-guard.ts';
 import type { DataUse } from '../stack/objects.ts';
 import { isJob } from '../workload/service-mode.ts';
 import { asVolumes } from './directories.ts';
@@ -31,11 +31,22 @@ export function hasRepositoryOf({ task }: ServiceSpec, image: string): boolean {
   return repositoryOf(tagOf(task.container.image)) === repositoryOf(tagOf(image));
 }
 
-export function marksOf(spec: ServiceSpec): Pick<DataUse, 'command' | 'paths'> {
-  const { env, command, args } = spec.task.container;
-  const words = [...env, ...(command ?? []), ...(args ?? [])].flatMap((text) => text.split(/[\s=:,"']/));
-  const paths = words.filter((word) => /^\/[^/]/.test(word)).toSorted();
-  return { command: programOf(spec).command, paths: markOf(paths.join()) };
+export function marksOf({ task }: ServiceSpec): Pick<DataUse, 'command' | 'paths'> {
+  const { image, env, command, args } = task.container;
+  const words = [...(command ?? []), ...(args ?? [])];
+  const paths = [...env, ...words]
+    .flatMap((text) => text.split(/[\s=:,"']/))
+    .filter((word) => /^\/(?!\/|run\/secrets\/)/.test(word));
+  return {
+    command: markOf(startsServerOf(image, words) ? '' : JSON.stringify(words)),
+    paths: markOf(paths.toSorted().join()),
+  };
+}
+
+/** Whether the command only gives options to the image's own program, such as `postgres`, `mysqld` or `redis-server`. */
+function startsServerOf(image: string, [first = '-']: readonly string[]): boolean {
+  const name = basename(repositoryOf(tagOf(image)));
+  return first.startsWith('-') || [name, `${name}d`, `${name}-server`].includes(basename(first));
 }
 
 /** How the service has `data`, a key of `dataByTarget`; undefined if it does not write it. */

@@ -79,6 +79,7 @@ for (const isDown of [false, true])
     const after = (keys: string): string => verdict(DB, `pg: {image: pg:1, ${keys}}`, { isDown });
     const lost = 'shop_pg would not have volume shop_data at /data, as shop_db had';
     assert.match(after('volumes: [data:/date]'), new RegExp(`^refused: ${lost}.*if /date is right`));
+    assert.match(after('command: pg -c x=1, volumes: [data:/date]'), /^refused/);
     assert.match(after(''), new RegExp(`^warned: ${lost}.*$`));
     assert.equal(after('volumes: [data:/data]'), '');
     for (const job of ['command: backup, volumes: [data:/source]', 'command: pg_dump'])
@@ -92,7 +93,7 @@ for (const isDown of [false, true])
 test('a mistyped path is refused beside another edit, and may be corrected', () => {
   const db = (variables: string, path: string): string =>
     `db: {image: pg:1, environment: [${variables}], volumes: [data:${path}]}`;
-  assert.match(verdict(DB, db('TZ=UTC, URL=pg://db/shop', '/date')), /^refused/);
+  assert.match(verdict(DB, db('TZ=UTC, URL=pg://db/shop, KEY_FILE=/run/secrets/key', '/date')), /^refused/);
   assert.match(verdict(db('KEY=/pg/key', '/pg/data'), db('KEY=/pg/key', '/pg')), /^refused/);
   assert.match(verdict(db('PGDATA=/pg', '/pg'), DB), /^warned/);
   assert.match(verdict(DB, 'db: {image: other, volumes: [rows:/new]}', { isDown: true }), /^refused/);

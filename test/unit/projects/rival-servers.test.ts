@@ -40,6 +40,8 @@ for (const [source, place] of [
       await refusals(mount),
       new RegExp(`^staging_db would be a second server on ${place}, .* shop_db`),
     );
+    assert.match(await refusals(mount, `${mount}, command: pg -c x=1`), /second server/);
+    assert.equal(await refusals(mount, `${mount}, scale: 0`), '');
     assert.equal(await refusals(mount, mount, { databases: [] }), '');
     assert.equal(await refusals(mount, mount, { edit: stopped }), '');
     assert.equal(await refusals(`${mount}, command: backup`, mount), '');

@@ -1,7 +1,7 @@
 /** Mistakes between staging and production, and the way back from them. */
 import { edit, open } from '../checkouts.ts';
 import { compose, deployWith, upCommand, wayAt } from '../deployments.ts';
-import { isCurrent, isFollowed, isProject } from '../model.ts';
+import { hasSoleServer, isCurrent, isFollowed, isProject } from '../model.ts';
 import { parseFacts } from '../observation.ts';
 import type { Acts } from '../turn.ts';
 
@@ -18,6 +18,21 @@ export const environmentActs: Acts = {
     async play(turn) {
       const verb = turn.dice.pick(['up -d', 'down -v', 'restart', 'run --rm -T web witness report']);
       await (await open(turn)).try(`cp .env staging.env; swarmd compose --env-file staging.env ${verb}`);
+    },
+  },
+  'second-project-in-checkout': {
+    needsCalm: true,
+    when: (env) =>
+      env.release.storage === 'bind' &&
+      env.release.way === 'node' &&
+      env.directory === 'untouched' &&
+      hasSoleServer(env) &&
+      isCurrent(env),
+    async play(turn) {
+      const at = await open(turn, turn.model.servers[0]);
+      if (turn.container('db').mounts['/data']?.source !== `${at.directory}/pgdata`) return;
+      const { output } = await at.try(`swarmd up -p second ${turn.env.release.db}`);
+      turn.expect('wrong result', /would be a second server/.test(output), `up said:\n${output}`);
     },
   },
   'run-while-down': {
