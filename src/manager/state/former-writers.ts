@@ -3,6 +3,7 @@
  * the task of `db` has stopped. Services whose present specs all write the data share it, and do not wait.
  */
 import type { Service, Task } from '../../model/objects.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import { isDesired } from '../../model/task-state.ts';
 import { dataOfTask, inheritableData, sameData } from '../../model/volumes/written-data.ts';
 import { newMemo } from './memo.ts';
@@ -49,17 +50,20 @@ function mayRunOn(view: StateView, task: Task, nodeId: string): boolean {
   return own === undefined || (other !== undefined && isSameMachine(own, other));
 }
 
-/** The service that this one would replace, as long as it exists and has their data. It can start a task at any time. */
+/** The service that this one would replace, while its spec has their data, or a task that an update has yet to stop. */
 export function awaitedPredecessor(view: StateView, { takesOverFrom, spec }: Service): Service | undefined {
+  const hasData = (other: ServiceSpec): boolean =>
+    inheritableData(spec.task)
+      .keys()
+      .some((data) => sameData(spec, data, other).length > 0);
+  const mayWrite = (old: Service): boolean =>
+    hasData(old.spec) ||
+    view
+      .tasksOfService(old.id)
+      .some((task) => isDesired(task) && !task.finished && hasData({ ...old.spec, task: task.spec }));
   return takesOverFrom
     ?.flatMap((id) => view.get('service', id) ?? [])
-    .find(
-      (old) =>
-        !old.pendingDelete &&
-        inheritableData(spec.task)
-          .keys()
-          .some((data) => sameData(spec, data, old.spec).length > 0),
-    );
+    .find((old) => !old.pendingDelete && mayWrite(old));
 }
 
 /** The service once a deployment has had it together with `ids`. It is the same object if it waited for none of them. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TaskSpec } from '../../../../../src/model/spec.ts';
-import { formerWriters } from '../../../../../src/manager/state/former-writers.ts';
+import { awaitedPredecessor, formerWriters } from '../../../../../src/manager/state/former-writers.ts';
 import { removeNode } from '../../../../support/fixtures/volumes.ts';
 import { heirOf } from '../../../../../src/stacks/plan/renames.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
@@ -108,4 +108,20 @@ test("a fenced writer on a removed node may be on any machine, so its local volu
   assert.deepEqual(awaited(), []);
   removeNode(cluster, old.nodeId);
   assert.deepEqual(awaited(), [old.id]);
+});
+
+test('a renamed service waits for the tasks that still write, after the old spec has dropped the data', () => {
+  const cluster = currentCluster();
+  cluster.create({ name: 'web', mode: replicated(2), task: writing('data') });
+  cluster.settle();
+  const { id, spec } = cluster.service();
+  const heir = { ...cluster.service(), id: 'next', spec: { ...spec, name: 'heir' }, takesOverFrom: [id] };
+  cluster.stopsAtOnce = false;
+  cluster.update((old) => ({ ...old, task: makeTaskSpec() }));
+  cluster.settle();
+  assert.equal(awaitedPredecessor(cluster.store, heir)?.id, id);
+  cluster.stopsAtOnce = true;
+  cluster.finishStopping();
+  cluster.advance(60_000);
+  assert.equal(awaitedPredecessor(cluster.store, heir), undefined);
 });
