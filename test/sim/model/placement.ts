@@ -175,11 +175,15 @@ function afterPreemption(state: Healed, task: Task): Healed {
 /** Whether some node could take the pending task now, with its sharing group or its gang. */
 export function hasPlace(healed: Healed, task: Task): boolean {
   const state = withKeptRoom(afterPreemption(healed, task), task);
-  if (isGang(serviceOf(state, task)))
+  if (isGang(serviceOf(state, task))) {
+    const members = tasksOf(state, task.serviceId).filter((one) => isWanted(one) && !isPlaced(one));
+    // A member that returns to its data is exempt from a spread limit, but counts for the others.
+    const returns = (one: Task): number => Number(homesOf(state, one).some(({ isAwaited }) => isAwaited));
     return fitsAll(
       state,
-      tasksOf(state, task.serviceId).filter((one) => isWanted(one) && !isPlaced(one)),
+      members.toSorted((a, b) => returns(b) - returns(a)),
     );
+  }
   const group = task.nodeId === '' ? groupOf(state, task) : [task];
   if (group.length > 1 || (task.nodeId === '' && restingSharers(state, group).length > 0))
     return state.nodes.some((node) => takesGroup(state, group, node));
