@@ -80,6 +80,31 @@ test('a restore of a volume that was deleted and created again names the backup 
   assert.equal(volumes.get('data'), 'rows');
 });
 
+test('without a choice, a restore does not take the scheduled backup of the new, empty volume', async () => {
+  const rig = new ProblemRig();
+  const { volumes } = rig.nodes.disk('n1');
+  const deploy = async (content) => {
+    volumes.set('data', content);
+    await rig.create(DATA);
+    await rig.pass(60_000);
+  };
+  await rig.type('swarmd backup-target update --default offsite');
+  await deploy('rows');
+  await rig.type('swarmd service rm web');
+  await rig.pass(10_000);
+  await rig.type('swarmd volume rm data');
+  await rig.pass(10_000);
+  await deploy('new');
+  const { exitCode, output } = await rig.try('swarmd volume restore data');
+  assert.equal(exitCode, 1, output);
+  assert.match(output, /was created again.*For the newest backup, restore with --backup/);
+  await rig.type(firstCommand(output));
+  assert.equal(volumes.get('data'), 'rows');
+  await rig.pass(86_400_000);
+  assert.doesNotMatch(await rig.type('swarmd volume restore data'), /created again/);
+  assert.equal(volumes.get('data'), 'rows');
+});
+
 test('a move names the copy that a replica has left behind, and works once that is deleted', async () => {
   const rig = new ProblemRig();
   await withData(rig, DATA);

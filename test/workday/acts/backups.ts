@@ -1,8 +1,9 @@
 /** Backups, restores, and the recovery from the loss of every server. */
 import assert from 'node:assert/strict';
 import { startSftp } from '../../support/backup-servers.ts';
-import { deployed, volumeOf } from '../deployments.ts';
-import { type Backup, type Environment } from '../model.ts';
+import { open } from '../checkouts.ts';
+import { deployed, deployWith, upCommand, volumeOf, wayAt } from '../deployments.ts';
+import { type Backup, type Environment, isCurrent, isFollowed, isProject } from '../model.ts';
 import { firstRemedy, missingRows } from '../observation.ts';
 import { ROLES } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
@@ -113,6 +114,27 @@ export const backupActs: Acts = {
       await turn.manager.must(`swarmd volume restore ${volumeOf(turn)}`);
       env.rows = [...backupOf(env).rows];
       turn.touch(['db']);
+    },
+  },
+  'restore-after-reset': {
+    needsCalm: true,
+    when: (env) => env.release.storage === 'named' && isProject(env) && isCurrent(env) && !isFollowed(env),
+    // The new, empty volume gets a backup of its own before the team notices its mistake.
+    async play(turn, env) {
+      await backUp(turn);
+      const [at, volume] = [await open(turn), volumeOf(turn)];
+      await at.must(`swarmd compose -p ${env.stack} down --remove-orphans -v`);
+      env.state = 'down';
+      turn.touch();
+      const count = `swarmd volume backups ${volume} | wc -l`;
+      const before = Number(await turn.manager.must(count));
+      await deployWith(turn, at, upCommand(env), wayAt(turn, at));
+      await turn.manager.sh(`until [ $(${count}) -gt ${before} ]; do sleep 3; done`);
+      const restore = turn.dice.pick([`volume restore ${volume}`, `stack restore ${env.stack}`]);
+      const { ok, output } = await turn.manager.try(`swarmd ${restore}`);
+      turn.remedy = ok ? null : (firstRemedy(output) ?? `swarmd ${restore}`);
+      if (turn.remedy !== null) await turn.manager.must(turn.remedy);
+      Object.assign(env, { rows: [...backupOf(env).rows], backup: null });
     },
   },
   recover: {

@@ -39,7 +39,7 @@ import {
 import { Store, type StoreContents } from '../../state/store.ts';
 import type { StateView } from '../../state/view.ts';
 import { nextEpoch } from '../volumes/core/adoption.ts';
-import { refillNotes } from '../volumes/core/content.ts';
+import { doubtNote, refillDoubt } from '../volumes/core/doubtful-backups.ts';
 import { skippedHookNote } from '../volumes/core/hooks.ts';
 import { commonBackup, recoveryBackup } from '../volumes/core/lookup.ts';
 import { put, remove } from '../volumes/core/records.ts';
@@ -220,7 +220,8 @@ function plannedBackup(view: StateView, volume: ManagedVolume | undefined): Volu
 function momentNotes(view: StateView, volume: ManagedVolume): string[] {
   const own = plannedBackup(view, volume);
   if (own === undefined) return [];
-  const notes = refillNotes(view, volume, own);
+  const doubt = refillDoubt(view, volume, own);
+  const notes = doubt ? [doubtNote(view, volume, doubt)] : [];
   if (own.preBackup === 'skipped') notes.push(skippedHookNote(view, volume.id, volume.name));
   if (own === restoredBackup(view, volume))
     notes.push(`volume ${volume.name} gets its backup from ${utcText(own.at)}, which its last restore chose`);

@@ -5,17 +5,15 @@ import {
   hasBackupsAfterLoss,
   type ManagedVolume,
   REFILL_ROUTINE_DAYS,
-  type VolumeBackup,
 } from '../../../../model/volumes/objects.ts';
 import type { Captured } from '../../../../model/volumes/steps.ts';
 import { clusterSupports } from '../../../state/feature-levels.ts';
-import { backupsOf, lastGoodBackup, predecessorsOf } from '../../../state/managed-volumes.ts';
+import { backupsOf, lastGoodBackup } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { isProtected } from './adoption.ts';
 import { compact } from '../../../../base/compact.ts';
 import { policyOf, hasOwnProtection } from '../../../state/volume-policy.ts';
 import { excludedPaths } from './backup-marks.ts';
-import { volumeArgument } from '../../../state/volume-commands.ts';
 
 /** Programs replace fewer files than this all at once in their normal work, as Redis does. */
 const REFILLED_FILES_MIN = 8;
@@ -90,34 +88,6 @@ export function afterCapture(
     ? { ...last, at }
     : { at, alertedAt: at, ...(hasShrunk && ({ hasShrunk } as const)) };
   return { content: found, ...kept, refill };
-}
-
-/** A refilled volume's backups go on, and a restore ends its condition whichever it takes. */
-export function refillNotes(view: StateView, volume: ManagedVolume, backup: VolumeBackup): string[] {
-  const kept = view.get('volumeBackup', volume.keptBackup ?? '');
-  // Under the default policy it counts as no loss, because the volume may be a cache.
-  const isRecent = volume.refill && backup.at - volume.refill.alertedAt < REFILL_ROUTINE_DAYS * 86_400_000;
-  const isDoubtful = hasBackupsAfterLoss(volume) || (kept && (backup.sizeBytes === 0 || isRecent));
-  if (!isDoubtful || (kept && backup.at <= kept.at)) return [];
-  const advice = kept
-    ? `; to get the earlier files back and lose newer writes, run "swarmd volume restore ${volumeArgument(view, volume)} --backup ${kept.id}"`
-    : '';
-  return [
-    `volume ${volume.name} was found with none of its earlier files, and the restored backup may lack them too${advice}`,
-  ];
-}
-
-/** A volume that was deleted by mistake and created again soon has backups of its own. */
-export function recreationNotes(view: StateView, volume: ManagedVolume, backup: VolumeBackup): string[] {
-  const [earlier] = predecessorsOf(view, volume).flatMap(({ id }) => lastGoodBackup(view, id) ?? []);
-  const isRecent = backup.at - volume.meta.createdAt < REFILL_ROUTINE_DAYS * 86_400_000;
-  if (earlier === undefined || backup.volumeId !== volume.id || !isRecent || earlier.at > backup.at)
-    return [];
-  // The managers do not know whether the files have moved with their checkout.
-  const isElsewhere = view.get('managedVolume', earlier.volumeId)?.directory?.path !== volume.directory?.path;
-  return [
-    `volume ${volume.name} was ${isElsewhere ? 'in another directory' : 'created again'} before this backup; to get the earlier volume's data back and lose newer writes, run "swarmd volume restore ${volumeArgument(view, volume)} --backup ${earlier.id}"`,
-  ];
 }
 
 /** What stays true of a loss wherever the data is. */

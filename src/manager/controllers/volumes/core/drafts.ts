@@ -42,7 +42,7 @@ import {
   presentVolume,
   runningUser,
 } from './adoption.ts';
-import { recreationNotes, refillNotes } from './content.ts';
+import { doubtNote, doubtsOf, refillDoubt, requireLikelyBackup } from './doubtful-backups.ts';
 import { finalNotes } from './final-backup.ts';
 import { skippedHookNote } from './hooks.ts';
 import { type BackupChoice, findBackup, recoveryBackup } from './lookup.ts';
@@ -331,9 +331,8 @@ export function replacementNotes(
 ): string[] {
   const notes = backupNotes(view, one.name, backup);
   const [copy] = copiesOf(view, one);
-  const refills = refillNotes(view, one, backup);
-  notes.push(...refills, ...recreationNotes(view, one, backup));
-  if (copy === undefined || (copy.at <= backup.at && refills.length === 0)) return notes;
+  notes.push(...doubtsOf(view, one, backup).map((doubt) => doubtNote(view, one, doubt)));
+  if (copy === undefined || (copy.at <= backup.at && !refillDoubt(view, one, backup))) return notes;
   const value = copy.at > backup.at ? 'is newer than this backup' : 'has its earlier files';
   const loss = `volume ${one.name}: the standby copy on node ${hostnameOf(view, copy.nodeId)} ${value}, and a restore deletes it`;
   // The copy may be all that is left of those writes.
@@ -384,16 +383,12 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
       backupIds.set(one.id, match.id);
     return backupIds.has(one.id);
   });
+  const insist = `restore with --backup ${backup.id.slice(0, 12)}`;
+  if (cause === 'user' && !choice.backupId && choice.at === undefined)
+    requireLikelyBackup(view, volume, backup, insist);
   for (const one of volumes) {
     const source = view.get('volumeBackup', backupIds.get(one.id) ?? '');
-    notes.push(
-      ...replacementNotes(
-        drafting,
-        one,
-        source ?? backup,
-        choice.backupId ? null : `restore with --backup ${backup.id.slice(0, 12)}`,
-      ),
-    );
+    notes.push(...replacementNotes(drafting, one, source ?? backup, choice.backupId ? null : insist));
   }
   if (staysOnOwner) reject(nodeRefusal(view, volume.nodeId, volume.hostname));
   if (!staysOnOwner) notes.push(...unreportedNotes(drafting));

@@ -18,6 +18,7 @@ import { mountKeys } from '../../../state/volume-holds.ts';
 import type { Deployment } from '../../stacks/deployment.ts';
 import type { DeploymentContext } from '../../stacks/request.ts';
 import { restored } from '../../stacks/restored.ts';
+import { requireLikelyBackup } from '../core/doubtful-backups.ts';
 import { destination, replacementNotes, timeText } from '../core/drafts.ts';
 import { nodeRefusal } from '../core/records.ts';
 import { planDraft, type PlannedRequest } from '../core/requests.ts';
@@ -212,6 +213,7 @@ function planPart(
   const toNode = leaves ? destination(drafting, volumes) : volume.nodeId;
   const refusal = nodeRefusal(view, toNode);
   if (refusal !== null) throw failedPrecondition(refusal);
+  if (insist !== null) for (const { to, backup } of transfers) requireLikelyBackup(view, to, backup, insist);
   const notes = transfers.flatMap(({ to, backup }) => replacementNotes(drafting, to, backup, insist));
   if (leaves || volumes.every(({ removed }) => removed))
     notes.push(
