@@ -94,7 +94,7 @@ export class Manager {
     this.#options = options;
     this.#dependencies = dependencies;
     this.stateMachine = new StoreStateMachine(dependencies.log);
-    this.#alerts = followAlerts(this.stateMachine);
+    this.#alerts = followAlerts(this.stateMachine, dependencies.clock);
     this.#blocked = new BlockedNodes(this.stateMachine.store);
     this.#calls = new LeaderForwarder({
       clock: dependencies.clock,

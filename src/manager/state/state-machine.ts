@@ -68,6 +68,12 @@ export class StoreStateMachine {
     this.#log = log;
   }
 
+  /** Makes each snapshot wait for `flush`, which must not reject. */
+  beforeSnapshot(flush: () => Promise<void>): void {
+    const earlier = this.flush;
+    this.flush = async () => void (await Promise.all([earlier?.(), flush()]));
+  }
+
   subscribe(listener: ChangeListener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

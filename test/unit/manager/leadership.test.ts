@@ -352,7 +352,7 @@ describe('leadership: Raft membership', () => {
     };
     const start = () =>
       new Leadership(3, {
-        alerts: followAlerts(stateMachine),
+        alerts: followAlerts(stateMachine, new ManualClock()),
         readAs: () => Promise.resolve([]),
         logClock: null,
         withLocks: (_claims, run) => run(),

@@ -55,7 +55,7 @@ export function follow(history: History, stateMachine: StoreStateMachine): void 
     if (changes === null) history.restored(stateMachine.restoredIndex);
     else history.applied(changes, stateMachine.lastEntryAt ?? 0);
   });
-  stateMachine.flush = () => history.checkpoint();
+  stateMachine.beforeSnapshot(() => history.checkpoint());
 }
 
 /** The RPC methods by which other managers copy segments. `requireManager` throws for any other caller. */

@@ -33,6 +33,10 @@ export class AlertBacklog {
     return this.#groups.size === 0;
   }
 
+  hasAlertsUpTo(index: number): boolean {
+    return this.#groups.values().some((groups) => groups.some((one) => one.index <= index));
+  }
+
   of(webhook: string): readonly AlertGroup[] {
     return this.#groups.get(webhook) ?? [];
   }
