@@ -5,6 +5,7 @@ import { hasSoleServer, isFollowed, type Environment } from '../model.ts';
 import { nameOf } from '../observation.ts';
 import { rolesOf, suitsSwarm } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
+import { WITNESS_IMAGE } from '../world/images.ts';
 
 const DOCKER = 'docker -H unix:///var/lib/swarmd/swarmd.sock';
 
@@ -47,6 +48,19 @@ export const swarmActs: Acts = {
       await deployWith(turn, at, stackDeploy(env, ' --prune'), 'stack');
       env.previous = null;
       turn.disturb();
+    },
+  },
+  'up-in-namesake': {
+    when: ({ release }) => release.way === 'stack',
+    // Another application's directory has the stack's name.
+    async play(turn, { stack }) {
+      const [server] = turn.model.servers;
+      const path = `/srv/blog${turn.fresh()}/${stack}`;
+      const file = `services: {blog: {image: ${WITNESS_IMAGE}, command: witness worker}}`;
+      await turn.on(server).sh(`mkdir -p ${path}; echo '${file}' >${path}/compose.yaml`);
+      const command = turn.dice.pick(['up --remove-orphans', 'down --remove-orphans -v']);
+      const { ok } = await turn.on(server, path).try(`swarmd ${command}`);
+      turn.expect('wrong result', !ok, `"${command}" of another application took the stack`);
     },
   },
   'service-scale-database': {

@@ -11,6 +11,7 @@ import {
 } from '../../../model/stack/environment-guard.ts';
 import type { DeployedFrom } from '../../../model/stack/objects.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { clusterLevel } from '../../../projects/level.ts';
 import type { ProjectPorts } from '../../../projects/ports.ts';
 import { targetOf } from '../../../projects/target.ts';
@@ -101,14 +102,20 @@ export async function compareByHand(
       ? await formerlyFollowed(api, plan.name, former)
       : undefined;
   const origin = from && followed ? { ...former, ...asCheckout(followed, from) } : deployedFrom;
+  const isOfStackDeploy = specs.length > 0 && specs.every((spec) => !traitsOf(spec).isDeployedByUp);
   const deployed: Side | undefined = source
     ? followedSide(source.spec)
-    : project && origin && { ...origin, isFollowed: false };
+    : project && (origin || isOfStackDeploy)
+      ? { ...origin, isFollowed: false }
+      : undefined;
   if (deployed === undefined || (specs.length === 0 && (source ?? former ?? followed) === undefined))
     return { existing, deployedFrom };
   const next = sideOf(cli, deploying, from, source?.spec.url ?? former?.repository);
   const services = former?.services ?? specs.map((spec) => programOf(spec));
   const compared = compareSides({ ...deployed, services }, next);
+  // `stack deploy` leaves no origin, so only the services can tell another application.
+  if ((source ?? origin) === undefined && compared.kind === 'same-application')
+    return { existing, deployedFrom };
   const keepsValues =
     followed !== undefined || (source?.spec.project !== undefined && supports(level, 'followedProjects'));
   const stakes = await valuesAtStake(cli, api, deploying, { deployed, next, existing, former, keepsValues });

@@ -222,6 +222,17 @@ test('another application under the same derived name needs -p', async (t) => {
   await run([...UP, '-p', 'deploy']);
 });
 
+test('a stack from stack deploy is kept from another application of its name', async (t) => {
+  const { enter, run } = await aTeam(t);
+  const app = (image: string) => ({ 'compose.yaml': `services: {web: {image: "${image}"}}` });
+  enter('shop/app', app('shop:1'));
+  await run(['stack', 'deploy', '--detach', '--resolve-image', 'never', '-c', 'compose.yaml', 'app']);
+  enter('blog/app', app('blog'));
+  for (const command of [UP, ['down', '-v']]) assert.match(await run(command, 1), /runs another application/);
+  enter('next/app', app('shop:2'));
+  await run(UP, 0, 'n');
+});
+
 test('--env-file also replaces the kept file that a service reads', async (t) => {
   const { clone, enter, run, store } = await aTeam(t);
   clone('shop');
