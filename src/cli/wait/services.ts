@@ -1,6 +1,7 @@
 /** Waits for several services at once, with one line of progress for each. */
 import { formatDuration } from '../../model/quantities.ts';
 import { conditionsOf, waitingFor } from '../../model/status/conditions.ts';
+import { hasError } from '../../model/status/task-codes.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
 import { isLive, isUnreachable, isUp } from '../../model/task-state.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
@@ -74,7 +75,13 @@ function longWait(result: PollResult): string | undefined {
     .find(({ reason }) =>
       ['AwaitingVolume', 'Claimed', 'Unschedulable', 'NodeDown', 'Retrying'].includes(reason),
     );
-  return (service.dependencyStatus?.wait ?? held)?.message ?? portWait(result) ?? checkAmong(tasks);
+  const rivalled = tasks.find((task) => isLive(task) && hasError(task.status, 'AwaitsServer'));
+  return (
+    (service.dependencyStatus?.wait ?? held)?.message ??
+    rivalled?.status.error ??
+    portWait(result) ??
+    checkAmong(tasks)
+  );
 }
 
 /** The line for a service whose tasks are all up, and only have to be monitored. */

@@ -209,8 +209,12 @@ function misfit(view: StateView, { users, nodeId }: VolumeGroup, info: NodeInfo)
         .failedFilters(info)
         .find((filter) => runs || eligibilityFilters.includes(filter));
       const lead = `${spec.name} cannot run on node ${info.node.description.hostname}`;
+      const advice =
+        failed?.name === 'constraints'
+          ? '; remove the constraint before a move, and set a new one after it'
+          : '';
       if (failed !== undefined)
-        return `${lead}: ${failed.explain(1, task).replace(/ on 1 node|^1 node /, '')}`;
+        return `${lead}: ${failed.explain(1, task).replace(/ on 1 node|^1 node /, '')}${advice}`;
       // The filter spares a task that returns to its data, which is not there yet.
       const needs = usage.overlayNeedsOf(task);
       const problem = needs === undefined ? null : overlayProblem(needs, info);

@@ -187,11 +187,11 @@ function moveAdvice(facts: ProjectFacts, part: readonly Member[]): string {
   const to = able.find(({ id }) => data.some(({ nodeIds }) => nodeIds.includes(id))) ?? able[0];
   const away = to && data.find(({ nodeIds }) => !nodeIds.includes(to.id));
   if (to === undefined || away === undefined) return 'To go on, ';
-  const isTied = facts.deployed.some(
-    ({ spec }) =>
-      part.some((one) => one.spec.name === spec.name) &&
-      ((immovablePath(spec) !== undefined && away.nodeIds.some((id) => isPinnedTo(spec.task, id))) ||
-        !placementCheck(withPins(spec.task, () => to.id).placement)(to)),
+  const deployed = facts.deployed
+    .map(({ spec }) => spec)
+    .filter(({ name }) => part.some(({ spec }) => spec.name === name));
+  const isTied = deployed.some(
+    (spec) => immovablePath(spec) !== undefined && away.nodeIds.some((id) => isPinnedTo(spec.task, id)),
   );
   const volume = away.what.slice('volume '.length);
   // A move would set that node's copy aside.
@@ -199,7 +199,10 @@ function moveAdvice(facts: ProjectFacts, part: readonly Member[]): string {
     return `Node ${to.description.hostname} has a copy of its own; ${otherCopyAdvice(facts, volume, away.nodeIds)} and repeat this command. Or `;
   if (isTied) return 'To go on, ';
   const from = away.nodeIds.length > 1 ? ` --node ${away.nodeIds[0]}` : '';
-  return `Run "swarmd volume move ${volume} ${to.description.hostname}${from}", or `;
+  const move = `"swarmd volume move ${volume} ${to.description.hostname}${from}"`;
+  return deployed.every(({ task }) => placementCheck(withPins(task, () => to.id).placement)(to))
+    ? `Run ${move}, or `
+    : `To take the data along, deploy without a constraint, run ${move}, and then add the new constraint. Or `;
 }
 
 /** The records keep the services with the copies on `nodeIds`, whatever their constraints. */

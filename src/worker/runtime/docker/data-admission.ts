@@ -82,7 +82,7 @@ async function requireSoleServer(
     if (other !== null)
       throw waitError(
         { code: 'AwaitsServer' },
-        `container ${other.Name.slice(1)} runs the same program on ${mount.Name || mount.Source}`,
+        `container ${other.Name.slice(1)} runs the same program on ${mount.Name || mount.Source}; remove one of the two, or give each its own data`,
       );
     admitted.containers.set(info.Id, { atMs: clock.monotonicMs(), startedAt: info.State.StartedAt });
   });
