@@ -12,8 +12,9 @@ import {
 import { UNOWNED_MODE } from '../model/volumes/whereabouts.ts';
 import type { RpcHandlers } from '../rpc/types.ts';
 import { requestText } from '../worker/images/engine.ts';
-import { boundPaths, everWrittenPaths } from '../worker/runtime/docker/bound-paths.ts';
+import { boundPaths, everWrittenPaths, vacantAmong } from '../worker/runtime/docker/bound-paths.ts';
 import { databasesAmong, onFormerFiles } from '../worker/runtime/docker/data-inventory.ts';
+import { hostUses } from '../worker/runtime/docker/host-uses.ts';
 import {
   composeBinds,
   engineInventory,
@@ -28,6 +29,8 @@ import type { KnownDirectories } from '../worker/volumes/paths/known.ts';
 import { resolveLinks } from '../worker/volumes/paths/links.ts';
 import type { Sightings } from '../worker/volumes/paths/sightings.ts';
 
+type NodeQuery = InventoryQuery & { readonly stackCreatedAt?: number };
+
 /** Adds the methods to the handlers of a node's connection to the leader. */
 export function withInventoryCalls(
   handlers: RpcHandlers,
@@ -41,14 +44,14 @@ export function withInventoryCalls(
   };
   const calls: RpcHandlers['calls'] = {
     [INVENTORY_METHOD]: async (params, { signal }) => {
-      const query = params as InventoryQuery & { readonly stackCreatedAt?: number };
+      const query = params as NodeQuery;
       const used = await usedImages(dataDir, query);
       const [held, ofCompose] = await Promise.all([
         engineInventory(engine(signal), nodeId, query, used),
         composeBinds(engine(signal), query.stack),
       ]);
       const bound = await boundPaths(dataDir, query.stack, ofCompose);
-      const all = { ...held, boundPaths: bound };
+      const all = { ...held, boundPaths: bound, hostUses: await hostUses(dataDir, query.stack, bound) };
       const looksAtFiles = data !== undefined && seesProcessesOf(engineHost ?? '');
       const found = looksAtFiles
         ? await withData(engine(signal), { nodeId, dataDir }, query, all, data.sightings)
@@ -98,7 +101,7 @@ export function withInventoryCalls(
 async function withData(
   request: EngineRequest,
   node: { readonly nodeId: string; readonly dataDir: string },
-  { stack, stackCreatedAt }: { readonly stack: string; readonly stackCreatedAt?: number },
+  { stack, stackCreatedAt, hostPaths = [] }: NodeQuery,
   held: EngineInventory,
   sightings: Sightings,
 ): Promise<EngineInventory> {
@@ -116,6 +119,7 @@ async function withData(
     ...held,
     misplaced,
     databases,
+    vacantPaths: await vacantAmong(hostPaths),
     outdatedContainers: [...(held.outdatedContainers ?? []), ...outdated],
   };
 }

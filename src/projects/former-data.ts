@@ -3,9 +3,9 @@ import type { ServiceSpec } from '../model/spec.ts';
 import type { DataUse } from '../model/stack/objects.ts';
 import { isOneOff } from '../model/stack/one-off.ts';
 import { isOfOtherGeneration, parseAnonymous } from '../model/stack/project.ts';
-import { coveredPaths, runsSameProgram, useOf } from '../model/volumes/data-use.ts';
+import { coveredPaths, dataUses, runsSameProgram } from '../model/volumes/data-use.ts';
 import { anonymousSuffix } from '../model/volumes/mount-digest.ts';
-import { dataOf, type RiskFacts } from './risk-facts.ts';
+import type { RiskFacts } from './risk-facts.ts';
 
 export interface FormerData {
   /** The service in the file. */
@@ -40,10 +40,10 @@ export function changedServices({ services, deployed, chosen }: RiskFacts): [Ser
   });
 }
 
-/** By data. A service that is not deployed has left them in the records of its volumes. */
+/** By data. A service that is not deployed has left them in the records of its volumes, and on its nodes. */
 function usesOf({ deployed, inventory }: RiskFacts, service: string): Map<string, DataUse> {
   const old = deployed.find(({ name }) => name === service);
-  if (old !== undefined) return new Map(dataOf([old]).map((data) => [data, useOf(old, data) as DataUse]));
+  if (old !== undefined) return dataUses(old);
   const own = inventory.formerUses?.filter((one) => one.service === service);
   return new Map(own?.map(({ name, use }) => [name, use]));
 }

@@ -27,6 +27,7 @@ import { newVolumeLines } from './binds/new-volumes.ts';
 import { pathKind } from './binds/path-kind.ts';
 import { resolveBinds } from './binds/resolve.ts';
 import { bindUses } from './binds/uses.ts';
+import { dataOf, isVacantEverywhere } from './risk-facts.ts';
 import { rivalServers } from './rival-servers.ts';
 import { dataRisks, movedData } from './data-risks.ts';
 import { registriesThrough } from './images.ts';
@@ -156,7 +157,7 @@ export async function keepWithData(
     prunes,
     built: builds ? built : [],
     inventory: found,
-    isVacant: (path: string) => (isRemote ? undefined : isVacant(files, path)),
+    isVacant: (path: string) => (isRemote ? isVacantEverywhere(found, path) : isVacant(files, path)),
   };
   const risks = dataRisks(data);
   const rivals = await rivalServers(data, {
@@ -232,7 +233,10 @@ function inventoryFor(api: ApiCaller, loaded: StackPlan, level: number): ReturnT
   // A node that does not answer is only searched for the volumes that the query names.
   const ofBinds = bindUses(loaded).flatMap(({ path }) => volumesAbove(stack, path));
   const volumes = [...new Set([...query.volumes, ...ofBinds])];
-  return takeInventory(api, { ...query, volumes, ...compact({ checkout: loaded.checkoutMarks }) }, level);
+  const paths = [...new Set(dataOf(loaded.services))].filter((one) => one.startsWith('/'));
+  const hostPaths = paths.length > 0 && supports(level, 'formerUses') ? paths : undefined;
+  const optional = compact({ checkout: loaded.checkoutMarks, hostPaths });
+  return takeInventory(api, { ...query, volumes, ...optional }, level);
 }
 
 /** The plan with the files that an `up` from a laptop would send. */

@@ -20,7 +20,7 @@ export interface RiskFacts {
   /** The images that the command builds. */
   readonly built: readonly string[];
   readonly inventory: StackInventory;
-  /** Whether a path of the node has no files; undefined from another machine. */
+  /** Whether a path of the node has no files; undefined if that is unknown from another machine. */
   isVacant(path: string): boolean | undefined;
 }
 
@@ -70,4 +70,10 @@ export function isDatabase(facts: Pick<RiskFacts, 'deployed' | 'inventory'>, dat
 
 export function dataOf(services: readonly ServiceSpec[]): string[] {
   return services.flatMap((spec) => [...dataByTarget(spec).values()]);
+}
+
+/** What another machine can tell of a path, from the nodes that have answered. */
+export function isVacantEverywhere({ nodes }: StackInventory, path: string): true | undefined {
+  const answers = nodes.filter(({ isCurrent }) => isCurrent).map((one) => one.vacantPaths?.includes(path));
+  return (answers.length > 0 && answers.every(Boolean)) || undefined;
 }

@@ -18,7 +18,7 @@ function storageOf({ storage, volume, slip }: Project): { mount: string; definit
     },
     anonymous: { mount: '/data' },
     bind: { mount: `./pgdata:${target}` },
-    absolute: { mount: '/srv/rows/${ENVIRONMENT}:/data' },
+    absolute: { mount: `/srv/${slip === 'source' ? 'row' : 'rows'}/\${ENVIRONMENT}:${target}` },
   }[storage];
 }
 

@@ -32,7 +32,7 @@ export interface Project {
   /** The key of its volume. */
   readonly volume: string;
   /** A mistake in the database's mount: another path, or no line at all. */
-  readonly slip: 'path' | 'line' | null;
+  readonly slip: 'path' | 'line' | 'source' | null;
   readonly stopSeconds: number;
   readonly restart: boolean;
   readonly healthchecks: boolean;

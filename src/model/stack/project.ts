@@ -153,6 +153,8 @@ export interface InventoryQuery {
   readonly trees?: readonly TreeQuery[];
   /** Marks of the checkout that is about to deploy the stack. Since feature level 10. */
   readonly checkout?: readonly string[];
+  /** Host paths, to learn which are missing or empty. Only an admin gets an answer. Since feature level 10. */
+  readonly hostPaths?: readonly string[];
 }
 
 export const CHECKOUT_MARKS_MAX = 32;
@@ -236,6 +238,13 @@ export interface UsedImage {
   readonly isHeld: boolean;
 }
 
+/** How a service last had a volume, a directory or a host path. */
+export interface FormerUse {
+  readonly service: string;
+  readonly name: string;
+  readonly use: DataUse;
+}
+
 /** What a node's engine has. */
 export interface EngineInventory {
   readonly volumes: readonly HeldVolume[];
@@ -249,6 +258,10 @@ export interface EngineInventory {
   readonly runsCompose: boolean;
   /** The paths that the project's tasks could ever write there, or its Compose containers can, unless they are empty or gone. */
   readonly boundPaths?: readonly string[];
+  /** How the project's services last had the host paths among them. */
+  readonly hostUses?: readonly FormerUse[];
+  /** The `hostPaths` of the query that are missing or empty. */
+  readonly vacantPaths?: readonly string[];
   /** The `trees` of the query that have their digest. */
   readonly sameTrees?: readonly SameTree[];
   /** Where the node keeps sent files that a service wrote during or after their replacement. */
@@ -295,8 +308,8 @@ export interface StackInventory {
     /** It is a global service's, and so draws no task to its node. */
     readonly isPerNode?: true;
   }[];
-  /** How the stack's removed services had their volumes and directories. */
-  readonly formerUses?: readonly { readonly service: string; readonly name: string; readonly use: DataUse }[];
+  /** How the stack's removed services had their data. */
+  readonly formerUses?: readonly FormerUse[];
   /** The volumes that a service outside the stack mounts. */
   readonly shared: readonly string[];
 }

@@ -37,6 +37,16 @@ export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
   misplaced: z
     .array(z.union([z.object({ name, path, loss: z.enum(LOSSES) }), z.object({ name, path, found: path })]))
     .exactOptional(),
+  hostUses: z
+    .array(
+      z.object({
+        service: name,
+        name: path,
+        use: z.object({ targets: z.array(path), image: name, command: name, paths: name }),
+      }),
+    )
+    .exactOptional(),
+  vacantPaths: z.array(path).exactOptional(),
   databases: z.array(path).exactOptional(),
   lateWrites: z.array(z.string().max(4_096)).exactOptional(),
   sameTrees: z

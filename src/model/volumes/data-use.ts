@@ -12,8 +12,10 @@ import { mountPath } from './mount-digest.ts';
 import { isAnonymousVolume, isNamedVolume } from './mounts.ts';
 import { writtenPath } from './written-data.ts';
 
+type HasTask = Pick<ServiceSpec, 'task'>;
+
 /** A key of `writtenData` for each path in the container. */
-export function dataByTarget({ task }: ServiceSpec): Map<string, string> {
+export function dataByTarget({ task }: HasTask): Map<string, string> {
   return new Map(
     allMounts(asVolumes(task)).flatMap((mount) => {
       const data = isNamedVolume(mount) && !mount.readOnly ? mount.source : writtenPath(mount);
@@ -31,7 +33,7 @@ export function hasRepositoryOf({ task }: ServiceSpec, image: string): boolean {
   return repositoryOf(tagOf(task.container.image)) === repositoryOf(tagOf(image));
 }
 
-export function marksOf({ task }: ServiceSpec): Pick<DataUse, 'command' | 'paths'> {
+export function marksOf({ task }: HasTask): Pick<DataUse, 'command' | 'paths'> {
   const { image, env, command, args } = task.container;
   const words = [...(command ?? []), ...(args ?? [])];
   const paths = [...env, ...words]
@@ -50,10 +52,15 @@ function startsServerOf(image: string, [first = '-']: readonly string[]): boolea
 }
 
 /** How the service has `data`, a key of `dataByTarget`; undefined if it does not write it. */
-export function useOf(spec: ServiceSpec, data: string): DataUse | undefined {
+export function useOf(spec: HasTask, data: string): DataUse | undefined {
   const targets = [...dataByTarget(spec)].flatMap(([target, one]) => (one === data ? target : []));
   if (targets.length === 0) return undefined;
   return { targets, image: spec.task.container.image, ...marksOf(spec) };
+}
+
+/** By data, for all that the service writes. */
+export function dataUses(spec: HasTask): Map<string, DataUse> {
+  return new Map(Array.from(dataByTarget(spec).values(), (data) => [data, useOf(spec, data) as DataUse]));
 }
 
 export function runsSameProgram(spec: ServiceSpec, use: DataUse): boolean {

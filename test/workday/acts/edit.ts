@@ -106,9 +106,10 @@ export const editActs: Acts = {
   },
   'mistype-volume': {
     needsCalm: true,
-    when: (env) => ['named', 'bind'].includes(env.head.storage) && hasSoleServer(env) && isCurrent(env),
+    when: (env) =>
+      ['named', 'bind', 'absolute'].includes(env.head.storage) && hasSoleServer(env) && isCurrent(env),
     async play(turn, env) {
-      const slip = turn.dice.pick(['path', 'line'] as const);
+      const slip = turn.dice.pick(['path', 'line', ...(env.head.storage === 'absolute' ? ['source'] : [])]);
       if (!isFollowed(env) && turn.dice.oneIn(2)) await takeDown(turn);
       await ship(turn, { slip }, { mayRefuse: true });
     },

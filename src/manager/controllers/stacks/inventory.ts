@@ -39,7 +39,7 @@ const QUERIES_IN_FLIGHT_MAX = 128;
 
 export async function stackInventory(
   context: FollowContext,
-  { stack, volumes, images, trees, checkout }: InventoryQuery,
+  { stack, volumes, images, trees, hostPaths, checkout }: InventoryQuery,
   signal: AbortSignal,
 ): Promise<StackInventory> {
   const { view, caller } = context;
@@ -56,8 +56,8 @@ export async function stackInventory(
     ...compact({ stackCreatedAt }),
     volumes: searched,
     images: images.filter((image) => imageReferenceProblem(image) === null),
-    // The answer would confirm a guess at a file's content.
-    ...(trees && isPermitted(caller, 'engine.read') && { trees }),
+    // The answer would confirm a guess at the node's files.
+    ...(isPermitted(caller, 'engine.read') && compact({ trees, hostPaths })),
   };
   const known = Map.groupBy(view.all('volume'), volumeName);
   const inFlight = new Semaphore(QUERIES_IN_FLIGHT_MAX);
@@ -101,11 +101,12 @@ export async function stackInventory(
   const earlier = (
     checkout && stackCreatedAt === undefined ? earlierProjects(view, { stack, volumes, checkout }) : []
   ).filter((one) => one.stack !== stack && isInScope(caller, one.stack));
-  const formerUses = [...view.all('volume')].flatMap((record) => {
+  const recordedUses = [...view.all('volume')].flatMap((record) => {
     const { formerUse: use, user: { service = '' } = {} } = record;
     const isKnown = use?.stack === stack && locatesData(view, record);
     return isKnown ? { service, name: volumeName(record), use } : [];
   });
+  const formerUses = [...recordedUses, ...nodes.flatMap(({ hostUses = [] }) => hostUses)];
   const inventory = {
     searched,
     nodes,

@@ -1,48 +1,74 @@
 /** Warns of a service that a stack's file parts from its volume. `up` has checked for that already. */
 import { volumeName } from '../../../model/placement/local-volumes.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { dataByTarget, hasRepositoryOf, leftTargets, useOf } from '../../../model/volumes/data-use.ts';
+import type { DataUse } from '../../../model/stack/objects.ts';
+import {
+  dataByTarget,
+  dataUses,
+  hasRepositoryOf,
+  leftTargets,
+  useOf,
+} from '../../../model/volumes/data-use.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isDeclaredVolume, replacedData } from '../../../stacks/plan/renames.ts';
 import type { StateView } from '../../state/view.ts';
+import { volumeIndex } from '../../state/volume-index.ts';
 
 interface Left {
+  readonly service: string;
+  readonly target: string;
   readonly before: string;
+  /** What the service has at that path now, if anything. */
   readonly after?: string;
-  readonly warning: string;
 }
 
 export function leftVolumeWarnings(view: StateView, services: readonly ServiceSpec[]): string[] {
-  const pairs = services.flatMap((spec) => {
-    const old = traitsOf(spec).isCheckedForRenames ? undefined : view.byName('service', spec.name)?.spec;
-    return old === undefined ? [] : { old, spec };
-  });
-  const deployed = pairs.map(({ old }) => old);
-  const left = [...replaced(services, deployed), ...pairs.flatMap(({ old, spec }) => unmounted(old, spec))];
+  const unchecked = services.filter((spec) => !traitsOf(spec).isCheckedForRenames);
+  const deployed = unchecked.flatMap(({ name }) => view.byName('service', name)?.spec ?? []);
+  const left: Left[] = [
+    ...replacedData(services, deployed),
+    ...unchecked.flatMap((spec) => {
+      const old = view.byName('service', spec.name)?.spec;
+      if (old !== undefined) return unmounted(spec, dataUses(old));
+      const uses = recordedUses(view, spec.name);
+      return [...replaced(spec, uses, services), ...unmounted(spec, uses)];
+    }),
+  ].filter(({ after }: Left) => after === undefined || isDeclaredVolume(after));
   if (left.length === 0) return [];
   const used = new Set([...view.all('volume')].filter(({ unused }) => !unused).map(volumeName));
-  return left.flatMap(({ before, after = '', warning }) =>
-    used.has(before) && !used.has(after) ? warning : [],
+  return left.filter(({ before, after = '' }) => used.has(before) && !used.has(after)).map(textOf);
+}
+
+function textOf({ service, target, before, after }: Left): string {
+  return after === undefined
+    ? `${service} no longer has volume ${before} at ${target}. If it needs that data, mount it there again`
+    : `${service} gets volume ${after} at ${target}, and its data stays in ${before}; to keep using that, give the volume "name: ${before}"`;
+}
+
+/** How the service had its volumes when it was removed. */
+function recordedUses(view: StateView, service: string): Map<string, DataUse> {
+  const records = view.derived(volumeIndex).ofService.get(service);
+  return new Map(records.flatMap((one) => (one.formerUse ? [[volumeName(one), one.formerUse]] : [])));
+}
+
+function replaced(
+  spec: ServiceSpec,
+  uses: ReadonlyMap<string, DataUse>,
+  services: readonly ServiceSpec[],
+): Left[] {
+  return [...dataByTarget(spec)].flatMap(([target, after]) =>
+    [...uses]
+      .filter(
+        ([before, { targets }]) => targets.includes(target) && !services.some((one) => useOf(one, before)),
+      )
+      .map(([before]) => ({ service: spec.name, target, before, after })),
   );
 }
 
-function replaced(services: readonly ServiceSpec[], deployed: readonly ServiceSpec[]): Left[] {
-  return replacedData(services, deployed)
-    .filter(({ after }) => isDeclaredVolume(after))
-    .map(({ service, target, before, after }) => ({
-      before,
-      after,
-      warning: `${service} gets volume ${after} at ${target}, and its data stays in ${before}; to keep using that, give the volume "name: ${before}"`,
-    }));
-}
-
-function unmounted(old: ServiceSpec, spec: ServiceSpec): Left[] {
-  return [...new Set(dataByTarget(old).values())].flatMap((before) => {
-    const use = useOf(old, before);
-    if (use === undefined || !hasRepositoryOf(spec, use.image)) return [];
-    return leftTargets(spec, before, use).map((target) => ({
-      before,
-      warning: `${spec.name} no longer has volume ${before} at ${target}. If it needs that data, mount it there again`,
-    }));
-  });
+function unmounted(spec: ServiceSpec, uses: ReadonlyMap<string, DataUse>): Left[] {
+  return [...uses]
+    .filter(([, use]) => hasRepositoryOf(spec, use.image))
+    .flatMap(([before, use]) =>
+      leftTargets(spec, before, use).map((target) => ({ service: spec.name, target, before })),
+    );
 }

@@ -62,6 +62,7 @@ import { requiredOf } from '../../../model/placement/requirements.ts';
 import { clusterSupports } from '../../state/feature-levels.ts';
 import { hostnameOf } from '../../state/hostname.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
 import { anonymousPrefix } from '../../../model/stack/project.ts';
 import { anonymousRecord, slotRecord } from '../../state/anonymous-records.ts';
 import { useOf } from '../../../model/volumes/data-use.ts';
@@ -297,10 +298,11 @@ function needsRecords({ spec }: Pick<Service, 'spec'>): boolean {
   return !isGlobal({ spec }) || volumeAffinity === 'required' || directories !== undefined;
 }
 
-/** The changes of the records of a project's service that is being removed. `up` compares its next version with them. */
+/** The changes of the records of a stack's service that is being removed. Its next version is compared with them. */
 function withFormerUses(view: StateView, service: Service): [VolumeLocation, VolumeLocation][] {
   const { spec, meta, pendingDelete } = service;
-  if (!pendingDelete || !traitsOf(spec).isCheckedForRenames || !clusterSupports(view, 'formerUses'))
+  const stack = spec.labels[STACK_LABEL];
+  if (!pendingDelete || stack === undefined || isOneOff(spec) || !clusterSupports(view, 'formerUses'))
     return [];
   const records = view.derived(volumeIndex).ofService.get(spec.name);
   return records.flatMap((record) => {
@@ -308,7 +310,7 @@ function withFormerUses(view: StateView, service: Service): [VolumeLocation, Vol
     // It may be about a later service of this name.
     if (formerUse !== undefined && record.meta.version > meta.version) return [];
     const use = useOf(spec, volumeName(record));
-    const next = { ...rest, ...(use && { formerUse: { ...use, stack: spec.labels[STACK_LABEL] ?? '' } }) };
+    const next = { ...rest, ...(use && { formerUse: { ...use, stack } }) };
     return deepEqual(record, next) ? [] : [[record, next]];
   });
 }

@@ -172,6 +172,11 @@ export const resourceShapes = {
       volumes: names.describe('Volumes to look for, besides those that were created for the stack.'),
       images: names.describe('Images to look for. A non-admin learns only of digests of the deployed tags.'),
       checkout,
+      hostPaths: z
+        .array(z.string().max(4_096))
+        .max(INVENTORY_NAMES_MAX)
+        .exactOptional()
+        .describe('Paths on the nodes, to learn which are missing or empty. For admins.'),
       trees: z
         .array(
           z.object({

@@ -37,8 +37,13 @@ export async function boundPaths(
   others: readonly string[] = [],
 ): Promise<string[]> {
   const paths = new Set([...others, ...(await recordsIn(directoryOf(dataDir, stack)))]);
-  for (const path of paths) if (await isVacant(path)) paths.delete(path);
-  return [...paths].sort();
+  return [...paths.difference(new Set(await vacantAmong(paths)))].sort();
+}
+
+export async function vacantAmong(paths: Iterable<string>): Promise<string[]> {
+  const vacant: string[] = [];
+  for (const path of paths) if (await isVacant(path)) vacant.push(path);
+  return vacant;
 }
 
 /** A task may have left a symbolic link in any of these. */

@@ -28,6 +28,7 @@ import type { LogRotation } from './log-rotation.ts';
 import { isUp } from './state.ts';
 import type { ContainerDownloads } from './storage/artifacts.ts';
 import { recordBoundPaths } from './bound-paths.ts';
+import { recordHostUses } from './host-uses.ts';
 import type { StoragePlan, TaskStorage } from './storage/task-storage.ts';
 import type { DockerTaskFiles } from './task-files.ts';
 import { recordUsedImage } from './used-images.ts';
@@ -186,6 +187,7 @@ export class ContainerCreation {
     if (this.#parts.options.dataDir !== undefined) {
       await recordBoundPaths(this.#parts.options.dataDir, task);
       if (located !== task) await recordBoundPaths(this.#parts.options.dataDir, located);
+      await recordHostUses(this.#parts.options.dataDir, task);
       await recordUsedImage(this.#parts.options.dataDir, task);
     }
     const warnings = await volumes.warnings(located.spec.container.mounts, signal);

@@ -1416,6 +1416,21 @@ test('stack deploy warns of a volume that is no longer at its path', async (t) =
   assert.match(await deploy({}), /no longer has volume shop_data at \/date/);
 });
 
+test('so it does after stack rm, and of a renamed volume', async (t) => {
+  const { write, run, start } = await site(t);
+  const deploy = ['stack', 'deploy', '--resolve-image', 'never', '-c', 'compose.yaml', 'shop'];
+  write({ db: DATA });
+  await run(0, ...deploy);
+  start();
+  await run(0, 'stack', 'rm', '--detach', 'shop');
+  start();
+  assert.doesNotMatch(await run(0, ...deploy, '--dry-run'), /no longer|its data stays/);
+  write({ db: { volumes: ['data:/date'] } });
+  assert.match(await run(0, ...deploy, '--dry-run'), /shop_db no longer has volume shop_data at \/data/);
+  write({ db: { volumes: ['rows:/data'] } }, { rows: {} });
+  assert.match(await run(0, ...deploy), /gets volume shop_rows at \/data, and its data stays in shop_data/);
+});
+
 test("a stack of Docker's client is not taken for the earlier name of a new project", async (t) => {
   const { cli, store, vm, write, up, start, run } = await site(t);
   const mount = ['--mount', 'source=crm_data,target=/data', '--constraint', 'node.hostname==vm'];
