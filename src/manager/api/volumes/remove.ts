@@ -36,6 +36,9 @@ import { recordedHome } from '../../state/anonymous-records.ts';
 import { hostPathsNamed } from '../../state/data-list.ts';
 import { cancelAdvice } from '../../state/volume-commands.ts';
 
+/** How often a removal tries to find the volume without a backup or copy, each of which it cancels. */
+const CLOSING_ROUNDS_MAX = 5;
+
 /** The pattern of `data-{{.Task.Slot}}` would also fit the names of its kept data. */
 function fits(pattern: string, name: string): boolean {
   return keptFrom(name) === null ? mayOverlap(pattern, name) : pattern === name;
@@ -153,13 +156,18 @@ export async function removeVolume(
     if (isInUse) return { isRemoved: false };
     const current = (): ManagedVolume[] => managed.flatMap(({ id }) => view.get('managedVolume', id) ?? []);
     // A backup of half-deleted data would become the volume's last one.
+    let isClosed = false;
     const close = (): Action[] => {
-      if (endRoutines().length > 0) throw refusal('a backup or copy has just begun; try again');
-      return current().flatMap((one) => changeVolume(one, { removingSince: context.nowMs() }));
+      const endings = endRoutines();
+      isClosed = endings.length === 0;
+      return isClosed ? current().flatMap((one) => changeVolume(one, { removingSince: context.nowMs() })) : endings;
     };
     const reopen = (): Action[] =>
       current().map(({ removingSince: _ended, ...one }) => put('managedVolume', one));
-    await commitLatest(context, close, signal);
+    for (let round = 0; !isClosed; round++) {
+      if (round === CLOSING_ROUNDS_MAX) throw refusal('backups or copies keep beginning; try again');
+      await commitLatest(context, close, signal);
+    }
     const answer = await connection
       .call(REMOVE_VOLUME_METHOD, { stack: stack ?? null, name }, { signal, timeoutMs: REMOVAL_TIMEOUT_MS })
       .catch(async (error: unknown) => {

@@ -352,6 +352,27 @@ test('rm ends a scheduled backup, unless it is refused', async (t) => {
   assert.equal(existsSync(pathOf('shop_data')), false);
 });
 
+test('rm also ends a backup that begins while it ends another', async (t) => {
+  const { cli, run, mount, store, patch, pathOf } = await site(t);
+  await mount('shop_db', ['shop_data']);
+  await run(0, 'volume backup -d shop_data --to offsite');
+  const [{ id }] = store.all('volumeOperation');
+  patch('volumeOperation', id, { cause: 'policy', phase: 'working' });
+  const open = store.get('volumeOperation', id);
+  await run(0, 'service rm shop_db');
+  const { log } = cli.node;
+  const apply = log.apply.bind(log);
+  t.mock.method(log, 'apply', (...args) => {
+    const result = apply(...args);
+    if (store.get('volumeOperation', id).error && store.get('volumeOperation', 'next') === undefined)
+      apply([{ kind: 'create', table: 'volumeOperation', object: { ...open, id: 'next' } }]);
+    return result;
+  });
+  await run(0, 'volume rm shop_data');
+  assert.match(store.get('volumeOperation', 'next').error, /cancelled by the removal/);
+  assert.equal(existsSync(pathOf('shop_data')), false);
+});
+
 test("rm deletes a former slot's volume, but none that a slot is about to need", async (t) => {
   const { cli, run, mount, pathOf, describe, nodeId } = await site(t);
   const local = ['d-1', 'd-2'];
