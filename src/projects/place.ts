@@ -87,7 +87,7 @@ export async function keepWithData(
     api.call('task.list', { service: null, node: null, stack }),
     api.call('network.list', { stack }),
     listPushed(api, imagesOfServices(loaded.services), stack),
-    inventoryFor(api, { ...loaded, ...marked }, level),
+    inventoryFor(api, { ...loaded, ...marked }, level, isRemote),
   ]);
   const specs = deployed.map(({ spec }) => spec);
   const here = connected?.nodeId ?? defaultNode(nodes, specs);
@@ -227,14 +227,19 @@ async function hasRoomForFiles(api: ApiCaller, plan: StackPlan): Promise<boolean
   }
 }
 
-function inventoryFor(api: ApiCaller, loaded: StackPlan, level: number): ReturnType<typeof takeInventory> {
+function inventoryFor(
+  api: ApiCaller,
+  loaded: StackPlan,
+  level: number,
+  asksForPaths = false,
+): ReturnType<typeof takeInventory> {
   const { name: stack } = loaded;
   const query = inventoryQuery(stack, loaded.services);
   // A node that does not answer is only searched for the volumes that the query names.
   const ofBinds = bindUses(loaded).flatMap(({ path }) => volumesAbove(stack, path));
   const volumes = [...new Set([...query.volumes, ...ofBinds])];
   const paths = [...new Set(dataOf(loaded.services))].filter((one) => one.startsWith('/'));
-  const hostPaths = paths.length > 0 && supports(level, 'formerUses') ? paths : undefined;
+  const hostPaths = asksForPaths && paths.length > 0 && supports(level, 'formerUses') ? paths : undefined;
   const optional = compact({ checkout: loaded.checkoutMarks, hostPaths });
   return takeInventory(api, { ...query, volumes, ...optional }, level);
 }

@@ -145,6 +145,8 @@ function applicationDifference(deployed: Side, next: Side): Difference[] {
   const isSame = isSameOrigin(deployed, next);
   // The paths of the compose files show it.
   if (isSame === true) return [];
+  if (isSame === undefined && deployed.directory === undefined)
+    return [{ deployed: 'other services or images', next: 'the files in this directory' }];
   return isSame === false
     ? [{ deployed: deployed.repository ?? '', next: next.repository ?? '' }]
     : [{ deployed: 'another directory, with other services or images', next: 'this directory' }];

@@ -245,6 +245,13 @@ export interface FormerUse {
   readonly use: DataUse;
 }
 
+export interface HostUses {
+  readonly service: string;
+  /** Of the service's last task on the node, by the leader's clock. */
+  readonly createdAt: number;
+  readonly paths: readonly Omit<FormerUse, 'service'>[];
+}
+
 /** What a node's engine has. */
 export interface EngineInventory {
   readonly volumes: readonly HeldVolume[];
@@ -259,7 +266,7 @@ export interface EngineInventory {
   /** The paths that the project's tasks could ever write there, or its Compose containers can, unless they are empty or gone. */
   readonly boundPaths?: readonly string[];
   /** How the project's services last had the host paths among them. */
-  readonly hostUses?: readonly FormerUse[];
+  readonly hostUses?: readonly HostUses[];
   /** The `hostPaths` of the query that are missing or empty. */
   readonly vacantPaths?: readonly string[];
   /** The `trees` of the query that have their digest. */

@@ -5,6 +5,7 @@ import { LOSSES } from '../volumes/whereabouts.ts';
 
 const name = z.string().max(1_024);
 const path = z.string().max(4_096);
+const use = z.object({ targets: z.array(path), image: name, command: name, paths: name });
 
 export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
   volumes: z.array(
@@ -41,8 +42,8 @@ export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
     .array(
       z.object({
         service: name,
-        name: path,
-        use: z.object({ targets: z.array(path), image: name, command: name, paths: name }),
+        createdAt: z.number(),
+        paths: z.array(z.object({ name: path, use })),
       }),
     )
     .exactOptional(),

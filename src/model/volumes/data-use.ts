@@ -45,10 +45,14 @@ export function marksOf({ task }: HasTask): Pick<DataUse, 'command' | 'paths'> {
   };
 }
 
-/** Whether the command only gives options to the image's own program, such as `postgres`, `mysqld` or `redis-server`. */
-function startsServerOf(image: string, [first = '-']: readonly string[]): boolean {
+/** Images that are built on a database's, such as PostGIS, have another name than their server. */
+const SERVERS = ['postgres', 'mysqld', 'mariadbd', 'mongod'];
+
+/** Whether the command only gives options or a file to the image's own program, such as `redis-server`. */
+function startsServerOf(image: string, [first = '-', second = '-']: readonly string[]): boolean {
   const name = basename(repositoryOf(tagOf(image)));
-  return first.startsWith('-') || [name, `${name}d`, `${name}-server`].includes(basename(first));
+  const isServer = [name, `${name}d`, `${name}-server`, ...SERVERS].includes(basename(first));
+  return first.startsWith('-') || (isServer && /^[-/]/.test(second));
 }
 
 /** How the service has `data`, a key of `dataByTarget`; undefined if it does not write it. */

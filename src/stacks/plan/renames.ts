@@ -55,16 +55,21 @@ export interface Replacement {
   readonly after: string;
 }
 
+/** All that the services mount, also to read it. */
+export function mountedSources(services: readonly ServiceSpec[]): Set<string | undefined> {
+  return new Set(
+    services.flatMap(({ task }) =>
+      [...allMounts(task), ...allMounts(asVolumes(task))].map(({ source }) => source),
+    ),
+  );
+}
+
 /** Where a deployed service gets other data, while none of `services` has its earlier data any longer. */
 export function replacedData(
   services: readonly ServiceSpec[],
   deployed: readonly ServiceSpec[],
 ): Replacement[] {
-  const sources = new Set(
-    services.flatMap(({ task }) =>
-      [...allMounts(task), ...allMounts(asVolumes(task))].map(({ source }) => source),
-    ),
-  );
+  const sources = mountedSources(services);
   const earlier = new Map(deployed.map((spec) => [spec.name, spec]));
   const names = new Set(services.map(({ name }) => name));
   const departed = deployed.filter(({ name }) => !names.has(name));

@@ -202,9 +202,10 @@ export function handoverCuts(before: State, after: State, task: Task): Record<st
     successorLate: successors.some(({ meta }) => Math.abs(before.nowMs - meta.createdAt) >= HANDOVER_MS),
     // An update stops tasks within limits of its own.
     updated: isUpdated(service) && task.specVersion !== service?.specVersion,
-    // The drain was over, and then the update stopped the successor.
-    successorUpdated:
-      isUpdated(serviceOf(before, task)) &&
+    // The drain was over, and then a stop-first rollback stopped the successor.
+    successorRolledBack:
+      serviceOf(before, task)?.updateStatus?.state === 'rollback_started' &&
+      service?.spec.rollback.order === 'stop-first' &&
       successors.some((next) => isReady(before, next) && next.specVersion !== service?.specVersion),
     unsuited: node !== undefined && !suits(task.spec, node),
     stackRestore: isStackHeld(after.operations, task),

@@ -102,6 +102,8 @@ test('without a choice, a restore does not take the scheduled backup of the new,
   assert.equal(volumes.get('data'), 'rows');
   await rig.pass(86_400_000);
   assert.doesNotMatch(await rig.type('swarmd volume restore data'), /created again/);
+  await rig.pass(86_400_000);
+  await rig.type('swarmd volume restore data');
   assert.equal(volumes.get('data'), 'rows');
 });
 

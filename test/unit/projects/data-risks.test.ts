@@ -196,3 +196,13 @@ test('anonymous volumes are not left behind in silence', () => {
   assert.equal(verdict('db: {image: pg:1}', `db: {${covered}}`, { ...server, renewed: ['shop_db'] }), '');
   assert.equal(verdict(`db: {${covered}}`, `pg: {${covered}}`, server), '');
 });
+
+test('a server is known by its command whatever its image, and a subcommand is another program', () => {
+  const renamed = (image: string, before: string, after: string): string =>
+    verdict(
+      `db: {image: ${image}, command: [${before}], volumes: [data:/data]}`,
+      `pg: {image: ${image}, command: [${after}], volumes: [data:/date]}`,
+    );
+  assert.match(renamed('postgis', 'postgres', 'postgres, -c, x=1'), /^refused/);
+  assert.equal(renamed('shop', 'shop, serve', 'shop, backup'), '');
+});

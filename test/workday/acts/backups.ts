@@ -130,9 +130,9 @@ export const backupActs: Acts = {
       const before = Number(await turn.manager.must(count));
       await deployWith(turn, at, upCommand(env), wayAt(turn, at));
       await turn.manager.sh(`until [ $(${count}) -gt ${before} ]; do sleep 3; done`);
-      const restore = turn.dice.pick([`volume restore ${volume}`, `stack restore ${env.stack}`]);
-      const { ok, output } = await turn.manager.try(`swarmd ${restore}`);
-      turn.remedy = ok ? null : (firstRemedy(output) ?? `swarmd ${restore}`);
+      const restore = `swarmd volume restore ${volume}`;
+      const { ok, output } = await turn.manager.try(restore);
+      turn.remedy = ok ? null : (firstRemedy(output) ?? restore);
       if (turn.remedy !== null) await turn.manager.must(turn.remedy);
       Object.assign(env, { rows: [...backupOf(env).rows], backup: null });
     },

@@ -33,6 +33,7 @@ import { payloadsLength } from '../../state/payload-length.ts';
 import { PAYLOADS_BYTES_MAX } from '../../../model/defaults.ts';
 import { STACK_REQUEST_BYTES_MAX } from '../../../model/stack/limits.ts';
 import { earlierProjects } from './checkouts.ts';
+import { formerUsesOf } from './former-uses.ts';
 
 const ANSWER_TIMEOUT_MS = 10_000;
 const QUERIES_IN_FLIGHT_MAX = 128;
@@ -101,12 +102,7 @@ export async function stackInventory(
   const earlier = (
     checkout && stackCreatedAt === undefined ? earlierProjects(view, { stack, volumes, checkout }) : []
   ).filter((one) => one.stack !== stack && isInScope(caller, one.stack));
-  const recordedUses = [...view.all('volume')].flatMap((record) => {
-    const { formerUse: use, user: { service = '' } = {} } = record;
-    const isKnown = use?.stack === stack && locatesData(view, record);
-    return isKnown ? { service, name: volumeName(record), use } : [];
-  });
-  const formerUses = [...recordedUses, ...nodes.flatMap(({ hostUses = [] }) => hostUses)];
+  const formerUses = formerUsesOf(view, stack, nodes);
   const inventory = {
     searched,
     nodes,

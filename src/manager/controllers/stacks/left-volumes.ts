@@ -2,15 +2,9 @@
 import { volumeName } from '../../../model/placement/local-volumes.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { DataUse } from '../../../model/stack/objects.ts';
-import {
-  dataByTarget,
-  dataUses,
-  hasRepositoryOf,
-  leftTargets,
-  useOf,
-} from '../../../model/volumes/data-use.ts';
+import { dataByTarget, dataUses, hasRepositoryOf, leftTargets } from '../../../model/volumes/data-use.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { isDeclaredVolume, replacedData } from '../../../stacks/plan/renames.ts';
+import { isDeclaredVolume, mountedSources, replacedData } from '../../../stacks/plan/renames.ts';
 import type { StateView } from '../../state/view.ts';
 import { volumeIndex } from '../../state/volume-index.ts';
 
@@ -25,13 +19,14 @@ interface Left {
 export function leftVolumeWarnings(view: StateView, services: readonly ServiceSpec[]): string[] {
   const unchecked = services.filter((spec) => !traitsOf(spec).isCheckedForRenames);
   const deployed = unchecked.flatMap(({ name }) => view.byName('service', name)?.spec ?? []);
+  const mounted = mountedSources(services);
   const left: Left[] = [
     ...replacedData(services, deployed),
     ...unchecked.flatMap((spec) => {
       const old = view.byName('service', spec.name)?.spec;
       if (old !== undefined) return unmounted(spec, dataUses(old));
       const uses = recordedUses(view, spec.name);
-      return [...replaced(spec, uses, services), ...unmounted(spec, uses)];
+      return [...replaced(spec, uses, mounted), ...unmounted(spec, uses)];
     }),
   ].filter(({ after }: Left) => after === undefined || isDeclaredVolume(after));
   if (left.length === 0) return [];
@@ -54,13 +49,11 @@ function recordedUses(view: StateView, service: string): Map<string, DataUse> {
 function replaced(
   spec: ServiceSpec,
   uses: ReadonlyMap<string, DataUse>,
-  services: readonly ServiceSpec[],
+  mounted: ReadonlySet<string | undefined>,
 ): Left[] {
   return [...dataByTarget(spec)].flatMap(([target, after]) =>
     [...uses]
-      .filter(
-        ([before, { targets }]) => targets.includes(target) && !services.some((one) => useOf(one, before)),
-      )
+      .filter(([before, { targets }]) => targets.includes(target) && !mounted.has(before))
       .map(([before]) => ({ service: spec.name, target, before, after })),
   );
 }

@@ -18,13 +18,14 @@ function mayGoBack(view: StateView, service: Service): boolean {
   const tasks = view.tasksOfService(service.id);
   const last = lastRun(tasks);
   if (last === undefined || !isHeldByFailure(service, tasks)) return false;
+  if (isActive(last)) return true;
   const isLater = (task: Task): boolean => isCompleted(task) && task.status.at > last.status.at;
   const specs = [...view.all('service')].map(({ spec }) => spec);
   const hasMigrated = (name: string): boolean => {
     const one = view.byName('service', name);
     return one !== undefined && !isRollback(one.updateStatus) && view.tasksOfService(one.id).some(isLater);
   };
-  return isActive(last) || !withPrerequisites(specs, prerequisitesOf(service.spec)).some(hasMigrated);
+  return !withPrerequisites(specs, prerequisitesOf(service.spec)).some(hasMigrated);
 }
 
 /** The service as stopped at its good version. Null unless `spec` only stops it, or scales it to 0. */

@@ -210,9 +210,7 @@ function misfit(view: StateView, { users, nodeId }: VolumeGroup, info: NodeInfo)
         .find((filter) => runs || eligibilityFilters.includes(filter));
       const lead = `${spec.name} cannot run on node ${info.node.description.hostname}`;
       const advice =
-        failed?.name === 'constraints'
-          ? '; remove the constraint before a move, and set a new one after it'
-          : '';
+        failed?.name === 'constraints' ? '; to move it there anyway, first remove the constraint' : '';
       if (failed !== undefined)
         return `${lead}: ${failed.explain(1, task).replace(/ on 1 node|^1 node /, '')}${advice}`;
       // The filter spares a task that returns to its data, which is not there yet.

@@ -3,23 +3,27 @@ import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
-import type { FormerUse } from '../../../model/stack/project.ts';
+import type { HostUses } from '../../../model/stack/project.ts';
 import { dataUses } from '../../../model/volumes/data-use.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 
 const directoryOf = (dataDir: string, stack: string): string =>
   join(dataDir, 'host-uses', hash('sha256', stack));
 
-export async function recordHostUses(dataDir: string, { id, serviceAnnotations, spec }: Task): Promise<void> {
+export async function recordHostUses(
+  dataDir: string,
+  { id, meta, serviceAnnotations, spec }: Task,
+): Promise<void> {
   if (!traitsOf(serviceAnnotations).isCheckedForRenames) return;
   const { name: service, labels } = serviceAnnotations;
-  const uses = [...dataUses({ task: spec })].flatMap(([name, use]): FormerUse[] =>
-    name.startsWith('/') ? [{ service, name, use }] : [],
+  const paths = [...dataUses({ task: spec })].flatMap(([name, use]) =>
+    name.startsWith('/') ? { name, use } : [],
   );
+  const uses: HostUses = { service, createdAt: meta.createdAt, paths };
   const directory = directoryOf(dataDir, labels[STACK_LABEL] ?? '');
   const path = join(directory, `${hash('sha256', service)}.json`);
   try {
-    if (uses.length === 0) return await rm(path, { force: true });
+    if (paths.length === 0) return await rm(path, { force: true });
     await mkdir(directory, { recursive: true, mode: 0o700 });
     // Tasks are created concurrently, so each has its own temporary file.
     await writeFile(`${path}.${id}`, JSON.stringify(uses));
@@ -34,16 +38,16 @@ export async function hostUses(
   dataDir: string,
   stack: string,
   paths: readonly string[],
-): Promise<FormerUse[]> {
+): Promise<HostUses[]> {
   const directory = directoryOf(dataDir, stack);
   const files = (await readdir(directory).catch(() => [])).filter((name) => name.endsWith('.json'));
   const uses = await Promise.all(
     files.map((name) =>
       readFile(join(directory, name), 'utf8')
-        .then((text) => JSON.parse(text) as FormerUse[])
+        .then((text) => JSON.parse(text) as HostUses)
         // A power loss may leave the file empty.
         .catch(() => []),
     ),
   );
-  return uses.flat().filter(({ name }) => paths.includes(name));
+  return uses.flat().map((one) => ({ ...one, paths: one.paths.filter(({ name }) => paths.includes(name)) }));
 }

@@ -384,11 +384,11 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
     return backupIds.has(one.id);
   });
   const insist = `restore with --backup ${backup.id.slice(0, 12)}`;
-  if (cause === 'user' && !choice.backupId && choice.at === undefined)
-    requireLikelyBackup(view, volume, backup, insist);
+  const isUnchosen = cause === 'user' && !choice.backupId && choice.at === undefined;
   for (const one of volumes) {
-    const source = view.get('volumeBackup', backupIds.get(one.id) ?? '');
-    notes.push(...replacementNotes(drafting, one, source ?? backup, choice.backupId ? null : insist));
+    const source = view.get('volumeBackup', backupIds.get(one.id) ?? '') ?? backup;
+    if (isUnchosen) requireLikelyBackup(view, one, source, insist);
+    notes.push(...replacementNotes(drafting, one, source, choice.backupId ? null : insist));
   }
   if (staysOnOwner) reject(nodeRefusal(view, volume.nodeId, volume.hostname));
   if (!staysOnOwner) notes.push(...unreportedNotes(drafting));
