@@ -1,6 +1,8 @@
 /** Waits for several services at once, with one line of progress for each. */
 import { formatDuration } from '../../model/quantities.ts';
 import { conditionsOf, waitingFor } from '../../model/status/conditions.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { isStoppedService } from '../../model/stack/stopped.ts';
 import { hasError } from '../../model/status/task-codes.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
 import { isLive, isUnreachable, isUp } from '../../model/task-state.ts';
@@ -60,10 +62,14 @@ function outcomeText(outcome: WaitOutcome, converged: string): string {
 }
 
 function convergedText({ view, service, tasks }: PollResult): string {
-  if (view.desired === 0 && !tasks.some(({ finished }) => finished))
-    return service.spec.mode.kind === 'global' ? 'no eligible node' : 'running';
+  if (view.desired === 0 && !tasks.some(({ finished }) => finished)) return idleText(service.spec);
   if (tasks.some(isKeptUnhealthy)) return 'running, but unhealthy';
   return tasks.some(({ status }) => status.state === 'running') ? 'running' : 'completed';
+}
+
+function idleText(spec: ServiceSpec): string {
+  if (isStoppedService(spec)) return 'stopped';
+  return spec.mode.kind === 'global' ? 'no eligible node' : 'no replicas';
 }
 
 /** What the service waits for, if that may take long: a dependency, a volume, a node, a port or a check. */

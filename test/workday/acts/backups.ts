@@ -116,6 +116,21 @@ export const backupActs: Acts = {
       turn.touch(['db']);
     },
   },
+  'restore-cold-backup': {
+    needsCalm: true,
+    when: (env) =>
+      canBeBackedUp(env) && env.directory !== 'moved' && isProject(env) && isCurrent(env) && !isFollowed(env),
+    // The team stops the project only for the backup.
+    async play(turn, env) {
+      const project = `swarmd compose -p ${env.stack}`;
+      await turn.manager.must(`${project} stop`);
+      await backUp(turn);
+      await turn.manager.must(`${project} start`);
+      await turn.manager.must(`swarmd stack restore ${env.stack}`);
+      Object.assign(env, { rows: [...backupOf(env).rows], previous: null });
+      turn.touch();
+    },
+  },
   'restore-after-reset': {
     needsCalm: true,
     when: (env) => env.release.storage === 'named' && isProject(env) && isCurrent(env) && !isFollowed(env),

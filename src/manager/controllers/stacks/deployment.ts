@@ -45,7 +45,7 @@ import {
   undoneWriteWarnings,
   dropLaterHelmRecords,
 } from '../../records/stacks/kubernetes-objects.ts';
-import { restored, undoneFileWarnings } from './restored.ts';
+import { restored, undoneFileWarnings, withoutPastStops } from './restored.ts';
 import { pausedUpdateWarnings, resumedServices, retriedServices, retriedSlots } from './retries.ts';
 import { withPermittedHttps } from './virtual-hosts.ts';
 import { secretWarnings } from './volume-secrets.ts';
@@ -84,7 +84,14 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     secrets: [...view.all('secret')],
     configs: [...view.all('config')],
   };
-  const wanted = request.definition ?? sparing(view, restored(view, target()), request.spared);
+  const earlier = (): StackDefinition => {
+    const definition = restored(view, target());
+    // A failed atomic deployment leaves everything as it found it.
+    return request.failure === undefined
+      ? withoutPastStops(view, definition, request.restored !== undefined)
+      : definition;
+  };
+  const wanted = request.definition ?? sparing(view, earlier(), request.spared);
   // A restore brings the files back with the data.
   const marked = request.restored ? wanted : withMarkedVolumes(view, wanted, request.definition === null);
   const permitted = withPermittedHttps(view, marked, request.by);

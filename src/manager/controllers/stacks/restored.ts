@@ -4,6 +4,7 @@ import type { StackDefinition } from '../../../model/stack/definition.ts';
 import type { StoredRevision } from '../../../model/stack/objects.ts';
 import { withOwnGeneration } from '../../../stacks/plan/project/volume-generations.ts';
 import { keepInProject, PIN, withPins } from '../../../model/stack/project.ts';
+import { isStoppedService, startsNoTask, withoutStop } from '../../../model/stack/stopped.ts';
 import { keepRetention } from '../../../model/volumes/retention.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
@@ -38,6 +39,25 @@ export function restored(view: StateView, revision: StoredRevision): StackDefini
       return keepRetention(keepInProject(own, service?.spec ?? spec), newestFirst, defaultTarget(view));
     },
   );
+  return { ...definition, services };
+}
+
+/** People stop a service for a backup or before a release, so that stop is nothing to return to. */
+export function withoutPastStops(
+  view: StateView,
+  definition: StackDefinition,
+  isRestore: boolean,
+): StackDefinition {
+  const services = definition.services.map((spec) => {
+    const now = view.byName('service', spec.name)?.spec;
+    if (now !== undefined && (isStoppedService(now) || startsNoTask(now))) return spec;
+    const started = withoutStop(spec);
+    const { mode } = started;
+    const wasScaledAway = isRestore && mode.kind === 'replicated' && mode.replicas === 0;
+    return wasScaledAway && now?.mode.kind === 'replicated'
+      ? { ...started, mode: { ...mode, replicas: now.mode.replicas } }
+      : started;
+  });
   return { ...definition, services };
 }
 

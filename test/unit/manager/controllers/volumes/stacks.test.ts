@@ -9,6 +9,7 @@ import { managedVolumesNamed } from '../../../../../src/manager/state/managed-vo
 import type { Caller } from '../../../../../src/model/access/caller.ts';
 import type { ApiParams } from '../../../../../src/model/api.ts';
 import { localVolumes } from '../../../../../src/model/placement/local-volumes.ts';
+import { stopped } from '../../../../../src/model/stack/stopped.ts';
 import { REVISIONS_MAX } from '../../../../../src/model/stack/limits.ts';
 import { holdsPlace } from '../../../../../src/model/task-state.ts';
 import type { VolumeOperation } from '../../../../../src/model/volumes/objects.ts';
@@ -539,3 +540,23 @@ test('services on different nodes may have volumes of one name', async () => {
   assert.equal((await site.restore()).error, '');
   assert.equal(site.running(), 'old=old old=old');
 });
+
+for (const [how, stop] of Object.entries({
+  stopped,
+  'scaled to 0': (spec) => ({ ...spec, mode: { kind: 'replicated', replicas: 0 } }),
+}))
+  test(`a database that was ${how} for its backup runs after the restore`, async () => {
+    const site = await Site.open();
+    const db = () => site.view.byName('service', 'shop_db');
+    const change = async (next): Promise<void> => {
+      site.cluster.update(next, db().id);
+      await site.pass(30_000, 6_000);
+    };
+    const { spec } = db();
+    await change(stop);
+    await site.backUp();
+    await change(() => spec);
+    site.write('new');
+    assert.equal((await site.restore()).error, '');
+    assert.deepEqual([site.running(), site.data()], [OLD, 'old old']);
+  });
