@@ -4,7 +4,7 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import { timeLimit } from '../../base/abort.ts';
-import { errorMessage } from '../../base/errors.ts';
+import { errorMessage, hasCode } from '../../base/errors.ts';
 import { checkOutputIn } from '../../compat/status/sentences.ts';
 import { LogMasker } from '../../model/access/log-masker.ts';
 import type { ServiceView } from '../../model/api.ts';
@@ -68,7 +68,9 @@ export class FailureOutput {
     const kept = (await this.#kept) ?? [];
     let problem: string[] = [];
     const read = await this.#read(task).catch((error: unknown) => {
-      problem = [`No output of ${titleOf(task)}: ${errorMessage(error)}`];
+      problem = [
+        `No output of ${titleOf(task)}: ${hasCode(error, 'NOT_FOUND') ? 'it was removed' : errorMessage(error)}`,
+      ];
       return [];
     });
     const lines = read.length > 0 ? read : kept;

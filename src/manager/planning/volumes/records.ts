@@ -189,7 +189,8 @@ function missingData(
   if (own !== undefined && own.unused !== true) {
     const holder = holderOf(view, own);
     if (holder === undefined) return null;
-    if (holder.id !== node.id) return `${lead}; its data is on node ${holder.description.hostname}`;
+    if (holder.id !== node.id)
+      return `${lead}; its data is on node ${holder.description.hostname}. To go back to that data, constrain the service to that node`;
     const mayCreate = !existingVolumes(view, { ...task, nodeId: node.id }).includes(name);
     return mayCreate && isDeleted(own, node, nowMs) ? `${lead}; the volume was removed from this node` : null;
   }

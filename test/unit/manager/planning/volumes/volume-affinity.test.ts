@@ -119,7 +119,9 @@ describe('while its node is unavailable', () => {
       }
       cluster.advance(1);
       assert.deepEqual(places(cluster), ['n1']);
-      assert.deepEqual(warnings(cluster), ['starts on an empty volume data; its data is on node host-n3']);
+      assert.deepEqual(warnings(cluster), [
+        'starts on an empty volume data; its data is on node host-n3. To go back to that data, constrain the service to that node',
+      ]);
 
       // The newest data is on n1 now, whatever the history says.
       cluster.scale(0);
