@@ -1,8 +1,8 @@
 /** Servers come, go and restart. */
 import assert from 'node:assert/strict';
 import { edit, open } from '../checkouts.ts';
-import { compose, deployWith, usualCommand, volumeOf } from '../deployments.ts';
-import { type Environment, LAPTOPS, type Model, type TroubleKind } from '../model.ts';
+import { compose, deployed, deployWith, usualCommand, volumeOf } from '../deployments.ts';
+import { type Environment, isFollowed, LAPTOPS, type Model, type TroubleKind } from '../model.ts';
 import { containersOf, nameOf } from '../observation.ts';
 import { ROLES } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
@@ -125,6 +125,41 @@ export const serverActs: Acts = {
       beginAbsence(turn, 'drained', server);
       for (const role of ROLES)
         turn.expectOf(role, (one) => one.server !== server, `${role} still runs on ${server}`);
+    },
+  },
+  'drain-after-failures': {
+    needsCalm: true,
+    when: (env, model) => hasOtherServers(env, model) && env.release.entrance === 'port' && !isFollowed(env),
+    // The replica that two failed updates have spared must outlast a drain, and one rollback must repair the other.
+    async play(turn, env) {
+      const [{ manager, stage }, web] = [turn, nameOf(env, 'web')];
+      const serving = async () =>
+        containersOf(await stage.observer.containers(), env, 'web').filter(({ facts }) => facts !== null);
+      await manager.must(`swarmd service scale ${web}=2`);
+      deployed(turn, { ...env.release, replicas: 2 });
+      for (const command of ['false', 'sh -c false'])
+        await manager.try(`swarmd service update --args '${command}' ${web}`);
+      const [{ server = '', mounts = {} } = {}] = await serving();
+      const hasData = turn.before.some(
+        (one) =>
+          one.server === server &&
+          ['/data', '/site', '/storage'].some((path) => path in { ...one.mounts, ...mounts }),
+      );
+      if (server !== '' && !hasData) {
+        await manager.must(`swarmd node update --availability drain --wait ${server}; sleep 15`);
+        turn.expect(
+          'wrong result',
+          (await serving()).length > 0,
+          'the drain has ended the last replica that worked',
+        );
+        await manager.must(`swarmd node update --availability active ${server}`);
+        touchServer(turn, server);
+      }
+      await manager.must(`swarmd service rollback ${web}`);
+      env.previous = null;
+      turn.touch(['web']);
+      turn.disturb();
+      turn.allowTime();
     },
   },
   reboot: {

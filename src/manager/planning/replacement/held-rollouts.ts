@@ -1,18 +1,20 @@
 /**
  * While a new task that is not ready holds a rollout, the old tasks are all that is known to work (ADR 120). So a slot
  * has up to two generations, as a Deployment has two ReplicaSets.
- * The same goes for a safe update, until a new task takes over (ADR 143).
+ * The same goes for a safe update, until a new task takes over (ADR 143), and for a paused update's old tasks that work.
  * Invariants:
  * - Whatever an old task is replaced for, its successor is like it. Only the updater ends a slot's old generation.
  * - Without a surge, the two generations of a slot never run at once.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { isRollback, type Service, type Task } from '../../../model/objects.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import { foundNoNode, isActive, isDesired, isRunning } from '../../../model/task-state.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import type { StateView } from '../../state/view.ts';
 import { awaitsTurn, mayBeRunning, mayServe, slotsOf } from '../orchestrator/slots.ts';
+import { isBroken } from './trial.ts';
 
 /** Whether old tasks are held: by a safe update, or a rollout that runs or may begin. Never by a rollback. */
 function isRolling(service: Service): boolean {
@@ -31,7 +33,13 @@ function isOld(service: Service, task: Task): boolean {
 
 /** Whether the task's successor gets its spec. A global service's gets the new one, as in Kubernetes. */
 export function keepsGeneration(service: Service, task: Task): boolean {
-  return isRolling(service) && service.spec.mode.kind === 'replicated' && isOld(service, task);
+  const isHeld = isRolling(service) || outlastsPause(service, task);
+  return isHeld && service.spec.mode.kind === 'replicated' && isOld(service, task);
+}
+
+/** A drain or a move must not turn a task that works into one of the version that has failed. */
+function outlastsPause({ updateStatus, spec }: Service, task: Task): boolean {
+  return isPaused(updateStatus) && spec.canary === undefined && !isBroken(task);
 }
 
 /** Whether `other` is of a later version that is on trial beside `task`, and so does not stand in for it. */

@@ -23,9 +23,17 @@ export function isBroken(task: Task): boolean {
 
 /** Whether the previous spec is still the last that worked, and so stays the target of a rollback. */
 export function isOnTrial(service: Service, tasks: Iterable<Task>): boolean {
-  if (isHeldByFailure(service, tasks)) return true;
+  if (isHeldByFailure(service, tasks) || hasFailedUpdate(service, tasks)) return true;
   if (!mayBeOnTrial(service)) return false;
   return service.updateStatus?.state === 'updating' || previousTasks(service, tasks).some(isSound);
+}
+
+/** A pause lasts until the next change, so the version may have recovered and taken over since. */
+function hasFailedUpdate(service: Service, tasks: Iterable<Task>): boolean {
+  if (service.updateStatus?.state !== 'paused' || service.spec.canary !== undefined) return false;
+  const own = [...tasks].filter((task) => fitsService(service, task));
+  const isDown = own.length > 0 && !own.some((task) => isActive(task) && isUp(task));
+  return isDown || previousTasks(service, tasks).some(isSound);
 }
 
 /** Whether a project's service last ran its previous spec, because a dependency of the update has failed. */

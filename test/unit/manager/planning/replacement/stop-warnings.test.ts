@@ -114,7 +114,7 @@ services:
 for (const [change, warns, restored] of [
   ['image: crash, deploy: {replicas: 3}', true, 'good'],
   ['image: crash, deploy: {replicas: 2, labels: {a: b}}', true, 'good'],
-  ['image: fixed, deploy: {replicas: 2}', false, 'crash'],
+  ['image: fixed, deploy: {replicas: 2}', false, 'good'],
 ] as const)
   test(`"${change}" during a paused update ${warns ? 'warns' : 'does not warn'}, and rolls back to ${restored}`, async () => {
     const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
