@@ -70,6 +70,11 @@ export function draftConfirmation(
     notes.push(...volumes.flatMap((one) => setAsideNotes(view, one)));
     return { volumes, notes, isInPlace: true, phase: 'done' };
   }
+  const left = liveVolumes(view, own).find((one) => !one.isUnconfirmed && one.formerNodes.includes(rival.id));
+  if (left !== undefined)
+    throw failedPrecondition(
+      `node ${rival.description.hostname} is about to set its volume ${own} aside, because that has moved to ${left.hostname}; choose another node`,
+    );
   const owner = view.get('node', nodeId);
   const moved = names.filter((name) => rivalsOf(view, name).some(({ id }) => id === rival.id));
   // Those with which the machine has rejoined belong to its new node.

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { changeVolume } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 import { recovering } from '../../../../../src/manager/planning/replacement/recovery.ts';
 import { recordPlacement } from '../../../../../src/manager/planning/volumes/records.ts';
-import { rivalsOf } from '../../../../../src/manager/state/volume-doubts.ts';
+import { confirmed, rivalsOf } from '../../../../../src/manager/state/volume-doubts.ts';
 import { N1, N2, N3, type Policy, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
 import { listing, removeNode, report } from '../../../../support/fixtures/volumes.ts';
 import { isOutdatedOn } from '../../../../../src/manager/state/volume-holds.ts';
@@ -171,4 +171,14 @@ test("a new replica does not count on a volume that its node's last report lists
   const task = { ...(rig.cluster.active()[0] ?? assert.fail()), slot: 2 };
   const actions = recordPlacement(rig.view, task, rig.cluster.node(N1), rig.cluster.nowMs);
   assert.partialDeepStrictEqual(actions, [{ object: { name, unused: true } }]);
+});
+
+test("a node cannot be chosen for what another replica's move has left there", async () => {
+  const rig = await forget('move');
+  const moved = { ...rig.volume(name), id: 'other', nodeId: N3, hostname: 'host-n3', formerNodes: [N2] };
+  rig.cluster.apply([{ kind: 'create', table: 'managedVolume', object: confirmed(moved) }]);
+  assert.match(
+    rig.refusal({ kind: 'accept', name, node: 'host-n2' }),
+    /has moved to host-n3; choose another/,
+  );
 });
