@@ -38,6 +38,8 @@ interface Placement {
   readonly index: number;
   /** The engines of the nodes that its constraints excluded. */
   readonly excluded: ReadonlySet<string | undefined>;
+  /** The volumes of its node on which no task was known to have run. */
+  readonly unused: readonly string[];
 }
 
 /**
@@ -147,7 +149,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         .filter((node) => (store.get('node', ledger.machineOf(node.id)?.nodeId ?? '') ?? node) === node);
       const unsuitable = nodes.filter((node) => !meetsConstraints(after.spec, node));
       const excluded = new Set(unsuitable.map((node) => ledger.machineOf(node.id)?.engineId));
-      placements.set(id, { index: store.index, excluded });
+      const unused = store.all('volume').filter((one) => one.unused && one.nodeId === after.nodeId);
+      placements.set(id, { index: store.index, excluded, unused: unused.map(volumeName) });
     } else if (table === 'volume' && before && isGivenUp(before, after)) {
       const name = volumeName(before);
       // One entry may give up several records of a name.
@@ -222,7 +225,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     // A recovered cluster may place the same task again. Its first run is from before the recovery.
     const isPlacedAgain = last.container.taskId === next.container.taskId && last.machine !== next.machine;
     const writtenAt = isPlacedAgain ? 0 : (placements.get(last.container.taskId)?.index ?? 0);
-    const { index } = placements.get(next.container.taskId) ?? {};
+    const { index, unused = [] } = placements.get(next.container.taskId) ?? {};
     const { engineId } = next.machine;
     const without = unmounted.get(slotOf(next.record));
     // A node that has not learnt that its volume was abandoned may restart a task on it in place.
@@ -232,6 +235,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       ...(earlier !== undefined && { [earlier]: true }),
       volumeAbandoned: (abandonedAt.get(parseAnonymous(source)?.prefix ?? source) ?? -1) >= sinceIndex,
       volumeForgotten: ledger.hasLostTrackOf(source),
+      // The managers could not tell the pruned volume from one that was never created.
+      prunedBeforeReport: !isReported && unused.includes(source) && next.machine.engine.pruned.has(source),
       // Only its node tells of an anonymous volume, and a constraint or an abandoned volume overrides it.
       ...(isAnonymous && {
         anonymousNeverReported: last.record.isGivenUp === true && !isReported,
