@@ -17,7 +17,7 @@ import {
   reportsVolume,
   volumeIndex,
 } from './volume-index.ts';
-import { isDesired } from '../../model/task-state.ts';
+import { holdsPlace, isDesired } from '../../model/task-state.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { parseAnonymous } from '../../model/stack/project.ts';
 
@@ -82,9 +82,17 @@ function unexplained(view: StateView, name: string, nodes: readonly ClusterNode[
   ]);
   for (const record of index.records(name))
     if (view.get('node', record.nodeId) === undefined) known.push(rejoinedHolder(view, record)?.id);
+  // A global service that is newer than the volume has not made the copies on the nodes where it waits.
+  const isNewcomer = (task: Task): boolean => {
+    const createdAt = view.get('service', task.serviceId)?.meta.createdAt ?? 0;
+    return (
+      !holdsPlace(task) &&
+      liveVolumes(view, name).some((one) => one.isUnconfirmed && one.meta.createdAt < createdAt)
+    );
+  };
   // Global services may have no records.
   const isUsedOn = (id: ClusterNode['id']): boolean =>
-    [...view.tasksOfNode(id)].some((task) => isDesired(task) && mounts(task, name));
+    [...view.tasksOfNode(id)].some((task) => isDesired(task) && mounts(task, name) && !isNewcomer(task));
   return nodes
     .filter(({ id }) => !known.includes(id) && !isUsedOn(id))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
