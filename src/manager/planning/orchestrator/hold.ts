@@ -8,6 +8,7 @@ import {
   type DependencyHold,
   holdsNewTasks,
   releasedTemplate,
+  type TaskTemplate,
   withDependencyStatus,
 } from '../../../model/status/dependency-status.ts';
 import { isStoppedService, startsNoTask } from '../../../model/stack/stopped.ts';
@@ -19,7 +20,7 @@ import {
   taskEndpointSpec,
   withRoutedPorts,
 } from '../../../model/routes/task-ports.ts';
-import { keepsTargets } from '../../state/task-entrances.ts';
+import { entrancesOf, keepsTargets } from '../../state/task-entrances.ts';
 
 function withHold(service: Service, hold: DependencyHold | undefined): Service {
   const isDependant = (service.spec.dependsOn?.length ?? 0) > 0;
@@ -39,14 +40,14 @@ export function holdChange(before: Service, after: Service, kind: 'update' | 'ro
   if (isStoppedService(before.spec)) return holdStart(after);
   if (runSameTasks(before.spec, after.spec)) return withHold(after, hold && startable(hold, before, after));
   if (holdsNewTasks(before)) return withHold(after, {});
-  const released = releasedTemplate(before);
+  const released = releasedOf(before);
   const isFree = runSameTasks(released, after.spec) || (kind === 'rollback' && hold === undefined);
   return withHold(after, isFree ? undefined : startable({ released }, before, after));
 }
 
 /**
- * The hold, without a released version that traffic might miss. Only tasks record where the routes and published
- * ports of an earlier version lead (ADR 143). A service that is scaled up from 0 has no such record, so it waits as a
+ * The hold, without a released version that traffic might miss. In a hold from an earlier release, only tasks record where the
+ * routes and published ports of that version lead (ADR 143). A service that is scaled up from 0 has none, so it waits as a
  * stopped service does, unless both versions have the same single target.
  */
 function startable(hold: DependencyHold, before: Service, after: Service): DependencyHold {
@@ -63,7 +64,17 @@ function startable(hold: DependencyHold, before: Service, after: Service): Depen
 
 /** `after`, which restarts the tasks of `before`, held like an update. */
 export function holdRestart(before: Service, after: Service): Service {
-  return withHold(after, holdsNewTasks(before) ? {} : { released: releasedTemplate(before) });
+  return withHold(after, holdsNewTasks(before) ? {} : { released: releasedOf(before) });
+}
+
+/** With the targets of its routes and ports, since no task may be left to tell them when the next one starts. */
+function releasedOf(service: Service): TaskTemplate {
+  const released = releasedTemplate(service);
+  if (released.specVersion !== service.specVersion || !keepsTargets(service.spec)) return released;
+  const entrances = entrancesOf(service.spec, service.endpoint.ports);
+  return Object.keys(entrances).length === 0
+    ? released
+    : { ...released, endpoint: { ...released.endpoint, entrances } };
 }
 
 /** The service, whose held change does not wait for `skipped`. The same object if that changes nothing. */
@@ -90,11 +101,13 @@ export function withWithdrawal(view: StateView, before: Service, after: Service)
   return withDependencyStatus(after, { withdrawnVersion: before.specVersion });
 }
 
-/** The service without the labels of its released version, if the cluster's level does not have them yet. */
+/** The service without the labels and targets of its released version, if the cluster's level does not have them yet. */
 export function withStorableHold(view: StateView, service: Service): Service {
   const hold = service.dependencyStatus?.hold;
   if (hold?.released?.labels === undefined || clusterSupports(view, 'skippedDependencies')) return service;
-  const { labels: _labels, ...released } = hold.released;
+  const { labels: _labels, ...rest } = hold.released;
+  const { entrances: _entrances, ...endpoint } = rest.endpoint;
+  const released = { ...rest, endpoint };
   return withDependencyStatus(service, { hold: { ...hold, released } });
 }
 

@@ -132,3 +132,17 @@ test('such a service starts its old version if both versions have the same singl
   assert.notEqual(serving(cluster).spec.container.image, 'next');
   assert.deepEqual(reached(cluster), [80]);
 });
+
+test('a held version whose last task is gone is still reached at its own targets', () => {
+  const cluster = site();
+  const targets = reached(cluster);
+  cluster.create({}, 'db');
+  cluster.updateImage('bad', 'db');
+  const dependsOn = [{ service: 'db', condition: 'healthy', required: true, restart: false }] as const;
+  cluster.update((spec) => ({ ...spec, dependsOn }));
+  cluster.advance(10_000);
+  for (const image of ['next', 'later']) deploy(cluster, image, { a: 90, b: 80 });
+  cluster.apply(cluster.tasks().map(({ id }) => ({ kind: 'delete', table: 'task', id, expect: null })));
+  cluster.advance(10_000);
+  assert.deepEqual(reached(cluster), targets);
+});
