@@ -54,6 +54,8 @@ export class ClusterChecks {
   readonly #exemptions: Exemptions;
   /** By service name and setting, the last entry under which that setting allowed two tasks in a slot. */
   readonly #overlaps = new Map<string, number>();
+  /** The tasks that have run as canaries. */
+  readonly #canaries = new Set<string>();
   /** The log index that wrote each register value and each idempotency key. */
   readonly #written = new Map<string, number>();
   /** The state was rewound, so the next one seen becomes the new baseline. */
@@ -292,6 +294,7 @@ export class ClusterChecks {
     if (service?.spec.mode.kind !== 'replicated') return;
     const { name } = service.spec;
     const released = [...store.tasksOfService(service.id)].filter((task) => task.desiredState === 'running');
+    for (const task of released) if (isCanary(service, task)) this.#canaries.add(task.id);
     const slots = Map.groupBy(released, (task) => `${task.slot}${isCanary(service, task) ? ' canary' : ''}`);
     for (const [slot, tasks] of slots) {
       if (tasks.length < 2) continue;
@@ -304,6 +307,10 @@ export class ClusterChecks {
         'overlap.startFirst': had('startFirst'),
         'overlap.rebalance': had('rebalance'),
         'overlap.budget': had('budget'),
+        // New canaries began before the promoted one had replaced its original.
+        'overlap.promoted':
+          service.canaryStatus?.state === 'starting' &&
+          tasks.some((task) => this.#canaries.has(task.id) && !isCanary(service, task)),
         'overlap.sharing': had('sharing') && had('noIdentity'),
       });
     }

@@ -155,7 +155,8 @@ export function dataActions({ archive, ledger, machines, call, anyCaller, deploy
       for (let round = 0; round < 30 && !isThere(); round++) {
         const url = dice.oneOf(...ADDRESSES);
         const kept = archive.listed.filter(({ id, path, snapshot }) => {
-          const isKept = archive.snapshotsAt(url, path)?.includes(snapshot) === true;
+          // The list of the backups is in the cluster's repository.
+          const isKept = !archive.isGone && archive.snapshotsAt(url, path)?.includes(snapshot) === true;
           if (!isKept) ledger.expiredBackups.add(id);
           return isKept;
         });
