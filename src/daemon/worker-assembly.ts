@@ -40,6 +40,7 @@ import { Agent } from '../worker/agent.ts';
 import { WakeRequests } from '../worker/connection/wake-requests.ts';
 import { stuckWarning, heldNetworks } from '../worker/core/local-task.ts';
 import { writtenPaths } from '../worker/core/written-disks.ts';
+import { forgetHostUses } from '../worker/runtime/docker/host-uses.ts';
 import { LogKeeper } from '../worker/logs/keeper.ts';
 import { LogStore } from '../worker/logs/store.ts';
 import { engineAddress } from '../worker/runtime/docker/engine.ts';
@@ -383,6 +384,7 @@ export class WorkerAssembly {
           dependencies.onManagers(peers);
         },
         onRole: (role, raftId) => dependencies.onRole(role, raftId),
+        onDeletions: (deletions) => void forgetHostUses(options.dataDir, deletions),
         onTrust: (rootsPem, signingRootPem) => dependencies.onTrust(rootsPem, signingRootPem),
       },
     );

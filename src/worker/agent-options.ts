@@ -1,4 +1,5 @@
 /** The options and dependencies of the worker agent (agent.ts). */
+import type { LogDeletion } from '../model/logs/retention.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
@@ -68,6 +69,8 @@ export interface AgentDependencies {
   onRole?(role: 'manager' | 'worker', raftId: number): void;
   /** The trusted roots, and the root that should have issued this node's certificate, in PEM. */
   onTrust?(rootsPem: string, signingRootPem: string): void;
+  /** What `down -v` has recently deleted. */
+  onDeletions?(deletions: readonly LogDeletion[]): void;
   /** Detects when tasks listen on their ports. If omitted, a task is ready as soon as it has started. */
   readonly sockets?: TaskSockets;
   /** If omitted, a task's status never says why routers cannot reach it. */

@@ -384,6 +384,7 @@ export class Agent {
         break;
       case 'log-policy':
         void this.#dependencies.logKeeper?.dependencies.store.setPolicy(message.policy);
+        this.#dependencies.onDeletions?.(message.policy.deletions);
         break;
       case 'assignments': {
         const received = receive(

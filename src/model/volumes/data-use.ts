@@ -52,7 +52,7 @@ const SERVERS = ['postgres', 'mysqld', 'mariadbd', 'mongod'];
 function startsServerOf(image: string, [first = '-', second = '-']: readonly string[]): boolean {
   const name = basename(repositoryOf(tagOf(image)));
   const isServer = [name, `${name}d`, `${name}-server`, ...SERVERS].includes(basename(first));
-  return first.startsWith('-') || (isServer && /^[-/]/.test(second));
+  return first.startsWith('-') || (isServer && /^-|[/.]/.test(second));
 }
 
 /** How the service has `data`, a key of `dataByTarget`; undefined if it does not write it. */

@@ -5,17 +5,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { formerUsesOf } from '../../../src/manager/controllers/stacks/former-uses.ts';
-import { withLogDeletions } from '../../../src/manager/controllers/stacks/log-deletions.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../../../src/base/feature-level.ts';
 import { isVacantEverywhere } from '../../../src/projects/risk-facts.ts';
-import { hostUses, recordHostUses } from '../../../src/worker/runtime/docker/host-uses.ts';
+import { forgetHostUses, hostUses, recordHostUses } from '../../../src/worker/runtime/docker/host-uses.ts';
 import { StackCluster } from '../../support/fixtures/stack-cluster.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 test("a service's last host paths count, while they have files and until down -v", async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'swarmd-host-uses-'));
   t.after(() => rmSync(root, { recursive: true }));
-  const { store, log } = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+  const { store } = new StackCluster(SUPPORTED_FEATURE_LEVEL);
   const start = (node: string, createdAt: number, volumes: string) => {
     const file = `services: {db: {image: pg, volumes: [${volumes}]}}`;
     const [spec] = load(file, { stack: 'shop', isProject: true }).services;
@@ -33,11 +32,14 @@ test("a service's last host paths count, while they have files and until down -v
   await start('b', 2, '/srv/new:/pg');
   assert.deepEqual(await uses(), ['/srv/new:/pg']);
   assert.deepEqual(await uses(['/srv/old']), []);
-  log.apply(withLogDeletions(store, [{ stack: 'shop', at: 3 }], 3));
+  await start('b', 3, '');
   assert.deepEqual(await uses(), []);
   await start('b', 4, '/srv/new:/pg');
+  const down = (at: number) =>
+    Promise.all(['a', 'b'].map((node) => forgetHostUses(join(root, node), [{ stack: 'shop', at }])));
+  await down(3);
   assert.deepEqual(await uses(), ['/srv/new:/pg']);
-  await start('b', 5, '');
+  await down(4);
   assert.deepEqual(await uses(), []);
 });
 

@@ -139,14 +139,15 @@ export const serverActs: Acts = {
       deployed(turn, { ...env.release, replicas: 2 });
       for (const command of ['false', 'sh -c false'])
         await manager.try(`swarmd service update --args '${command}' ${web}`);
-      const [{ server = '', mounts = {} } = {}] = await serving();
-      const hasData = turn.before.some(
-        (one) =>
-          one.server === server &&
-          ['/data', '/site', '/storage'].some((path) => path in { ...one.mounts, ...mounts }),
+      const [{ server = '' } = {}] = await serving();
+      const mayMove = turn.model.environments.every(
+        ({ release }) =>
+          !['absolute', 'device'].includes(release.storage) && (release.site ?? release.logs) === null,
       );
-      if (server !== '' && !hasData) {
-        await manager.must(`swarmd node update --availability drain --wait ${server}; sleep 15`);
+      if (server !== '' && mayMove) {
+        await manager.must(
+          `swarmd node update --availability drain --move-volumes --wait ${server}; sleep 15`,
+        );
         turn.expect(
           'wrong result',
           (await serving()).length > 0,

@@ -160,7 +160,9 @@ export async function removeVolume(
     const close = (): Action[] => {
       const endings = endRoutines();
       isClosed = endings.length === 0;
-      return isClosed ? current().flatMap((one) => changeVolume(one, { removingSince: context.nowMs() })) : endings;
+      return isClosed
+        ? current().flatMap((one) => changeVolume(one, { removingSince: context.nowMs() }))
+        : endings;
     };
     const reopen = (): Action[] =>
       current().map(({ removingSince: _ended, ...one }) => put('managedVolume', one));

@@ -1,5 +1,4 @@
 /** How a stack's services last had their data, for `up` to compare a file with (ADR 169). */
-import { isDeleted } from '../../../model/logs/retention.ts';
 import { volumeName } from '../../../model/placement/local-volumes.ts';
 import type { FormerUse, NodeInventory } from '../../../model/stack/project.ts';
 import type { StateView } from '../../state/view.ts';
@@ -15,15 +14,7 @@ export function formerUsesOf(
     const isKnown = use?.stack === stack && locatesData(view, record);
     return isKnown ? { service, name: volumeName(record), use } : [];
   });
-  // `down -v` leaves host paths, but its deletion of the logs tells that the user has given the data up.
-  const deletions = [...view.all('cluster')].flatMap(({ logDeletions = [] }) => logDeletions);
-  const reported = nodes
-    .flatMap(({ hostUses = [] }) => hostUses)
-    .filter(
-      ({ service: serviceName, createdAt }) =>
-        !isDeleted({ stack, serviceName, serviceId: '' }, createdAt, deletions),
-    )
-    .sort((a, b) => a.createdAt - b.createdAt);
+  const reported = nodes.flatMap(({ hostUses = [] }) => hostUses).sort((a, b) => a.createdAt - b.createdAt);
   const newest = new Map(reported.map(({ service, paths }) => [service, paths]));
   return [
     ...ofVolumes,

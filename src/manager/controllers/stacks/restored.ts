@@ -4,7 +4,12 @@ import type { StackDefinition } from '../../../model/stack/definition.ts';
 import type { StoredRevision } from '../../../model/stack/objects.ts';
 import { withOwnGeneration } from '../../../stacks/plan/project/volume-generations.ts';
 import { keepInProject, PIN, withPins } from '../../../model/stack/project.ts';
-import { isStoppedService, startsNoTask, withoutStop } from '../../../model/stack/stopped.ts';
+import {
+  hasStoppedSchedule,
+  isStoppedService,
+  startsNoTask,
+  withoutStop,
+} from '../../../model/stack/stopped.ts';
 import { keepRetention } from '../../../model/volumes/retention.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
@@ -50,7 +55,8 @@ export function withoutPastStops(
 ): StackDefinition {
   const services = definition.services.map((spec) => {
     const now = view.byName('service', spec.name)?.spec;
-    if (now !== undefined && (isStoppedService(now) || startsNoTask(now))) return spec;
+    if (now !== undefined && (isStoppedService(now) || hasStoppedSchedule(now) || startsNoTask(now)))
+      return spec;
     const started = withoutStop(spec);
     const { mode } = started;
     const wasScaledAway = isRestore && mode.kind === 'replicated' && mode.replicas === 0;

@@ -37,9 +37,10 @@ export function keepsGeneration(service: Service, task: Task): boolean {
   return isHeld && service.spec.mode.kind === 'replicated' && isOld(service, task);
 }
 
-/** A drain or a move must not turn a task that works into one of the version that has failed. */
+/** A drain or a move must not turn a task that works into one of the version that has failed. Its old constraints may allow no node. */
 function outlastsPause({ updateStatus, spec }: Service, task: Task): boolean {
-  return isPaused(updateStatus) && spec.canary === undefined && !isBroken(task);
+  if (!isPaused(updateStatus) || spec.canary !== undefined || isBroken(task)) return false;
+  return deepEqual(task.spec.placement.constraints, spec.task.placement.constraints);
 }
 
 /** Whether `other` is of a later version that is on trial beside `task`, and so does not stand in for it. */

@@ -32,7 +32,9 @@ export function isOnTrial(service: Service, tasks: Iterable<Task>): boolean {
 function hasFailedUpdate(service: Service, tasks: Iterable<Task>): boolean {
   if (service.updateStatus?.state !== 'paused' || service.spec.canary !== undefined) return false;
   const own = [...tasks].filter((task) => fitsService(service, task));
-  const isDown = own.length > 0 && !own.some((task) => isActive(task) && isUp(task));
+  const newest = own.toSorted(byCreation).at(-1);
+  const isFailing = newest !== undefined && (isBroken(newest) || newest.origin?.kind === 'ended');
+  const isDown = isFailing && !own.some((task) => isActive(task) && isUp(task));
   return isDown || previousTasks(service, tasks).some(isSound);
 }
 

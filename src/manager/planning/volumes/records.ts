@@ -190,7 +190,7 @@ function missingData(
     const holder = holderOf(view, own);
     if (holder === undefined) return null;
     if (holder.id !== node.id)
-      return `${lead}; its data is on node ${holder.description.hostname}. To go back to that data, constrain the service to that node`;
+      return `${lead}; its data is on node ${holder.description.hostname}, to which a constraint can send the task back`;
     const mayCreate = !existingVolumes(view, { ...task, nodeId: node.id }).includes(name);
     return mayCreate && isDeleted(own, node, nowMs) ? `${lead}; the volume was removed from this node` : null;
   }

@@ -1,7 +1,8 @@
 /** Remembers how a project's services last had their host paths. The managers keep that only for volumes (ADR 169). */
 import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { isDeleted, type LogDeletion } from '../../../model/logs/retention.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import type { HostUses } from '../../../model/stack/project.ts';
 import { dataUses } from '../../../model/volumes/data-use.ts';
@@ -9,7 +10,10 @@ import { traitsOf } from '../../../model/workload/traits.ts';
 
 const directoryOf = (dataDir: string, stack: string): string =>
   join(dataDir, 'host-uses', hash('sha256', stack));
+const fileOf = (dataDir: string, stack: string, service: string): string =>
+  join(directoryOf(dataDir, stack), `${hash('sha256', service)}.json`);
 
+/** Also without host paths, since this record outdates those on other nodes. */
 export async function recordHostUses(
   dataDir: string,
   { id, meta, serviceAnnotations, spec }: Task,
@@ -20,11 +24,9 @@ export async function recordHostUses(
     name.startsWith('/') ? { name, use } : [],
   );
   const uses: HostUses = { service, createdAt: meta.createdAt, paths };
-  const directory = directoryOf(dataDir, labels[STACK_LABEL] ?? '');
-  const path = join(directory, `${hash('sha256', service)}.json`);
+  const path = fileOf(dataDir, labels[STACK_LABEL] ?? '', service);
   try {
-    if (paths.length === 0) return await rm(path, { force: true });
-    await mkdir(directory, { recursive: true, mode: 0o700 });
+    await mkdir(dirname(path), { recursive: true, mode: 0o700 });
     // Tasks are created concurrently, so each has its own temporary file.
     await writeFile(`${path}.${id}`, JSON.stringify(uses));
     await rename(`${path}.${id}`, path);
@@ -33,15 +35,10 @@ export async function recordHostUses(
   }
 }
 
-/** The recorded uses of `paths`. */
-export async function hostUses(
-  dataDir: string,
-  stack: string,
-  paths: readonly string[],
-): Promise<HostUses[]> {
+async function recordsOf(dataDir: string, stack: string): Promise<HostUses[]> {
   const directory = directoryOf(dataDir, stack);
   const files = (await readdir(directory).catch(() => [])).filter((name) => name.endsWith('.json'));
-  const uses = await Promise.all(
+  const records = await Promise.all(
     files.map((name) =>
       readFile(join(directory, name), 'utf8')
         .then((text) => JSON.parse(text) as HostUses)
@@ -49,5 +46,23 @@ export async function hostUses(
         .catch(() => []),
     ),
   );
-  return uses.flat().map((one) => ({ ...one, paths: one.paths.filter(({ name }) => paths.includes(name)) }));
+  return records.flat();
+}
+
+/** The recorded uses of `paths`. */
+export async function hostUses(
+  dataDir: string,
+  stack: string,
+  paths: readonly string[],
+): Promise<HostUses[]> {
+  const records = await recordsOf(dataDir, stack);
+  return records.map((one) => ({ ...one, paths: one.paths.filter(({ name }) => paths.includes(name)) }));
+}
+
+/** `down -v` leaves host paths, but its deletion of the logs tells that the user has given the data up. Never rejects. */
+export async function forgetHostUses(dataDir: string, deletions: readonly LogDeletion[]): Promise<void> {
+  for (const [stack, own] of Map.groupBy(deletions, (one) => one.stack))
+    for (const { service, createdAt } of await recordsOf(dataDir, stack))
+      if (isDeleted({ stack, serviceName: service, serviceId: '' }, createdAt, own))
+        await rm(fileOf(dataDir, stack, service)).catch(() => {});
 }

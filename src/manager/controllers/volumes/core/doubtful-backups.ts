@@ -7,7 +7,7 @@ import {
   type VolumeBackup,
 } from '../../../../model/volumes/objects.ts';
 import { clusterSupports } from '../../../state/feature-levels.ts';
-import { lastGoodBackup, predecessorsOf } from '../../../state/managed-volumes.ts';
+import { backupsOf, lastGoodBackup, predecessorsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { volumeArgument } from '../../../state/volume-commands.ts';
 
@@ -18,7 +18,7 @@ export interface Doubt {
   readonly text: string;
   /** The last backup from before the change, if there is one. */
   readonly earlier: VolumeBackup | undefined;
-  /** The backup is from the first day after the change, or the volume has still not recovered from it. */
+  /** The backup is the first or from the first day after the change, or the volume has still not recovered from it. */
   readonly isStrong: boolean;
 }
 
@@ -52,7 +52,7 @@ function recreationDoubt(view: StateView, volume: ManagedVolume, backup: VolumeB
   return {
     text: `volume ${volume.name} was ${change} before the chosen backup`,
     earlier,
-    isStrong: sinceMs < DAY_MS,
+    isStrong: sinceMs < DAY_MS || backupsOf(view, volume.id).length === 1,
   };
 }
 

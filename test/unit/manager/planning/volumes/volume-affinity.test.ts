@@ -120,7 +120,7 @@ describe('while its node is unavailable', () => {
       cluster.advance(1);
       assert.deepEqual(places(cluster), ['n1']);
       assert.deepEqual(warnings(cluster), [
-        'starts on an empty volume data; its data is on node host-n3. To go back to that data, constrain the service to that node',
+        'starts on an empty volume data; its data is on node host-n3, to which a constraint can send the task back',
       ]);
 
       // The newest data is on n1 now, whatever the history says.
