@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
+import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
 
 function paused(replicas: number, order = 'stop-first') {
@@ -53,4 +54,27 @@ test('a version that has recovered from its pause, and taken over, is the target
   cluster.advance(120_000);
   cluster.updateImage('next');
   assert.equal(cluster.service().previousSpec.task.container.image, 'bad1');
+});
+
+test('an old task that waits for a drained node comes back, and never beside a version that cannot be pulled', () => {
+  const cluster = currentCluster();
+  cluster.fate = ({ spec }) => (spec.container.image === 'bad' ? 'rejected' : 'run');
+  const mounts = [{ type: 'volume', source: 'data', target: '/data' }] as const;
+  const task = makeTaskSpec({ container: { mounts }, placement: { volumeAffinity: 'required' } });
+  cluster.create({ mode: replicated(1), task });
+  cluster.settle();
+  cluster.updateImage('bad');
+  cluster.advance(20_000);
+  assert.equal(cluster.service().updateStatus.state, 'paused');
+  cluster.afterApply = () =>
+    assert.ok(cluster.active().filter(({ desiredState }) => desiredState === 'running').length < 2);
+  const [{ nodeId }] = cluster.up();
+  for (const availability of ['drain', 'active'] as const) {
+    cluster.setNode(nodeId, 'ready', availability);
+    cluster.advance(60_000);
+  }
+  assert.deepEqual(
+    cluster.up().map(({ spec }) => spec.container.image),
+    [task.container.image],
+  );
 });
