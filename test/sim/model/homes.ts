@@ -193,7 +193,10 @@ function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Hom
   const own = recorded.filter(({ isOwn }) => isOwn);
   const others = [...recorded.filter(({ isOwn }) => !isOwn), ...unrecorded, ...managed];
   // A slot that has its own copy waits for no other. A job follows the data of the service that it works on.
-  const isBound = own.some(({ isAwaited }) => isAwaited) && !isJob(service);
+  const hasCopy = ({ node, hasData }: Home): boolean =>
+    hasData || node === undefined || hasVolume(node, name);
+  const isBound =
+    own.some((one) => one.isAwaited && (hasCopy(one) || !staysTogether(service))) && !isJob(service);
   return [...own, ...others.map((one) => (isBound ? { ...one, isAwaited: false } : one))];
 }
 

@@ -120,14 +120,14 @@ function firstBlocker(state: Healed, task: Task): Blocker {
     : null;
 }
 
-/** Whether the node with the sharer's data has rejected this global provider's task, and awaits the next attempt. */
+/** Whether this global provider awaits its next attempt on the node with the sharer's data, or on every node. */
 function isBetweenAttempts(state: State, sharer: Task, name: string): boolean {
   const service = serviceNamed(state, name);
-  const isRejected = (one: Task): boolean =>
-    hasEnded(one) &&
-    one.desiredState === 'ready' &&
-    homesOf(state, sharer).some(({ node }) => node?.id === one.nodeId);
-  return isGlobal(service) && tasksOf(state, service?.id ?? '').some(isRejected);
+  const tasks = tasksOf(state, service?.id ?? '');
+  const rejected = tasks.filter((one) => hasEnded(one) && one.desiredState === 'ready');
+  const isAtHome = (one: Task): boolean => homesOf(state, sharer).some(({ node }) => node?.id === one.nodeId);
+  const isEverywhere = rejected.length > 0 && !tasks.some(isWanted);
+  return isGlobal(service) && (isEverywhere || rejected.some(isAtHome));
 }
 
 function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | undefined) => boolean): Blocker {
@@ -148,13 +148,19 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
   if (!hasPlace(state, task)) return 'Unschedulable';
   // The task says that no node takes it, but one does, unless that lacks room for a provider's next run.
   if (task.status.error !== '') {
-    if (providerNames(task).some((name) => isBetweenAttempts(state, task, name))) return 'ProviderRestarts';
+    const awaits = (one: Task): boolean =>
+      providerNames(one).some((name) => isBetweenAttempts(state, one, name));
+    if (groupOf(state, task).some(awaits)) return 'ProviderRestarts';
     const awaited = [...awaitedRuns(state, task), ...awaitedAttempts(state, task)];
     return hasPlace(withTasks(state, awaited), task) ? null : 'Unschedulable';
   }
   const cannotProvide = (name: string): boolean => {
     const provider = providerOf(state, task, name);
-    return !canProvide(provider, task) || isStuck(provider);
+    // A replica that was stopped keeps its slot, and so its sharer.
+    const own = tasksOf(state, serviceNamed(state, name)?.id ?? '').filter(({ slot }) => slot === task.slot);
+    const isStopped =
+      own.some((one) => one.finished && one.desiredState === 'shutdown' && one.kept) && !own.some(isWanted);
+    return isStopped || !canProvide(provider, task) || isStuck(provider);
   };
   if (providerNames(task).some(cannotProvide)) return 'AwaitingProvider';
   const isHeldMember = isGang(service) && task.desiredState === 'ready';
