@@ -182,3 +182,19 @@ test("a node cannot be chosen for what another replica's move has left there", a
     /has moved to host-n3; choose another/,
   );
 });
+
+test('a new global service that mounts the volume does not end the doubt', async () => {
+  const rig = await forget('move');
+  const { spec } = rig.cluster.service();
+  const meta = { version: 0, createdAt: rig.cluster.nowMs, updatedAt: rig.cluster.nowMs };
+  const object = {
+    ...rig.cluster.service(),
+    id: 'all',
+    meta,
+    spec: { ...spec, name: 'all', mode: { kind: 'global' } },
+  };
+  rig.cluster.apply([{ kind: 'create', table: 'service', object }]);
+  await rig.pass(60_000, 20_000);
+  assert.match(rig.refusal({ kind: 'accept', name }), /may have moved from host-n1 to host-n2/);
+  assert.equal(rig.seen(), '');
+});
