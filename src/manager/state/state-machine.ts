@@ -71,7 +71,9 @@ export class StoreStateMachine {
   /** Makes each snapshot wait for `flush`, which must not reject. */
   beforeSnapshot(flush: () => Promise<void>): void {
     const earlier = this.flush;
-    this.flush = async () => void (await Promise.all([earlier?.(), flush()]));
+    this.flush = async () => {
+      await Promise.all([earlier?.(), flush()]);
+    };
   }
 
   subscribe(listener: ChangeListener): () => void {

@@ -139,12 +139,12 @@ export const serverActs: Acts = {
       deployed(turn, { ...env.release, replicas: 2 });
       for (const command of ['false', 'sh -c false'])
         await manager.try(`swarmd service update --args '${command}' ${web}`);
-      const [{ server = '' } = {}] = await serving();
+      const server = (await serving()).at(0)?.server;
       const mayMove = turn.model.environments.every(
         ({ release }) =>
           !['absolute', 'device'].includes(release.storage) && (release.site ?? release.logs) === null,
       );
-      if (server !== '' && mayMove) {
+      if (server !== undefined && mayMove) {
         await manager.must(
           `swarmd node update --availability drain --move-volumes --wait ${server}; sleep 15`,
         );
