@@ -17,8 +17,9 @@ import type { Slot } from '../../../model/slots/slot.ts';
 /** Supervises a slot of a replicated service, whose task may be on a drained node. */
 export function superviseOrDrain(builder: PlanBuilder, view: StateView, service: Service, slot: Slot): void {
   const { active } = slot;
-  if (active.every((task) => restartCause(view, task) === null)) return;
-  for (const tasks of generationsOf(builder, view, service, active)) {
+  const isLeaving = (task: Task): boolean => restartCause(view, task) !== null;
+  if (!active.some(isLeaving)) return;
+  for (const tasks of generationsOf(builder, view, service, active, isLeaving)) {
     const leaving =
       drainingTask(tasks, slotFacts(view, service)) ?? tasks.find((task) => movesAhead(builder, view, task));
     if (leaving !== undefined) drainSlot(builder, view, service, tasks, leaving, active.at(-1));

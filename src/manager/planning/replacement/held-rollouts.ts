@@ -37,15 +37,11 @@ export function keepsGeneration(service: Service, task: Task): boolean {
   return isHeld && service.spec.mode.kind === 'replicated' && isOld(service, task);
 }
 
-function holdsByPause({ updateStatus, spec }: Service): boolean {
-  return isPaused(updateStatus) && spec.mode.kind === 'replicated' && spec.canary === undefined;
-}
-
 /** A drain or a move must not turn a task that works into one of the version that has failed. */
-function outlastsPause(service: Service, task: Task): boolean {
-  if (!holdsByPause(service) || isBroken(task)) return false;
+export function outlastsPause({ updateStatus, spec }: Service, task: Task): boolean {
+  if (!isPaused(updateStatus) || spec.canary !== undefined || isBroken(task)) return false;
   // Other constraints may allow no node any longer.
-  return deepEqual(task.spec.placement.constraints, service.spec.task.placement.constraints);
+  return deepEqual(task.spec.placement.constraints, spec.task.placement.constraints);
 }
 
 /** Whether `other` is of a later version that is on trial beside `task`, and so does not stand in for it. */
@@ -63,8 +59,7 @@ function isProven({ updateStatus }: Service, task: Task): boolean {
 
 /** Whether an old task stays until the new one beside it could start: it is ready, or may be again. */
 export function isWorthKeeping(view: StateView, service: Service, old: Task): boolean {
-  const isHeld = isRolling(service) || outlastsPause(service, old);
-  return mayServe(view, old) || (isHeld && isActive(old) && isProven(service, old));
+  return mayServe(view, old) || (isRolling(service) && isActive(old) && isProven(service, old));
 }
 
 /** Returns whether a task keeps its settings for now, because a later one is not ready. */
@@ -84,9 +79,7 @@ export function holdCheck(
 
 /** Whether the service's slots may have two generations that must not run at once. */
 export function takesTurns(service: Service): boolean {
-  const { generationsTakeTurns, overlaps } = updatePolicy(service);
-  if (holdsByPause(service) && !overlaps) return true;
-  return generationsTakeTurns && service.updateStatus?.completedAt === undefined;
+  return updatePolicy(service).generationsTakeTurns && service.updateStatus?.completedAt === undefined;
 }
 
 /** Whether the two tasks of one slot are of generations that take turns. */

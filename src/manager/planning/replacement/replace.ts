@@ -9,10 +9,17 @@ import type { EvictionCode } from '../../../model/status/codes.ts';
 import { errorText } from '../../../model/status/texts.ts';
 import { isJob, runningState } from '../../../model/workload/service-mode.ts';
 import type { OriginReason } from '../../../model/status/task-origin.ts';
-import { awaitsNode, hasEnded, hasLeftSlot, isDesired, isHeldBack } from '../../../model/task-state.ts';
+import {
+  awaitsNode,
+  hasEnded,
+  hasLeftSlot,
+  isActive,
+  isDesired,
+  isHeldBack,
+} from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { isFailedOneShot } from '../../../model/workload/one-shot.ts';
-import { startsFirst } from '../../../model/workload/update-policy.ts';
+import { startsFirst, updatePolicy } from '../../../model/workload/update-policy.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
 import { passesOnAnonymous } from '../../state/anonymous-volumes.ts';
@@ -22,7 +29,13 @@ import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { chargedTasks, exceededBudget, spend } from './budgets.ts';
 import { isExclusive } from './claims.ts';
-import { excludeEachOther, isGuardedFrom, keepsGeneration, takesTurns } from './held-rollouts.ts';
+import {
+  excludeEachOther,
+  isGuardedFrom,
+  keepsGeneration,
+  outlastsPause,
+  takesTurns,
+} from './held-rollouts.ts';
 import { mayRestart } from './restart-policy.ts';
 import { rules, type StopCause } from './rules.ts';
 import { hasSettled } from './settling.ts';
@@ -120,6 +133,7 @@ export function generationsOf(
   view: StateView,
   service: Service,
   active: readonly Task[],
+  isLeaving: (task: Task) => boolean,
 ): readonly (readonly Task[])[] {
   // A sharing group places only a slot's newest task.
   if (active.length < 2 || active.some((task) => view.derived(sharerIndex).mayLink(task))) return [active];
@@ -138,7 +152,20 @@ export function generationsOf(
     hasSettled(builder, service, task) ||
     (!takesTurns(service) && old.some((one) => startsAfter(view, service, task, one)));
   const couldRecreate = withSpecOf(view, service, old.at(-1) as Task) !== service;
-  return couldRecreate && !fresh.some(takesOver) ? [old, fresh] : [active];
+  if (!couldRecreate) return [active];
+  const awaited = old.find((one) => waitingBehind(view, service, one).length > 0);
+  // The slot then gets one successor, which is like its last task.
+  if (awaited !== undefined) return [isLeaving(awaited) ? [...fresh, ...old] : active];
+  return fresh.some(takesOver) ? [active] : [old, fresh];
+}
+
+/** The tasks of a paused update that would start as soon as `old` has stopped, and so beside its successor. */
+function waitingBehind(view: StateView, service: Service, old: Task): Task[] {
+  if (!outlastsPause(service, old) || !keepsGeneration(service, old) || takesTurns(service)) return [];
+  if (updatePolicy(service).overlaps && mayOverlap(view, service, old, 'update')) return [];
+  return view
+    .tasksOfService(service.id)
+    .filter((one) => one.slot === old.slot && one.specVersion > old.specVersion && isActive(one));
 }
 
 export interface Replacement {
@@ -182,6 +209,8 @@ export function replaceTasks(
     ...request.successor,
   });
   for (const task of stopping) stopTask(builder, view, task, cause, marks);
+  if (template !== service)
+    for (const task of waitingBehind(view, service, last)) stopTask(builder, view, task, 'surplus');
   return successor;
 }
 
@@ -198,7 +227,8 @@ export function displaceTasks(
     const slots = Map.groupBy(desired, (task) => service && slotKey(service, task));
     for (const [task, request] of own) {
       const all = slots.get(service && slotKey(service, task)) ?? [];
-      const generations = service === undefined ? [] : generationsOf(builder, view, service, all);
+      const generations =
+        service === undefined ? [] : generationsOf(builder, view, service, all, (one) => requests.has(one));
       const slot = generations.find((tasks) => tasks.some((one) => one.id === task.id)) ?? [];
       const isMoving = slot.some((one) => one.id === task.movedFrom && !requests.has(one));
       // The slot has its successor already or keeps its original, and the planner of canaries replaces its own.
