@@ -94,6 +94,13 @@ export function relocationRefusal(view: StateView, operation: VolumeOperation): 
   return destinationRefusal(view, group, toNode);
 }
 
+/** The parts of a stack's backup stay stopped until all have stopped, so none may begin while another cannot. */
+function capturedWith(view: StateView, operation: VolumeOperation): VolumeOperation[] {
+  const { kind, partOf } = operation;
+  if (kind !== 'backup' || partOf === undefined) return [operation];
+  return [...openOperations(view)].filter((one) => one.partOf === partOf && one.capture.mode === 'stop');
+}
+
 /** Why the operation's tasks are not asked to stop yet; null if nothing prevents that. */
 export function holdObstacle(
   view: StateView,
@@ -103,13 +110,17 @@ export function holdObstacle(
   if (isHoldInForce(operation) || operation.whole !== undefined) return null;
   const refusal = relocationRefusal(view, operation);
   if (refusal !== null || isLost(view.get('node', operation.fromNode))) return refusal;
+  const unfinished = capturedWith(view, operation)
+    .flatMap((one) => usersOf(view, one))
+    .find((task) => isDesired(task) && mustFinish(view, task));
+  if (unfinished !== undefined)
+    return `${unfinished.serviceAnnotations.name} uses the volume, and has not finished`;
   const tasks = usersOf(view, operation).filter(isDesired);
   for (const task of tasks) {
     const {
       prepull,
       serviceAnnotations: { name },
     } = task;
-    if (mustFinish(view, task)) return `${name} uses the volume, and has not finished`;
     const isPulled = prepull?.operationId === operation.id && prepull.isDone;
     if (operation.kind === 'move' && keepsRunning(task) && !isPulled)
       return `the destination is pulling the image of ${name}`;

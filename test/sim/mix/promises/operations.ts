@@ -109,11 +109,13 @@ function unmoved(ledger: Ledger, store: Store, state: Healed, node: ClusterNode)
 export function unfinishedOperations(ledger: Ledger, store: Store, state: Healed): string[] {
   const open = store.all('volumeOperation').filter((one) => !hasEnded(one));
   const held = open.filter((one) => ledger.exempt(obstaclesOf(ledger, store, state, one)));
-  const isExcused = ({ cause, phase, meta, whole }: VolumeOperation): boolean =>
+  const isExcused = ({ cause, phase, meta, whole, partOf, heldSince }: VolumeOperation): boolean =>
     ledger.exempt({
       queuedBehindHold: phase === 'queued' && held.length > 0,
       // Each part is judged by itself.
       stackAwaitsPart: open.some(({ id }) => whole?.parts.includes(id)),
+      partStopsNothingYet:
+        partOf !== undefined && heldSince === undefined && held.some((one) => one.partOf === partOf),
       // Copies follow each other without end.
       routineOperation:
         cause === 'policy' && phase !== 'holding' && Math.abs(state.nowMs - meta.createdAt) <= ROUTINE_MS,

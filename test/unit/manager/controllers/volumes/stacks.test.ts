@@ -560,3 +560,20 @@ for (const [how, stop] of Object.entries({
     assert.equal((await site.restore()).error, '');
     assert.deepEqual([site.running(), site.data()], [OLD, 'old old']);
   });
+
+test('a backup stops no service while another must first finish its work', async () => {
+  const site = await Site.open();
+  const file = `
+services:
+  db: { image: "db:1", volumes: [db:/db], ${on(N1)} }
+  files: { image: "files:1", volumes: [files:/files], ${on(N2)} }
+  web: { image: "web:1", depends_on: { files: { condition: service_completed_successfully } } }
+volumes: { db: { x-capture: { mode: stop } }, files: { x-capture: { mode: stop } } }`;
+  await site.call('stack.apply', { ...target(file), prune: true, digest: null });
+  await site.pass(30_000, 6_000);
+  const running = site.running();
+  assert.match(running, /db:1.*files:1/);
+  await site.call('stack.backup', { stack: 'shop' });
+  await site.pass(30_000, 6_000);
+  assert.equal(site.running(), running);
+});
