@@ -105,7 +105,9 @@ function withoutKnownUpdate(service: ServiceView, { before, isRollback }: WaitOp
   if (updateStatus === undefined) return service;
   const isOver = updateStatus.completedAt !== undefined;
   const isOld = before?.startedAt === updateStatus.startedAt && before.state === updateStatus.state;
-  const isRequested = isRollback === true && updateStatus.state === 'rollback_completed';
+  // The command has resumed it. An automatic rollback of the command's own change would leave no previous spec.
+  const isResumed = before?.state === 'rollback_paused' && service.previousSpec !== undefined;
+  const isRequested = (isRollback === true || isResumed) && updateStatus.state === 'rollback_completed';
   return isOver && (isOld || isRequested) ? rest : service;
 }
 

@@ -36,8 +36,7 @@ import {
   isStoppedBySwarmd,
 } from './task-codes.ts';
 import { AWAITS_NODE_MESSAGE, READ_OUTPUT_HINT, withRollbackWarnings } from './texts.ts';
-import { crashingMember } from './restarts.ts';
-import { isUpToDate } from '../task-currency.ts';
+import { isSameProgram, isUpToDate } from '../task-currency.ts';
 import { isDesired, isTerminalState, isUnreachable, isUp, keepsRunning, isLive } from '../task-state.ts';
 import { dependencyHealth } from './dependency-conditions.ts';
 import { holdsNewTasks } from './dependency-status.ts';
@@ -227,16 +226,19 @@ function hasSlotFailedAgain({ recentFailures, repeatedErrors }: Evidence): boole
   return repeatedErrors.length > 0 || new Set(recentFailures.map(placeOf)).size < recentFailures.length;
 }
 
-/** Counts running tasks, except those that just started in a slot that keeps failing. */
-function stableTasks({ tasks, recentFailures, nowMs }: Evidence): number {
-  const failing = new Set(recentFailures.map(placeOf));
+/** Counts running tasks, except those that just started in a slot where their program keeps failing. */
+function stableTasks({ tasks, recentFailures, crashing, nowMs }: Evidence): number {
+  const failures = Map.groupBy(recentFailures, placeOf);
+  const hasFailed = (task: Task): boolean =>
+    failures.get(placeOf(task))?.some(({ spec }) => isSameProgram(spec, task.spec)) === true;
+  const restarting = new Set(crashing);
   return tasks.filter(
     (task) =>
       keepsRunning(task) &&
       !isUnreachable(task) &&
       !isExitUnconfirmed(task.status) &&
-      crashingMember(task.status) === undefined &&
-      (nowMs - statusSince(task) > GRACE_PERIOD_MS || !failing.has(placeOf(task))),
+      !restarting.has(task) &&
+      (nowMs - statusSince(task) > GRACE_PERIOD_MS || !hasFailed(task)),
   ).length;
 }
 

@@ -6,6 +6,7 @@ import { findCondition } from './conditions.ts';
 import type { Service, Task } from '../objects.ts';
 import { exceededDeadline, isExitUnconfirmed, isStoppedBySwarmd } from './task-codes.ts';
 import { crashingMember, isStarting } from './restarts.ts';
+import { isPaused } from './service-status.ts';
 import { type TaskPhase, taskPhase } from '../slots/task-phase.ts';
 import { isUpToDate } from '../task-currency.ts';
 import { foundNoNode, isDesired } from '../task-state.ts';
@@ -129,9 +130,11 @@ function noteDesired(evidence: Evidence, task: Task, phase: TaskPhase, isCurrent
     default:
       assertNever(phase);
   }
+  // The first exit of this version has paused the update, so it is no accident.
+  const exitsMin = isCurrent && isPaused(evidence.service.updateStatus) ? 1 : undefined;
   if (foundNoNode(task)) evidence.unschedulable.push(task);
   if (isExitUnconfirmed(task.status)) evidence.exited.push(task);
-  else if (crashingMember(task.status) !== undefined) evidence.crashing.push(task);
+  else if (crashingMember(task.status, exitsMin) !== undefined) evidence.crashing.push(task);
   else if (evidence.nowMs > graceEndsAt(task)) {
     if (phase === 'starting' && findCondition(task, 'Waiting')?.reason !== 'AwaitingTurn')
       evidence.slow.push(task);

@@ -290,6 +290,21 @@ describe('waiting', () => {
     assert.equal((await update('rollback_paused')).exitCode, 1);
   });
 
+  it('judges the tasks after it has resumed a paused rollback', async () => {
+    const cli = new TestCli();
+    await cli.run('service', 'create', '-d', '--name', 'web', 'nginx:1');
+    const paused = { state: 'rollback_paused', startedAt: 1, message: 'x' } as const;
+    cli.api.put({ ...cli.api.service('web'), updateStatus: paused });
+    cli.api.settle = (web) => {
+      cli.api.addTask(web, { status: status('failed', { error: 'boom' }), finished: true });
+      const updateStatus = { ...paused, state: 'rollback_completed', startedAt: 2, completedAt: 2 } as const;
+      cli.api.put({ ...web, previousSpec: web.spec, updateStatus });
+    };
+    const { exitCode, stderr } = await cli.run('service', 'update', '--force', 'web');
+    assert.equal(exitCode, 1, stderr);
+    assert.doesNotMatch(stderr, /roll/);
+  });
+
   it('reports why an update was rolled back, even when the rollback took no time', async () => {
     const cli = new TestCli();
     cli.stdin = 'services: { web: { image: "nginx:1" } }';

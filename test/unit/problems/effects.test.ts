@@ -214,3 +214,16 @@ test('a stalled rollout whose old tasks serve reads as a sentence', async () => 
   await SCENARIOS.RolloutStalled.play(rig);
   assert.match((await rig.try('swarmd status')).output, /service shop_web runs, but its rollout has/);
 });
+
+test('a service is not down while its old task serves beside the version that fails', async () => {
+  const rig = new ProblemRig();
+  await rig.create('--update-order start-first --health-cmd true');
+  await rig.update('--image sick');
+  for (let attempt = 0; attempt < 3; attempt++) {
+    for (const task of rig.cluster.active(rig.serviceId()))
+      if (task.spec.container.image === 'sick') rig.cluster.report(task, 'failed');
+    await rig.pass(6_000);
+  }
+  assert.equal(rig.cluster.up(rig.serviceId()).length, 1);
+  assert.match((await rig.try('swarmd status')).output, /Degraded: service web .*update is paused/);
+});
