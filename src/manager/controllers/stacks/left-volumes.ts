@@ -28,16 +28,24 @@ export function leftVolumeWarnings(view: StateView, services: readonly ServiceSp
       const uses = recordedUses(view, spec.name);
       return [...replaced(spec, uses, mounted), ...unmounted(spec, uses)];
     }),
-  ].filter(({ after }: Left) => after === undefined || isDeclaredVolume(after));
+  ].filter(({ before, after }: Left) => after === undefined || isDeclaredVolume(after) || isPath(before));
   if (left.length === 0) return [];
   const used = new Set([...view.all('volume')].filter(({ unused }) => !unused).map(volumeName));
-  return left.filter(({ before, after = '' }) => used.has(before) && !used.has(after)).map(textOf);
+  return left
+    .filter(({ before, after = '' }) => (used.has(before) || isPath(before)) && !used.has(after))
+    .map(textOf);
+}
+
+function isPath(data: string): boolean {
+  return data.startsWith('/');
 }
 
 function textOf({ service, target, before, after }: Left): string {
-  return after === undefined
-    ? `${service} no longer has volume ${before} at ${target}. If it needs that data, mount it there again`
-    : `${service} gets volume ${after} at ${target}, and its data stays in ${before}; to keep using that, give the volume "name: ${before}"`;
+  const named = (data: string): string => (isPath(data) ? data : `volume ${data}`);
+  if (after === undefined)
+    return `${service} no longer has ${named(before)} at ${target}. If it needs that data, mount it there again`;
+  const advice = isPath(before) ? 'mount it again' : `give the volume "name: ${before}"`;
+  return `${service} gets ${named(after)} at ${target}, and its data stays in ${before}; to keep using that, ${advice}`;
 }
 
 /** How the service had its volumes when it was removed. */

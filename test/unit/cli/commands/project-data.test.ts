@@ -1414,6 +1414,12 @@ test('stack deploy warns of a volume that is no longer at its path', async (t) =
   assert.doesNotMatch(await deploy({ ...DATA, environment: ['A=1'] }), /no longer/);
   assert.match(await deploy({ volumes: ['data:/date'] }), /shop_db no longer has volume shop_data at \/data/);
   assert.match(await deploy({}), /no longer has volume shop_data at \/date/);
+  await deploy({ volumes: ['/srv/pg:/data'] });
+  assert.match(
+    await deploy({ volumes: ['/srv/gp:/data'] }),
+    /gets \/srv\/gp at \/data, and its data stays in/,
+  );
+  assert.match(await deploy({ volumes: ['/srv/gp:/date'] }), /no longer has \/srv\/gp at \/data/);
 });
 
 test('so it does after stack rm, and of a renamed volume', async (t) => {
