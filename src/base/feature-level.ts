@@ -105,6 +105,7 @@ const FEATURE_LEVELS = {
   checkouts: LEVEL_0_5,
   deployerBuilds: LEVEL_0_5,
   diskUsers: LEVEL_0_5,
+  failedVersions: LEVEL_0_5,
   fileDigests: LEVEL_0_5,
   followedValues: LEVEL_0_5,
   formerUses: LEVEL_0_5,

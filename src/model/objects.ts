@@ -177,6 +177,8 @@ export interface Service {
   readonly takesOverFrom?: readonly ServiceId[];
   readonly previousSpec?: ServiceSpec;
   readonly previousSpecVersion?: number;
+  /** Its program has failed an update, whose pause a retry, a stop or scaling has ended. Since feature level 10. */
+  readonly hasFailedUpdate?: true;
   /** The last update that left the spec as it was. Each has a later time, in wall-clock milliseconds. */
   readonly repeatedUpdate?: { readonly specVersion: number; readonly at: number };
   /** The rights of the non-admin who last updated it, within which the leader continues or rolls back that update. */

@@ -25,7 +25,8 @@ import type { ApiContext } from '../calls/context.ts';
 import { serviceLoginActions } from '../calls/stack-logins.ts';
 import { withDependencyStatus } from '../../model/status/dependency-status.ts';
 import { skipDependants } from '../planning/dependencies/restarts.ts';
-import { skipDependencies, withStorableHold } from '../planning/orchestrator/hold.ts';
+import { skipDependencies } from '../planning/orchestrator/hold.ts';
+import { asStorable } from '../planning/update/storable.ts';
 import { startedAgain } from '../controllers/stacks/retries.ts';
 import { requireFreePorts, requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
@@ -37,7 +38,7 @@ import { withVolumeWarnings } from '../calls/views/volumes.ts';
 import { startPromotion } from '../planning/update/canary-changes.ts';
 import { Serving } from '../calls/views/routes.ts';
 import { isCanary } from '../../model/canary/status.ts';
-import { ordinalProblem } from '../../model/workload/identity.ts';
+import { ordinalProblem } from '../../model/workload/renumbering.ts';
 import { WaitReader } from '../planning/replacement/wait-reader.ts';
 import {
   withPushedImages,
@@ -159,7 +160,7 @@ export function updatedService(
   const renumbering = ordinalProblem(current.spec, spec);
   if (renumbering !== null) throw failedPrecondition(renumbering);
   requireFreePorts(view, spec, current.id);
-  return withStorableHold(
+  return asStorable(
     view,
     startUpdate(current, spec, context.nowMs(), false, view.tasksOfService(current.id)),
   );

@@ -296,6 +296,11 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => 'object' in action && ('checkouts' in action.object || 'leftBy' in action.object),
   },
   {
+    name: 'the mark of a version that has failed',
+    level: LEVEL_0_5,
+    isUsedBy: (action) => 'object' in action && 'hasFailedUpdate' in action.object,
+  },
+  {
     name: 'how a removed service had its data',
     level: LEVEL_0_5,
     isUsedBy: (action) => 'object' in action && 'formerUse' in action.object,

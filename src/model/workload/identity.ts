@@ -45,10 +45,3 @@ export function taskSpecOf(spec: Named): TaskSpec {
   derivedSpecs.set(spec, named);
   return named;
 }
-
-/** Why `before` cannot be updated to `after`; null if it can. With other ordinals, two slots would share one meanwhile. */
-export function ordinalProblem(before: ServiceSpec, after: ServiceSpec): string | null {
-  if ((before.identity?.firstOrdinal ?? 0) === (after.identity?.firstOrdinal ?? 0)) return null;
-  if (before.mode.kind === 'replicated' && before.mode.replicas === 0) return null;
-  return `the first ordinal of service ${before.name} cannot change while it has replicas; scale it to 0 first`;
-}

@@ -21,7 +21,7 @@ import { keepUnmarkedTask } from '../../compat/stacks/translations.ts';
 import { keepVolumeLabels, labelWarnings, volumeLabelWarnings } from './fixed-labels.ts';
 import { keepEquivalent } from './equivalent.ts';
 import { type IdsByName, located, resolveSpec } from './resolve.ts';
-import { ordinalProblem } from '../../model/workload/identity.ts';
+import { ordinalProblem } from '../../model/workload/renumbering.ts';
 import { keepIgnoredKeys } from '../../compat/stacks/ignored-keys.ts';
 
 /** The problems that one error lists. Looking for more would cost a search for a similar name each. */

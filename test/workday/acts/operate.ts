@@ -211,6 +211,29 @@ export const operateActs: Acts = {
       deployed(turn, { ...env.release, replicas });
     },
   },
+  'fail-twice': {
+    needsCalm: true,
+    when: (env) => isProject(env) && isCurrent(env) && !isFollowed(env) && env.release.entrance === 'port',
+    // Whatever the team tries between two bad releases, one rollback must bring the good version back.
+    async play(turn, env) {
+      const [web, project] = [nameOf(env, 'web'), `swarmd compose -p ${env.stack}`];
+      const attempt = turn.dice.pick([
+        `${project} restart web`,
+        `${project} stop web; ${project} start web`,
+        `swarmd service scale ${web}=0; swarmd service scale ${web}=${env.release.replicas}`,
+      ]);
+      for (const command of [
+        `swarmd service update --args false ${web}`,
+        attempt,
+        `swarmd service update --args 'sh -c false' ${web}`,
+      ])
+        await turn.manager.try(command);
+      await turn.manager.must(`swarmd service rollback ${web}`);
+      env.previous = null;
+      turn.touch(['web']);
+      turn.disturb();
+    },
+  },
   'scale-database': {
     weight: 1,
     when: hasSoleServer,

@@ -25,7 +25,7 @@ import type { Action, Change } from '../../state/actions.ts';
 import { startUpdate } from '../../planning/update/start.ts';
 import { decideAutoUpdate, storedAuth, waitingDependants } from './core/auto-update.ts';
 import { lookUpImage } from './image-lookup.ts';
-import { withStorableHold } from '../../planning/orchestrator/hold.ts';
+import { asStorable } from '../../planning/update/storable.ts';
 
 /** @param services they have the same tag and the same credentials. */
 export async function updateImage(
@@ -74,7 +74,7 @@ function actionsOf(
     const status = service.autoUpdateStatus ?? { rejected: [], problem: '' };
     const next =
       step.kind === 'update'
-        ? withStorableHold(
+        ? asStorable(
             view,
             startUpdate(service, step.spec, context.nowMs(), false, view.tasksOfService(service.id)),
           )

@@ -26,7 +26,8 @@ import { serviceStopWarnings } from '../../planning/forecast/stop-warnings.ts';
 import { hostnameWarnings } from '../../planning/forecast/hostname-warnings.ts';
 import { sharingWith } from '../../state/former-writers.ts';
 import type { StateView } from '../../state/view.ts';
-import { withWithdrawal, withStorableHold } from '../../planning/orchestrator/hold.ts';
+import { withWithdrawal } from '../../planning/orchestrator/hold.ts';
+import { asStorable } from '../../planning/update/storable.ts';
 import { startUpdate } from '../../planning/update/start.ts';
 import { outlivedFileWarnings, withMarkedVolumes } from '../../planning/update/undone-files.ts';
 import { describeChanges, planDigest } from './changes.ts';
@@ -341,7 +342,7 @@ function writtenServices(
       written.set(spec.name, serviceOf(id as ServiceId, spec, nowMs));
     } else if (change.kind === 'update') {
       const { existing } = change;
-      const next = withStorableHold(
+      const next = asStorable(
         context.view,
         startUpdate(existing, spec, nowMs, isRollback, context.view.tasksOfService(existing.id)),
       );

@@ -12,18 +12,14 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { restarted, withoutRestartAfter } from '../../planning/dependencies/restarts.ts';
-import {
-  holdRestart,
-  holdStart,
-  skipDependencies,
-  withStorableHold,
-} from '../../planning/orchestrator/hold.ts';
+import { holdRestart, holdStart, skipDependencies } from '../../planning/orchestrator/hold.ts';
+import { asStorable } from '../../planning/update/storable.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
 import { fitsService, keepsStoppedTasks } from '../../state/kept-containers.ts';
 import { settlesAt } from '../../planning/replacement/settling.ts';
-import { isBroken, lastRun } from '../../planning/replacement/trial.ts';
+import { hasFailedProgram, isBroken, lastRun } from '../../planning/replacement/trial.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
-import { startUpdate } from '../../planning/update/start.ts';
+import { startUpdate, withFailure } from '../../planning/update/start.ts';
 import type { Action } from '../../state/actions.ts';
 import { dependencyIndex } from '../../state/dependency-index.ts';
 import { isPulled } from '../../state/prepulls.ts';
@@ -141,14 +137,15 @@ function acceptingRollbacks(view: StateView, service: Service): Service {
 function retried(view: StateView, service: Service, nowMs: number): Service {
   const { spec, canaryStatus } = service;
   if (isJob(spec)) return hasGivenUp(view, service) ? startUpdate(service, spec, nowMs) : service;
-  if (canaryStatus === undefined && hasStoppedSlot(view, service) && !runsInPart(view, service))
-    return withStorableHold(view, holdRestart(service, restarted(service, nowMs)));
-  return resumed(view, service, nowMs);
+  if (canaryStatus !== undefined || !hasStoppedSlot(view, service) || runsInPart(view, service))
+    return resumed(view, service, nowMs);
+  const hasFailed = hasFailedProgram(service, view.tasksOfService(service.id), nowMs);
+  return asStorable(view, holdRestart(service, withFailure(service, restarted(service, nowMs), hasFailed)));
 }
 
 function resumed(view: StateView, service: Service, nowMs: number): Service {
   return isPaused(service.updateStatus) && !wouldSpread(view, service, nowMs)
-    ? startUpdate(service, service.spec, nowMs)
+    ? asStorable(view, startUpdate(service, service.spec, nowMs, false, view.tasksOfService(service.id)))
     : service;
 }
 

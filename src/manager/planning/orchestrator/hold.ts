@@ -101,16 +101,6 @@ export function withWithdrawal(view: StateView, before: Service, after: Service)
   return withDependencyStatus(after, { withdrawnVersion: before.specVersion });
 }
 
-/** The service without the labels and targets of its released version, if the cluster's level does not have them yet. */
-export function withStorableHold(view: StateView, service: Service): Service {
-  const hold = service.dependencyStatus?.hold;
-  if (hold?.released?.labels === undefined || clusterSupports(view, 'skippedDependencies')) return service;
-  const { labels: _labels, ...rest } = hold.released;
-  const { entrances: _entrances, ...endpoint } = rest.endpoint;
-  const released = { ...rest, endpoint };
-  return withDependencyStatus(service, { hold: { ...hold, released } });
-}
-
 function isBetweenRuns({ scheduleStatus: status }: Service): boolean {
   return status !== undefined && (status.lastRun === undefined || status.lastRun.endedAt !== undefined);
 }

@@ -5,7 +5,7 @@ import { awaitsFailedDependency } from '../../../model/status/dependency-status.
 import { portProblem } from '../../../model/status/port-wait.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
-import { hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
+import { hasEnded, hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
@@ -23,19 +23,25 @@ export function isBroken(task: Task): boolean {
 
 /** Whether the previous spec is still the last that worked, and so stays the target of a rollback. */
 export function isOnTrial(service: Service, tasks: Iterable<Task>): boolean {
-  if (isHeldByFailure(service, tasks) || hasFailedUpdate(service, tasks)) return true;
+  if (isHeldByFailure(service, tasks)) return true;
   if (!mayBeOnTrial(service)) return false;
   return service.updateStatus?.state === 'updating' || previousTasks(service, tasks).some(isSound);
 }
 
-/** A pause lasts until the next change, so the version may have recovered and taken over since. */
-function hasFailedUpdate(service: Service, tasks: Iterable<Task>): boolean {
-  if (service.updateStatus?.state !== 'paused' || service.spec.canary !== undefined) return false;
-  const own = [...tasks].filter((task) => fitsService(service, task));
-  const newest = own.toSorted(byCreation).at(-1);
-  const isFailing = newest !== undefined && (isBroken(newest) || newest.origin?.kind === 'ended');
-  const isDown = isFailing && !own.some((task) => isActive(task) && isUp(task));
-  return isDown || previousTasks(service, tasks).some(isSound);
+/** A version that has failed an update has recovered once a task of it has run for this long. */
+const RECOVERED_MS = 60_000;
+
+/** Whether the current program has failed an update, and has not recovered and taken over since. */
+export function hasFailedProgram(service: Service, tasks: Iterable<Task>, nowMs: number): boolean {
+  const { updateStatus, hasFailedUpdate, spec } = service;
+  if ((updateStatus?.state !== 'paused' && !hasFailedUpdate) || spec.canary !== undefined) return false;
+  const hasLasted = (task: Task): boolean => {
+    const { at, startedAt = at } = task.status;
+    const isWell = !hasFailed(task) && crashingMember(task.status) === undefined;
+    const endMs = isUp(task) ? nowMs : hasEnded(task) ? at : startedAt;
+    return isWell && isSameProgram(task.spec, spec.task) && endMs - startedAt >= RECOVERED_MS;
+  };
+  return previousTasks(service, tasks).some(isSound) || ![...tasks].some(hasLasted);
 }
 
 /** Whether a project's service last ran its previous spec, because a dependency of the update has failed. */
@@ -67,6 +73,15 @@ function isSound(task: Task): boolean {
 /** A working task that an unfinished safe update has yet to replace, unless the update takes over data. */
 export function fallbackTask(view: StateView, service: Service): Task | undefined {
   if (!mayBeOnTrial(service) || isRollback(service.updateStatus) || !clusterSupports(view, 'safeUpdates'))
+    return undefined;
+  const old = previousTasks(service, view.tasksOfService(service.id));
+  return old.some(hasLastingVolumes) ? undefined : old.find(isSound);
+}
+
+/** The same for the paused update of any service of a project. */
+export function sparedTask(view: StateView, service: Service): Task | undefined {
+  const { updateStatus, spec } = service;
+  if (updateStatus?.state !== 'paused' || !traitsOf(spec).keepsContainer || spec.canary !== undefined)
     return undefined;
   const old = previousTasks(service, view.tasksOfService(service.id));
   return old.some(hasLastingVolumes) ? undefined : old.find(isSound);

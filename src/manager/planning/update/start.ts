@@ -26,9 +26,9 @@ import { abandoned, startingStatus, withCanaries } from './canary-changes.ts';
 import { withoutLaterFiles } from './undone-files.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
-import { runSameTasks } from '../../../model/task-currency.ts';
+import { isSameProgram, runSameTasks } from '../../../model/task-currency.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
-import { isHeldByFailure, isOnTrial } from '../replacement/trial.ts';
+import { hasFailedProgram, isHeldByFailure, isOnTrial } from '../replacement/trial.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
@@ -62,7 +62,7 @@ function runAgain({ scheduleStatus: _former, ...service }: Service, nowMs: numbe
 
 /** The service with a new spec, keeping the current one for rollback. Supersedes any update in progress. */
 function withSpec(service: Service, spec: ServiceSpec, nowMs: number): Service {
-  const { updateStatus: _superseded, ...rest } = rerun(service, spec, nowMs);
+  const { updateStatus: _superseded, hasFailedUpdate: _other, ...rest } = rerun(service, spec, nowMs);
   return {
     ...rest,
     meta: { ...service.meta, updatedAt: nowMs },
@@ -94,18 +94,32 @@ export function resumesFailure({ spec: before, updateStatus }: Service, spec: Se
 }
 
 /** Scaling or resuming an unfinished update keeps its rollback target. Otherwise a rollback would restore the failing spec. */
-function withOpenTarget(service: Service, changed: Service, tasks: Iterable<Task>): Service {
+function withOpenTarget(
+  service: Service,
+  changed: Service,
+  tasks: Iterable<Task>,
+  hasFailed: boolean,
+): Service {
   const { spec, previousSpec, updateStatus } = service;
   const continues =
     updateStatus?.state === 'updating' || isHeldByFailure(service, tasks)
       ? isScaling(spec, changed.spec)
-      : resumesFailure(service, changed.spec);
-  if (previousSpec === undefined || isRestart(service)) return changed;
-  if (!continues) return isOnTrial(service, tasks) ? withFormerOf(service, changed) : changed;
-  return withFormerOf(
-    { ...service, previousSpec: { ...previousSpec, mode: withoutStop(changed.spec).mode } },
-    changed,
-  );
+      : resumesFailure(service, changed.spec) || (hasFailed && isScaling(spec, changed.spec));
+  if (previousSpec === undefined || (isRestart(service) && !hasFailed)) return changed;
+  if (!continues) return hasFailed || isOnTrial(service, tasks) ? withFormerOf(service, changed) : changed;
+  const { mode } = withoutStop(changed.spec);
+  // Who scales a failing service to 0 and rolls it back wants it to run.
+  if (hasFailed && mode.kind === 'replicated' && mode.replicas === 0) return withFormerOf(service, changed);
+  return withFormerOf({ ...service, previousSpec: { ...previousSpec, mode } }, changed);
+}
+
+/** A retry, a restart, a stop or scaling ends the pause, but leaves the program that has failed. */
+export function withFailure(service: Service, next: Service, hasFailed: boolean): Service {
+  const { hasFailedUpdate: _earlier, ...rest } = next;
+  const lasts =
+    hasFailed &&
+    isSameProgram(service.spec.task, { ...next.spec.task, forceUpdate: service.spec.task.forceUpdate });
+  return lasts ? { ...rest, hasFailedUpdate: true } : rest;
 }
 
 /**
@@ -146,6 +160,7 @@ export function startUpdate(
   // The same settings, spelled differently by a Docker client, do not trigger an update.
   const isRewritten = deepEqual({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
   const service = isRewritten && current.spec.dockerEcho !== spec.dockerEcho ? { ...current, spec } : current;
+  const hasFailed = hasFailedProgram(service, tasks, nowMs);
   if (!deepEqual(service.spec, spec)) {
     const held = holdChange(service, withOpenUpdate(service, withSpec(service, spec, nowMs)), 'update');
     const changed =
@@ -156,7 +171,11 @@ export function startUpdate(
     );
     const next = withCanaries(
       service,
-      keepsTarget ? withFormerOf(service, changed) : withOpenTarget(service, changed, tasks),
+      withFailure(
+        service,
+        keepsTarget ? withFormerOf(service, changed) : withOpenTarget(service, changed, tasks, hasFailed),
+        hasFailed,
+      ),
       nowMs,
       isReturn,
     );
@@ -168,7 +187,7 @@ export function startUpdate(
   switch (updateStatus?.state) {
     case 'paused':
       if (awaitsPromotion(service)) return { ...service, updateStatus: startingStatus(service, nowMs) };
-      return { ...rest, meta: { ...service.meta, updatedAt: nowMs } };
+      return withFailure(service, { ...rest, meta: { ...service.meta, updatedAt: nowMs } }, hasFailed);
     case 'rollback_paused':
       return { ...service, updateStatus: manualRollback(service, nowMs) };
     default:
@@ -235,7 +254,12 @@ export function rolledBack(
   analysis?: string,
 ): Service | null {
   if (service.previousSpec === undefined || isRestart(service)) return null;
-  const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;
+  const {
+    previousSpec: _restored,
+    previousSpecVersion: _version,
+    hasFailedUpdate: _undone,
+    ...rest
+  } = service;
   return withRejectedDigest(service, {
     ...abandoned(service, rest, analysis),
     spec: restoredSpec(service.previousSpec, service.spec, fallback),

@@ -8,7 +8,7 @@ import { isActive, isCompleted } from '../../../model/task-state.ts';
 import { automaticRefusal } from '../../admission/spec-checks.ts';
 import { withCurrentPolicies } from './current-policies.ts';
 import type { StateView } from '../../state/view.ts';
-import { fallbackTask, isHeldByFailure, lastRun } from '../replacement/trial.ts';
+import { fallbackTask, isHeldByFailure, lastRun, sparedTask } from '../replacement/trial.ts';
 import { withRestorableRoutes } from './restored-routes.ts';
 import { rolledBack, startUpdate } from './start.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';
@@ -37,7 +37,8 @@ export function stoppedAtGoodVersion(
 ): Service | null {
   const { mode } = spec;
   const stops = isStoppedService(spec) || (mode.kind === 'replicated' && mode.replicas === 0);
-  const isBlocked = isStoppedService(spec) && mayGoBack(view, current);
+  const isBlocked =
+    isStoppedService(spec) && (mayGoBack(view, current) || sparedTask(view, current) !== undefined);
   if (!stops || !(isBlocked || fallbackTask(view, current) !== undefined)) return null;
   if (!deepEqual({ ...withoutStop(spec), mode }, { ...withoutStop(current.spec), mode })) return null;
   const undone = rolledBack(withCurrentPolicies(view, current), { message: '' }, nowMs, defaultTarget(view));

@@ -1,14 +1,16 @@
 /** What a paused update leaves of the version that works. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { stoppedAtGoodVersion } from '../../../../../src/manager/planning/update/stopped-trial.ts';
+import { stopped } from '../../../../../src/model/stack/stopped.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
 
-function paused(replicas: number, order = 'stop-first') {
+function paused(replicas: number, order = 'stop-first', labels = {}) {
   const cluster = currentCluster();
   cluster.fate = ({ spec }) => (spec.container.image.startsWith('bad') ? 'unhealthy' : 'run');
-  cluster.create({ mode: replicated(replicas), update: { ...defaultUpdateConfig, order } });
+  cluster.create({ labels, mode: replicated(replicas), update: { ...defaultUpdateConfig, order } });
   cluster.settle();
   const good = cluster.service().spec.task.container.image;
   const fail = (image: string): void => {
@@ -77,4 +79,51 @@ test('an old task that waits for a drained node comes back, and never beside a v
     cluster.up().map(({ spec }) => spec.container.image),
     [task.container.image],
   );
+});
+
+for (const [act, play] of Object.entries({
+  'a retry': (cluster) => cluster.update((spec) => spec),
+  'a restart': (cluster) => cluster.update((spec) => ({ ...spec, task: { ...spec.task, forceUpdate: 1 } })),
+  'scaling to 0 and back': (cluster) => {
+    cluster.scale(0);
+    cluster.advance(20_000);
+    assert.equal(cluster.service().previousSpec.mode.replicas, 1);
+    cluster.scale(1);
+  },
+}))
+  test(`${act} between two failed updates leaves the good version as the target of a rollback`, () => {
+    const { cluster, good, fail } = paused(1);
+    play(cluster);
+    cluster.advance(20_000);
+    fail('bad2');
+    const { mode, task } = cluster.service().previousSpec;
+    assert.deepEqual([task.container.image, mode.replicas], [good, 1]);
+  });
+
+test('a resumed update starts no task beside the stand-in for an old one', () => {
+  const cluster = currentCluster();
+  cluster.fate = ({ spec }) => (spec.container.image === 'bad' ? 'rejected' : 'run');
+  cluster.create({ mode: replicated(1) });
+  cluster.settle();
+  cluster.updateImage('bad');
+  cluster.advance(20_000);
+  cluster.afterApply = () =>
+    assert.ok(cluster.active().filter(({ desiredState }) => desiredState === 'running').length < 2);
+  cluster.setNode(cluster.up()[0].nodeId, 'ready', 'drain');
+  cluster.advance(60_000);
+  assert.equal(cluster.up().length, 1);
+  cluster.fate = () => 'run';
+  cluster.update((spec) => spec);
+  cluster.advance(60_000);
+  assert.deepEqual(
+    cluster.up().map(({ spec }) => spec.container.image),
+    ['bad'],
+  );
+});
+
+test("stopping a project's service takes a failed update back while an old replica serves", () => {
+  const { cluster, good } = paused(2, 'stop-first', { 'swarmd.project': 'true' });
+  const service = cluster.service();
+  const next = stoppedAtGoodVersion(cluster.store, service, stopped(service.spec), cluster.nowMs);
+  assert.equal(next?.spec.task.container.image, good);
 });

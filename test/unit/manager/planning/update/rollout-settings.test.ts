@@ -8,7 +8,7 @@ import {
 import { defaultRestartPolicy, defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
 import { validateServiceSpec } from '../../../../../src/model/validation/service.ts';
-import { ordinalProblem } from '../../../../../src/model/workload/identity.ts';
+import { ordinalProblem } from '../../../../../src/model/workload/renumbering.ts';
 import { TestCli } from '../../../../support/cli.ts';
 import { makeService, makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 
@@ -83,4 +83,21 @@ test('the first ordinal changes only at 0 replicas', () => {
   const after = specOf({ identity: { ...identity, firstOrdinal: 1 } });
   assert.match(ordinalProblem(specOf({ identity }), after) ?? '', /scale it to 0 first/);
   assert.equal(ordinalProblem(specOf({ identity, mode: { kind: 'replicated', replicas: 0 } }), after), null);
+});
+
+test("an exclusive replica gets another's volume only at 0 replicas", () => {
+  const specWith = (source: string, replicas = 2) => {
+    const spec = specOf({ identity: { start: 'parallel' }, mode: { kind: 'replicated', replicas } });
+    const mounts = [{ type: 'volume', source, target: '/data', readOnly: false }];
+    return { ...spec, task: { ...spec.task, container: { ...spec.task.container, mounts } } };
+  };
+  const [byOrdinal, bySlot] = ['data-{{.Task.Ordinal}}', 'data-{{.Task.Slot}}'];
+  for (const [before, after] of [
+    [byOrdinal, bySlot],
+    [bySlot, byOrdinal],
+  ]) {
+    assert.match(ordinalProblem(specWith(before), specWith(after)), /volume data-1 to another replica/);
+    assert.equal(ordinalProblem(specWith(before, 0), specWith(after)), null);
+    assert.equal(ordinalProblem(specWith(before), specWith(before)), null);
+  }
 });

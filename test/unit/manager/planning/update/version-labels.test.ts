@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
-import { withStorableHold } from '../../../../../src/manager/planning/orchestrator/hold.ts';
+import { asStorable } from '../../../../../src/manager/planning/update/storable.ts';
 import { newTask } from '../../../../../src/manager/planning/replacement/task-factory.ts';
 import { withSpecOf } from '../../../../../src/manager/planning/replacement/template.ts';
 import type { Labels, ServiceSpec } from '../../../../../src/model/spec.ts';
@@ -75,7 +75,7 @@ test('a trial that overtakes a held update keeps the labels of the version that 
 
 test('a hold stores labels only from feature level 9', () => {
   const cluster = updated(SLOW, { ...HELD, labels: {} });
-  const stored = (): Labels => oldLabels(cluster, withStorableHold(cluster.store, cluster.service()));
+  const stored = (): Labels => oldLabels(cluster, asStorable(cluster.store, cluster.service()));
   assert.deepEqual(stored(), {});
   cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
   assert.deepEqual(stored(), SLOW);
