@@ -310,7 +310,13 @@ export class ClusterChecks {
         // New canaries began before the promoted one had replaced its original.
         'overlap.promoted':
           service.canaryStatus?.state === 'starting' &&
-          tasks.some((task) => this.#canaries.has(task.id) && !isCanary(service, task)),
+          tasks.length === 2 &&
+          tasks.some(
+            (task) =>
+              this.#canaries.has(task.id) &&
+              !isCanary(service, task) &&
+              tasks.some((old) => old.specVersion < task.specVersion),
+          ),
         'overlap.sharing': had('sharing') && had('noIdentity'),
       });
     }

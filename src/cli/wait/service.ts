@@ -59,6 +59,8 @@ export interface WaitOptions {
   readonly output?: FailureOutput | undefined;
   /** A service whose tasks are this old is not monitored. */
   readonly provenAfterMs?: number | undefined;
+  /** The service's `specVersion` before the command. */
+  readonly versionBefore?: number | undefined;
   /** Among several services: says when its tasks are up, and what the command still waits for. */
   readonly announcesStart?: boolean;
   /** Another service waits for its health, so a health check that has used up its retries ends the wait. */
@@ -75,9 +77,13 @@ export interface WaitOptions {
 export function afterChange(
   before: Service | undefined,
   written: Service,
-): { readonly before: UpdateStatus | undefined; readonly isSuperseded: (now: Service) => boolean } {
+): Pick<WaitOptions, 'before' | 'versionBefore'> & { readonly isSuperseded: (now: Service) => boolean } {
   const own = new OwnChange(before?.spec, written);
-  return { before: before?.updateStatus, isSuperseded: (now) => own.isSuperseded(now) };
+  return {
+    before: before?.updateStatus,
+    versionBefore: before?.specVersion,
+    isSuperseded: (now) => own.isSuperseded(now),
+  };
 }
 
 export interface PollResult {
@@ -99,14 +105,16 @@ async function poll(
   return { stored: read, service, tasks, view: progressView(service, tasks, nodes, clock.nowMs()) };
 }
 
-/** Drops the status of a finished update that predates the command, or of a rollback that the user requested. */
-function withoutKnownUpdate(service: ServiceView, { before, isRollback }: WaitOptions): ServiceView {
+/** Drops the status of a finished update that predates the command, or of a rollback that the user requested or resumed. */
+function withoutKnownUpdate(
+  service: ServiceView,
+  { before, versionBefore, isRollback }: WaitOptions,
+): ServiceView {
   const { updateStatus, ...rest } = service;
   if (updateStatus === undefined) return service;
   const isOver = updateStatus.completedAt !== undefined;
   const isOld = before?.startedAt === updateStatus.startedAt && before.state === updateStatus.state;
-  // The command has resumed it. An automatic rollback of the command's own change would leave no previous spec.
-  const isResumed = before?.state === 'rollback_paused' && service.previousSpec !== undefined;
+  const isResumed = before?.state === 'rollback_paused' && service.specVersion === versionBefore;
   const isRequested = (isRollback === true || isResumed) && updateStatus.state === 'rollback_completed';
   return isOver && (isOld || isRequested) ? rest : service;
 }

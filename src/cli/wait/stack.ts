@@ -190,6 +190,7 @@ export function watchDeployed(
       isAccepted,
       isSuperseded,
       before: before.get(name)?.updateStatus,
+      versionBefore: before.get(name)?.specVersion,
       isUntouched: !restartsAll && !changed.has(name),
       isHealthAwaited: dependencies.some((one) => one.service === name && one.condition === 'healthy'),
       read,

@@ -48,11 +48,11 @@ export function marksOf({ task }: HasTask): Pick<DataUse, 'command' | 'paths'> {
 /** Images that are built on a database's, such as PostGIS, have another name than their server. */
 const SERVERS = ['postgres', 'mysqld', 'mariadbd', 'mongod'];
 
-/** Whether the command only gives options or a file to the image's own program, such as `redis-server`. */
+/** Whether the command only gives options or its configuration to the image's own program, such as `redis-server`. */
 function startsServerOf(image: string, [first = '-', second = '-']: readonly string[]): boolean {
   const name = basename(repositoryOf(tagOf(image)));
   const isServer = [name, `${name}d`, `${name}-server`, ...SERVERS].includes(basename(first));
-  return first.startsWith('-') || (isServer && /^-|[/.]/.test(second));
+  return first.startsWith('-') || (isServer && /^-|\.(conf|cnf)$/.test(second));
 }
 
 /** How the service has `data`, a key of `dataByTarget`; undefined if it does not write it. */

@@ -67,7 +67,7 @@ export function dataOfTask(task: TemplatedTask & Pick<Task, 'spec'>): ReadonlyMa
 const namesOfSpecs = new WeakMap<ServiceSpec, Map<string, ReadonlySet<string>>>();
 
 /** The names that the service's replicas give to a key of its {@link inheritableData}. */
-function replicaNames(spec: ServiceSpec, data: string): ReadonlySet<string> {
+export function replicaNames(spec: ServiceSpec, data: string): ReadonlySet<string> {
   if (!isTemplate(data)) return new Set([data]);
   const { mode, identity } = spec;
   const length = mode.kind === 'replicated' ? Math.max(1, mode.replicas) : 1;

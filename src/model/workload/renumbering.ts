@@ -1,6 +1,8 @@
 /** Refuses the updates during which two slots would have one number, or one volume. */
-import { expandedSource, writtenSources } from '../placement/local-volumes.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
+import { writtenSources } from '../placement/local-volumes.ts';
 import type { ServiceSpec } from '../spec.ts';
+import { replicaNames } from '../volumes/written-data.ts';
 import { isFenced } from './exclusivity.ts';
 
 /** Why `before` cannot be updated to `after`; null if it can. */
@@ -17,14 +19,19 @@ export function ordinalProblem(before: ServiceSpec, after: ServiceSpec): string 
 
 /** As from `data-{{.Task.Ordinal}}` to `data-{{.Task.Slot}}`. Only exclusive tasks are promised a volume to themselves. */
 function shiftedVolume(before: ServiceSpec, after: ServiceSpec): string | undefined {
-  if (after.mode.kind !== 'replicated' || !(isFenced(after.task) || after.identity)) return undefined;
-  const namesOf = (spec: ServiceSpec, slot: number): string[] => {
-    const task = { id: '', serviceId: '', nodeId: '', serviceAnnotations: spec, ...spec.identity, slot };
-    return writtenSources(spec.task).flatMap(({ name, isPerSlot }) =>
-      isPerSlot ? expandedSource(name, task) : [],
-    );
-  };
-  const handedOver = (from: number, to: number): string | undefined =>
-    namesOf(before, from).find((name) => namesOf(after, to).includes(name));
-  return handedOver(1, 2) ?? handedOver(2, 1);
+  if (!(isFenced(after.task) || after.identity) || deepEqual(sourcesOf(before), sourcesOf(after)))
+    return undefined;
+  const slots = new Map(slotVolumes(before));
+  return slotVolumes(after).find(([name, slot]) => (slots.get(name) ?? slot) !== slot)?.[0];
+}
+
+function sourcesOf({ task }: ServiceSpec): string[] {
+  return writtenSources(task).flatMap(({ name, isPerSlot }) => (isPerSlot ? name : []));
+}
+
+function slotVolumes(spec: ServiceSpec): [name: string, slot: number][] {
+  if (spec.mode.kind !== 'replicated' || spec.mode.replicas === 0) return [];
+  return sourcesOf(spec).flatMap((source) =>
+    Array.from(replicaNames(spec, source), (name, index): [string, number] => [name, index + 1]),
+  );
 }

@@ -292,13 +292,18 @@ describe('waiting', () => {
 
   it('judges the tasks after it has resumed a paused rollback', async () => {
     const cli = new TestCli();
+    cli.api.settle = () => {};
     await cli.run('service', 'create', '-d', '--name', 'web', 'nginx:1');
     const paused = { state: 'rollback_paused', startedAt: 1, message: 'x' } as const;
+    const { specVersion } = cli.api.service('web');
     cli.api.put({ ...cli.api.service('web'), updateStatus: paused });
     cli.api.settle = (web) => {
-      cli.api.addTask(web, { status: status('failed', { error: 'boom' }), finished: true });
+      cli.api.addTask(
+        { ...web, specVersion },
+        { status: status('failed', { error: 'boom' }), finished: true },
+      );
       const updateStatus = { ...paused, state: 'rollback_completed', startedAt: 2, completedAt: 2 } as const;
-      cli.api.put({ ...web, previousSpec: web.spec, updateStatus });
+      cli.api.put({ ...web, specVersion, updateStatus });
     };
     const { exitCode, stderr } = await cli.run('service', 'update', '--force', 'web');
     assert.equal(exitCode, 1, stderr);

@@ -46,14 +46,15 @@ export function holdChange(before: Service, after: Service, kind: 'update' | 'ro
 }
 
 /**
- * The hold, without a released version that traffic might miss. In a hold from an earlier release, only tasks record where the
- * routes and published ports of that version lead (ADR 143). A service that is scaled up from 0 has none, so it waits as a
- * stopped service does, unless both versions have the same single target.
+ * The hold, without a released version that traffic might miss: one from an earlier release does not record where
+ * its routes and published ports lead (ADR 143). A service that is scaled up from 0 has no task that tells either, so
+ * it waits as a stopped service does, unless both versions have the same single target.
  */
 function startable(hold: DependencyHold, before: Service, after: Service): DependencyHold {
   const { released, ...rest } = hold;
   const isEmpty = ({ spec: { mode } }: Service): boolean => mode.kind === 'replicated' && mode.replicas === 0;
   if (released === undefined || !isEmpty(before) || isEmpty(after) || !keepsTargets(after.spec)) return hold;
+  if (released.endpoint.entrances !== undefined) return hold;
   const targetsOf = (endpoint: TaskEndpointSpec): number[] =>
     withRoutedPorts(endpoint.ports, endpoint).map(({ targetPort }) => targetPort);
   const earlier = new Set(targetsOf(released.endpoint));

@@ -6,6 +6,7 @@ import { portProblem } from '../../../model/status/port-wait.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
 import { hasEnded, hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
+import { writtenData } from '../../../model/volumes/written-data.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
@@ -30,6 +31,8 @@ export function isOnTrial(service: Service, tasks: Iterable<Task>): boolean {
 
 /** A version that has failed an update has recovered once a task of it has run for this long. */
 const RECOVERED_MS = 60_000;
+/** After this long, the tasks that could show a recovery may have left the history. */
+const FAILURE_MEMORY_MS = 86_400_000;
 
 /** Whether the current program has failed an update, and has not recovered and taken over since. */
 export function hasFailedProgram(service: Service, tasks: Iterable<Task>, nowMs: number): boolean {
@@ -41,7 +44,8 @@ export function hasFailedProgram(service: Service, tasks: Iterable<Task>, nowMs:
     const endMs = isUp(task) ? nowMs : hasEnded(task) ? at : startedAt;
     return isWell && isSameProgram(task.spec, spec.task) && endMs - startedAt >= RECOVERED_MS;
   };
-  return previousTasks(service, tasks).some(isSound) || ![...tasks].some(hasLasted);
+  const isRecent = nowMs - (updateStatus?.startedAt ?? service.meta.updatedAt) < FAILURE_MEMORY_MS;
+  return previousTasks(service, tasks).some(isSound) || (isRecent && ![...tasks].some(hasLasted));
 }
 
 /** Whether a project's service last ran its previous spec, because a dependency of the update has failed. */
@@ -70,21 +74,27 @@ function isSound(task: Task): boolean {
   return isActive(task) && !isBroken(task);
 }
 
-/** A working task that an unfinished safe update has yet to replace, unless the update takes over data. */
-export function fallbackTask(view: StateView, service: Service): Task | undefined {
-  if (!mayBeOnTrial(service) || isRollback(service.updateStatus) || !clusterSupports(view, 'safeUpdates'))
-    return undefined;
+function soundOldTask(view: StateView, service: Service): Task | undefined {
   const old = previousTasks(service, view.tasksOfService(service.id));
   return old.some(hasLastingVolumes) ? undefined : old.find(isSound);
 }
 
-/** The same for the paused update of any service of a project. */
+/** A working task that an unfinished safe update has yet to replace, unless the update takes over data. */
+export function fallbackTask(view: StateView, service: Service): Task | undefined {
+  if (!mayBeOnTrial(service) || isRollback(service.updateStatus) || !clusterSupports(view, 'safeUpdates'))
+    return undefined;
+  return soundOldTask(view, service);
+}
+
+/** The same for the paused update of any service of a project, unless the new version has written data. */
 export function sparedTask(view: StateView, service: Service): Task | undefined {
   const { updateStatus, spec } = service;
   if (updateStatus?.state !== 'paused' || !traitsOf(spec).keepsContainer || spec.canary !== undefined)
     return undefined;
-  const old = previousTasks(service, view.tasksOfService(service.id));
-  return old.some(hasLastingVolumes) ? undefined : old.find(isSound);
+  const hasRunOwn = view
+    .tasksOfService(service.id)
+    .some((task) => hasRun(task) && fitsService(service, task));
+  return hasRunOwn && writtenData(spec.task).size > 0 ? undefined : soundOldTask(view, service);
 }
 
 /** The task that new replicas are like, because the service's own version has failed beside it. */

@@ -94,7 +94,7 @@ export function relocationRefusal(view: StateView, operation: VolumeOperation): 
   return destinationRefusal(view, group, toNode);
 }
 
-/** The parts of a stack's backup stay stopped until all have stopped, so none may begin while another cannot. */
+/** The parts of a stack's backup stay stopped until all have stopped, so none begins while a task of another must finish. */
 function capturedWith(view: StateView, operation: VolumeOperation): VolumeOperation[] {
   const { kind, partOf } = operation;
   if (kind !== 'backup' || partOf === undefined) return [operation];
@@ -114,7 +114,7 @@ export function holdObstacle(
     .flatMap((one) => usersOf(view, one))
     .find((task) => isDesired(task) && mustFinish(view, task));
   if (unfinished !== undefined)
-    return `${unfinished.serviceAnnotations.name} uses the volume, and has not finished`;
+    return `${unfinished.serviceAnnotations.name} uses ${unfinished.nodeId === operation.fromNode ? 'the volume' : 'a volume of this backup'}, and has not finished`;
   const tasks = usersOf(view, operation).filter(isDesired);
   for (const task of tasks) {
     const {

@@ -115,7 +115,9 @@ export function unfinishedOperations(ledger: Ledger, store: Store, state: Healed
       // Each part is judged by itself.
       stackAwaitsPart: open.some(({ id }) => whole?.parts.includes(id)),
       partStopsNothingYet:
-        partOf !== undefined && heldSince === undefined && held.some((one) => one.partOf === partOf),
+        partOf !== undefined &&
+        heldSince === undefined &&
+        held.some((one) => one.partOf === partOf && obstaclesOf(ledger, store, state, one).holdAwaitsJob),
       // Copies follow each other without end.
       routineOperation:
         cause === 'policy' && phase !== 'holding' && Math.abs(state.nowMs - meta.createdAt) <= ROUTINE_MS,

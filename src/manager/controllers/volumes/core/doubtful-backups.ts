@@ -18,7 +18,7 @@ export interface Doubt {
   readonly text: string;
   /** The last backup from before the change, if there is one. */
   readonly earlier: VolumeBackup | undefined;
-  /** The backup is the first or from the first day after the change, or the volume has still not recovered from it. */
+  /** The backup is the only one or from the first day after the change, or the volume has still not recovered from it. */
   readonly isStrong: boolean;
 }
 

@@ -7,17 +7,16 @@ import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
 
-function paused(replicas: number, order = 'stop-first', labels = {}) {
+function paused(replicas: number, order = 'stop-first', labels = {}, task = makeTaskSpec()) {
   const cluster = currentCluster();
   cluster.fate = ({ spec }) => (spec.container.image.startsWith('bad') ? 'unhealthy' : 'run');
-  cluster.create({ labels, mode: replicated(replicas), update: { ...defaultUpdateConfig, order } });
+  cluster.create({ labels, task, mode: replicated(replicas), update: { ...defaultUpdateConfig, order } });
   cluster.settle();
   const good = cluster.service().spec.task.container.image;
   const fail = (image: string): void => {
     cluster.updateImage(image);
     cluster.advance(20_000);
-    for (const task of cluster.active())
-      if (task.spec.container.image === image) cluster.report(task, 'failed');
+    for (const one of cluster.active()) if (one.spec.container.image === image) cluster.report(one, 'failed');
     cluster.advance(20_000);
     assert.equal(cluster.service().updateStatus.state, 'paused');
   };
@@ -126,4 +125,24 @@ test("stopping a project's service takes a failed update back while an old repli
   const service = cluster.service();
   const next = stoppedAtGoodVersion(cluster.store, service, stopped(service.spec), cluster.nowMs);
   assert.equal(next?.spec.task.container.image, good);
+});
+
+test('a version that has recovered stays the target of a rollback when it fails much later', () => {
+  const { cluster } = paused(1);
+  const fail = (): void => cluster.active().forEach((task) => cluster.report(task, 'failed'));
+  cluster.fate = () => 'run';
+  cluster.update((spec) => spec);
+  fail();
+  cluster.advance(2 * 86_400_000);
+  fail();
+  cluster.updateImage('next');
+  assert.equal(cluster.service().previousSpec.task.container.image, 'bad1');
+});
+
+test('a stop takes no update back whose version has run on data', () => {
+  const mounts = [{ type: 'volume', source: 'data', target: '/data' }] as const;
+  const task = makeTaskSpec({ container: { mounts } });
+  const { cluster } = paused(2, 'stop-first', { 'swarmd.project': 'true' }, task);
+  const service = cluster.service();
+  assert.equal(stoppedAtGoodVersion(cluster.store, service, stopped(service.spec), cluster.nowMs), null);
 });

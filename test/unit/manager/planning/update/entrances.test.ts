@@ -106,6 +106,7 @@ test('an old task keeps the targets of published ports, and so does one that rep
   }
 });
 
+/** The hold is as an earlier release stored it. */
 function scaledUpWhileHeld(cluster: FakeCluster, targets: Targets): FakeCluster {
   cluster.create({}, 'db');
   cluster.updateImage('bad', 'db');
@@ -114,6 +115,8 @@ function scaledUpWhileHeld(cluster: FakeCluster, targets: Targets): FakeCluster 
   cluster.scale(0);
   cluster.advance(10_000);
   deploy(cluster, 'next', targets);
+  const withoutTargets = (key: string, value: unknown) => (key === 'entrances' ? undefined : value);
+  cluster.setService(JSON.parse(JSON.stringify(cluster.service(), withoutTargets)));
   cluster.scale(1);
   cluster.advance(1_000);
   return cluster;

@@ -99,5 +99,6 @@ test("an exclusive replica gets another's volume only at 0 replicas", () => {
     assert.match(ordinalProblem(specWith(before), specWith(after)), /volume data-1 to another replica/);
     assert.equal(ordinalProblem(specWith(before, 0), specWith(after)), null);
     assert.equal(ordinalProblem(specWith(before), specWith(before)), null);
+    assert.equal(ordinalProblem(specWith(before, 1), specWith(after, 1)), null);
   }
 });
