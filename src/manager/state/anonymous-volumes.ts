@@ -123,11 +123,10 @@ export function mayHaveStartedAnew(
   record: VolumeLocation,
   nodeId: string,
 ): boolean {
-  return (
-    nodeId !== record.nodeId &&
-    [task, ...possibleUsers(view, task)].some(
-      (one) => one.nodeId === nodeId && one.meta.createdAt > placedAt(record),
-    )
+  // On the record's own node, tasks from before the abandonment have used the abandoned data.
+  const sinceMs = nodeId === record.nodeId ? record.meta.updatedAt : placedAt(record);
+  return [task, ...possibleUsers(view, task)].some(
+    (one) => one.nodeId === nodeId && one.meta.createdAt > sinceMs,
   );
 }
 

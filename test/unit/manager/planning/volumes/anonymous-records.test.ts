@@ -30,6 +30,7 @@ import {
 import { volumeWarnings } from '../../../../../src/manager/planning/volumes/records.ts';
 import { assignedTask } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 import { hasAnonymousData } from '../../../../../src/manager/state/anonymous-records.ts';
+import { mayHaveStartedAnew } from '../../../../../src/manager/state/anonymous-volumes.ts';
 import { planUpkeep } from '../../../../../src/manager/controllers/volumes/core/upkeep.ts';
 import { switchOwner } from '../../../../../src/manager/planning/volumes/switch-owner.ts';
 import { isUnusedGeneration } from '../../../../../src/manager/state/anonymous-volumes.ts';
@@ -553,4 +554,22 @@ test('the earlier generation is in use while the update is open', () => {
   assert.equal(isUnusedGeneration(site.store, old), true);
   site.change('service', 'svc', { updateStatus: { ...site.service().updateStatus, state: 'paused' } });
   assert.equal(isUnusedGeneration(site.store, old), false);
+});
+
+test('a task that starts on the node of abandoned data draws its slot there again', () => {
+  const { cluster } = stoppedWithTwoCopies();
+  report(cluster, 'n3', listing([]));
+  cluster.scale(1);
+  assertEndsOn(cluster, []);
+  cluster.apply(planAbandonment(cluster.store, PREFIX, null).value);
+  const record = cluster.store.all('volume').find(({ abandoned }) => abandoned);
+  const [earlier] = cluster.tasks();
+  const startedAt = (createdAt: number) =>
+    mayHaveStartedAnew(
+      cluster.store,
+      { ...earlier, nodeId: record.nodeId, meta: { ...earlier.meta, createdAt } },
+      record,
+      record.nodeId,
+    );
+  assert.deepEqual([startedAt(cluster.nowMs - 1), startedAt(cluster.nowMs + 1)], [false, true]);
 });
