@@ -23,6 +23,8 @@ export interface TaskRecord {
   task: Task;
   /** The specs that a service of its name has had since the task was created. */
   readonly specs: [ServiceSpec, ...ServiceSpec[]];
+  /** The plan that created it may not have seen the update to the first of these specs. */
+  readonly missedUpdate?: boolean;
   /** Its node has been down or removed since it was placed. */
   wasLost: boolean;
   /** Its node was removed, or it was orphaned. */
@@ -209,9 +211,15 @@ export class Ledger {
     if (table === 'task' && after !== null) {
       const known = this.records.get(id);
       if (known !== undefined && after.status.state === 'orphaned') known.isGivenUp = true;
-      const spec = store.get('service', after.serviceId)?.spec;
-      if (spec === undefined) return;
-      const record = this.records.getOrInsert(id, { task: after, specs: [spec], wasLost: false });
+      const service = store.get('service', after.serviceId);
+      if (service === undefined) return;
+      const record = this.records.getOrInsertComputed(id, () => ({
+        task: after,
+        specs: [service.spec],
+        missedUpdate:
+          after.specVersion === service.previousSpecVersion && this.mayBeNewerThanPlan(service.meta.version),
+        wasLost: false,
+      }));
       record.task = after;
       if (this.records.size > TASKS_MAX) this.world.violation('the planners create tasks without end');
       const { state, message, error } = after.status;

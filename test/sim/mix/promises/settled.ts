@@ -90,13 +90,19 @@ function mayRun({ identity, task: latest }: ServiceSpec, { slot, spec }: Task): 
  * Under `on-delete` a task stays as it was created: with the version of that time, unless it restarted an
  * older one, or replaced an old replica while an update was rolling.
  */
-function isHeld(ledger: Ledger, { rollout }: ServiceSpec, { task, specs: [then] }: TaskRecord): boolean {
+function isHeld(
+  ledger: Ledger,
+  { rollout }: ServiceSpec,
+  { task, specs: [then], missedUpdate }: TaskRecord,
+): boolean {
   if (rollout?.strategy !== 'on-delete') return rollout?.paused === true;
   const wasHeld = then.rollout?.paused === true || then.dependsOn !== undefined || then.canary !== undefined;
   const wasRolling = (then.rollout?.strategy ?? 'rolling') === 'rolling' && then.mode.kind === 'replicated';
   const replaced = task.origin && ledger.records.get(task.origin.taskId)?.task;
   const keptVersion = wasRolling && replaced?.specVersion === task.specVersion;
-  return mayRun(then, task) || wasHeld || keptVersion || task.origin?.kind === 'ended';
+  return (
+    mayRun(then, task) || missedUpdate === true || wasHeld || keptVersion || task.origin?.kind === 'ended'
+  );
 }
 
 /** Whether the volume was deleted from the node's machine, or may have been by a reinstallation. */
