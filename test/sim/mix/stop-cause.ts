@@ -101,7 +101,9 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
   if (isStackHeld(store.all('volumeOperation'), task)) return 'stackRestore';
   if (task.eviction === TASK_DEADLINE_ERROR) return 'deadline';
   if (node === undefined || node.status.state === 'down') return 'nodeLost';
-  if (!suits(task.spec, node)) return 'nodeUnsuitable';
+  // A global service leaves a node that its latest spec excludes, whether or not it is being updated.
+  const isExcluded = service.spec.mode.kind === 'global' && !suits(service.spec.task, node);
+  if (isExcluded || !suits(task.spec, node)) return 'nodeUnsuitable';
   if (task.status.healthy === false || !['running', 'rejected'].includes(task.status.state)) return 'failure';
   if (task.preemptedBy !== undefined) return 'preemption';
   const isHeld = [...store.all('volumeOperation')].some(

@@ -187,7 +187,8 @@ export function hasPlace(healed: Healed, task: Task): boolean {
   const group = task.nodeId === '' ? groupOf(state, task) : [task];
   if (group.length > 1 || (task.nodeId === '' && restingSharers(state, group).length > 0))
     return state.nodes.some((node) => takesGroup(state, group, node));
-  return fitsAll(state, [task]) && fitsAll(without(state, leavingTasks(state, task)), [task]);
+  const afterwards = without(state, leavingTasks(state, task));
+  return state.nodes.some((node) => takes(state, task, node) && takes(afterwards, task, node));
 }
 
 /** Whether a drain could take the task and its volumes to another node. */

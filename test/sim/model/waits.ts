@@ -43,8 +43,8 @@ export function blockerOf(state: Healed, task: Task, path: readonly Task[] = [])
   if (graceEnd(state, task) !== null && state.nowMs < graceLimit(state, task)) return 'NodeDown';
   if (awaitsEarlierRun(state, task)) return 'EarlierRun';
   const program = programBlocker(state, task);
-  // A sharer meets its volumes only once its provider runs.
-  if (program === 'ProviderRestarts') return program;
+  // A task meets its volumes only once it has its image, and a sharer once its provider runs.
+  if (program === 'ProviderRestarts' || program === 'Unpullable') return program;
   const node = nodeOf(state, task);
   const volumes = [
     ...mountsOf(task).map(({ name }) => name),
@@ -242,7 +242,7 @@ export function isClaimed(state: Healed, task: Task): boolean {
       task.desiredState === 'ready' &&
       other.serviceId !== task.serviceId &&
       isWanted(other) &&
-      other.status.state === 'pending' &&
+      ['new', 'pending'].includes(other.status.state) &&
       (task.status.state === 'new' || (task.status.state === 'pending' && !hasPlace(state, task)));
     if (other === task || !(isPlaced(other) || isAhead) || other.desiredState === 'ready') return false;
     const common = written(other).filter(({ name }) => written(task).some((one) => one.name === name));
