@@ -117,6 +117,7 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
   const isDrained = node.spec.availability === 'drain';
   for (const { taskId } of task.providers ?? []) {
     const provider = store.get('task', taskId);
+    if (provider !== undefined && store.get('service', provider.serviceId)?.pendingDelete) return 'removal';
     if (provider !== undefined && isWanted(provider)) {
       if (isPairedAnew(store, service, task, provider)) return 'pairedAnew';
       continue;

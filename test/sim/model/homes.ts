@@ -9,6 +9,7 @@ import {
   isJob,
   isLost,
   isPlaced,
+  isWanted,
   nodeOf,
   serviceNamed,
   serviceOf,
@@ -115,12 +116,13 @@ export function awaitsMove(state: State, task: Task, node: ClusterNode): boolean
   );
 }
 
-/** A record of a volume on which nothing has started counts while a task may be starting on it. */
+/** A record of a volume on which nothing has started counts while a task may be starting on it, or has made room for that. */
 function mayHaveData(state: State, record: VolumeLocation, name: string): boolean {
   if (record.abandoned || !record.unused) return !record.abandoned;
   const user = state.tasks.find(({ id }) => id === record.user?.taskId);
   const uses = (one: Task): boolean =>
-    one.nodeId === record.nodeId && isPlaced(one) && mountsOf(one).some((mount) => mount.name === name);
+    (isPlaced(one) ? one.nodeId : isWanted(one) && one.status.nominatedNodeId) === record.nodeId &&
+    mountsOf(one).some((mount) => mount.name === name);
   return user === undefined || user.status.state === 'orphaned' || state.tasks.some(uses);
 }
 

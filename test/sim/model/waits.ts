@@ -245,7 +245,9 @@ export function isClaimed(state: Healed, task: Task): boolean {
       ['new', 'pending'].includes(other.status.state) &&
       (task.status.state === 'new' || (task.status.state === 'pending' && !hasPlace(state, task)));
     if (other === task || !(isPlaced(other) || isAhead) || other.desiredState === 'ready') return false;
-    const common = written(other).filter(({ name }) => written(task).some((one) => one.name === name));
+    // In slot 0 a volume is named after the node, and a task without one may get that of the other.
+    const own = written({ ...task, nodeId: task.nodeId || other.nodeId });
+    const common = written(other).filter(({ name }) => own.some((one) => one.name === name));
     const isNamesake = other.serviceAnnotations.name === task.serviceAnnotations.name;
     if (!isLost(nodeOf(state, other)) || isWanted(other)) {
       if (!isExclusive(state, other) || !isWanted(other)) return false;
