@@ -79,6 +79,17 @@ export interface RevisionSummary {
   /** `compose run` made it, so no rollback returns to it. */
   readonly isForRun?: true;
   readonly package?: Pick<StackPackage, 'name' | 'version'>;
+  /** Set on the current revision if the release before it has failed. */
+  readonly lastWorking?: LastWorking;
+}
+
+export interface LastWorking {
+  /** The last revision in which the services worked. */
+  readonly revision: number;
+  /** The services whose update to the previous release did not succeed. */
+  readonly services: readonly string[];
+  /** A release since then has left these services alone, so it was no attempt to repair them. */
+  readonly hasOtherChanges: boolean;
 }
 
 /** A stack with its objects. One that has no revision yet, such as one of `docker stack deploy`, has `revision` 0. */

@@ -160,6 +160,37 @@ test('--atomic rolls every service back when one fails, and names it', async () 
   assert.deepEqual(await history('shop'), ['1 deploy', '2 deploy', '3 rollback']);
 });
 
+test('a rollback skips the releases that failed, unless it would undo other changes with them', async () => {
+  const fail = async (code: number, db: number): Promise<void> => {
+    const services = { web: runs(`exit ${code}`, WATCHED), db: sleeps(db) };
+    assert.equal((await manager.cli(deploy('twice', services, '--detach=false'))).code, 1);
+  };
+  await manager.run(...deploy('twice', { web: sleeps(1), db: sleeps(1) }, '--detach=false'));
+  await fail(2, 1);
+  await fail(3, 1);
+  const { code, stdout, stderr } = await manager.cli(['stack', 'rollback', '--detach=false', 'twice']);
+  assert.equal(code, 0, stdout + stderr);
+  assert.match(
+    stderr,
+    /Returning to revision 1, since the update of twice_web to the previous revision did not succeed/,
+  );
+  assert.equal(await runningVersion('twice_web'), 'VERSION=1');
+
+  await fail(5, 1);
+  await fail(5, 6);
+  await fail(7, 6);
+  assert.match(
+    (await manager.cli(['stack', 'rollback', 'twice'])).stderr,
+    /a return to revision 4 would undo other changes too; run "swarmd service rollback twice_web"/,
+  );
+  await manager.run('service', 'rollback', 'twice_web');
+  assert.deepEqual(
+    [await runningVersion('twice_web'), await runningVersion('twice_db')],
+    ['VERSION=1', 'VERSION=6'],
+  );
+  await manager.run('stack', 'rm', 'twice');
+});
+
 test('the rollback of --atomic does not need the client', async () => {
   const fails = join(cluster.place.directory, 'fails');
   const db = runs(`until test -e ${fails}; do sleep 0.05; done; exit 3`, WATCHED);

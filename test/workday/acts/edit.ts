@@ -146,4 +146,22 @@ export const editActs: Acts = {
       turn.beginTrouble('bad-release', reached[defect]);
     },
   },
+  'roll-back-two-releases': {
+    weight: 1,
+    needsCalm: true,
+    when: (env) => isCurrent(env) && isProject(env) && !isFollowed(env),
+    async play(turn, env) {
+      const [at, { code }] = [await open(turn), env.head];
+      for (const bad of [turn.fresh(), turn.fresh()]) {
+        await edit(turn, at, { code: bad, defect: 'crashes' });
+        const { ok } = await at.try(usualCommand(turn, at, '')[0]);
+        turn.expect('wrong result', !ok, 'a release that crashes succeeded');
+      }
+      await at.must(`swarmd stack rollback --detach=false ${env.stack}`);
+      await edit(turn, at, { code, defect: null });
+      Object.assign(env, { origin: null, previous: null });
+      turn.touch();
+      turn.disturb();
+    },
+  },
 };

@@ -1,6 +1,6 @@
 /** `stack history` and `stack rollback`. */
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
-import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
+import type { LastWorking, StackChanges, StackTarget } from '../../../model/stack/api.ts';
 import { releases } from '../../../model/stack/releases.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
@@ -24,7 +24,7 @@ export function registerStackHistory(parent: SwarmdCommand, run: Run): void {
   const back = parent
     .sub('rollback', 'deploy an earlier revision of a stack again')
     .argument('<stack>', 'name')
-    .value('--to <revision>', 'revision number (default: the previous one)')
+    .value('--to <revision>', 'revision number (default: the previous one that worked)')
     .value(...PLAN_FLAG);
   withApplyFlags(back).run(run, ([stack = ''], self) => rollback(run.cli, self, stack));
 }
@@ -85,6 +85,19 @@ async function rejectFailedRevision(api: ApiConnection, stack: string, revision:
   );
 }
 
+/** The revision to return to, if the previous one has failed. Throws if that would undo other changes. */
+function skipFailed(cli: CliEnv, working: LastWorking | undefined): number | undefined {
+  if (working === undefined) return undefined;
+  const { revision, services, hasOtherChanges } = working;
+  const problem = `the update of ${services.join(', ')} to the previous revision did not succeed`;
+  if (hasOtherChanges)
+    throw failedPrecondition(
+      `${problem}, and a return to revision ${revision} would undo other changes too; run "swarmd service rollback ${services[0]}", or name a revision with --to`,
+    );
+  printError(cli, `Returning to revision ${revision}, since ${problem}`);
+  return revision;
+}
+
 function rollback(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<number> {
   const { to } = command.opts<{ to?: string }>();
   const requested = to === undefined ? undefined : parseRevision(command, to);
@@ -95,7 +108,7 @@ function rollback(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<n
     const numbers = releases(history).map(({ number }) => number);
     const current = history.at(-1)?.number;
     if (current === undefined) throw new SwarmdError('NOT_FOUND', noRevisions(stack));
-    const revision = requested ?? numbers.at(-2);
+    const revision = requested ?? skipFailed(cli, history.at(-1)?.lastWorking) ?? numbers.at(-2);
     if (history.some(({ number, isForRun }) => number === revision && isForRun))
       throw failedPrecondition(
         `revision ${revision} of stack ${stack} was made by "compose run", and may lack services; choose another one from "swarmd stack history ${stack}"`,

@@ -17,6 +17,7 @@ import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { rederivedServices } from '../../records/stacks/kubernetes-objects.ts';
 import { findRevision } from './deployment.ts';
+import { lastWorking } from './last-working.ts';
 import {
   definitionOf,
   listIn,
@@ -155,7 +156,8 @@ function packageSummary(
 
 export function stackHistory(view: StateView, stack: string): RevisionSummary[] {
   findStack(view, stack);
-  return revisionsOf(view, stack).map((revision) => {
+  const revisions = revisionsOf(view, stack);
+  return revisions.map((revision) => {
     const { number, meta, cause, note, isForRun } = revision;
     return {
       number,
@@ -165,6 +167,7 @@ export function stackHistory(view: StateView, stack: string): RevisionSummary[] 
       services: listIn(view, [revision], 'services').length,
       ...(isForRun && { isForRun }),
       ...packageSummary(view, revision),
+      ...(revision === revisions.at(-1) && compact({ lastWorking: lastWorking(view, revisions) })),
     };
   });
 }
