@@ -298,7 +298,8 @@ export const features: readonly Feature[] = [
   {
     name: 'the mark of a version that has failed',
     level: LEVEL_0_5,
-    isUsedBy: (action) => 'object' in action && 'hasFailedUpdate' in action.object,
+    isUsedBy: (action) =>
+      'object' in action && ('hasFailedUpdate' in action.object || 'failedServices' in action.object),
   },
   {
     name: 'how a removed service had its data',

@@ -49,6 +49,8 @@ export interface StackWork {
   readonly repeats?: number;
   /** For a restore: the id of the revision that comes back with the data. */
   readonly revisionId?: string;
+  /** Its services that get their last working version instead. Since feature level 10. */
+  readonly failedServices?: readonly string[];
   /** For a restore: the command that repeats it. */
   readonly command?: string;
   /** The non-admin who asked for the restore, and whose rights its deployment has. */

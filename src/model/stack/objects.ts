@@ -132,6 +132,11 @@ export interface StoredRevision
   readonly plannedAtIndex?: number;
   /** `compose run` made it, so no rollback returns to it. Since feature level 10. */
   readonly isForRun?: true;
+  /**
+   * The services whose update had failed when it was recorded: as the revision before it has them, or as a backup's has
+   * them itself. Since feature level 10.
+   */
+  readonly failedServices?: readonly string[];
   /** Set on the revision of a backup. It is in no history, and has the credentials of all its services. */
   readonly backup?: SavedStack;
   /** The registry credentials of the services that this deployment removed, by service name and registry. */

@@ -1,7 +1,7 @@
 /** Backups, restores, and the recovery from the loss of every server. */
 import assert from 'node:assert/strict';
 import { startSftp } from '../../support/backup-servers.ts';
-import { open } from '../checkouts.ts';
+import { edit, open } from '../checkouts.ts';
 import { deployed, deployWith, upCommand, volumeOf, wayAt } from '../deployments.ts';
 import { type Backup, type Environment, isCurrent, isFollowed, isProject } from '../model.ts';
 import { firstRemedy, missingRows } from '../observation.ts';
@@ -129,6 +129,31 @@ export const backupActs: Acts = {
       await turn.manager.must(`swarmd stack restore ${env.stack}`);
       Object.assign(env, { rows: [...backupOf(env).rows], previous: null });
       turn.touch();
+    },
+  },
+  'restore-after-bad-release': {
+    weight: 1,
+    needsCalm: true,
+    when: (env) =>
+      canBeBackedUp(env) &&
+      env.directory !== 'moved' &&
+      isProject(env) &&
+      isCurrent(env) &&
+      !isFollowed(env) &&
+      env.release.site === null,
+    // The backup is taken while the update is paused, and must bring back the version that worked.
+    async play(turn, env) {
+      const [at, { code }] = [await open(turn), env.head];
+      await edit(turn, at, { code: turn.fresh(), defect: 'crashes' });
+      turn.expect('wrong result', !(await at.try(upCommand(env))).ok, 'a release that crashes succeeded');
+      await backUp(turn);
+      await turn.manager.must(`swarmd stack restore ${env.stack}`);
+      await edit(turn, at, { code, defect: null });
+      // What did not fail has the new version.
+      await deployWith(turn, at, upCommand(env), wayAt(turn, at));
+      Object.assign(env, { rows: [...backupOf(env).rows], backup: null, previous: null });
+      turn.touch();
+      turn.disturb();
     },
   },
   'restore-after-reset': {

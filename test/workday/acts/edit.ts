@@ -2,6 +2,7 @@
 import { edit, open } from '../checkouts.ts';
 import { compose, deployed, deployWith, ship, upCommand, usualCommand } from '../deployments.ts';
 import { type Environment, hasSoleServer, isCurrent, isFollowed, isProject, LAPTOPS } from '../model.ts';
+import { nameOf } from '../observation.ts';
 import { isBuilt, type Project, type Values } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
 
@@ -157,6 +158,7 @@ export const editActs: Acts = {
         const { ok } = await at.try(usualCommand(turn, at, '')[0]);
         turn.expect('wrong result', !ok, 'a release that crashes succeeded');
       }
+      if (turn.dice.oneIn(2)) await at.try(`swarmd service rollback ${nameOf(env, 'web')}`);
       await at.must(`swarmd stack rollback --detach=false ${env.stack}`);
       await edit(turn, at, { code, defect: null });
       Object.assign(env, { origin: null, previous: null });

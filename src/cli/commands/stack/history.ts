@@ -76,7 +76,7 @@ export function requireRevision(revision: number, history: string): (plan: Stack
 }
 
 /** After the rollback of an atomic deployment, the previous revision is the one that failed. */
-async function rejectFailedRevision(api: ApiConnection, stack: string, revision: number): Promise<void> {
+async function rejectFailedRevision(api: ApiConnection, stack: string, revision?: number): Promise<void> {
   const { atomic } = await api.call('stack.inspect', { stack });
   if (atomic?.state !== 'rolled-back' || atomic.revision !== revision) return;
   throw new SwarmdError(
@@ -108,6 +108,7 @@ function rollback(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<n
     const numbers = releases(history).map(({ number }) => number);
     const current = history.at(-1)?.number;
     if (current === undefined) throw new SwarmdError('NOT_FOUND', noRevisions(stack));
+    if (requested === undefined) await rejectFailedRevision(api, stack, numbers.at(-2));
     const revision = requested ?? skipFailed(cli, history.at(-1)?.lastWorking) ?? numbers.at(-2);
     if (history.some(({ number, isForRun }) => number === revision && isForRun))
       throw failedPrecondition(
@@ -118,7 +119,6 @@ function rollback(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<n
         'NOT_FOUND',
         `stack ${stack} has no revision ${revision ?? 'to go back to'}; it has ${numbers.join(', ') || 'only those of "compose run"'}`,
       );
-    if (requested === undefined) await rejectFailedRevision(api, stack, revision);
     const [{ definition }, existing] = await Promise.all([
       api.call('stack.revision', { stack, revision }),
       api.call('service.list', { stack }),

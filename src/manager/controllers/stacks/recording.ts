@@ -8,6 +8,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { newId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import type { Service } from '../../../model/objects.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { Stack, StoredRevision } from '../../../model/stack/objects.ts';
 import { releases } from '../../../model/stack/releases.ts';
@@ -38,6 +39,7 @@ import {
 } from '../../records/stacks/snapshot.ts';
 import { formerKeysAfter } from '../kubernetes/drafts.ts';
 import { checkoutsAfter } from './checkouts.ts';
+import { failuresOf } from './last-working.ts';
 import type { DeploymentContext, DeploymentRequest } from './request.ts';
 
 /** Adds the stack and its new revisions to the changes of objects. */
@@ -65,9 +67,10 @@ export function withRevisions(
     (current === undefined ||
       (actions.length > 0 && differingServices(recorded, before.services).length > 0));
   const added: NewRevision[] = [];
+  const failures = (specs: readonly ServiceSpec[]) => failuresOf(view, specs, context.nowMs());
   if (adopts) {
     const note = current === undefined ? '' : 'changed by other commands';
-    added.push({ number: adoptedAs, cause: 'adopted', note, snapshot: before });
+    added.push({ number: adoptedAs, cause: 'adopted', note, ...failures(recorded), snapshot: before });
   }
   const last = added[0]?.number ?? current?.number ?? (before.package === undefined ? 0 : adoptedAs);
   const isForRun = request.isForRun === true && clusterSupports(view, 'runRevisions');
@@ -83,6 +86,7 @@ export function withRevisions(
       ...causeOf(request),
       ...(isForRun && { isForRun }),
       ...credentialsOf(view, plan.removed),
+      ...failures(adopts ? before.services : recorded),
       snapshot: after,
     });
   const revision = added.at(-1)?.number;

@@ -11,8 +11,10 @@ import type { AtomicDeployment, Stack } from '../../../model/stack/objects.ts';
 import { commit } from '../../calls/commit.ts';
 import type { StackContext } from '../../calls/context.ts';
 import type { Change } from '../../state/actions.ts';
+import type { StateView } from '../../state/view.ts';
 import { Rounds } from '../rounds.ts';
 import { atomicVerdict, migratedServices } from './atomic.ts';
+import { lastWorking } from './last-working.ts';
 import { stackAction } from './recording.ts';
 import { deploy } from './methods.ts';
 import { forgetStack } from './removal.ts';
@@ -151,7 +153,12 @@ export class StackSupervisor {
       const target =
         atomic.previous === 0
           ? { definition: emptyDefinition(stack.id), revision: null, prune: true }
-          : { definition: null, revision: atomic.previous, prune: false, spared };
+          : {
+              definition: null,
+              revision: returnPoint(this.#context.view, stack.id, atomic),
+              prune: false,
+              spared,
+            };
       const context = withAdmission(withOwnAudit(this.#context, 'atomic-rollback', 'stack.apply'));
       const by = atomic.by === undefined ? {} : { by: atomic.by };
       await deploy(context, { stack: stack.id, ...target, failure, ...by }, null, signal);
@@ -161,6 +168,12 @@ export class StackSupervisor {
       await this.#conclude(stack, { ...atomic, state: 'rollback-failed', message }, signal);
     }
   }
+}
+
+/** A commit's rollback spares services by what `previous` has, so only another deployment skips a failed release. */
+function returnPoint(view: StateView, stack: string, { previous, isLenient }: AtomicDeployment): number {
+  const working = isLenient ? undefined : lastWorking(view, stack);
+  return working === undefined || working.hasOtherChanges ? previous : Math.min(previous, working.revision);
 }
 
 function emptyDefinition(name: string): StackDefinition {

@@ -167,7 +167,7 @@ export function stackHistory(view: StateView, stack: string): RevisionSummary[] 
       services: listIn(view, [revision], 'services').length,
       ...(isForRun && { isForRun }),
       ...packageSummary(view, revision),
-      ...(revision === revisions.at(-1) && compact({ lastWorking: lastWorking(view, revisions) })),
+      ...(revision === revisions.at(-1) && compact({ lastWorking: lastWorking(view, stack) })),
     };
   });
 }

@@ -5,9 +5,10 @@ import { awaitsFailedDependency } from '../../../model/status/dependency-status.
 import { portProblem } from '../../../model/status/port-wait.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
-import { hasEnded, hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
+import { hasEnded, hasFailed, hasRun, isActive, isCompleted, isUp } from '../../../model/task-state.ts';
 import { writtenData } from '../../../model/volumes/written-data.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
 import type { StateView } from '../../state/view.ts';
@@ -46,6 +47,19 @@ export function hasFailedProgram(service: Service, tasks: Iterable<Task>, nowMs:
   };
   const isRecent = nowMs - (updateStatus?.startedAt ?? service.meta.updatedAt) < FAILURE_MEMORY_MS;
   return previousTasks(service, tasks).some(isSound) || (isRecent && ![...tasks].some(hasLasted));
+}
+
+/** Whether the service's new program has failed, or has never run because a dependency of its update has failed. */
+export function hasFailedRelease(service: Service, tasks: Iterable<Task>, nowMs: number): boolean {
+  const { spec, previousSpec } = service;
+  if (previousSpec === undefined) return false;
+  const own = (): Task[] => [...tasks].filter((task) => isSameProgram(task.spec, spec.task));
+  if (awaitsFailedDependency(service)) return [...tasks].some(hasRun) && !own().some(hasRun);
+  // A job has no update that could pause.
+  const hasFailedNow = isJob(spec)
+    ? spec.schedule === undefined && own().some(hasFailed) && !own().some(isCompleted)
+    : hasFailedProgram(service, tasks, nowMs);
+  return hasFailedNow && !isSameProgram(previousSpec.task, spec.task);
 }
 
 /** Whether a project's service last ran its previous spec, because a dependency of the update has failed. */

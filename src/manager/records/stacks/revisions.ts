@@ -241,7 +241,10 @@ function countThatFits(view: StateView, stack: string, revisions: readonly Store
 
 /** A revision to add. */
 export interface NewRevision
-  extends Pick<StoredRevision, 'number' | 'cause' | 'note' | 'credentials' | 'backup' | 'isForRun'> {
+  extends Pick<
+    StoredRevision,
+    'number' | 'cause' | 'note' | 'credentials' | 'backup' | 'isForRun' | 'failedServices'
+  > {
   readonly snapshot: StackSnapshot;
 }
 

@@ -13,6 +13,7 @@ import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { isGlobal, isJob } from '../../../../model/workload/service-mode.ts';
 import { readinessOf } from '../../../planning/dependencies/readiness.ts';
 import { slotsOf } from '../../../planning/orchestrator/slots.ts';
+import { hasFailedRelease } from '../../../planning/replacement/trial.ts';
 import { dirtyCheck } from '../../../planning/update/dirty.ts';
 import { sharerIndex } from '../../../state/sharer-index.ts';
 import { nodeNamedOn, volumeGroup } from '../../../planning/volumes/group.ts';
@@ -24,6 +25,7 @@ import { backupsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { defaultTarget, policyOf, wasOptedOut } from '../../../state/volume-policy.ts';
 import type { DeploymentContext } from '../../stacks/request.ts';
+import { failuresOf } from '../../stacks/last-working.ts';
 import { credentialsOf, stateBefore } from '../../stacks/recording.ts';
 import { requireData } from '../core/drafts.ts';
 import { findVolume } from '../core/lookup.ts';
@@ -115,6 +117,7 @@ export function planStackBackup(
       .flatMap(({ operation }) => (operation.capture.mode === 'live' ? operation.volumes : []))
       .map(({ name }) => `${name} is read while its tasks run, as its x-capture says`),
     ...services
+      .filter((one) => !hasFailedRelease(one, view.tasksOfService(one.id), nowMs))
       .filter((one) => [...view.tasksOfService(one.id)].filter(keepsRunning).some(dirtyCheck(view, one)))
       .map(
         ({ spec }) =>
@@ -209,14 +212,16 @@ function saveRevision(
     return { name: service.spec.name, id: service.id, slots: numbers, ...(isComplete && { isComplete }) };
   });
   const objects = objectParts(view, stack, isBackedUp);
+  const { before } = stateBefore(view, stack, current);
   const revision = {
     number: current?.number ?? 0,
     cause: 'adopted',
     note: '',
     ...credentialsOf(view, deployed),
+    ...failuresOf(view, before.services, context.nowMs()),
     backup: { id, backupIds: [], services },
     snapshot: {
-      ...stateBefore(view, stack, current).before,
+      ...before,
       ...compact({ kubernetesObjects: objects[0] && objects }),
     },
   } as const;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { failedPrecondition } from '../../../../../src/base/errors.ts';
-import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { put, remove } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 import { recoveryBackup } from '../../../../../src/manager/controllers/volumes/core/lookup.ts';
 import { managedVolumesNamed } from '../../../../../src/manager/state/managed-volumes.ts';
@@ -577,3 +577,22 @@ volumes: { db: { x-capture: { mode: stop } }, files: { x-capture: { mode: stop }
   await site.pass(30_000, 6_000);
   assert.equal(site.running(), running);
 });
+
+for (const kind of ['stack', 'volumes'])
+  test(`a backup of the ${kind} after a failed migration brings back the version that served`, async () => {
+    const site = await Site.open();
+    site.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+    const { fate } = site.cluster;
+    site.cluster.fate = (task) => (task.spec.container.image === 'migrate:2' ? 'rejected' : fate(task));
+    await site.release(2, 'new');
+    assert.equal(site.running(), 'db:2=new files:2=new web:1=');
+    if (kind === 'stack') await site.backUp();
+    else
+      for (const name of ['shop_db', 'shop_files'])
+        await site.run({ kind: 'backup', name, target: 'offsite' });
+    site.write('newer');
+    const { error, notes } = await site.restore();
+    await site.pass(30_000, 6_000);
+    assert.deepEqual([error, site.running()], ['', 'db:2=new files:2=new web:1=']);
+    assert.match(notes.join(), /the update of .*shop_web had failed then, so the version of revision 1 runs/);
+  });

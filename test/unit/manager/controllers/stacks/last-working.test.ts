@@ -1,0 +1,66 @@
+/** Where a stack returns to after releases that have failed. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LEVEL_0_4, LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
+import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
+
+class Shop extends StackCluster {
+  /** The image `crash` fails, so each argument is a version that is bad if it is negative. */
+  async release(web: number, db = 1, more = {}): Promise<void> {
+    const service = (version: number) => `{image: ${version < 0 ? 'crash' : 'app'}, command: [v${version}]}`;
+    await this.apply({ ...target(`services: {web: ${service(web)}, db: ${service(db)}}`), ...more });
+    await this.run(20);
+  }
+
+  async lastWorking() {
+    return (await this.call('stack.history', { stack: 'shop' })).at(-1).lastWorking;
+  }
+}
+
+const web = (revision: number, hasOtherChanges = false) => ({
+  revision,
+  services: ['shop_web'],
+  hasOtherChanges,
+});
+
+for (const [name, releases, expected] of [
+  ['one bad release', [[1], [-2]], undefined],
+  ['two bad releases', [[1], [-2], [-3]], web(1)],
+  ['a bad release that was repaired', [[1], [-2], [3]], web(1)],
+  ['a bad version that was tried twice', [[1], [-2], [-3], [-2], [-3]], web(1)],
+  ['bad releases that changed another service too', [[1], [-2, 2], [-3, 3]], web(1)],
+  ['a release of another service between two bad ones', [[1], [-2], [-2, 2], [-3, 2]], web(1, true)],
+  ['a release beside a service that has failed', [[1], [-2], [-2, 2]], undefined],
+  ['a good release between two bad ones', [[1], [-2], [3], [-4]], undefined],
+] as const)
+  test(`the target of a rollback after ${name}`, async () => {
+    const shop = new Shop(LEVEL_0_5);
+    for (const versions of releases) await shop.release(...versions);
+    assert.deepEqual(await shop.lastWorking(), expected);
+  });
+
+test("the history remembers a failure after the service's own rollback", async () => {
+  const shop = new Shop(LEVEL_0_5);
+  for (const version of [1, -2, -3]) await shop.release(version);
+  const { id, meta } = shop.service('shop_web');
+  await shop.call('service.rollback', { ref: id, version: meta.version });
+  await shop.run(20);
+  assert.deepEqual(await shop.lastWorking(), web(1));
+});
+
+test('an atomic deployment does not return to a release that has failed', async () => {
+  const shop = new Shop(LEVEL_0_5);
+  await shop.elect();
+  for (const version of [1, -2]) await shop.release(version);
+  await shop.release(-3, 1, { atomicTimeoutMs: 60_000 });
+  assert.deepEqual(shop.service('shop_web').spec.task.container.args, ['v1']);
+});
+
+test('a cluster with older managers stores no failure', async () => {
+  const shop = new Shop(LEVEL_0_4);
+  for (const version of [1, -2, -3]) await shop.release(version);
+  assert.deepEqual(
+    shop.store.all('revision').map(({ failedServices }) => failedServices),
+    [undefined, undefined, undefined],
+  );
+});
