@@ -199,14 +199,19 @@ function unchangedServices(plan: DeploymentPlan): Service[] {
   return plan.services.flatMap((one) => (one.kind === 'unchanged' ? one.existing : []));
 }
 
-/** Whether the new version still keeps a slot down, so that resuming would cost one that serves. */
+/** Whether the new version still keeps a slot down, or would get a new one, so that resuming would cost one that serves. */
 function wouldSpread(view: StateView, service: Service, nowMs: number): boolean {
   const isDirty = dirtyCheck(view, service);
   const isReady = (task: Task): boolean =>
     isDirty(task) ? isUp(task) : settlesAt(service, task, nowMs) <= nowMs;
   const slots = slotsOf(view, service).map(({ active }) => active);
+  const { mode } = service.spec;
+  const growsUntried =
+    mode.kind === 'replicated' &&
+    mode.replicas > slots.filter((tasks) => tasks.length > 0).length &&
+    slots.flat().every(isDirty);
   return (
-    slots.some((tasks) => !tasks.some(isReady) && !tasks.every(isDirty)) &&
+    (growsUntried || slots.some((tasks) => !tasks.some(isReady) && !tasks.every(isDirty))) &&
     slots.flat().some((task) => isUp(task) && isDirty(task))
   );
 }

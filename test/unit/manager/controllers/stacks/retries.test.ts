@@ -1,7 +1,7 @@
 /** The lifecycle of a Compose project: what ends, and what the next `up` starts again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4, LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { checkConfinement } from '../../../../../src/manager/admission/confinement.ts';
 import { proposalOf } from '../../../../../src/manager/admission/proposal.ts';
 import { startedAgain } from '../../../../../src/manager/controllers/stacks/retries.ts';
@@ -522,4 +522,19 @@ test('up releases a dependant once the file has the version to which its depende
   for (let round = 0; round < 2; round++)
     assert.match((await problemAfter('crash', 'b')) ?? '', /rolled back/);
   assert.equal(await problemAfter('a', 'b'), undefined);
+});
+
+test('up does not resume a failed update while it adds a replica, which would leave none that serves', async () => {
+  const project = new Project(LEVEL_0_5);
+  const web = (image: string, replicas: number) =>
+    `web: {image: ${image}, deploy: {replicas: ${replicas}, labels: [${PROJECT_LABEL}=true]}}`;
+  await project.up(web('a', 2));
+  await project.up(web('crash', 2));
+  await project.update('shop_web', (spec) => ({ ...spec, mode: { kind: 'replicated', replicas: 1 } }));
+  await project.run(10);
+  assert.deepEqual(project.running('web'), ['a']);
+  await project.up(web('crash', 2));
+  assert.deepEqual(project.running('web'), ['a', 'a']);
+  await project.up(web('crash', 2));
+  assert.deepEqual(project.running('web'), ['a']);
 });
