@@ -299,7 +299,15 @@ export const features: readonly Feature[] = [
     name: 'the mark of a version that has failed',
     level: LEVEL_0_5,
     isUsedBy: (action) =>
-      'object' in action && ('hasFailedUpdate' in action.object || 'failedServices' in action.object),
+      'object' in action && ('hasFailedUpdate' in action.object || 'failedBefore' in action.object),
+  },
+  {
+    name: 'the backup of a stack whose update has failed',
+    level: LEVEL_0_5,
+    isUsedBy: (action) =>
+      'object' in action &&
+      action.table === 'revision' &&
+      action.object.backup?.services.some((one) => one.failedVersion !== undefined) === true,
   },
   {
     name: 'how a removed service had its data',

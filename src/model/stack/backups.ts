@@ -39,6 +39,8 @@ export interface SavedService {
   readonly slots: readonly number[];
   /** It had run to its end, like a migration, and the backup has all volumes that it wrote. */
   readonly isComplete?: true;
+  /** The spec version whose update had failed. The revision has the previous spec instead. Since feature level 10. */
+  readonly failedVersion?: number;
 }
 
 /** What the operation of a whole stack adds to those of its volumes. */
@@ -49,8 +51,6 @@ export interface StackWork {
   readonly repeats?: number;
   /** For a restore: the id of the revision that comes back with the data. */
   readonly revisionId?: string;
-  /** Its services that get their last working version instead. Since feature level 10. */
-  readonly failedServices?: readonly string[];
   /** For a restore: the command that repeats it. */
   readonly command?: string;
   /** The non-admin who asked for the restore, and whose rights its deployment has. */

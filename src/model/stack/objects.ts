@@ -132,11 +132,8 @@ export interface StoredRevision
   readonly plannedAtIndex?: number;
   /** `compose run` made it, so no rollback returns to it. Since feature level 10. */
   readonly isForRun?: true;
-  /**
-   * The services whose update had failed when it was recorded: as the revision before it has them, or as a backup's has
-   * them itself. Since feature level 10.
-   */
-  readonly failedServices?: readonly string[];
+  /** The services whose update to the revision before this one had failed. Since feature level 10. */
+  readonly failedBefore?: readonly string[];
   /** Set on the revision of a backup. It is in no history, and has the credentials of all its services. */
   readonly backup?: SavedStack;
   /** The registry credentials of the services that this deployment removed, by service name and registry. */

@@ -140,8 +140,9 @@ export const backupActs: Acts = {
       isProject(env) &&
       isCurrent(env) &&
       !isFollowed(env) &&
-      env.release.site === null,
-    // The backup is taken while the update is paused, and must bring back the version that worked.
+      env.release.site === null &&
+      env.release.replicas > 1,
+    // The backup is taken while the update is paused, and must bring back the version that still serves.
     async play(turn, env) {
       const [at, { code }] = [await open(turn), env.head];
       await edit(turn, at, { code: turn.fresh(), defect: 'crashes' });

@@ -46,13 +46,7 @@ import {
   undoneWriteWarnings,
   dropLaterHelmRecords,
 } from '../../records/stacks/kubernetes-objects.ts';
-import {
-  restored,
-  restoredAsItWorked,
-  undoneFileWarnings,
-  withoutPastStops,
-  withServicesOf,
-} from './restored.ts';
+import { restored, undoneFileWarnings, withoutPastStops } from './restored.ts';
 import { pausedUpdateWarnings, resumedServices, retriedServices, retriedSlots } from './retries.ts';
 import { withPermittedHttps } from './virtual-hosts.ts';
 import { secretWarnings } from './volume-secrets.ts';
@@ -92,9 +86,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     configs: [...view.all('config')],
   };
   const earlier = (): StackDefinition => {
-    const definition = request.restored
-      ? restoredAsItWorked(view, request.restored)
-      : restored(view, target());
+    const definition = restored(view, target());
     // A failed atomic deployment leaves everything as it found it.
     return request.failure === undefined
       ? withoutPastStops(view, definition, request.restored !== undefined)
@@ -304,11 +296,34 @@ export function findRevision(view: StateView, stack: string, number: number | nu
   throw new SwarmdError('NOT_FOUND', `stack ${stack} has no revision ${number}; ${kept}`);
 }
 
-/** The earlier definition, with the services `names` as the current revision has them. */
+/** The earlier definition, with the services `names` and what they may use as the current revision has them. */
 function sparing(view: StateView, earlier: StackDefinition, names: readonly string[] = []): StackDefinition {
   if (names.length === 0) return earlier;
-  const current = findRevision(view, earlier.name, view.get('stack', earlier.name)?.revision ?? 0);
-  return withServicesOf(earlier, restored(view, current), names);
+  const current = restored(
+    view,
+    findRevision(view, earlier.name, view.get('stack', earlier.name)?.revision ?? 0),
+  );
+  const spared = new Map(
+    current.services.flatMap((spec) => (names.includes(spec.name) ? [[spec.name, spec]] : [])),
+  );
+  const both = <T extends { readonly name: string }>(of: (one: StackDefinition) => readonly T[]): T[] => [
+    ...new Map([...of(current), ...of(earlier)].map((one) => [one.name, one])).values(),
+  ];
+  const external = (kind: keyof StackDefinition['external']): string[] => [
+    ...new Set([...earlier.external[kind], ...current.external[kind]]),
+  ];
+  return {
+    ...earlier,
+    services: earlier.services.map((spec) => {
+      // The rollback removes new services, so nothing may go on depending on them.
+      const { dependsOn: _later, ...kept } = spared.get(spec.name) ?? spec;
+      return { ...kept, ...(spec.dependsOn && { dependsOn: spec.dependsOn }) };
+    }),
+    networks: both(({ networks }) => networks),
+    secrets: both(({ secrets }) => secrets),
+    configs: both(({ configs }) => configs),
+    external: { networks: external('networks'), secrets: external('secrets'), configs: external('configs') },
+  };
 }
 
 /** The services that the plan creates or updates, by name. */

@@ -129,6 +129,7 @@ export function stateBefore(
   name: string,
   current: StoredRevision | undefined,
   takePart?: TakeSnapshot,
+  deployed?: readonly Service[],
 ): { readonly before: StackSnapshot; readonly adoptedAs: number } {
   // The last revision that 0.1.0 recorded of a package is what runs, so adoption keeps its number.
   const [legacy] = (current === undefined ? objectsOf(view, name).configs : [])
@@ -136,16 +137,16 @@ export function stateBefore(
     .sort((a, b) => packageRevisionNumber(b) - packageRevisionNumber(a));
   const from = legacy === undefined ? packageOf(view, current) : packageIn(legacy);
   const none = { networks: [], secrets: [], configs: [] };
-  const before = (takePart ?? takeSnapshot)(view, {
+  const declared = {
     name,
     ...none,
     external: none,
     versioned: current && !takePart ? versionedOf(view, current) : { secrets: [], configs: [] },
     origins: current?.origins ?? {},
     ...(from === undefined ? {} : { package: from }),
-  });
+  };
   return {
-    before,
+    before: takePart ? takePart(view, declared) : takeSnapshot(view, declared, deployed),
     adoptedAs: legacy === undefined ? (current?.number ?? 0) + 1 : packageRevisionNumber(legacy),
   };
 }
@@ -192,12 +193,18 @@ export function credentialsOf(
 /** The stack's watch after a deployment. A newer deployment ends the watch of an older one. */
 function atomicOf(
   context: DeploymentContext,
-  { failure, failureWarnings: warnings, atomicTimeoutMs, isLenient, by }: DeploymentRequest,
+  { failure, failureWarnings: warnings, revision: target, atomicTimeoutMs, isLenient, by }: DeploymentRequest,
   earlier: Stack['atomic'],
   revisions: { readonly revision: number; readonly previous: number },
 ): Stack['atomic'] {
   if (failure !== undefined && earlier !== undefined)
-    return { ...earlier, state: 'rolled-back', message: failure, ...(warnings && { warnings }) };
+    return {
+      ...earlier,
+      previous: target ?? earlier.previous,
+      state: 'rolled-back',
+      message: failure,
+      ...(warnings && { warnings }),
+    };
   if (atomicTimeoutMs === undefined) return undefined;
   // An undecided deployment is not worth returning to, as long as the revision before it is kept.
   const inherits = earlier?.state === 'watching' && revisions.revision - earlier.previous < REVISIONS_MAX;

@@ -9,7 +9,6 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import type { DraftStore } from '../../planning/forecast/forecast.ts';
 import type { Action } from '../../state/actions.ts';
 import type { TakeSnapshot } from '../../records/stacks/snapshot.ts';
-import type { RestoredRevision } from './last-working.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;
@@ -36,7 +35,7 @@ export interface DeploymentRequest extends StackTarget {
   /** The warnings of that rollback, with which `failure` ends. */
   readonly failureWarnings?: readonly string[];
   /** Set by a restore: the revision that comes back with its data. That of a backup is in no history. */
-  readonly restored?: RestoredRevision;
+  readonly restored?: StoredRevision;
   /** The non-admin for whom it is made. */
   readonly by?: Caller;
   /** What changes together with the definition. `written` are the services that the deployment writes, by name. */

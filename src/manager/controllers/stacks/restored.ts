@@ -24,7 +24,6 @@ import { servicesWithKeys } from '../../../compat/controllers/adopted-keys.ts';
 import { keepMovedData } from '../../planning/volumes/directories.ts';
 import { movedDirectories } from '../../state/directories.ts';
 import { defaultTarget } from '../../state/volume-policy.ts';
-import { type RestoredRevision, workingVersions } from './last-working.ts';
 
 export function restored(view: StateView, revision: StoredRevision): StackDefinition {
   const { stack, backup } = revision;
@@ -46,45 +45,6 @@ export function restored(view: StateView, revision: StoredRevision): StackDefini
     },
   );
   return { ...definition, services };
-}
-
-/** `base`, with the services `names` and what they may use as `other` has them. */
-export function withServicesOf(
-  base: StackDefinition,
-  other: StackDefinition,
-  names: readonly string[],
-): StackDefinition {
-  const taken = new Map(
-    other.services.flatMap((spec) => (names.includes(spec.name) ? [[spec.name, spec]] : [])),
-  );
-  const both = <T extends { readonly name: string }>(of: (one: StackDefinition) => readonly T[]): T[] => [
-    ...new Map([...of(other), ...of(base)].map((one) => [one.name, one])).values(),
-  ];
-  const external = (kind: keyof StackDefinition['external']): string[] => [
-    ...new Set([...base.external[kind], ...other.external[kind]]),
-  ];
-  return {
-    ...base,
-    services: base.services.map((spec) => {
-      // What it depended on in `other` may not be part of `base`.
-      const { dependsOn: _theirs, ...kept } = taken.get(spec.name) ?? spec;
-      return { ...kept, ...(spec.dependsOn && { dependsOn: spec.dependsOn }) };
-    }),
-    networks: both(({ networks }) => networks),
-    secrets: both(({ secrets }) => secrets),
-    configs: both(({ configs }) => configs),
-    external: { networks: external('networks'), secrets: external('secrets'), configs: external('configs') },
-  };
-}
-
-/** The revision as a restore brings it back: a service whose update had failed gets its last working version. */
-export function restoredAsItWorked(view: StateView, revision: RestoredRevision): StackDefinition {
-  return workingVersions(view, revision)
-    .entries()
-    .reduce(
-      (base, [working, names]) => withServicesOf(base, restored(view, working), names),
-      restored(view, revision),
-    );
 }
 
 /** People stop a service for a backup or before a release, so that stop is nothing to return to. */

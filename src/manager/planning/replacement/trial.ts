@@ -5,10 +5,11 @@ import { awaitsFailedDependency } from '../../../model/status/dependency-status.
 import { portProblem } from '../../../model/status/port-wait.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
-import { hasEnded, hasFailed, hasRun, isActive, isCompleted, isUp } from '../../../model/task-state.ts';
+import { hasEnded, hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
 import { writtenData } from '../../../model/volumes/written-data.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
-import { isJob } from '../../../model/workload/service-mode.ts';
+import { taskSpecOf } from '../../../model/workload/identity.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
 import type { StateView } from '../../state/view.ts';
@@ -38,28 +39,42 @@ const FAILURE_MEMORY_MS = 86_400_000;
 /** Whether the current program has failed an update, and has not recovered and taken over since. */
 export function hasFailedProgram(service: Service, tasks: Iterable<Task>, nowMs: number): boolean {
   const { updateStatus, hasFailedUpdate, spec } = service;
-  if ((updateStatus?.state !== 'paused' && !hasFailedUpdate) || spec.canary !== undefined) return false;
+  const isNewlyPaused = updateStatus?.state === 'paused' && !isRestart(service);
+  if ((!isNewlyPaused && !hasFailedUpdate) || spec.canary !== undefined) return false;
   const hasLasted = (task: Task): boolean => {
     const { at, startedAt = at } = task.status;
     const isWell = !hasFailed(task) && crashingMember(task.status) === undefined;
     const endMs = isUp(task) ? nowMs : hasEnded(task) ? at : startedAt;
-    return isWell && isSameProgram(task.spec, spec.task) && endMs - startedAt >= RECOVERED_MS;
+    return isWell && isSameProgram(task.spec, taskSpecOf(spec)) && endMs - startedAt >= RECOVERED_MS;
   };
   const isRecent = nowMs - (updateStatus?.startedAt ?? service.meta.updatedAt) < FAILURE_MEMORY_MS;
   return previousTasks(service, tasks).some(isSound) || (isRecent && ![...tasks].some(hasLasted));
 }
 
-/** Whether the service's new program has failed, or has never run because a dependency of its update has failed. */
+/** Whether the two run the same program, apart from restarts by force. */
+export function isSameVersion(a: TaskSpec, b: TaskSpec): boolean {
+  return isSameProgram(a, { ...b, forceUpdate: a.forceUpdate });
+}
+
+/** Whether the service's new version has failed, or has never run because a dependency of its update has failed. */
 export function hasFailedRelease(service: Service, tasks: Iterable<Task>, nowMs: number): boolean {
   const { spec, previousSpec } = service;
-  if (previousSpec === undefined) return false;
-  const own = (): Task[] => [...tasks].filter((task) => isSameProgram(task.spec, spec.task));
-  if (awaitsFailedDependency(service)) return [...tasks].some(hasRun) && !own().some(hasRun);
-  // A job has no update that could pause.
-  const hasFailedNow = isJob(spec)
-    ? spec.schedule === undefined && own().some(hasFailed) && !own().some(isCompleted)
-    : hasFailedProgram(service, tasks, nowMs);
-  return hasFailedNow && !isSameProgram(previousSpec.task, spec.task);
+  if (previousSpec === undefined || isSameVersion(previousSpec.task, spec.task)) return false;
+  if (!awaitsFailedDependency(service)) return hasFailedProgram(service, tasks, nowMs);
+  const started = [...tasks].filter(hasRun);
+  return started.length > 0 && !started.some((task) => isSameVersion(task.spec, taskSpecOf(spec)));
+}
+
+/** Whether the new version has failed, and only tasks of the previous one are up. */
+export function servesPreviousSpec(service: Service, tasks: readonly Task[], nowMs: number): boolean {
+  if (!hasFailedRelease(service, tasks, nowMs)) return false;
+  const serving = tasks.filter((task) => isUp(task) && isSound(task));
+  return serving.length > 0 && previousTasks(service, serving).length === serving.length;
+}
+
+/** A restart after an updated dependency changed no spec, so the previous one is not what ran before it. */
+export function isRestart({ dependencyStatus, specVersion }: Service): boolean {
+  return dependencyStatus?.restartVersion === specVersion;
 }
 
 /** Whether a project's service last ran its previous spec, because a dependency of the update has failed. */
@@ -80,7 +95,7 @@ function mayBeOnTrial({ spec, previousSpec, updateStatus }: Service): boolean {
 
 /** The tasks that run the previous spec's program, and do not suit the current spec. */
 function previousTasks(service: Service, tasks: Iterable<Task>): Task[] {
-  const { task: previous } = service.previousSpec ?? service.spec;
+  const previous = taskSpecOf(service.previousSpec ?? service.spec);
   return [...tasks].filter((task) => isSameProgram(task.spec, previous) && !fitsService(service, task));
 }
 

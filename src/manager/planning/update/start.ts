@@ -26,9 +26,15 @@ import { abandoned, startingStatus, withCanaries } from './canary-changes.ts';
 import { withoutLaterFiles } from './undone-files.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
-import { isSameProgram, runSameTasks } from '../../../model/task-currency.ts';
+import { runSameTasks } from '../../../model/task-currency.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
-import { hasFailedProgram, isHeldByFailure, isOnTrial } from '../replacement/trial.ts';
+import {
+  hasFailedProgram,
+  isHeldByFailure,
+  isOnTrial,
+  isRestart,
+  isSameVersion,
+} from '../replacement/trial.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
@@ -116,9 +122,7 @@ function withOpenTarget(
 /** A retry, a restart, a stop or scaling ends the pause, but leaves the program that has failed. */
 export function withFailure(service: Service, next: Service, hasFailed: boolean): Service {
   const { hasFailedUpdate: _earlier, ...rest } = next;
-  const lasts =
-    hasFailed &&
-    isSameProgram(service.spec.task, { ...next.spec.task, forceUpdate: service.spec.task.forceUpdate });
+  const lasts = hasFailed && isSameVersion(service.spec.task, next.spec.task);
   return lasts ? { ...rest, hasFailedUpdate: true } : rest;
 }
 
@@ -136,11 +140,6 @@ function withOpenUpdate(service: Service, changed: Service): Service {
   return isOpen && !stops && isScaling({ ...spec, labels }, changed.spec)
     ? { ...changed, updateStatus }
     : changed;
-}
-
-/** A restart after an updated dependency changed no spec, so the previous one is not what ran before it. */
-function isRestart({ dependencyStatus, specVersion }: Service): boolean {
-  return dependencyStatus?.restartVersion === specVersion;
 }
 
 /**

@@ -243,7 +243,7 @@ function countThatFits(view: StateView, stack: string, revisions: readonly Store
 export interface NewRevision
   extends Pick<
     StoredRevision,
-    'number' | 'cause' | 'note' | 'credentials' | 'backup' | 'isForRun' | 'failedServices'
+    'number' | 'cause' | 'note' | 'credentials' | 'backup' | 'isForRun' | 'failedBefore'
   > {
   readonly snapshot: StackSnapshot;
 }

@@ -13,7 +13,6 @@ import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { isGlobal, isJob } from '../../../../model/workload/service-mode.ts';
 import { readinessOf } from '../../../planning/dependencies/readiness.ts';
 import { slotsOf } from '../../../planning/orchestrator/slots.ts';
-import { hasFailedRelease } from '../../../planning/replacement/trial.ts';
 import { dirtyCheck } from '../../../planning/update/dirty.ts';
 import { sharerIndex } from '../../../state/sharer-index.ts';
 import { nodeNamedOn, volumeGroup } from '../../../planning/volumes/group.ts';
@@ -25,7 +24,6 @@ import { backupsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { defaultTarget, policyOf, wasOptedOut } from '../../../state/volume-policy.ts';
 import type { DeploymentContext } from '../../stacks/request.ts';
-import { failuresOf } from '../../stacks/last-working.ts';
 import { credentialsOf, stateBefore } from '../../stacks/recording.ts';
 import { requireData } from '../core/drafts.ts';
 import { findVolume } from '../core/lookup.ts';
@@ -36,6 +34,7 @@ import { hiddenParts } from '../../../state/hidden-data.ts';
 import { listData } from '../../../state/data-list.ts';
 import { isBindName } from '../../../../model/volumes/directories.ts';
 import { newVolume, presentVolume } from '../core/adoption.ts';
+import { servingVersions } from './serving.ts';
 import { type NextFiles, optedOutParts, optsOut } from './opt-outs.ts';
 import { type BackupData, upcomingExclusions, withUpcoming } from './upcoming.ts';
 
@@ -110,14 +109,18 @@ export function planStackBackup(
       partOf: id,
     });
   });
+  const serving = servingVersions(view, stack, services, nowMs);
   const notes = [
     `taking ${volumes.map(({ name, hostname }) => `${name} on ${hostname}`).join(', ')}`,
     ...omissions,
     ...parts
       .flatMap(({ operation }) => (operation.capture.mode === 'live' ? operation.volumes : []))
       .map(({ name }) => `${name} is read while its tasks run, as its x-capture says`),
+    ...serving
+      .keys()
+      .map((name) => `the update of ${name} has failed, so this backup has its previous version`),
     ...services
-      .filter((one) => !hasFailedRelease(one, view.tasksOfService(one.id), nowMs))
+      .filter(({ spec }) => !serving.has(spec.name))
       .filter((one) => [...view.tasksOfService(one.id)].filter(keepsRunning).some(dirtyCheck(view, one)))
       .map(
         ({ spec }) =>
@@ -125,7 +128,7 @@ export function planStackBackup(
       ),
   ];
   const whole = planWhole({ id, kind: 'backup', stack, notes, phaseSince: nowMs }, {}, parts);
-  return { ...whole, actions: [...whole.actions, ...saveRevision(context, stack, id, volumes)] };
+  return { ...whole, actions: [...whole.actions, ...saveRevision(context, stack, id, volumes, serving)] };
 }
 
 function volumeOf(context: DeploymentContext, { name, nodeId, directory }: BackupData): ManagedVolume {
@@ -192,6 +195,7 @@ function saveRevision(
   stack: string,
   id: string,
   volumes: readonly ManagedVolume[],
+  serving: ReadonlyMap<string, Service>,
 ): Action[] {
   const { view, random } = context;
   const [current, deployed] = [revisionsOf(view, stack).at(-1), deployedServices(objectsOf(view, stack))];
@@ -209,19 +213,25 @@ function saveRevision(
         .flatMap(({ tasks }) => tasks.slice(-1).flatMap(writtenVolumes))
         .every(({ name }) => volumes.some((one) => one.name === name));
     const numbers = isGlobal(service) ? [] : slots.map(({ number }) => number);
-    return { name: service.spec.name, id: service.id, slots: numbers, ...(isComplete && { isComplete }) };
+    const failedVersion = serving.get(service.spec.name)?.specVersion;
+    return {
+      name: service.spec.name,
+      id: service.id,
+      slots: numbers,
+      ...(isComplete && { isComplete }),
+      ...compact({ failedVersion }),
+    };
   });
   const objects = objectParts(view, stack, isBackedUp);
-  const { before } = stateBefore(view, stack, current);
+  const running = deployed.map((one) => serving.get(one.spec.name) ?? one);
   const revision = {
-    number: current?.number ?? 0,
+    number: serving.size === 0 ? (current?.number ?? 0) : 0,
     cause: 'adopted',
     note: '',
     ...credentialsOf(view, deployed),
-    ...failuresOf(view, before.services, context.nowMs()),
     backup: { id, backupIds: [], services },
     snapshot: {
-      ...before,
+      ...stateBefore(view, stack, current, undefined, running).before,
       ...compact({ kubernetesObjects: objects[0] && objects }),
     },
   } as const;

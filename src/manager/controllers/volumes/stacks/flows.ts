@@ -80,7 +80,15 @@ async function captureTogether(run: Run): Promise<boolean> {
   const running = deployedServices(objectsOf(view, run.operation.stack)).map(({ spec }) =>
     namedSpec(view, spec),
   );
-  const [changed] = differingServices(servicesOf(view, revisionOf(run)), running);
+  const revision = revisionOf(run);
+  const isStillFailed = (name: string): boolean =>
+    revision.backup?.services.some(
+      (one) =>
+        one.name === name &&
+        one.failedVersion !== undefined &&
+        one.failedVersion === view.get('service', one.id)?.specVersion,
+    ) === true;
+  const changed = differingServices(servicesOf(view, revision), running).find((name) => !isStillFailed(name));
   if (changed !== undefined) throw failedPrecondition(`service ${changed} was changed meanwhile; try again`);
   return await meeting.gather('end');
 }

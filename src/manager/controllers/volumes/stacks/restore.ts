@@ -8,6 +8,7 @@ import { immovablePaths } from '../../../../model/placement/host-paths.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import type { StackRestoreChoice } from '../../../../model/stack/backups.ts';
 import { fileCopiesOf } from '../../../../model/stack/file-copies.ts';
+import type { StoredRevision } from '../../../../model/stack/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { volumeGroup, type VolumeUser } from '../../../planning/volumes/group.ts';
 import { servicesOf } from '../../../records/stacks/revisions.ts';
@@ -16,8 +17,7 @@ import { reservedServiceId } from '../../../state/stack-operations.ts';
 import { mountKeys } from '../../../state/volume-holds.ts';
 import type { Deployment } from '../../stacks/deployment.ts';
 import type { DeploymentContext } from '../../stacks/request.ts';
-import { type RestoredRevision, withFailures, workingVersions } from '../../stacks/last-working.ts';
-import { restoredAsItWorked } from '../../stacks/restored.ts';
+import { restored } from '../../stacks/restored.ts';
 import { requireLikelyBackup } from '../core/doubtful-backups.ts';
 import { destination, replacementNotes, timeText } from '../core/drafts.ts';
 import { nodeRefusal } from '../core/records.ts';
@@ -46,12 +46,8 @@ export function planStackRestore(
     throw invalidArgument('give either the parameter backup or the parameter until');
   requireIdle(view, stack, 'restore');
   const point = choosePoint(view, choice);
-  const saved =
-    point.revision && choice.into === undefined ? withFailures(view, point.revision, nowMs) : undefined;
-  const versions = saved ? [...workingVersions(view, saved)] : [];
-  const isCurrent =
-    point.id === '' && point.revision?.number === view.get('stack', stack)?.revision && versions.length === 0;
-  const revision = isCurrent ? undefined : saved;
+  const isCurrent = point.id === '' && point.revision?.number === view.get('stack', stack)?.revision;
+  const revision = choice.into !== undefined || isCurrent ? undefined : point.revision;
   const deployment = revision && requireDeployable(context, point, revision, by);
   const renaming = renamingOf(context, choice, point, revision);
   const { transfers, notes: omissions } = planTransfers(context, point.sources, renaming);
@@ -81,10 +77,6 @@ export function planStackRestore(
       : renaming.after.length === 0
         ? `stack ${stack} has no services; its next deployment finds the data`
         : 'the services restart as they are; a migration that has completed does not run again',
-    ...versions.map(
-      ([{ number }, names]) =>
-        `the update of ${names.join(', ')} had failed then, so the version of revision ${number} runs instead`,
-    ),
     ...omissions,
     ...sharedVolumeNotes(view, stack, transfers),
     ...(deployment?.plan.warnings ?? []),
@@ -96,8 +88,7 @@ export function planStackRestore(
           `${to.name} gets ${to.name === volume.name ? 'its backup' : `the backup of ${volume.name}`} from ${timeText(backup.at, nowMs)}`,
       ),
   ];
-  const failedServices = versions.length > 0 ? versions.flatMap(([, names]) => names) : undefined;
-  const work = { command, ...compact({ revisionId: revision?.id, failedServices, by }) };
+  const work = { command, ...compact({ revisionId: revision?.id, by }) };
   return planWhole({ id, kind: 'restore', stack, notes, phaseSince: nowMs }, work, parts);
 }
 
@@ -139,7 +130,7 @@ function foreignUsers(view: StateView, stack: string, { name, nodeId }: Transfer
 function requireDeployable(
   context: DeploymentContext,
   point: Point,
-  revision: RestoredRevision,
+  revision: StoredRevision,
   by?: Caller,
 ): Deployment {
   try {
@@ -185,11 +176,11 @@ function renamingOf(
   { view, random }: DeploymentContext,
   { stack: from, into = from }: StackRestoreChoice,
   point: Point,
-  revision: RestoredRevision | undefined,
+  revision: StoredRevision | undefined,
 ): Renaming {
   const specsOf = (stack: string): ServiceSpec[] =>
     deployedServices(objectsOf(view, stack)).map(({ spec }) => spec);
-  const after = revision ? restoredAsItWorked(view, revision).services : specsOf(into);
+  const after = revision ? restored(view, revision).services : specsOf(into);
   // A service in another mode is created again.
   const staying = deployedServices(objectsOf(view, into)).filter(({ spec }) =>
     after.some(({ name, mode }) => name === spec.name && mode.kind === spec.mode.kind),

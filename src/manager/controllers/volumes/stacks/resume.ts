@@ -9,6 +9,7 @@ import { type Caller, OWN_CALLER } from '../../../../model/access/caller.ts';
 import type { Service, Task } from '../../../../model/objects.ts';
 import { isOccupied } from '../../../../model/slots/slot.ts';
 import type { SavedService } from '../../../../model/stack/backups.ts';
+import type { StoredRevision } from '../../../../model/stack/objects.ts';
 import { isOneOff } from '../../../../model/stack/one-off.ts';
 import { isLive, isStopped } from '../../../../model/task-state.ts';
 import type { VolumeOperation } from '../../../../model/volumes/objects.ts';
@@ -26,16 +27,11 @@ import { objectsOf } from '../../../records/stacks/snapshot.ts';
 import type { Action } from '../../../state/actions.ts';
 import type { StateView } from '../../../state/view.ts';
 import { type Deployment, prepareDeployment } from '../../stacks/deployment.ts';
-import type { RestoredRevision } from '../../stacks/last-working.ts';
 import type { DeploymentContext } from '../../stacks/request.ts';
 import { put, remove } from '../core/records.ts';
 
 /** Throws unless `by`, or an admin, could deploy the revision now. */
-export function prepareReturn(
-  context: DeploymentContext,
-  restored: RestoredRevision,
-  by?: Caller,
-): Deployment {
+export function prepareReturn(context: DeploymentContext, restored: StoredRevision, by?: Caller): Deployment {
   const { stack, number: revision, backup } = restored;
   const note = backup ? `with the data of backup ${backup.id.slice(0, 12)}` : 'with its data';
   const request = { stack, definition: null, revision, prune: true, restored, note, ...compact({ by }) };
@@ -60,8 +56,7 @@ export function planResume(context: DeploymentContext, { stack, whole }: VolumeO
     throw failedPrecondition('its revision was removed');
   const builder = newPlanBuilder({ nowMs: context.nowMs(), random });
   const services = new Map(objectsOf(view, stack).services.map((one) => [one.id, one]));
-  const restored = revision && { ...revision, failed: whole?.failedServices ?? [] };
-  for (const action of restored ? prepareReturn(context, restored, whole?.by).actions() : []) {
+  for (const action of revision ? prepareReturn(context, revision, whole?.by).actions() : []) {
     if ('object' in action && action.table === 'service') services.set(action.object.id, action.object);
     else builder.actions.push(action);
   }

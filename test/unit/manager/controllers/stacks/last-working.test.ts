@@ -5,10 +5,13 @@ import { LEVEL_0_4, LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
 
 class Shop extends StackCluster {
+  dbKeys = '';
+
   /** The image `crash` fails, so each argument is a version that is bad if it is negative. */
   async release(web: number, db = 1, more = {}): Promise<void> {
-    const service = (version: number) => `{image: ${version < 0 ? 'crash' : 'app'}, command: [v${version}]}`;
-    await this.apply({ ...target(`services: {web: ${service(web)}, db: ${service(db)}}`), ...more });
+    const keys = (version: number) => `image: ${version < 0 ? 'crash' : 'app'}, command: [v${version}]`;
+    const file = `services: {web: {${keys(web)}}, db: {${keys(db)}${this.dbKeys}}}\nvolumes: {data: {}}`;
+    await this.apply({ ...target(file), ...more });
     await this.run(20);
   }
 
@@ -30,6 +33,11 @@ for (const [name, releases, expected] of [
   ['a bad version that was tried twice', [[1], [-2], [-3], [-2], [-3]], web(1)],
   ['bad releases that changed another service too', [[1], [-2, 2], [-3, 3]], web(1)],
   ['a release of another service between two bad ones', [[1], [-2], [-2, 2], [-3, 2]], web(1, true)],
+  [
+    'a bad release that also changed a service which the next one leaves alone',
+    [[1], [-2, 2], [-3, 2]],
+    web(1, true),
+  ],
   ['a release beside a service that has failed', [[1], [-2], [-2, 2]], undefined],
   ['a good release between two bad ones', [[1], [-2], [3], [-4]], undefined],
 ] as const)
@@ -54,13 +62,35 @@ test('an atomic deployment does not return to a release that has failed', async 
   for (const version of [1, -2]) await shop.release(version);
   await shop.release(-3, 1, { atomicTimeoutMs: 60_000 });
   assert.deepEqual(shop.service('shop_web').spec.task.container.args, ['v1']);
+  assert.equal(shop.store.get('stack', 'shop').atomic.previous, 1);
 });
 
 test('a cluster with older managers stores no failure', async () => {
   const shop = new Shop(LEVEL_0_4);
   for (const version of [1, -2, -3]) await shop.release(version);
   assert.deepEqual(
-    shop.store.all('revision').map(({ failedServices }) => failedServices),
+    shop.store.all('revision').map(({ failedBefore }) => failedBefore),
     [undefined, undefined, undefined],
   );
 });
+
+test('a service with data goes back by one release only', async () => {
+  const shop = new Shop(LEVEL_0_5);
+  shop.dbKeys = ', volumes: [data:/data]';
+  for (const versions of [[1], [-2, 2], [-3, 3]]) await shop.release(...versions);
+  assert.deepEqual(await shop.lastWorking(), web(1, true));
+});
+
+for (const keys of ['', ', deploy: {x-identity: ordered}'])
+  test(`a version that has recovered from a failed update is no failure${keys}`, async () => {
+    const shop = new Shop(LEVEL_0_5);
+    shop.dbKeys = keys;
+    await shop.release(1, 1);
+    shop.crashes = ({ spec }) => spec.container.args[0] === 'v2';
+    await shop.release(1, 2);
+    shop.crashes = () => false;
+    await shop.run(60);
+    await shop.skip(3_600);
+    await shop.release(1, 3);
+    assert.equal(await shop.lastWorking(), undefined);
+  });

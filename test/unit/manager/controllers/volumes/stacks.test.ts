@@ -578,21 +578,19 @@ volumes: { db: { x-capture: { mode: stop } }, files: { x-capture: { mode: stop }
   assert.equal(site.running(), running);
 });
 
-for (const kind of ['stack', 'volumes'])
-  test(`a backup of the ${kind} after a failed migration brings back the version that served`, async () => {
+for (const isRemoved of [false, true])
+  test(`a backup after a failed migration brings back the version that served${isRemoved ? ', also to a removed stack' : ''}`, async () => {
     const site = await Site.open();
     site.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
     const { fate } = site.cluster;
     site.cluster.fate = (task) => (task.spec.container.image === 'migrate:2' ? 'rejected' : fate(task));
     await site.release(2, 'new');
     assert.equal(site.running(), 'db:2=new files:2=new web:1=');
-    if (kind === 'stack') await site.backUp();
-    else
-      for (const name of ['shop_db', 'shop_files'])
-        await site.run({ kind: 'backup', name, target: 'offsite' });
+    assert.match((await site.backUp()).notes.join(), /shop_web has failed, so this backup has its previous/);
     site.write('newer');
-    const { error, notes } = await site.restore();
+    if (isRemoved) await site.call('stack.remove', { stack: 'shop' });
     await site.pass(30_000, 6_000);
-    assert.deepEqual([error, site.running()], ['', 'db:2=new files:2=new web:1=']);
-    assert.match(notes.join(), /the update of .*shop_web had failed then, so the version of revision 1 runs/);
+    assert.equal((await site.restore()).error, '');
+    await site.pass(30_000, 6_000);
+    assert.equal(site.running(), 'db:2=new files:2=new web:1=');
   });
