@@ -173,7 +173,9 @@ function causeOf({
 }: DeploymentRequest): Pick<NewRevision, 'cause' | 'note'> {
   if (revision === null && failure === undefined)
     return { cause: isRollback ? 'rollback' : 'deploy', note: note ?? '' };
-  const target = revision === null ? 'services removed' : `to revision ${revision}`;
+  // A backup's services have no number if they are those of no revision.
+  const earlier = revision === 0 ? 'to earlier services' : `to revision ${revision}`;
+  const target = revision === null ? 'services removed' : earlier;
   const reason = failure ?? note ?? '';
   return { cause: 'rollback', note: reason === '' ? target : `${target}: ${reason}` };
 }
