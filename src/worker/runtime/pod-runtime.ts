@@ -51,6 +51,7 @@ export class PodRuntime implements Runtime {
   readonly #restarting: RestartingPods;
   /** The pod of each container id. */
   readonly #shapes = new Map<TaskId, PodShape>();
+  #hasListed = false;
 
   constructor(containers: Containers, clock: Clock) {
     this.kind = containers.kind;
@@ -195,8 +196,10 @@ export class PodRuntime implements Runtime {
     let shape = this.#shapes.get(taskId);
     if (shape === undefined) {
       const state = await this.#containers.inspect(taskId, signal);
-      if (state?.pod === undefined) return state;
-      shape = this.#register(state.pod.shape);
+      // After a restart, only a list finds the rest of a pod whose main container was removed.
+      if (state === null && !this.#hasListed) await this.#discover(signal);
+      shape = state?.pod === undefined ? this.#shapes.get(taskId) : this.#register(state.pod.shape);
+      if (shape === undefined) return state;
     }
     const states = await this.#states(shape, signal);
     const whole =
@@ -213,11 +216,9 @@ export class PodRuntime implements Runtime {
   }
 
   async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {
-    const found = await this.#containers.list(signal);
+    const found = await this.#discover(signal);
     const states = found.filter(({ pod }) => pod === undefined);
-    const pods = new Set(
-      found.flatMap(({ pod }) => (pod === undefined ? [] : [this.#register(pod.shape).taskId])),
-    );
+    const pods = new Set(found.flatMap(({ pod }) => pod?.shape.taskId ?? []));
     for (const taskId of pods) {
       const state = await this.inspect(taskId, signal);
       if (state !== null) states.push(state);
@@ -291,6 +292,14 @@ export class PodRuntime implements Runtime {
       { ...needs, tasks: new Set([...needs.tasks, ...others]) },
       signal,
     );
+  }
+
+  /** Lists the containers, and registers their pods. */
+  async #discover(signal: AbortSignal): Promise<RuntimeTaskState[]> {
+    const found = await this.#containers.list(signal);
+    for (const { pod } of found) if (pod !== undefined) this.#register(pod.shape);
+    this.#hasListed = true;
+    return found;
   }
 
   #register(shape: PodShape): PodShape {

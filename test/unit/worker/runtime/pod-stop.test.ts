@@ -17,6 +17,10 @@ class Engine extends FakeRuntime {
     const shape = state && this.setup(id).pod?.shape;
     return state && shape ? { ...state, pod: { shape, volumes: new Map() } } : state;
   }
+
+  override list(): Promise<RuntimeTaskState[]> {
+    return Promise.all(this.held().map((id) => this.inspect(id)));
+  }
 }
 
 test('a stop ends a job whose main container succeeded before its awaited sidecar was started', async () => {
@@ -41,4 +45,22 @@ test('a stop ends a job whose main container succeeded before its awaited sideca
 
   await runtime.stop(task.id, signal);
   assert.equal((await runtime.inspect(task.id, signal))?.phase, 'exited');
+});
+
+test('after a restart, a pod whose main container was removed runs until its sidecar is stopped', async () => {
+  const clock = new ManualClock(1_000_000);
+  const engine = new Engine({ kind: 'docker', clock });
+  const before = new PodRuntime(engine, clock);
+  const container = { ...defaultContainerSpec, image: 'app:1' };
+  const task = makeTask({
+    spec: { runtime: 'docker', sidecars: [{ name: 'writer', container }] },
+    container,
+  });
+  for (const { task: member, pod } of splitPod(task)) {
+    await before.create(member, { ...plainSetup, ...(pod && { pod }) }, signal);
+    await engine.start(member.id, signal);
+  }
+  engine.vanish(task.id);
+  const runtime = new PodRuntime(engine, clock);
+  assert.partialDeepStrictEqual(await runtime.inspect(task.id, signal), { phase: 'running', needs: 'stop' });
 });
