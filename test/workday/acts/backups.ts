@@ -141,6 +141,8 @@ export const backupActs: Acts = {
       isCurrent(env) &&
       !isFollowed(env) &&
       env.release.site === null &&
+      // A single replica has nothing left that serves.
+      !env.release.worker &&
       env.release.replicas > 1,
     // The backup is taken while the update is paused, and must bring back the version that still serves.
     async play(turn, env) {
