@@ -35,7 +35,8 @@ export function withheld(ledger: Ledger): PromiseCheck {
           if (!isAsked && !isExpelled(store, after))
             ledger.world.violation(`task rm: task ${id.slice(0, 5)} is removed unasked`);
         }
-        const { nowMs } = ledger.world.time;
+        // The managers' clocks have whole milliseconds.
+        const nowMs = Math.floor(ledger.world.time.nowMs);
         const elapsedMs = after.activeSince === undefined ? 0 : nowMs - beganMs.getOrInsert(id, nowMs);
         if (after.eviction !== TASK_DEADLINE_ERROR || before?.eviction === TASK_DEADLINE_ERROR) continue;
         ledger.count('check.taskDeadline');
