@@ -13,7 +13,7 @@ import { SnapshotSkipped } from '../../src/raft/storage/interface.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon, plainPlace } from './lib/daemon.ts';
 import { untilResumed, useUpHeadroom } from './lib/full-disk.ts';
-import { execChecked, execCommand } from './lib/processes.ts';
+import { execChecked } from './lib/processes.ts';
 
 const FLAGS = ['--listen-addr', '127.0.0.1:0', '--advertise-addr', '127.0.0.1', '--engine-host', 'none'];
 const DISK_BYTES = 8 * 1024 * 1024;
@@ -34,7 +34,8 @@ async function daemonOnDisk(t: TestContext, name: string): Promise<{ daemon: Dae
   t.after(async () => {
     daemon.destroy();
     await daemon.ended();
-    await execCommand(['umount', disk]);
+    // A killed process keeps its files open until its last thread has ended.
+    await waitFor('the disk to be unused', () => execChecked(['umount', disk]));
   });
   return { daemon, disk };
 }
