@@ -88,7 +88,7 @@ export interface LastWorking {
   readonly revision: number;
   /** The services whose update to the previous release did not succeed. */
   readonly services: readonly string[];
-  /** A return to it would also change a service that has not failed, and that has data or is not part of the current release. */
+  /** A return to it would also change a service that has not failed, and that changes data or is not part of the current release. */
   readonly hasOtherChanges: boolean;
 }
 

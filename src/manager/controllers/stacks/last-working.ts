@@ -4,9 +4,12 @@ import type { LastWorking } from '../../../model/stack/api.ts';
 import type { StoredRevision } from '../../../model/stack/objects.ts';
 import { releases } from '../../../model/stack/releases.ts';
 import { writtenData } from '../../../model/volumes/written-data.ts';
-import { hasFailedRelease, isSameVersion } from '../../planning/replacement/trial.ts';
+import { hasData } from '../../../model/workload/unhealthy.ts';
+import { hasFailedRelease, hasWorked, isSameVersion } from '../../planning/replacement/trial.ts';
 import { revisionsOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { differingServices, namedSpec } from '../../records/stacks/snapshot.ts';
+import { hasLastingVolumes } from '../../state/anonymous-volumes.ts';
+import { runsOnce } from '../../state/dependency-index.ts';
 import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -19,8 +22,10 @@ export function failuresOf(
   if (!clusterSupports(view, 'failedVersions')) return {};
   const failedBefore = specs.flatMap(({ name, task }) => {
     const service = view.byName('service', name);
-    if (service === undefined || !hasFailedRelease(service, view.tasksOfService(service.id), nowMs))
-      return [];
+    if (service === undefined) return [];
+    const tasks = view.tasksOfService(service.id);
+    if (!hasFailedRelease(service, tasks, nowMs)) return [];
+    if (changesData(view, service.spec) && hasWorked(service, tasks, nowMs)) return [];
     return isSameVersion(task, namedSpec(view, service.spec).task) ? name : [];
   });
   return failedBefore.length > 0 ? { failedBefore } : {};
@@ -46,16 +51,24 @@ export function lastWorking(view: StateView, stack: string): LastWorking | undef
     (one) => !failedIn(one).some((name) => undone.has(name)) && !servicesOf(view, one).some(hasFailedVersion),
   );
   if (working === undefined) return undefined;
-  // An older version may not run on the data that a newer one has written.
-  const mayGoFurther = (name: string): boolean => {
-    const spec = specs.get(name);
-    return (
-      failed.has(name) || (undone.has(name) && (spec === undefined || writtenData(spec.task).size === 0))
-    );
-  };
+  const withData = new Set(
+    [previous, current]
+      .flatMap((one) => servicesOf(view, one))
+      .flatMap((spec) => (changesData(view, spec) ? spec.name : [])),
+  );
+  const mayGoFurther = (name: string): boolean =>
+    failed.has(name) || (undone.has(name) && !withData.has(name));
   return {
     revision: working.number,
     services: [...failed],
     hasOtherChanges: !changedIn(working).every(mayGoFurther),
   };
+}
+
+/** Whether the service has data or migrates another's. An older version may not run on what a newer one has written. */
+function changesData(view: StateView, spec: ServiceSpec): boolean {
+  const service = view.byName('service', spec.name);
+  if (writtenData(spec.task).size > 0 || hasData(spec.task, undefined)) return true;
+  if (service === undefined) return false;
+  return runsOnce(view, service) || view.tasksOfService(service.id).some(hasLastingVolumes);
 }

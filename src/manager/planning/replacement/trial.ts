@@ -6,7 +6,7 @@ import { portProblem } from '../../../model/status/port-wait.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
 import { hasEnded, hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
-import { writtenData } from '../../../model/volumes/written-data.ts';
+import { dataOfTask, writtenData } from '../../../model/volumes/written-data.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
@@ -41,14 +41,20 @@ export function hasFailedProgram(service: Service, tasks: Iterable<Task>, nowMs:
   const { updateStatus, hasFailedUpdate, spec } = service;
   const isNewlyPaused = updateStatus?.state === 'paused' && !isRestart(service);
   if ((!isNewlyPaused && !hasFailedUpdate) || spec.canary !== undefined) return false;
-  const hasLasted = (task: Task): boolean => {
-    const { at, startedAt = at } = task.status;
+  const isRecent = nowMs - (updateStatus?.startedAt ?? service.meta.updatedAt) < FAILURE_MEMORY_MS;
+  return previousTasks(service, tasks).some(isSound) || (isRecent && !hasWorked(service, tasks, nowMs));
+}
+
+/** Whether a task of the current program has lasted, or has completed for good, as a migration does. */
+export function hasWorked({ spec }: Service, tasks: Iterable<Task>, nowMs: number): boolean {
+  return [...tasks].some((task) => {
+    if (!isSameProgram(task.spec, taskSpecOf(spec))) return false;
+    const { state, at, startedAt = at } = task.status;
+    if (state === 'complete' && task.finished === true && task.update?.failedAt === undefined) return true;
     const isWell = !hasFailed(task) && crashingMember(task.status) === undefined;
     const endMs = isUp(task) ? nowMs : hasEnded(task) ? at : startedAt;
-    return isWell && isSameProgram(task.spec, taskSpecOf(spec)) && endMs - startedAt >= RECOVERED_MS;
-  };
-  const isRecent = nowMs - (updateStatus?.startedAt ?? service.meta.updatedAt) < FAILURE_MEMORY_MS;
-  return previousTasks(service, tasks).some(isSound) || (isRecent && ![...tasks].some(hasLasted));
+    return isWell && endMs - startedAt >= RECOVERED_MS;
+  });
 }
 
 /** Whether the two run the same program, apart from restarts by force. */
@@ -65,11 +71,24 @@ export function hasFailedRelease(service: Service, tasks: Iterable<Task>, nowMs:
   return started.length > 0 && !started.some((task) => isSameVersion(task.spec, taskSpecOf(spec)));
 }
 
-/** Whether the new version has failed, and only tasks of the previous one are up. */
+/** Whether the new version has failed, and only tasks of the previous one are up, on all data that either has had. */
 export function servesPreviousSpec(service: Service, tasks: readonly Task[], nowMs: number): boolean {
   if (!hasFailedRelease(service, tasks, nowMs)) return false;
   const serving = tasks.filter((task) => isUp(task) && isSound(task));
-  return serving.length > 0 && previousTasks(service, serving).length === serving.length;
+  if (serving.length === 0 || previousTasks(service, serving).length < serving.length) return false;
+  const served = new Set(serving.flatMap(placesOfData));
+  return tasks
+    .filter((task) => hasRun(task) && fitsService(service, task))
+    .flatMap(placesOfData)
+    .every((place) => served.has(place));
+}
+
+/** A key for each volume and host path that the task writes. Equal keys are the same data. */
+function placesOfData(task: Task): string[] {
+  const named = Array.from(dataOfTask(task), ([data, isLocal]) =>
+    isLocal ? `${task.nodeId} ${data}` : data,
+  );
+  return hasLastingVolumes(task) ? [...named, `${task.nodeId} slot ${task.slot}`] : named;
 }
 
 /** A restart after an updated dependency changed no spec, so the previous one is not what ran before it. */

@@ -33,10 +33,12 @@ function RollbackDialog(props: RollbackProps & { readonly onClose: () => void })
   const history = useQuery('stack.history', { stack }, [useTopic('stack')]);
   const [chosen, setChosen] = useState(props.revision);
   // "The previous one" keeps its meaning if someone deploys while the dialog is open.
-  const previous = useMemo(
-    () => history.data?.at(-1)?.lastWorking?.revision ?? releases(history.data ?? []).at(-2)?.number,
-    [history.data === undefined],
-  );
+  const previous = useMemo(() => {
+    const working = history.data?.at(-1)?.lastWorking;
+    return working?.hasOtherChanges === false
+      ? working.revision
+      : releases(history.data ?? []).at(-2)?.number;
+  }, [history.data === undefined]);
   const revision = chosen ?? previous;
   const target = revision === undefined ? null : { stack, definition: null, revision, prune: true };
   const [failures, setFailures] = useState(0);

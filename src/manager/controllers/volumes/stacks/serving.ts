@@ -1,9 +1,13 @@
 /** The versions that run on a stack's data while an update has failed. Its backup saves those, and not the failed ones. */
 import type { Service } from '../../../../model/objects.ts';
+import type { ServiceSpec } from '../../../../model/spec.ts';
+import { cycleWith, takenPort } from '../../../admission/service-conflicts.ts';
 import { readinessOf } from '../../../planning/dependencies/readiness.ts';
-import { servesPreviousSpec } from '../../../planning/replacement/trial.ts';
+import { isSameVersion, servesPreviousSpec } from '../../../planning/replacement/trial.ts';
 import { startRollback } from '../../../planning/update/start.ts';
 import { objectParts } from '../../../records/stacks/kubernetes-objects.ts';
+import { revisionsOf, servicesOf } from '../../../records/stacks/revisions.ts';
+import { namedSpec } from '../../../records/stacks/snapshot.ts';
 import { clusterSupports } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import { defaultTarget } from '../../../state/volume-policy.ts';
@@ -25,13 +29,47 @@ export function servingVersions(
   for (const service of found) {
     const back = startRollback(service, nowMs, defaultTarget(view));
     if (!back.ok) continue;
-    const { name, mode, dependsOn = [] } = service.spec;
-    versions.set(name, { ...service, spec: { ...back.value.spec, mode } });
+    const { name, dependsOn = [] } = service.spec;
+    versions.set(name, { ...service, spec: fitted(view, service, back.value.spec) });
     // A migration that has not completed would keep the service from starting.
     for (const { service: needed, condition } of dependsOn) {
       const one = condition === 'completed' && services.find(({ spec }) => spec.name === needed);
-      if (one && readinessOf(view, one, condition, nowMs).state !== 'ready') found.add(one);
+      if (one && hasHeldBack(view, stack, one, service, nowMs)) found.add(one);
     }
   }
   return versions;
+}
+
+/** The previous spec, with the deployed ports and dependencies where its own no longer fit the other services. */
+function fitted(view: StateView, { id, spec }: Service, previous: ServiceSpec): ServiceSpec {
+  const { mode, endpoint, dependsOn = [] } = spec;
+  const lacksDependency = previous.dependsOn?.some(
+    ({ service }) => view.byName('service', service) === undefined,
+  );
+  return {
+    ...previous,
+    mode,
+    ...(takenPort(view, previous, id) !== null && { endpoint }),
+    ...((lacksDependency || cycleWith(view, [previous]) !== null) && { dependsOn }),
+  };
+}
+
+/** Whether the migration's version came with the service's failed one, and has kept that from starting. */
+function hasHeldBack(
+  view: StateView,
+  stack: string,
+  migration: Service,
+  service: Service,
+  nowMs: number,
+): boolean {
+  if (readinessOf(view, migration, 'completed', nowMs).state === 'ready') return false;
+  if (view.tasksOfService(service.id).some(({ spec }) => isSameVersion(spec, service.spec.task)))
+    return false;
+  const pair = [migration.spec, service.previousSpec ?? service.spec].map((spec) => namedSpec(view, spec));
+  return !revisionsOf(view, stack).some((revision) => {
+    const specs = servicesOf(view, revision);
+    return pair.every(({ name, task }) =>
+      specs.some((one) => one.name === name && isSameVersion(one.task, task)),
+    );
+  });
 }

@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_4, LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
+import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { toDefinition } from '../../../../../src/stacks/compose/definition.ts';
 import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
+import { load } from '../../../../support/fixtures/stack-files.ts';
 
 class Shop extends StackCluster {
   dbKeys = '';
@@ -74,11 +77,56 @@ test('a cluster with older managers stores no failure', async () => {
   );
 });
 
-test('a service with data goes back by one release only', async () => {
+for (const volume of ['data:/data', '/data'])
+  test(`a service with the volume ${volume} goes back by one release only`, async () => {
+    const shop = new Shop(LEVEL_0_5);
+    shop.dbKeys = `, volumes: [${volume}]`;
+    for (const versions of [[1], [-2, 2], [-3, 3]]) await shop.release(...versions);
+    assert.deepEqual(await shop.lastWorking(), web(1, true));
+  });
+
+test('a failed version that has served on its data is not skipped', async () => {
   const shop = new Shop(LEVEL_0_5);
-  shop.dbKeys = ', volumes: [data:/data]';
-  for (const versions of [[1], [-2, 2], [-3, 3]]) await shop.release(...versions);
+  shop.dbKeys = ', volumes: [data:/data], deploy: {replicas: 2}';
+  await shop.release(1, 1);
+  shop.crashes = ({ spec }) => spec.container.args[0] === 'v2';
+  await shop.release(1, 2);
+  shop.crashes = () => false;
+  await shop.run(90);
+  assert.equal(shop.service('shop_db').updateStatus.state, 'paused');
+  await shop.release(1, 3);
+  assert.equal(await shop.lastWorking(), undefined);
+});
+
+async function releaseWithMigration(shop: Shop, version: number): Promise<void> {
+  const deploy = `deploy: {labels: [${PROJECT_LABEL}=true]}`;
+  const file = `services:
+  migrate: {image: "once:${version}", ${deploy}}
+  web: {image: "web:${version}", restart: always, ${deploy}, depends_on: {migrate: {condition: service_completed_successfully}}}`;
+  const definition = toDefinition(load(file, { stack: 'shop', isProject: true }));
+  await shop.apply({ ...target(file), definition, retry: true });
+  await shop.run(25);
+}
+
+test('a migration that has completed goes back by one release only', async () => {
+  const shop = new Shop(LEVEL_0_5);
+  shop.crashes = ({ spec }) => /web:[23]/.test(spec.container.image);
+  for (const version of [1, 2, 3]) await releaseWithMigration(shop, version);
   assert.deepEqual(await shop.lastWorking(), web(1, true));
+});
+
+test('a migration that completes at its second attempt is no failure', async () => {
+  const shop = new Shop(LEVEL_0_5);
+  shop.crashes = ({ spec }) => spec.container.image === 'once:2';
+  for (const version of [1, 2]) await releaseWithMigration(shop, version);
+  shop.crashes = () => false;
+  await releaseWithMigration(shop, 2);
+  await shop.run(20);
+  await releaseWithMigration(shop, 3);
+  assert.deepEqual(
+    shop.store.all('revision').flatMap(({ failedBefore = [] }) => failedBefore),
+    [],
+  );
 });
 
 for (const keys of ['', ', deploy: {x-identity: ordered}'])
