@@ -159,7 +159,13 @@ export const editActs: Acts = {
         turn.expect('wrong result', !ok, 'a release that crashes succeeded');
       }
       if (turn.dice.oneIn(2)) await at.try(`swarmd service rollback ${nameOf(env, 'web')}`);
-      await at.must(`swarmd stack rollback --detach=false ${env.stack}`);
+      const rollback = `swarmd stack rollback --detach=false ${env.stack}`;
+      if (env.release.migration) {
+        // Both releases have migrated the data, so the team must choose.
+        const { ok, output } = await at.try(rollback);
+        turn.expect('wrong result', !ok, 'a rollback went back by two migrations without asking');
+        await at.must(`${rollback} --to ${/a return to revision (\d+)/.exec(output)?.[1]}`);
+      } else await at.must(rollback);
       await edit(turn, at, { code, defect: null });
       Object.assign(env, { origin: null, previous: null });
       turn.touch();
