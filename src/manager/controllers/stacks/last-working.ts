@@ -1,15 +1,15 @@
 /** Which versions in a stack's history have failed, so that no rollback returns to them. */
+import { volumeProviders } from '../../../model/placement/sharing.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { LastWorking } from '../../../model/stack/api.ts';
 import type { StoredRevision } from '../../../model/stack/objects.ts';
 import { releases } from '../../../model/stack/releases.ts';
 import { writtenData } from '../../../model/volumes/written-data.ts';
-import { hasData } from '../../../model/workload/unhealthy.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
 import { hasFailedRelease, hasWorked, isSameVersion } from '../../planning/replacement/trial.ts';
 import { revisionsOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { differingServices, namedSpec } from '../../records/stacks/snapshot.ts';
 import { hasLastingVolumes } from '../../state/anonymous-volumes.ts';
-import { runsOnce } from '../../state/dependency-index.ts';
 import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -25,7 +25,7 @@ export function failuresOf(
     if (service === undefined) return [];
     const tasks = view.tasksOfService(service.id);
     if (!hasFailedRelease(service, tasks, nowMs)) return [];
-    if (changesData(view, service.spec) && hasWorked(service, tasks, nowMs)) return [];
+    if (hasWorked(service, tasks, nowMs) && dataChangers(view, specs).includes(name)) return [];
     return isSameVersion(task, namedSpec(view, service.spec).task) ? name : [];
   });
   return failedBefore.length > 0 ? { failedBefore } : {};
@@ -51,13 +51,21 @@ export function lastWorking(view: StateView, stack: string): LastWorking | undef
     (one) => !failedIn(one).some((name) => undone.has(name)) && !servicesOf(view, one).some(hasFailedVersion),
   );
   if (working === undefined) return undefined;
-  const withData = new Set(
-    [previous, current]
-      .flatMap((one) => servicesOf(view, one))
-      .flatMap((spec) => (changesData(view, spec) ? spec.name : [])),
+  const skipped = [previous, ...older.slice(0, older.indexOf(working))];
+  const withData = new Set([current, ...skipped].flatMap((one) => dataChangers(view, servicesOf(view, one))));
+  const targets = new Map(servicesOf(view, working).map(({ name, task }) => [name, task]));
+  const workedSince = new Set(
+    skipped.flatMap((one) =>
+      servicesOf(view, one)
+        .filter(
+          ({ name, task }) =>
+            !failedIn(one).includes(name) && !isSameVersion(task, targets.get(name) ?? task),
+        )
+        .map(({ name }) => name),
+    ),
   );
   const mayGoFurther = (name: string): boolean =>
-    failed.has(name) || (undone.has(name) && !withData.has(name));
+    withData.has(name) ? failed.has(name) && !workedSince.has(name) : undone.has(name);
   return {
     revision: working.number,
     services: [...failed],
@@ -65,10 +73,15 @@ export function lastWorking(view: StateView, stack: string): LastWorking | undef
   };
 }
 
-/** Whether the service has data or migrates another's. An older version may not run on what a newer one has written. */
-function changesData(view: StateView, spec: ServiceSpec): boolean {
-  const service = view.byName('service', spec.name);
-  if (writtenData(spec.task).size > 0 || hasData(spec.task, undefined)) return true;
-  if (service === undefined) return false;
-  return runsOnce(view, service) || view.tasksOfService(service.id).some(hasLastingVolumes);
+/** The services that have data or migrate another's. An older version may not run on what a newer one has written. */
+function dataChangers(view: StateView, specs: readonly ServiceSpec[]): string[] {
+  const awaited = specs
+    .flatMap(({ dependsOn = [] }) => dependsOn)
+    .flatMap(({ service, condition }) => (condition === 'completed' ? service : []));
+  const changesData = (spec: ServiceSpec): boolean =>
+    (isJob(spec) && spec.schedule === undefined) ||
+    writtenData(spec.task).size > 0 ||
+    volumeProviders(spec.task).length > 0 ||
+    view.tasksOfService(view.byName('service', spec.name)?.id ?? '').some(hasLastingVolumes);
+  return [...awaited, ...specs.filter(changesData).map(({ name }) => name)];
 }

@@ -32,13 +32,13 @@ function RollbackDialog(props: RollbackProps & { readonly onClose: () => void })
   const { stack, onClose } = props;
   const history = useQuery('stack.history', { stack }, [useTopic('stack')]);
   const [chosen, setChosen] = useState(props.revision);
+  const working = history.data?.at(-1)?.lastWorking;
   // "The previous one" keeps its meaning if someone deploys while the dialog is open.
-  const previous = useMemo(() => {
-    const working = history.data?.at(-1)?.lastWorking;
-    return working?.hasOtherChanges === false
-      ? working.revision
-      : releases(history.data ?? []).at(-2)?.number;
-  }, [history.data === undefined]);
+  const previous = useMemo(
+    () =>
+      working?.hasOtherChanges === false ? working.revision : releases(history.data ?? []).at(-2)?.number,
+    [history.data === undefined],
+  );
   const revision = chosen ?? previous;
   const target = revision === undefined ? null : { stack, definition: null, revision, prune: true };
   const [failures, setFailures] = useState(0);
@@ -88,6 +88,12 @@ function RollbackDialog(props: RollbackProps & { readonly onClose: () => void })
                     ))}
                 </select>
               </Field>
+              {working !== undefined && (
+                <Notice
+                  severity="troubled"
+                  title={`The update of ${working.services.join(', ')} to the previous revision did not succeed. It last worked in revision ${working.revision}.`}
+                />
+              )}
               <Loaded query={plan}>
                 {({ changes, warnings, digest }) => (
                   <>

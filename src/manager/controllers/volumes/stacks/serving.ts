@@ -1,9 +1,10 @@
 /** The versions that run on a stack's data while an update has failed. Its backup saves those, and not the failed ones. */
 import type { Service } from '../../../../model/objects.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
+import type { StoredRevision } from '../../../../model/stack/objects.ts';
 import { cycleWith, takenPort } from '../../../admission/service-conflicts.ts';
 import { readinessOf } from '../../../planning/dependencies/readiness.ts';
-import { isSameVersion, servesPreviousSpec } from '../../../planning/replacement/trial.ts';
+import { hasWorked, isSameVersion, servesPreviousSpec } from '../../../planning/replacement/trial.ts';
 import { startRollback } from '../../../planning/update/start.ts';
 import { objectParts } from '../../../records/stacks/kubernetes-objects.ts';
 import { revisionsOf, servicesOf } from '../../../records/stacks/revisions.ts';
@@ -34,7 +35,7 @@ export function servingVersions(
     // A migration that has not completed would keep the service from starting.
     for (const { service: needed, condition } of dependsOn) {
       const one = condition === 'completed' && services.find(({ spec }) => spec.name === needed);
-      if (one && hasHeldBack(view, stack, one, service, nowMs)) found.add(one);
+      if (one && !hasCompleted(view, stack, one, service, nowMs)) found.add(one);
     }
   }
   return versions;
@@ -54,22 +55,22 @@ function fitted(view: StateView, { id, spec }: Service, previous: ServiceSpec): 
   };
 }
 
-/** Whether the migration's version came with the service's failed one, and has kept that from starting. */
-function hasHeldBack(
+/** Whether the migration's version has ever completed. The tasks of a job's earlier runs are gone, but its dependant shows it. */
+function hasCompleted(
   view: StateView,
   stack: string,
   migration: Service,
-  service: Service,
+  dependant: Service,
   nowMs: number,
 ): boolean {
-  if (readinessOf(view, migration, 'completed', nowMs).state === 'ready') return false;
-  if (view.tasksOfService(service.id).some(({ spec }) => isSameVersion(spec, service.spec.task)))
-    return false;
-  const pair = [migration.spec, service.previousSpec ?? service.spec].map((spec) => namedSpec(view, spec));
-  return !revisionsOf(view, stack).some((revision) => {
-    const specs = servicesOf(view, revision);
-    return pair.every(({ name, task }) =>
-      specs.some((one) => one.name === name && isSameVersion(one.task, task)),
-    );
-  });
+  if (readinessOf(view, migration, 'completed', nowMs).state === 'ready') return true;
+  if (hasWorked(migration, view.tasksOfService(migration.id), nowMs)) return true;
+  if (view.tasksOfService(dependant.id).some(({ specVersion }) => specVersion === dependant.specVersion))
+    return true;
+  const has = (revision: StoredRevision, spec: ServiceSpec): boolean => {
+    const { name, task } = namedSpec(view, spec);
+    return servicesOf(view, revision).some((one) => one.name === name && isSameVersion(one.task, task));
+  };
+  const served = revisionsOf(view, stack).find((one) => has(one, dependant.previousSpec ?? dependant.spec));
+  return served !== undefined && has(served, migration.spec);
 }

@@ -77,13 +77,26 @@ test('a cluster with older managers stores no failure', async () => {
   );
 });
 
-for (const volume of ['data:/data', '/data'])
-  test(`a service with the volume ${volume} goes back by one release only`, async () => {
+for (const [keys, isKept] of [
+  ['volumes: [data:/data]', true],
+  [`volumes: [/data], deploy: {labels: [${PROJECT_LABEL}=true]}`, true],
+  ['deploy: {mode: replicated-job}', true],
+  ['volumes: [/var/run/docker.sock:/var/run/docker.sock]', false],
+] as const)
+  test(`a service with ${keys} goes back by ${isKept ? 'one release only' : 'two releases'}`, async () => {
     const shop = new Shop(LEVEL_0_5);
-    shop.dbKeys = `, volumes: [${volume}]`;
+    shop.dbKeys = `, ${keys}`;
     for (const versions of [[1], [-2, 2], [-3, 3]]) await shop.release(...versions);
-    assert.deepEqual(await shop.lastWorking(), web(1, true));
+    assert.deepEqual(await shop.lastWorking(), web(1, isKept));
   });
+
+test('a service with data that has failed does not go back past a version that worked', async () => {
+  const shop = new Shop(LEVEL_0_5);
+  shop.dbKeys = ', volumes: [data:/data]';
+  for (const versions of [[1], [-2, 2], [-3, -3], [-4, -4]]) await shop.release(...versions);
+  const { revision, hasOtherChanges } = await shop.lastWorking();
+  assert.deepEqual([revision, hasOtherChanges], [1, true]);
+});
 
 test('a failed version that has served on its data is not skipped', async () => {
   const shop = new Shop(LEVEL_0_5);

@@ -90,3 +90,20 @@ test('a migration of an earlier release stays, also if it holds back this one', 
   await shop.release(withMigration('once:2', 'web:3'));
   assert.deepEqual(shop.savedImages(), ['web:2']);
 });
+
+for (const [name, releases] of [
+  ['came in a release of its own', [['crash', 'web:1']]],
+  [
+    'holds back a version that ran before',
+    [
+      ['once:2', 'web:2'],
+      ['once:1', 'web:1'],
+    ],
+  ],
+] as const)
+  test(`a failed migration goes back if it ${name}`, async () => {
+    const shop = new Shop(LEVEL_0_5);
+    for (const [migration, image] of [['once:1', 'web:1'], ...releases, ['crash', 'web:2']])
+      await shop.release(withMigration(migration, image));
+    assert.deepEqual(shop.savedImages(), ['web:1', 'once:1']);
+  });
