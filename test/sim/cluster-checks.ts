@@ -121,8 +121,12 @@ export class ClusterChecks {
       // Its node may have stopped and forgotten it since, and may be asked to start it again.
       if (past !== undefined && (past.nodeId !== task.nodeId || rank < past.rank))
         this.#started.delete(task.id);
+      // All tasks that are found have index 0, so an earlier absence covers them and no later ones.
+      const isAbsent = !isActive(task) && isUnreachable(task);
+      const hasBeenAbsent = isAbsent || past?.absences !== undefined;
       this.#tasks.set(task.id, {
         index: 0,
+        ...(hasBeenAbsent && { absences: [{ from: 0, to: isAbsent ? Infinity : 1 }] }),
         nodeId: task.nodeId,
         rank,
         desired: toldRank(task),
