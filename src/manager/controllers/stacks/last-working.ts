@@ -1,4 +1,5 @@
 /** Which versions in a stack's history have failed, so that no rollback returns to them. */
+import type { Service, Task } from '../../../model/objects.ts';
 import { volumeProviders } from '../../../model/placement/sharing.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { LastWorking } from '../../../model/stack/api.ts';
@@ -78,10 +79,11 @@ function dataChangers(view: StateView, specs: readonly ServiceSpec[]): string[] 
   const awaited = specs
     .flatMap(({ dependsOn = [] }) => dependsOn)
     .flatMap(({ service, condition }) => (condition === 'completed' ? service : []));
+  const tasksOf = (service?: Service): readonly Task[] => (service ? view.tasksOfService(service.id) : []);
   const changesData = (spec: ServiceSpec): boolean =>
     (isJob(spec) && spec.schedule === undefined) ||
     writtenData(spec.task).size > 0 ||
     volumeProviders(spec.task).length > 0 ||
-    view.tasksOfService(view.byName('service', spec.name)?.id ?? '').some(hasLastingVolumes);
+    tasksOf(view.byName('service', spec.name)).some(hasLastingVolumes);
   return [...awaited, ...specs.filter(changesData).map(({ name }) => name)];
 }
