@@ -73,11 +73,14 @@ export function classify(service: ServiceView, tasks: readonly Task[], nowMs: nu
   };
   const keepsSlot = slotKeeperCheck(service, tasks);
   const versions = [service.specVersion, stableService(service).specVersion];
-  const overlapping = service.jobRuns?.filter((run) => run.endedAt === undefined) ?? [];
-  const runs = [service.jobIteration, ...overlapping.map(({ iteration }) => iteration)];
+  const openRuns = service.jobRuns?.filter((run) => run.endedAt === undefined) ?? [];
   for (const task of tasks) {
     const isWanted = versions.includes(task.specVersion) || isSpared(service.spec, task);
-    const isCurrent = isWanted && runs.includes(task.jobIteration);
+    // An earlier run that overlaps goes on with its own version.
+    const isCurrent =
+      task.jobIteration === service.jobIteration
+        ? isWanted
+        : openRuns.some(({ iteration }) => iteration === task.jobIteration);
     const phase = taskPhase(task);
     const hasFailed =
       phase === 'ended' && (exceededDeadline(task) || findCondition(task, 'Failed') !== undefined);

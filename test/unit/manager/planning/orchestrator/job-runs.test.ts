@@ -176,14 +176,17 @@ test('runs overlap, each with its own template, deadline and result', () => {
   assert.deepEqual(outcomes(cluster), ['DeadlineExceeded', 'active', 'complete']);
 });
 
-test('the failures of an earlier run that is still open count for the health of the job', () => {
-  const cluster = cronCluster({ overlap: true });
-  cluster.advance(2 * MINUTE);
-  cluster.fate = ({ jobIteration }) => (jobIteration === 1 ? 'failed' : 'run');
-  cluster.advance(10_000);
-  const view = { ...cluster.service(), taskCounts: { running: 1, desired: 1, completed: 0 } };
-  assert.equal(serviceConditions(view, cluster.tasks(), [], cluster.nowMs)[0].reason, 'CrashLoop');
-});
+for (const image of ['v1', 'v2'])
+  test(`the failures of an open run of v1 count for the health of a job that has ${image}`, () => {
+    const cluster = cronCluster({ overlap: true });
+    cluster.advance(MINUTE);
+    cluster.updateImage(image);
+    cluster.advance(MINUTE);
+    cluster.fate = ({ jobIteration }) => (jobIteration === 1 ? 'failed' : 'run');
+    cluster.advance(10_000);
+    const view = { ...cluster.service(), taskCounts: { running: 1, desired: 1, completed: 0 } };
+    assert.equal(serviceConditions(view, cluster.tasks(), [], cluster.nowMs)[0].reason, 'CrashLoop');
+  });
 
 test('runs do not overlap under a quota, which counts only one', () => {
   const cluster = cronCluster({ overlap: true });
