@@ -48,6 +48,8 @@ export class Departures {
   readonly #renamedAt = new Map<string, number>();
   /** By task, the entry that let it start. */
   readonly #releasedAt = new Map<string, number>();
+  /** A waiting task's id with that of a service whose removal the plan that let it start cannot have seen. */
+  readonly #unseenRemovals = new Set<string>();
   /** The first names of the services that have had a right to exist under both, which a rollback brings back. */
   readonly #doubled = new Set<string>();
 
@@ -56,11 +58,15 @@ export class Departures {
     for (const { id, pendingDelete } of store.all('service')) if (!pendingDelete) this.#removedAt.delete(id);
   }
 
-  committed(store: Store, changes: readonly Change[]): void {
+  committed(store: Store, changes: readonly Change[], mayBeNewerThanPlan: (index: number) => boolean): void {
     const isDeployment = changes.some(({ table }) => table === 'stack');
     for (const { table, id, before, after } of changes) {
-      if (table === 'task' && after !== null && after.desiredState !== 'ready')
-        this.#releasedAt.getOrInsert(id, store.index);
+      if (table === 'task' && after !== null && after.desiredState !== 'ready' && !this.#releasedAt.has(id)) {
+        this.#releasedAt.set(id, store.index);
+        for (const [serviceId, index] of this.#removedAt)
+          if (before !== null && before.meta.version < index && mayBeNewerThanPlan(index))
+            this.#unseenRemovals.add(`${id} ${serviceId}`);
+      }
       if (table !== 'service') continue;
       if (after === null || after.pendingDelete) this.#removedAt.getOrInsert(id, store.index);
       else if (before === null)
@@ -79,7 +85,9 @@ export class Departures {
     const releasedAt = this.#releasedAt.get(next.id) ?? 0;
     // A plan that lets the old task start too was made before its service's removal.
     const isPlanOlder =
-      this.#releasedAt.get(old.id) === releasedAt && this.#removedAt.get(old.serviceId) === releasedAt - 1;
+      (this.#releasedAt.get(old.id) === releasedAt &&
+        this.#removedAt.get(old.serviceId) === releasedAt - 1) ||
+      this.#unseenRemovals.has(`${next.id} ${old.serviceId}`);
     return departures.some(
       (leftAt) =>
         (leftAt.get(old.serviceId) ?? Infinity) <= releasedAt && !(isPlanOlder && leftAt === this.#removedAt),

@@ -1,5 +1,6 @@
 /** Compares a service of the healed cluster with its spec, and finds a blocker for each difference. */
 import type { Service, Task } from '../../../src/model/objects.ts';
+import type { ServiceSpec } from '../../../src/model/spec.ts';
 import type { VolumeOperation } from '../../../src/model/volumes/objects.ts';
 import { dependencyBlocker } from './dependencies.ts';
 import { groupOf } from './groups.ts';
@@ -116,9 +117,13 @@ function taskShortfall(state: Healed, service: Service, task: Task): Shortfall |
   // A recovered cluster may have forgotten that it released the task. The completion counts all the same.
   if (isJob(service) && observed === 'complete' && task.desiredState === 'ready') return null;
   // An update has given the slot to a later version, whose task is judged instead.
-  const takesOver = (next: Task): boolean => next.specVersion > task.specVersion && isWanted(next);
+  const takesOver = (next: Task): boolean =>
+    next.specVersion > task.specVersion && (isWanted(next) || keepsSlot(next));
   const isSuperseded = task.finished === true && !isJob(service) && slotMates(state, task).some(takesOver);
-  if (isSuperseded && restartBlocker(state, service, task) === 'OneShot') return null;
+  // The later version need not be a one-shot.
+  const wasOneShot = (spec: ServiceSpec): boolean =>
+    restartBlocker(state, { ...service, spec }, task) === 'OneShot';
+  if (isSuperseded && [service.spec, ...state.specsOf(task)].some(wasOneShot)) return null;
   if (keepsSlot(task))
     return {
       what,

@@ -173,7 +173,7 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
     return 'AwaitingGang';
   if (isGang(service) && tasksOf(state, task.serviceId).some(isStuck)) return 'AwaitingGang';
   if (isHeldMember) return startBlocker(state, task, isStuck);
-  if (isVolumeClosed(state, task)) return 'AwaitingVolume';
+  if (isVolumeClosed(state, task) || awaitsMoreNodes(state, task)) return 'AwaitingVolume';
   // It may wait for the place of the task that it replaces, rather than take a worse one.
   return slotMates(state, task).some(isPlaced) ? startBlocker(state, task, isStuck) : null;
 }
@@ -190,6 +190,18 @@ function isVolumeClosed(state: Healed, task: Task): boolean {
         ? nodeOf(state, one) === undefined
         : one.isUnconfirmed && absentNodes(state).length > 0,
     );
+}
+
+/** Whether more former nodes had a volume like the one that is named after the task's node than new nodes wait for one. */
+function awaitsMoreNodes(state: Healed, task: Task): boolean {
+  if (task.nodeId === '') return false;
+  const waiting = tasksOf(state, task.serviceId).filter((one) => isWanted(one) && !isPlaced(one));
+  return mountsOf(task).some(({ name }) => {
+    const former = state.volumes.filter(
+      (one) => one.awaitsRecovery && one.name !== name && one.name.replace(one.nodeId, task.nodeId) === name,
+    );
+    return former.length > waiting.length;
+  });
 }
 
 /** The nodes that have not come back since a recovery of the cluster. */

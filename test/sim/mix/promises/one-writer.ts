@@ -164,7 +164,7 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
   return {
     rewound: (store) => departures.rewound(store),
     committed(store, changes) {
-      departures.committed(store, changes);
+      departures.committed(store, changes, (index) => ledger.mayBeNewerThanPlan(index));
       for (const { spec } of store.all('cluster')) longestSetMs = Math.max(longestSetMs, spec.heartbeatMs);
     },
     started(run) {
