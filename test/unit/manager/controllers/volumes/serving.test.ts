@@ -28,7 +28,7 @@ test('the previous version keeps its port, unless another service has taken that
   for (const [proxyPort, expected] of [
     [81, [80]],
     [80, []],
-  ]) {
+  ] as const) {
     const shop = new Shop(LEVEL_0_5);
     await shop.release(web('web:1', 'ports: ["80:80"]'));
     await shop.release(`${web('crash')}, proxy: {image: proxy, ports: ["${proxyPort}:80"]}`);
@@ -52,7 +52,7 @@ test('the previous version does not wait for a service that is gone', async () =
 for (const [source, expected] of [
   ['data', ['web:1']],
   ['"data-{{.Task.Slot}}"', []],
-])
+] as const)
   test(`the previous version is saved only if it serves on all data that the failed one had: ${source}`, async () => {
     const shop = new Shop(LEVEL_0_5);
     shop.hasContainers = true;
