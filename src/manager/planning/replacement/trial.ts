@@ -5,7 +5,7 @@ import { awaitsFailedDependency } from '../../../model/status/dependency-status.
 import { portProblem } from '../../../model/status/port-wait.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isSameProgram } from '../../../model/task-currency.ts';
-import { hasEnded, hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
+import { hasEnded, hasFailed, hasRun, isActive, isCompleted, isUp } from '../../../model/task-state.ts';
 import { dataOfTask, writtenData } from '../../../model/volumes/written-data.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
@@ -49,8 +49,8 @@ export function hasFailedProgram(service: Service, tasks: Iterable<Task>, nowMs:
 export function hasWorked({ spec }: Service, tasks: Iterable<Task>, nowMs: number): boolean {
   return [...tasks].some((task) => {
     if (!isSameProgram(task.spec, taskSpecOf(spec))) return false;
-    const { state, at, startedAt = at } = task.status;
-    if (state === 'complete' && task.finished === true && task.update?.failedAt === undefined) return true;
+    const { at, startedAt = at } = task.status;
+    if (isCompleted(task) && task.finished === true && task.update?.failedAt === undefined) return true;
     const isWell = !hasFailed(task) && crashingMember(task.status) === undefined;
     const endMs = isUp(task) ? nowMs : hasEnded(task) ? at : startedAt;
     return isWell && endMs - startedAt >= RECOVERED_MS;
