@@ -35,6 +35,13 @@ export class ConnectedServices implements DerivedState<'network' | 'service'> {
     return this.#onIngress.size > 0;
   }
 
+  /** The same once the `planned` services, by id, have replaced the stored ones. */
+  usesIngressAfter(planned: ReadonlyMap<string, Service>): boolean {
+    return (
+      this.#onIngress.values().some((id) => !planned.has(id)) || planned.values().some(usesIngressNetwork)
+    );
+  }
+
   /** Marks the services that a change of the network may affect. No service names the ingress network. */
   markUsersOf({ id, spec }: Network): void {
     for (const service of spec.ingress ? this.#services.values() : this.#byNetwork.get(id))

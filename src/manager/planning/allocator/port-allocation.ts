@@ -12,7 +12,6 @@ import type { StateView } from '../../state/view.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { connectedServices } from './connected-services.ts';
 import { routerDefaults } from '../../../model/routes/settings.ts';
-import { usesIngressNetwork } from '../../../model/network/ingress-use.ts';
 
 /** The dirty services after this plan: each with its ports, or with the reason why it has none. */
 export interface PortPlan {
@@ -69,7 +68,8 @@ function agrees(allocated: PortConfig, requested: PortConfig): boolean {
 
 /** Allocates the ports in each service's spec. Services with only fixed ports go before those with dynamic ones. */
 export function planPorts(view: StateView): PortPlan {
-  const { dirty, withPorts, usesIngress } = view.derived(connectedServices);
+  const connected = view.derived(connectedServices);
+  const { dirty, withPorts, usesIngress } = connected;
   const services = new Map<string, Service>();
   const waiting: Service[] = [];
   for (const service of [...dirty.values()].sort(oldestFirst)) {
@@ -90,7 +90,12 @@ export function planPorts(view: StateView): PortPlan {
     const plan = attempt(agreeing, ordered, stuck, routerPorts(view));
     const before = stuck.size;
     for (const id of plan.reasons.keys()) stuck.add(id);
-    if (stuck.size === before) return { ...plan, services: new Map([...services, ...plan.services]) };
+    if (stuck.size > before) continue;
+    return {
+      services: new Map([...services, ...plan.services]),
+      reasons: plan.reasons,
+      usesIngress: connected.usesIngressAfter(plan.services),
+    };
   }
 }
 
@@ -111,7 +116,7 @@ function attempt(
   waiting: readonly Service[],
   stuck: ReadonlySet<string>,
   reserved: ReadonlySet<string>,
-): PortPlan {
+): Omit<PortPlan, 'usesIngress'> {
   const owners: PortOwners = new Map();
   for (const service of [...agreeing, ...waiting]) {
     const leaves = !portsAgree(service) && !stuck.has(service.id);
@@ -134,13 +139,7 @@ function attempt(
       else reasons.set(service.id, ports.reason);
     }
   }
-  // A service that could not move still publishes its old ports.
-  const publishing = [
-    ...agreeing,
-    ...services.values(),
-    ...waiting.filter((service) => reasons.has(service.id)),
-  ];
-  return { services, reasons, usesIngress: publishing.some(usesIngressNetwork) };
+  return { services, reasons };
 }
 
 /** Moves the service's entries in `owners` from its old ports to its new ones. On failure `owners` is unchanged. */
