@@ -154,3 +154,16 @@ test('with a choice of ingress nodes, only they and the routers of existing rout
   applyAll(store, [{ kind: 'update', table: 'service', object: removed, expect: meta.version }]);
   assert.deepEqual(attached(), ['router']);
 });
+
+test('the nodes stay on the ingress network for a route while a process gets its port', () => {
+  const { store } = allocated(web([80]));
+  const spec = {
+    task: makeTaskSpec({ runtime: 'process' }),
+    endpoint: { mode: 'vip', ports: [PUBLISHED] },
+  } as const;
+  applyAll(store, [{ kind: 'create', table: 'service', object: makeService('tool', { spec }) }]);
+  assert.deepEqual(
+    planAllocation(store, planContext()).actions.map(({ table }) => table),
+    ['service'],
+  );
+});
