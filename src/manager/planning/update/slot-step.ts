@@ -102,6 +102,15 @@ export function clearSlot(
   else if (state.cause === 'update') advanceHandover(builder, view, service, state, { order });
 }
 
+/** In a paused update, stops the successor that was prepared for a task whose engine has returned since. */
+export function clearSpares(builder: PlanBuilder, view: StateView, service: Service, slot: Slot): void {
+  const state = classifySlot(slot, slotFacts(view, service));
+  if (state.kind !== 'serving') return;
+  for (const task of state.surplus)
+    if (isHeldBack(task) && task.specVersion === state.task.specVersion)
+      stopTask(builder, view, task, 'surplus');
+}
+
 /**
  * Like {@link clearSlot}, on a node that takes no new task of a global service. A successor that was not told to start
  * there is withdrawn: if it failed after the old task had stopped, nothing would restart it.

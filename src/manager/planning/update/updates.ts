@@ -37,7 +37,7 @@ import { mayComplete } from './clean-exits.ts';
 import { dirtyCheck, isDirtySlot, updatableSlots } from './dirty.ts';
 import { failureAction } from './failure-action.ts';
 import { readProgress, type UpdateProgress } from './progress.ts';
-import { prepullSlot } from './slot-step.ts';
+import { clearSpares, prepullSlot } from './slot-step.ts';
 import { takeSteps } from './steps.ts';
 import { clearSlots, withLeftovers } from './waiting-successors.ts';
 import { undoesFailure, withdrawNewTasks } from './good-version.ts';
@@ -69,7 +69,10 @@ function isUniform(view: StateView, service: Service): boolean {
 
 function planService(builder: PlanBuilder, view: StateView, service: Service): void {
   const status = service.updateStatus;
-  if (isPaused(status)) return withdrawNewTasks(builder, view, service);
+  if (isPaused(status)) {
+    for (const slot of updatableSlots(view, service)) clearSpares(builder, view, service, slot);
+    return withdrawNewTasks(builder, view, service);
+  }
   if (!isUpdating(status) && isUniform(view, service)) return;
   const isDirty = dirtyCheck(view, service);
   const slots = updatableSlots(view, service);

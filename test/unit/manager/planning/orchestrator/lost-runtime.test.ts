@@ -5,6 +5,7 @@ import { SUPPORTED_FEATURE_LEVEL } from '../../../../../src/base/feature-level.t
 import { endpointOf } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 import { planEnforcement } from '../../../../../src/manager/planning/orchestrator/constraint-enforcer.ts';
 import type { NodeDescription } from '../../../../../src/model/objects.ts';
+import { isDesired } from '../../../../../src/model/task-state.ts';
 import {
   makeNode,
   makeService,
@@ -15,17 +16,18 @@ import {
 } from '../../../../support/fixtures/planner.ts';
 import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
 
+function describe(cluster: StackCluster, change: Partial<NodeDescription>): void {
+  const node = cluster.store.get('node', 'n1') ?? assert.fail();
+  const object = { ...node, description: { ...node.description, ...change } };
+  cluster.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+}
+
 async function withoutEngine(services: string): Promise<StackCluster> {
   const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
-  const describe = (change: Partial<NodeDescription>): void => {
-    const node = cluster.store.get('node', 'n1') ?? assert.fail();
-    const object = { ...node, description: { ...node.description, ...change } };
-    cluster.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
-  };
-  describe({ runsPods: true });
+  describe(cluster, { runsPods: true });
   await cluster.apply(target(`{services: {${services}}, volumes: {data: {}}}`));
   await cluster.run(3);
-  describe({ runtimes: [] });
+  describe(cluster, { runtimes: [] });
   await cluster.run(3);
   return cluster;
 }
@@ -104,3 +106,26 @@ for (const [what, mounts, nextNode, stops] of [
     });
     assert.equal(planEnforcement(store, planContext()).actions.length > 0, stops);
   });
+
+test('a successor goes when the engine returns, also while an update is paused', async () => {
+  const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+  for (const image of ['a', 'crash']) {
+    await cluster.apply(target(`services: {web: {image: ${image}, deploy: {replicas: 2}}}`));
+    await cluster.run(20);
+  }
+  assert.equal(cluster.service('shop_web').updateStatus?.state, 'paused');
+  await addNode(cluster);
+  const wanted = (): string[] =>
+    cluster.store
+      .all('task')
+      .filter((task) => isDesired(task) && task.spec.container.image === 'a')
+      .map(({ nodeId }) => nodeId)
+      .sort();
+  const { runtimes } = cluster.store.get('node', 'n1').description;
+  describe(cluster, { runtimes: [] });
+  await cluster.run(0.25);
+  assert.deepEqual(wanted(), ['n1', 'n2']);
+  describe(cluster, { runtimes });
+  await cluster.run(5);
+  assert.deepEqual(wanted(), ['n1']);
+});
