@@ -13,6 +13,7 @@ import { Abandonments } from './abandonments.ts';
 
 /** Above what crash loops can use up in one run. */
 const TASKS_MAX = 4_000;
+const ENTRIES_AT_ONCE_MAX = 1_000;
 
 export type MixWorld = Pick<World, 'time' | 'dice' | 'draws' | 'violation' | 'note'> & {
   readonly exemptions: Exemptions;
@@ -188,6 +189,9 @@ export class Ledger {
     this.#index = store.index;
     this.store = store;
     this.#appliedAt.set(store.index, atMs);
+    // Virtual time would stand still, and the run would never end.
+    if (this.#appliedAt.get(store.index - ENTRIES_AT_ONCE_MAX) === atMs)
+      this.world.violation('the leader writes entries without end');
     this.#proposedAt = changes.find(({ after }) => after !== null)?.after?.meta.updatedAt ?? Infinity;
     if (this.#isRewound && this.hasLostEntries) this.#noteLoss(store);
     this.#isRewound = false;
