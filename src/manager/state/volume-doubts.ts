@@ -11,6 +11,7 @@ import { liveVolumes } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import {
   currentHolder,
+  latestHolder,
   nodesOfMachine,
   offersVolume,
   rejoinedHolder,
@@ -66,8 +67,7 @@ export function possibleRivals(view: StateView, { name, runtime, copies }: Manag
       ? isRecovering(view)
       : copies.some(({ nodeId }) => nodeId === id);
   });
-  const found = new Set(unexplained(view, name, nodes));
-  return [...found].filter((node) => found.has(currentHolder(view, node, name)));
+  return unexplained(view, name, nodes);
 }
 
 function mounts(task: Task, name: string): boolean {
@@ -76,9 +76,11 @@ function mounts(task: Task, name: string): boolean {
 
 function unexplained(view: StateView, name: string, nodes: readonly ClusterNode[]): ClusterNode[] {
   const index = view.derived(volumeIndex);
+  // A machine that has rejoined has several nodes, and the leader may still take an earlier one for up.
+  const latest = (node?: ClusterNode): string | undefined => node && latestHolder(view, node, name).id;
   const known = [...index.records(name), ...liveVolumes(view, name)].flatMap(({ nodeId }) => [
     nodeId,
-    holderAt(view, { name, nodeId })?.id,
+    latest(view.get('node', nodeId)),
   ]);
   for (const record of index.records(name))
     if (view.get('node', record.nodeId) === undefined) known.push(rejoinedHolder(view, record)?.id);
@@ -94,7 +96,7 @@ function unexplained(view: StateView, name: string, nodes: readonly ClusterNode[
   const isUsedOn = (id: ClusterNode['id']): boolean =>
     [...view.tasksOfNode(id)].some((task) => isDesired(task) && mounts(task, name) && !isNewcomer(task));
   return nodes
-    .filter(({ id }) => !known.includes(id) && !isUsedOn(id))
+    .filter((node) => !known.includes(node.id) && !isUsedOn(node.id) && latest(node) === node.id)
     .sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 

@@ -198,3 +198,24 @@ test('a new global service that mounts the volume does not end the doubt', async
   assert.match(rig.refusal({ kind: 'accept', name }), /may have moved from host-n1 to host-n2/);
   assert.equal(rig.seen(), '');
 });
+
+test('a machine that has rejoined is one rival, and none for its own volume', async () => {
+  const rig = await forget('move', POLICY, N2);
+  const rejoin = (id: string, former: string): void => {
+    const { description, status } = rig.view.get('node', former) ?? assert.fail();
+    rig.cluster.addNode(id, { description: { hostname: description.hostname } });
+    rig.changeNode(id, (node) => ({
+      joinIndex: rig.view.index + 1,
+      status: { ...node.status, address: status.address },
+    }));
+    report(rig.cluster, id, listing([name]));
+  };
+  report(rig.cluster, N2, listing([name]));
+  rejoin('n4', N2);
+  // The leader has not noticed yet that this one has left.
+  rejoin('n5', N1);
+  assert.deepEqual(
+    rivalsOf(rig.view, name).map(({ id }) => id),
+    ['n4'],
+  );
+});
