@@ -142,11 +142,14 @@ function locate(view: StateView, task: Task, record: VolumeLocation, nowMs: numb
       ? { kind: 'lost', cause: 'node-removed' }
       : { kind: 'lost', cause: 'rejoined-without', node: rejoined };
   }
-  // The last report of a node or an engine that is down may be older than the volume.
-  const isReported = isNodeUp(node) && !lacksRuntime(node, task);
-  return isReported && isDeleted(record, node, nowMs)
+  return isReporting(node, task) && isDeleted(record, node, nowMs)
     ? { kind: 'lost', cause: 'deleted', node }
     : { kind: 'at', node };
+}
+
+/** The last report of a node or an engine that is down may be older than the task's volumes. */
+export function isReporting(node: ClusterNode, task: Task): boolean {
+  return isNodeUp(node) && !lacksRuntime(node, task);
 }
 
 /** A global task's data is on its own node. It has a record only if it is required. */

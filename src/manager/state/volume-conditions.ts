@@ -6,7 +6,7 @@ import { assertNever } from '../../base/assert.ts';
 import { counted } from '../../base/counted.ts';
 import { nextTime, parseCron } from '../../model/cron.ts';
 import { roughDuration } from '../../model/history/event.ts';
-import { isNodeUp, type Service } from '../../model/objects.ts';
+import { type ClusterNode, isNodeUp, type Service, type Task } from '../../model/objects.ts';
 import { abandonAdvice, fallbackAdvice, volumeName } from '../../model/placement/local-volumes.ts';
 import type { VolumeCondition } from '../../model/status/conditions.ts';
 import { nodeWarningsOf } from '../../model/status/node-codes.ts';
@@ -29,7 +29,8 @@ import {
   predecessorsOf,
   restoredBackup,
 } from './managed-volumes.ts';
-import { dataOf, type TaskData } from './task-data.ts';
+import { dataOf, isReporting, type TaskData } from './task-data.ts';
+import { lostData } from './volume-locations.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
 import { doubtOf, doubtText } from './volume-doubts.ts';
@@ -94,21 +95,19 @@ function unmanagedLosses(view: StateView, { id, spec }: Service): VolumeConditio
   );
 }
 
-/** The volumes that the service's tasks wait for, and that someone has deleted from their node. */
+/** The volumes that the service's tasks wait for, and that are no longer on their node. */
 function deletedVolumes(view: StateView, { id }: Service, nowMs: number): VolumeCondition[] {
-  const waiting = [...view.tasksOfService(id)].filter(
-    (task) => isLive(task) && task.status.state !== 'running',
-  );
-  const found = waiting
-    .flatMap((task) => dataOf(view, task, nowMs))
-    .flatMap(({ name: recorded, place, isRequired }): VolumeCondition[] => {
-      if (!isRequired || place.kind !== 'lost' || place.cause !== 'deleted') return [];
-      const { id: nodeId, description } = place.node;
+  const found = [...view.tasksOfService(id)]
+    .filter((task) => isLive(task) && task.status.state !== 'running')
+    .flatMap((task) => deletedData(view, task, nowMs))
+    .flatMap(({ name: recorded, node: { id: nodeId, description } }): VolumeCondition[] => {
       // The commands of backups take the full name of an anonymous volume.
       const name = liveVolumesOn(view, recorded, nodeId)[0]?.name ?? recorded;
       if (directoryLoss(view, { name, nodeId }) !== undefined) return [];
       const comeback = comebackOf(view, name, nodeId);
+      const kept = description.volumes?.local.filter((one) => keptFrom(one) === name).sort() ?? [];
       const ways = [
+        ...kept.slice(-1).map((one) => `the node still has earlier data of it in volume ${one}`),
         ...(comeback ? [fallbackAdvice(comeback.from, comeback.command)] : []),
         abandonAdvice([recorded], nodeFlag(view, { name: recorded, nodeId })),
       ];
@@ -116,6 +115,16 @@ function deletedVolumes(view: StateView, { id }: Service, nowMs: number): Volume
       return [{ type: 'VolumeLost', reason: 'NotFound', message, hint: ways.join('; ') }];
     });
   return [...new Map(found.map((one) => [one.message, one])).values()];
+}
+
+/** The task's own, and that of others who require a volume which it would create again on its node. */
+function deletedData(view: StateView, task: Task, nowMs: number): { name: string; node: ClusterNode }[] {
+  const own = dataOf(view, task, nowMs).flatMap(({ name, place, isRequired }) =>
+    isRequired && place.kind === 'lost' && place.cause === 'deleted' ? { name, node: place.node } : [],
+  );
+  const node = view.get('node', task.nodeId);
+  if (node === undefined || !isReporting(node, task)) return own;
+  return [...own, ...lostData(view, task, node, nowMs).map((name) => ({ name, node }))];
 }
 
 function directoryLoss(

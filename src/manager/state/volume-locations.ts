@@ -130,14 +130,16 @@ export function isDeleted(record: VolumeLocation, node: ClusterNode, nowMs: numb
   return isReportWhole && nowMs - record.meta.updatedAt > REPORTED_MS;
 }
 
-/** Whether the node has lost required data that the task would mount there. */
-export function hasLostData(view: StateView, task: Task, node: ClusterNode, nowMs: number): boolean {
-  return localVolumes(task).some(({ name }) =>
-    view
-      .derived(volumeIndex)
-      .requiredOn(name, node.id)
-      .some((record) => isDeleted(record, node, nowMs)),
-  );
+/** The volumes that the task would mount on the node, and whose required data the node has lost. */
+export function lostData(view: StateView, task: Task, node: ClusterNode, nowMs: number): string[] {
+  return localVolumes(task)
+    .map(({ name }) => name)
+    .filter((name) =>
+      view
+        .derived(volumeIndex)
+        .requiredOn(name, node.id)
+        .some((record) => isDeleted(record, node, nowMs)),
+    );
 }
 
 /** The service that a record names, while one of that name exists. */

@@ -31,7 +31,7 @@ import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
 import { clusterUsage, type ClusterUsage } from '../scheduler/usage.ts';
 import { volumeBinding } from '../volumes/binding.ts';
-import { hasLostData } from '../../state/volume-locations.ts';
+import { lostData } from '../../state/volume-locations.ts';
 import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { groupRefusals } from '../sharing/place-groups.ts';
@@ -129,7 +129,7 @@ function evaluateNodes(
   const { nodes } = usage;
   // The hypothetical task has no slot, and therefore no volume data.
   const binding = task.id === '' ? null : volumeBinding(view, task, { nowMs });
-  const intact = nodes.filter(({ node }) => !hasLostData(view, task, node, nowMs));
+  const intact = nodes.filter(({ node }) => lostData(view, task, node, nowMs).length === 0);
   const holders = binding?.nodes ?? (intact.length < nodes.length ? new Set(intact) : undefined);
   const pipeline = preparePipeline(task, usage, replaced, holders);
   const { placement } = task.spec;

@@ -3,6 +3,7 @@
  * must find a blocker by itself, and the service's conditions must admit that something is in the way.
  */
 import { isOfOtherGeneration, parseAnonymous } from '../../../../src/model/stack/project.ts';
+import { keptFrom } from '../../../../src/model/volumes/kept.ts';
 import { listTasks } from '../../../../src/manager/api/services.ts';
 import { healthViewOf, type ReadContext } from '../../../../src/manager/calls/views/services.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
@@ -107,7 +108,7 @@ function isHeld(
 
 /** Whether the volume was deleted from the node's machine, or may have been by a reinstallation. */
 function wasDeleted(
-  { machines, records }: Ledger,
+  { machines, records, accepted }: Ledger,
   { id }: ClusterNode,
   volume: string,
   { spec }: Task,
@@ -115,11 +116,13 @@ function wasDeleted(
   const machine = machines.findLast((one) => one.nodeId === id);
   const isIt = (name: string): boolean => (parseAnonymous(name)?.prefix ?? name) === volume;
   if (machine === undefined) return false;
-  const { volumes, pruned } = machine.engine;
+  const { volumes, pruned, kept } = machine.engine;
   // A rollback may need an earlier generation of a slot's anonymous volumes.
   const isNeeded = (name: string): boolean => isIt(name) && !isOfOtherGeneration(name, spec);
   if (volumes.keys().some(isNeeded)) return false;
   if (pruned.keys().some(isNeeded)) return true;
+  // After a recovery, a person may choose a node before it has reported that it has set the volume aside.
+  if (accepted.has(volume) && kept.keys().some((name) => keptFrom(name) === volume)) return true;
   const former = machines.filter((one) => one.name === machine.name && one.nodeId !== id);
   // The managers cannot know whether a task on a lost node has started.
   const mayHaveWritten = ({ task, wasLost }: TaskRecord): boolean =>
@@ -199,13 +202,14 @@ export function unsettled(ledger: Ledger, store: Store, state: Healed): string[]
       ...shortfalls(state, service, isOutdated),
       ...wanted.flatMap((task) => falseReasons(state, task)),
     ];
-    const [health] = healthViewOf(context as ReadContext, service).conditions ?? [];
+    const [health, ...others] = healthViewOf(context as ReadContext, service).conditions ?? [];
     const subject = `${service.spec.name} says ${health?.reason}, and`;
     for (const { what } of found.filter(({ blocker }) => blocker === null))
       problems.push(`unexplained: ${subject} ${what}`);
     const blockers = new Set(found.flatMap(({ blocker }) => blocker ?? []));
     const toTell = notable([...blockers]);
-    if (toTell.length > 0 && !admitsOneOf(toTell, health, wanted))
+    const tellsOfVolume = blockers.has('VolumeDeleted') && others.some(({ reason }) => reason === 'NotFound');
+    if (toTell.length > 0 && !tellsOfVolume && !admitsOneOf(toTell, health, wanted))
       silent.push([`unstated: ${subject} does not tell of ${toTell.join(', ')}`, blockers]);
     outcomes.push(...(blockers.size === 0 ? ['converged'] : blockers));
   }

@@ -204,6 +204,23 @@ test("a service that waits for another service's lost volume has its condition t
   assert.deepEqual(conditionsOf(site, 'reader'), ['VolumeLost NodeDown']);
 });
 
+test("a service tells of another's deleted volume that its task must not create, and of data that is kept", () => {
+  const site = new Site({ svc: required });
+  const kept = 'data.kept-20260131-120000';
+  report(site, N3, listing([kept]));
+  site.advance(60_000);
+  const [task = assert.fail()] = site.up();
+  const status = { ...task.status, state: 'preparing' } as const;
+  // A further slot has no data of its own.
+  site.apply([
+    { kind: 'create', table: 'task', object: { ...task, id: 'next' as Task['id'], slot: 2, status } },
+  ]);
+  const service = site.store.byName('service', 'svc') ?? assert.fail();
+  const [condition] = serviceVolumeConditions(site.store, service, site.nowMs);
+  assert.equal(condition?.message, 'volume data was deleted from host-n3');
+  assert.match(condition.hint ?? '', new RegExp(`^the node still has earlier data of it in volume ${kept};`));
+});
+
 test('a service has the conditions of its anonymous volumes', () => {
   const site = new Site({ svc: project });
   doubt(site, ANONYMOUS);
