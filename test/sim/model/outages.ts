@@ -42,8 +42,11 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
   const { reason, since = node.meta.updatedAt } = node.status;
   const downMs = isLost(node) ? before.nowMs - since : 0;
   const mates = slotMates(before, task).filter((one) => one.desiredState !== 'remove');
-  const isEarlier = (one: Task): boolean =>
-    (one.specVersion - task.specVersion || one.meta.createdAt - task.meta.createdAt) <= 0;
+  const isEarlier = (one: Task, than = task): boolean =>
+    (one.specVersion - than.specVersion || one.meta.createdAt - than.meta.createdAt) <= 0;
+  const isUpdated = (old: Task): boolean =>
+    slotMates(after, old).some((one) => !isEarlier(one, old) && one.update !== undefined);
+  const providers = after.tasks.filter(({ id }) => task.providers?.some(({ taskId }) => taskId === id));
   const hasStandIn = mates.some(
     (one) => !isEarlier(one) && one.desiredState !== 'ready' && (isPlaced(one) || hasEnded(one)),
   );
@@ -54,8 +57,8 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
     ...graceCuts(before, after, task),
     updated:
       // The same plan may begin the job's next run.
-      task.jobIteration !== (serviceOf(after, task) ?? service).jobIteration ||
-      slotMates(after, task).some((one) => !isEarlier(one) && one.update !== undefined),
+      task.jobIteration !== (serviceOf(after, task) ?? service).jobIteration || isUpdated(task),
+    providerUpdated: providers.some(isUpdated),
     surplus: mates.some((one) => isEarlier(one) && isKept(one)),
     providerGone: task.providers?.some(({ taskId }) => isGone(taskId)) === true,
     outdated:

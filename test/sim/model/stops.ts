@@ -310,6 +310,9 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
   const { mode, job } = service.spec;
   // The same plan may have moved its pin to the new node of a machine that has rejoined.
   const { spec } = after.tasks.find(({ id }) => id === task.id) ?? task;
+  // The tasks of a removed service stop after their sharers.
+  const stays = (id: string): boolean =>
+    after.tasks.some((one) => one.id === id && isWanted(one) && !serviceOf(after, one)?.pendingDelete);
   return {
     updated:
       isUpdated(serviceOf(before, task)) || isUpdated(service) || task.jobIteration !== service.jobIteration,
@@ -354,8 +357,6 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
       isExclusive(after, task) &&
       before.tasks.some((one) => one.id === task.id && isStarting(one)),
     stackRestore: isStackHeld(before.operations, task),
-    providerGone:
-      task.providers?.some(({ taskId }) => !after.tasks.some((one) => one.id === taskId && isWanted(one))) ===
-      true,
+    providerGone: task.providers?.some(({ taskId }) => !stays(taskId)) === true,
   };
 }
