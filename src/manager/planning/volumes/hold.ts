@@ -94,7 +94,7 @@ export function relocationRefusal(view: StateView, operation: VolumeOperation): 
   return destinationRefusal(view, group, toNode);
 }
 
-/** The parts of a stack's backup stay stopped until all have stopped, so none begins while a task of another must finish. */
+/** The parts of a stack's backup stay stopped until all have stopped, so none begins while another may not stop its tasks. */
 function capturedWith(view: StateView, operation: VolumeOperation): VolumeOperation[] {
   const { kind, partOf } = operation;
   if (kind !== 'backup' || partOf === undefined) return [operation];
@@ -110,13 +110,13 @@ export function holdObstacle(
   if (isHoldInForce(operation) || operation.whole !== undefined) return null;
   const refusal = relocationRefusal(view, operation);
   if (refusal !== null || isLost(view.get('node', operation.fromNode))) return refusal;
-  const unfinished = capturedWith(view, operation)
+  const stopping = capturedWith(view, operation)
     .flatMap((one) => usersOf(view, one))
-    .find((task) => isDesired(task) && mustFinish(view, task));
+    .filter(isDesired);
+  const unfinished = stopping.find((task) => mustFinish(view, task));
   if (unfinished !== undefined)
     return `${unfinished.serviceAnnotations.name} uses ${unfinished.nodeId === operation.fromNode ? 'the volume' : 'a volume of this backup'}, and has not finished`;
-  const tasks = usersOf(view, operation).filter(isDesired);
-  for (const task of tasks) {
+  for (const task of stopping) {
     const {
       prepull,
       serviceAnnotations: { name },
@@ -133,7 +133,7 @@ export function holdObstacle(
   const budget = exceededBudget(
     ledger,
     view,
-    tasks.flatMap((task) => chargedTasks(view, task, 'volume')),
+    stopping.flatMap((task) => chargedTasks(view, task, 'volume')),
   );
   if (budget === null) return null;
   const { owner, ready, total, required } = budget;

@@ -594,3 +594,50 @@ for (const isRemoved of [false, true])
     await site.pass(30_000, 6_000);
     assert.equal(site.running(), 'db:2=new files:2=new web:1=');
   });
+
+test('a backup stops no service while the budget of another allows no stop', async () => {
+  const site = await Site.open();
+  const file = `
+services:
+  db: { image: "db:1", volumes: [db:/db], ${on(N1)} }
+  files:
+    image: "files:1"
+    volumes: [files:/files]
+    deploy: { placement: { constraints: [node.hostname==host-${N2}] }, x-disruption-budget: { min_available: 1 } }
+volumes: { db: { x-capture: { mode: stop } }, files: { x-capture: { mode: stop } } }`;
+  await site.call('stack.apply', { ...target(file), prune: true, digest: null });
+  await site.pass(30_000, 6_000);
+  const [running, starts] = [site.running(), site.starts.size];
+  const { id } = await site.call('stack.backup', { stack: 'shop' });
+  await site.pass(30_000, 6_000);
+  assert.equal(site.running(), running);
+  await site.pass(660_000, 60_000);
+  assert.match(site.view.get('volumeOperation', id).error, /budget of service shop_files allows no stop/);
+  assert.equal(site.starts.size, starts);
+});
+
+for (const [allowed, error] of [
+  [1, /budget of service lab_db allows no stop/],
+  [2, /^$/],
+] as const)
+  test(`a backup stops both replicas or none if the budget allows ${allowed}`, async () => {
+    const site = await Site.open();
+    const file = `
+services:
+  db:
+    image: "db:1"
+    volumes: [db:/db]
+    deploy: { replicas: 2, placement: { max_replicas_per_node: 1 }, x-disruption-budget: { max_unavailable: ${allowed} } }
+volumes: { db: { x-capture: { mode: stop } } }`;
+    await site.call('stack.apply', { ...target(file, {}, 'lab'), prune: true, digest: null });
+    await site.pass(30_000, 6_000);
+    site.write('old');
+    const starts = site.starts.size;
+    const { id } = await site.call('stack.backup', { stack: 'lab' });
+    await site.pass(720_000, 6_000);
+    assert.match(site.view.get('volumeOperation', id).error, error);
+    assert.deepEqual(
+      [site.running('lab'), site.starts.size - starts],
+      ['db:1=old db:1=old', allowed === 2 ? 2 : 0],
+    );
+  });
