@@ -1,7 +1,7 @@
 /**
  * The one write that starts a restored stack.
  * Invariant: nothing stays from which a task of the replaced revision could start: no waiting task, no held
- * update, no canary, and no previous spec to which a failure would roll back.
+ * update, no canary, and no replaced version as a previous spec, to which a failure would roll back.
  */
 import { compact } from '../../../../base/compact.ts';
 import { failedPrecondition } from '../../../../base/errors.ts';
@@ -22,6 +22,7 @@ import { newPlanBuilder, patchTask, type PlanBuilder } from '../../../planning/o
 import { slotsOf } from '../../../planning/orchestrator/slots.ts';
 import { stopTask } from '../../../planning/replacement/replace.ts';
 import { addTask, newTask } from '../../../planning/replacement/task-factory.ts';
+import { isSameVersion } from '../../../planning/replacement/trial.ts';
 import { dirtyCheck } from '../../../planning/update/dirty.ts';
 import { objectsOf } from '../../../records/stacks/snapshot.ts';
 import type { Action } from '../../../state/actions.ts';
@@ -33,7 +34,9 @@ import { put, remove } from '../core/records.ts';
 /** Throws unless `by`, or an admin, could deploy the revision now. */
 export function prepareReturn(context: DeploymentContext, restored: StoredRevision, by?: Caller): Deployment {
   const { stack, number: revision, backup } = restored;
-  const note = backup ? `with the data of backup ${backup.id.slice(0, 12)}` : 'with its data';
+  const note = backup
+    ? `with the data of backup ${backup.id.slice(0, 12)}`
+    : 'with its data';
   const request = { stack, definition: null, revision, prune: true, restored, note, ...compact({ by }) };
   // A stack of Kubernetes' objects loses its reach when it is removed.
   const hasWorkloads = objectPartsOf(context.view, restored).some(
@@ -64,7 +67,7 @@ export function planResume(context: DeploymentContext, { stack, whole }: VolumeO
     if (service.launch !== undefined || (revision === undefined && isChanging(service))) continue;
     const next = isOneOff(service.spec)
       ? { ...service, pendingDelete: true }
-      : settled(service, revision !== undefined);
+      : settled(view, service, revision !== undefined);
     builder.actions.push(put('service', next));
     dropWaitingTasks(builder, view, next);
     const saved = revision?.backup?.services.find(({ name }) => name === next.spec.name);
@@ -80,7 +83,7 @@ function isChanging({ dependencyStatus, canaryStatus, updateStatus }: Service): 
 }
 
 /** The service as if it were new, so that it starts after its dependencies. */
-function settled(service: Service, isReturn: boolean): Service {
+function settled(view: StateView, service: Service, isReturn: boolean): Service {
   if (service.pendingDelete) return service;
   const {
     updateStatus: _update,
@@ -91,7 +94,17 @@ function settled(service: Service, isReturn: boolean): Service {
     previousSpecVersion: _version,
     ...plain
   } = service;
-  return holdStart(isReturn ? plain : service);
+  return holdStart(isReturn ? { ...plain, ...keptTarget(view, service) } : service);
+}
+
+/** A service whose version the restore does not replace keeps the target of `service rollback`. */
+function keptTarget(
+  view: StateView,
+  { id, spec }: Service,
+): Pick<Service, 'previousSpec' | 'previousSpecVersion'> {
+  const before = view.get('service', id);
+  if (before === undefined || !isSameVersion(before.spec.task, spec.task)) return {};
+  return compact({ previousSpec: before.previousSpec, previousSpecVersion: before.previousSpecVersion });
 }
 
 function dropWaitingTasks(builder: PlanBuilder, view: StateView, service: Service): void {

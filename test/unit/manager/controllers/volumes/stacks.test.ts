@@ -641,3 +641,15 @@ volumes: { db: { x-capture: { mode: stop } } }`;
       ['db:1=old db:1=old', allowed === 2 ? 2 : 0],
     );
   });
+
+test('a restore keeps the rollback target of a service whose version it leaves', async () => {
+  const site = await Site.open();
+  await site.release(2, 'new');
+  await site.backUp();
+  await typeAt(site, 'swarmd service update --detach --image db:3 --no-resolve-image shop_db');
+  assert.equal((await site.restore()).error, '');
+  await assert.rejects(typeAt(site, 'swarmd service rollback --detach shop_db'), /previous spec/);
+  await typeAt(site, 'swarmd service rollback --detach shop_web');
+  await site.pass(30_000, 6_000);
+  assert.equal(site.running(), 'db:2=new files:2=new web:1=');
+});
