@@ -27,7 +27,7 @@ export interface OptOut {
 export interface SavedStack {
   /** That of the operation which took it. */
   readonly id: string;
-  /** The ids of its volumes' backups. Empty until all of them are made. */
+  /** The ids of its volumes' backups. Empty until all of them are made, and always for the backup of single volumes. */
   readonly backupIds: readonly string[];
   readonly services: readonly SavedService[];
 }

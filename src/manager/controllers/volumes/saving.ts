@@ -7,13 +7,16 @@ import { damagedPath, deletedVolume } from '../../../model/volumes/checks.ts';
 import { holdsTasks, type ManagedVolume } from '../../../model/volumes/objects.ts';
 import type { CaptureItem, RemoteItem } from '../../../model/volumes/steps.ts';
 import { volumePath } from '../../../model/volumes/target.ts';
+import type { Action } from '../../state/actions.ts';
 import { backupsOf } from '../../state/managed-volumes.ts';
+import { commitWhole } from '../stacks/staging.ts';
 import { byRepository, type Place, withHealing } from './checking.ts';
 import { copiesWanted, nextHolder } from './core/copies.ts';
 import { skippedHookNote } from './core/hooks.ts';
 import { put, refOf, withNodes } from './core/records.ts';
 import { expiryNotes, planRetention } from './core/retention.ts';
 import { itemOf, type Run, type Taken } from './run.ts';
+import { planUnrecorded } from './stacks/unrecorded.ts';
 import { policyOf } from '../../state/volume-policy.ts';
 import { backupMarks, exclusionNotes } from './core/backup-marks.ts';
 
@@ -63,8 +66,15 @@ export async function backUp(run: Run): Promise<void> {
   await run.succeed();
 }
 
+/** Before the capture, because a deployment may replace the services during a long upload. */
+async function saveServices({ dependencies, operation, signal }: Run): Promise<void> {
+  const plan = (): Action[] => planUnrecorded(dependencies, operation);
+  if (plan().length > 0) await dependencies.withLocks('all', () => commitWhole(dependencies, plan(), signal));
+}
+
 async function takeBackups(run: Run): Promise<void> {
   const { view, operation } = run;
+  await saveServices(run);
   // Read once, since the policy may change meanwhile.
   const targets = new Map(
     run.volumes.map((one) => [one.id, operation.target ?? policyOf(view, one)?.backup?.to]),

@@ -16,15 +16,13 @@ import { slotsOf } from '../../../planning/orchestrator/slots.ts';
 import { dirtyCheck } from '../../../planning/update/dirty.ts';
 import { sharerIndex } from '../../../state/sharer-index.ts';
 import { nodeNamedOn, volumeGroup } from '../../../planning/volumes/group.ts';
-import { isBackedUp, objectParts } from '../../../records/stacks/kubernetes-objects.ts';
-import { createRevisions, revisionsOf } from '../../../records/stacks/revisions.ts';
+import { revisionsOf } from '../../../records/stacks/revisions.ts';
 import { deployedServices, objectsOf } from '../../../records/stacks/snapshot.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { defaultTarget, policyOf, wasOptedOut } from '../../../state/volume-policy.ts';
 import type { DeploymentContext } from '../../stacks/request.ts';
-import { credentialsOf, stateBefore } from '../../stacks/recording.ts';
 import { requireData } from '../core/drafts.ts';
 import { findVolume } from '../core/lookup.ts';
 import { backupDraft, planDraft, type PlannedRequest } from '../core/requests.ts';
@@ -34,6 +32,7 @@ import { hiddenParts } from '../../../state/hidden-data.ts';
 import { listData } from '../../../state/data-list.ts';
 import { isBindName } from '../../../../model/volumes/directories.ts';
 import { newVolume, presentVolume } from '../core/adoption.ts';
+import { saveRevision } from './saved-revision.ts';
 import { servingVersions } from './serving.ts';
 import { type NextFiles, optedOutParts, optsOut } from './opt-outs.ts';
 import { type BackupData, upcomingExclusions, withUpcoming } from './upcoming.ts';
@@ -128,7 +127,7 @@ export function planStackBackup(
       ),
   ];
   const whole = planWhole({ id, kind: 'backup', stack, notes, phaseSince: nowMs }, {}, parts);
-  return { ...whole, actions: [...whole.actions, ...saveRevision(context, stack, id, volumes, serving)] };
+  return { ...whole, actions: [...whole.actions, ...saveServices(context, stack, id, volumes, serving)] };
 }
 
 function volumeOf(context: DeploymentContext, { name, nodeId, directory }: BackupData): ManagedVolume {
@@ -189,15 +188,14 @@ function likelyTarget(view: StateView, stack: string, volumes: readonly ManagedV
   );
 }
 
-/** It has what runs, which other commands may have changed since the last deployment. */
-function saveRevision(
+function saveServices(
   context: DeploymentContext,
   stack: string,
   id: string,
   volumes: readonly ManagedVolume[],
   serving: ReadonlyMap<string, Service>,
 ): Action[] {
-  const { view, random } = context;
+  const { view } = context;
   const [current, deployed] = [revisionsOf(view, stack).at(-1), deployedServices(objectsOf(view, stack))];
   const services = deployed.map((service): SavedService => {
     const slots = slotsOf(view, service).filter((one) => isJob(service.spec) || isOccupied(one));
@@ -222,18 +220,6 @@ function saveRevision(
       ...compact({ failedVersion }),
     };
   });
-  const objects = objectParts(view, stack, isBackedUp);
-  const running = deployed.map((one) => serving.get(one.spec.name) ?? one);
-  const revision = {
-    number: serving.size === 0 ? (current?.number ?? 0) : 0,
-    cause: 'adopted',
-    note: '',
-    ...credentialsOf(view, deployed),
-    backup: { id, backupIds: [], services },
-    snapshot: {
-      ...stateBefore(view, stack, current, undefined, running).before,
-      ...compact({ kubernetesObjects: objects[0] && objects }),
-    },
-  } as const;
-  return createRevisions(view, stack, [revision], () => newId(random)).actions;
+  const number = serving.size === 0 ? (current?.number ?? 0) : 0;
+  return saveRevision(context, stack, number, { id, backupIds: [], services }, serving);
 }

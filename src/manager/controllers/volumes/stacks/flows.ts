@@ -39,6 +39,7 @@ import { put, volumesOf } from '../core/records.ts';
 import { type Run, STOP_MARGIN_MS } from '../run.ts';
 import { savedPoint } from './points.ts';
 import { planResume } from './resume.ts';
+import { isOfSingleBackups } from './unrecorded.ts';
 import { releaseMixed } from './whole.ts';
 
 const REPEATS_MAX = 3;
@@ -204,7 +205,11 @@ export async function dropSavedRevisions(context: StackContext, signal: AbortSig
   const { view } = context;
   const next = (): StoredRevision | undefined =>
     [...view.all('revision')].find(
-      (one) => one.backup && !savedPoint(view, one) && unsettledOperations(view, one.stack).length === 0,
+      (one) =>
+        one.backup &&
+        !savedPoint(view, one) &&
+        !isOfSingleBackups(view, one) &&
+        unsettledOperations(view, one.stack).length === 0,
     );
   if (next() === undefined) return;
   await context.withLocks('all', async () => {

@@ -16,6 +16,7 @@ import { savedRevisions } from '../../../state/stack-operations.ts';
 import type { StateView } from '../../../state/view.ts';
 import { endOfSecond } from '../core/lookup.ts';
 import { isBorrowed } from './data.ts';
+import { servedRevision } from './unrecorded.ts';
 import { beforeFinal, finalNote } from '../core/final-backup.ts';
 
 /** By default, the stack's backup is preferred to those of single volumes that are up to this much newer. */
@@ -87,7 +88,13 @@ function singlePoint(view: StateView, stack: string, beforeMs: number): Point | 
     sources.map(({ backup }) => revisionsOf(view, stack).findLast(({ meta }) => meta.createdAt <= backup.at)),
   );
   const [revision] = revisions.size === 1 ? revisions : [];
-  return { id: '', at: timeOf(sources), sources, revision };
+  const newest = sources.map(({ backup }) => backup).reduce((a, b) => (b.at > a.at ? b : a));
+  return {
+    id: '',
+    at: timeOf(sources),
+    sources,
+    revision: revision && servedRevision(view, revision, newest),
+  };
 }
 
 /** Goes back, one deployment at a time, until the same revision has written all volumes. */

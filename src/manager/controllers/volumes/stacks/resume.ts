@@ -34,7 +34,7 @@ import { put, remove } from '../core/records.ts';
 /** Throws unless `by`, or an admin, could deploy the revision now. */
 export function prepareReturn(context: DeploymentContext, restored: StoredRevision, by?: Caller): Deployment {
   const { stack, number: revision, backup } = restored;
-  const note = backup
+  const note = backup?.backupIds.length
     ? `with the data of backup ${backup.id.slice(0, 12)}`
     : 'with its data';
   const request = { stack, definition: null, revision, prune: true, restored, note, ...compact({ by }) };

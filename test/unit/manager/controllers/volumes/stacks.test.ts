@@ -653,3 +653,83 @@ test('a restore keeps the rollback target of a service whose version it leaves',
   await site.pass(30_000, 6_000);
   assert.equal(site.running(), 'db:2=new files:2=new web:1=');
 });
+
+/** The migration of release 2 has failed, so `web:1` still serves. */
+async function afterFailedMigration(): Promise<Site> {
+  const site = await Site.open();
+  site.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+  const { fate } = site.cluster;
+  site.cluster.fate = (task) => (task.spec.container.image === 'migrate:2' ? 'rejected' : fate(task));
+  await site.release(2, 'new');
+  return site;
+}
+
+async function backUpOnSchedule(site: Site): Promise<void> {
+  const settings = { schedule: '0 3 29 2 *', keep: { last: 1 }, since: site.cluster.nowMs };
+  site.cluster.apply([put('backupTarget', { ...site.view.all('backupTarget')[0], default: settings })]);
+  await site.pass(60_000, 6_000);
+  assert.deepEqual(await site.listed(), ['']);
+}
+
+for (const isReplaced of [false, true])
+  test(`scheduled backups after a failed migration bring back the version that served${isReplaced ? ', also after a later release' : ''}`, async () => {
+    const site = await afterFailedMigration();
+    await backUpOnSchedule(site);
+    if (isReplaced) await site.release(3);
+    site.write('newer');
+    assert.equal((await site.restore()).error, '');
+    await site.pass(30_000, 6_000);
+    assert.equal(site.running(), 'db:2=new files:2=new web:1=');
+  });
+
+test('scheduled backups bring back the version to which a service was rolled back', async () => {
+  const site = await Site.open();
+  site.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+  await site.release(2, 'new');
+  await typeAt(site, 'swarmd service rollback --detach shop_web');
+  await site.pass(30_000, 6_000);
+  await backUpOnSchedule(site);
+  assert.match((await site.restore()).notes.join(), /the services restart as they are/);
+  await site.release(3, 'newer');
+  await site.restore();
+  assert.equal(site.running(), 'db:2=new files:2=new web:1=');
+});
+
+test('the services of scheduled backups go with the backups, or with the stack', async () => {
+  for (const isRemoved of [false, true]) {
+    const site = await afterFailedMigration();
+    await backUpOnSchedule(site);
+    const saved = (): number => site.view.all('revision').filter(({ backup }) => backup).length;
+    assert.equal(saved(), 2);
+    if (isRemoved) await site.call('stack.remove', { stack: 'shop' });
+    else
+      site.cluster.apply([
+        put('backupTarget', { ...site.view.all('backupTarget')[0], default: undefined }),
+        ...site.view.all('volumeBackup').map((one) => remove('volumeBackup', one)),
+      ]);
+    await site.pass(120_000, 60_000);
+    assert.equal(saved(), 0);
+  }
+});
+
+test('scheduled backups during a paused update bring back the version that served, whenever the leader changes', async () => {
+  for (let write = 1, isReached = true; isReached; write++) {
+    const site = await Site.open();
+    site.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+    const { fate } = site.cluster;
+    site.cluster.fate = (task) => (task.spec.container.image === 'web:2' ? 'rejected' : fate(task));
+    for (const image of ['web:1', 'web:2']) {
+      const file = `{services: {web: {image: "${image}", deploy: {replicas: 2}}}}`;
+      await site.call('stack.apply', { ...target(file), prune: false, digest: null });
+      await site.pass(30_000, 6_000);
+    }
+    const hasChanged = site.changeLeaderAtWrite(write);
+    await backUpOnSchedule(site);
+    isReached = hasChanged();
+    site.beforeWrite = () => {};
+    await site.release(3, 'new');
+    assert.equal((await site.restore()).error, '');
+    await site.pass(30_000, 6_000);
+    assert.equal(site.running(), `${OLD} web:1=`);
+  }
+});
