@@ -117,6 +117,7 @@ const FEATURE_LEVELS = {
   pullsAhead: LEVEL_0_5,
   routerInside: LEVEL_0_5,
   runRevisions: LEVEL_0_5,
+  scaledBackups: LEVEL_0_5,
   stackImages: LEVEL_0_5,
   stackOrigins: LEVEL_0_5,
   statusCodes: LEVEL_0_5,

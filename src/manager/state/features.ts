@@ -310,6 +310,14 @@ export const features: readonly Feature[] = [
       action.object.backup?.services.some((one) => one.failedVersion !== undefined) === true,
   },
   {
+    name: 'the backup of a service that was scaled to 0',
+    level: LEVEL_0_5,
+    isUsedBy: (action) =>
+      'object' in action &&
+      action.table === 'revision' &&
+      action.object.backup?.services.some((one) => one.formerReplicas !== undefined) === true,
+  },
+  {
     name: 'how a removed service had its data',
     level: LEVEL_0_5,
     isUsedBy: (action) => 'object' in action && 'formerUse' in action.object,

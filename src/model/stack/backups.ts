@@ -41,6 +41,8 @@ export interface SavedService {
   readonly isComplete?: true;
   /** The spec version whose update had failed. The revision has the previous spec instead. Since feature level 10. */
   readonly failedVersion?: number;
+  /** The replicas that it had before someone scaled it to 0. Since feature level 10. */
+  readonly formerReplicas?: number;
 }
 
 /** What the operation of a whole stack adds to those of its volumes. */

@@ -4,7 +4,7 @@ import { startSftp } from '../../support/backup-servers.ts';
 import { edit, open } from '../checkouts.ts';
 import { deployed, deployWith, upCommand, volumeOf, wayAt } from '../deployments.ts';
 import { type Backup, type Environment, isCurrent, isFollowed, isProject } from '../model.ts';
-import { firstRemedy, missingRows } from '../observation.ts';
+import { firstRemedy, missingRows, nameOf } from '../observation.ts';
 import { ROLES } from '../project.ts';
 import type { Acts, Turn } from '../turn.ts';
 import { printRows } from '../world/stored-rows.ts';
@@ -126,6 +126,21 @@ export const backupActs: Acts = {
       await turn.manager.must(`${project} stop`);
       await backUp(turn);
       await turn.manager.must(`${project} start`);
+      await turn.manager.must(`swarmd stack restore ${env.stack}`);
+      Object.assign(env, { rows: [...backupOf(env).rows], previous: null });
+      turn.touch();
+    },
+  },
+  'restore-after-scaling-to-0': {
+    weight: 1,
+    needsCalm: true,
+    when: (env) =>
+      canBeBackedUp(env) && env.directory !== 'moved' && isProject(env) && isCurrent(env) && !isFollowed(env),
+    // The project is removed, so only the backup knows that the database had a replica.
+    async play(turn, env) {
+      await turn.manager.must(`swarmd service scale ${nameOf(env, 'db')}=0`);
+      await backUp(turn);
+      await turn.manager.must(`swarmd stack rm ${env.stack}`);
       await turn.manager.must(`swarmd stack restore ${env.stack}`);
       Object.assign(env, { rows: [...backupOf(env).rows], previous: null });
       turn.touch();

@@ -88,9 +88,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   const earlier = (): StackDefinition => {
     const definition = restored(view, target());
     // A failed atomic deployment leaves everything as it found it.
-    return request.failure === undefined
-      ? withoutPastStops(view, definition, request.restored !== undefined)
-      : definition;
+    return request.failure === undefined ? withoutPastStops(view, definition, request.restored) : definition;
   };
   const wanted = request.definition ?? sparing(view, earlier(), request.spared);
   // A restore brings the files back with the data.

@@ -47,11 +47,14 @@ export function restored(view: StateView, revision: StoredRevision): StackDefini
   return { ...definition, services };
 }
 
-/** People stop a service for a backup or before a release, so that stop is nothing to return to. */
+/**
+ * People stop a service for a backup or before a release, so that stop is nothing to return to.
+ * @param saved the revision that a restore brings back; undefined for a rollback.
+ */
 export function withoutPastStops(
   view: StateView,
   definition: StackDefinition,
-  isRestore: boolean,
+  saved: StoredRevision | undefined,
 ): StackDefinition {
   const services = definition.services.map((spec) => {
     const now = view.byName('service', spec.name)?.spec;
@@ -59,10 +62,10 @@ export function withoutPastStops(
       return spec;
     const started = withoutStop(spec);
     const { mode } = started;
-    const wasScaledAway = isRestore && mode.kind === 'replicated' && mode.replicas === 0;
-    return wasScaledAway && now?.mode.kind === 'replicated'
-      ? { ...started, mode: { ...mode, replicas: now.mode.replicas } }
-      : started;
+    if (saved === undefined || mode.kind !== 'replicated' || mode.replicas > 0) return started;
+    const { formerReplicas = 0 } = saved.backup?.services.find(({ name }) => name === spec.name) ?? {};
+    const replicas = now?.mode.kind === 'replicated' ? now.mode.replicas : formerReplicas;
+    return { ...started, mode: { ...mode, replicas } };
   });
   return { ...definition, services };
 }

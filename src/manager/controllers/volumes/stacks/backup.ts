@@ -4,9 +4,11 @@ import { failedPrecondition, invalidArgument, SwarmdError } from '../../../../ba
 import { nodeSupports } from '../../../../base/feature-level.ts';
 import { newId } from '../../../../model/ids.ts';
 import type { Service } from '../../../../model/objects.ts';
+import type { ServiceSpec } from '../../../../model/spec.ts';
 import { writtenSources, writtenVolumes } from '../../../../model/placement/local-volumes.ts';
 import { isOccupied } from '../../../../model/slots/slot.ts';
 import type { SavedService } from '../../../../model/stack/backups.ts';
+import type { StoredRevision } from '../../../../model/stack/objects.ts';
 import { isAnonymousOf } from '../../../../model/stack/project.ts';
 import { keepsRunning } from '../../../../model/task-state.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
@@ -16,9 +18,10 @@ import { slotsOf } from '../../../planning/orchestrator/slots.ts';
 import { dirtyCheck } from '../../../planning/update/dirty.ts';
 import { sharerIndex } from '../../../state/sharer-index.ts';
 import { nodeNamedOn, volumeGroup } from '../../../planning/volumes/group.ts';
-import { revisionsOf } from '../../../records/stacks/revisions.ts';
+import { revisionsOf, servicesOf } from '../../../records/stacks/revisions.ts';
 import { deployedServices, objectsOf } from '../../../records/stacks/snapshot.ts';
 import type { Action } from '../../../state/actions.ts';
+import { clusterSupports } from '../../../state/feature-levels.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { defaultTarget, policyOf, wasOptedOut } from '../../../state/volume-policy.ts';
@@ -217,9 +220,22 @@ function saveServices(
       id: service.id,
       slots: numbers,
       ...(isComplete && { isComplete }),
-      ...compact({ failedVersion }),
+      ...compact({ failedVersion, formerReplicas: formerReplicas(view, service, current) }),
     };
   });
   const number = serving.size === 0 ? (current?.number ?? 0) : 0;
   return saveRevision(context, stack, number, { id, backupIds: [], services }, serving);
+}
+
+/** The count before the service was scaled to 0. Undefined if it has replicas, or if its deployment gave it none. */
+function formerReplicas(
+  view: StateView,
+  { spec, previousSpec }: Service,
+  current: StoredRevision | undefined,
+): number | undefined {
+  const countOf = (one?: ServiceSpec): number | undefined =>
+    one?.mode.kind === 'replicated' ? one.mode.replicas : undefined;
+  if (countOf(spec) !== 0 || !clusterSupports(view, 'scaledBackups')) return undefined;
+  const deployed = countOf(servicesOf(view, current).find(({ name }) => name === spec.name));
+  return deployed ? countOf(previousSpec) || deployed : undefined;
 }

@@ -654,6 +654,32 @@ test('a restore keeps the rollback target of a service whose version it leaves',
   assert.equal(site.running(), 'db:2=new files:2=new web:1=');
 });
 
+test('a service that was scaled to 0 for its backup runs after the restore of a removed stack', async () => {
+  const site = await Site.open();
+  site.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+  for (const counts of ['shop_web=2', 'shop_web=0 shop_db=0']) {
+    await typeAt(site, `swarmd service scale --detach ${counts}`);
+    await site.pass(30_000, 6_000);
+  }
+  assert.equal((await site.backUp()).error, '');
+  await site.call('stack.remove', { stack: 'shop' });
+  await site.pass(30_000, 6_000);
+  assert.equal((await site.restore()).error, '');
+  assert.equal(site.running(), `${OLD} web:1=`);
+});
+
+test('a service that its file gives no replica has none after a restore', async () => {
+  const site = await Site.open();
+  site.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+  const file = '{services: {web: {image: "web:1", deploy: {replicas: 0}}}}';
+  await site.call('stack.apply', { ...target(file), prune: false, digest: null });
+  await site.backUp();
+  await site.call('stack.remove', { stack: 'shop' });
+  await site.pass(30_000, 6_000);
+  await site.restore();
+  assert.equal(site.running(), 'db:1=old files:1=old');
+});
+
 /** The migration of release 2 has failed, so `web:1` still serves. */
 async function afterFailedMigration(): Promise<Site> {
   const site = await Site.open();
