@@ -149,7 +149,7 @@ export class Mix {
     }
     const healed = healedState(this.ledger, state.store, clock.nowMs(), steadySinceMs);
     const problems = [
-      ...unfinishedCommits(state.store, this.operator.repository),
+      ...unfinishedCommits(this.ledger, state.store, this.operator.repository),
       ...leftOneOffs(state.store),
       ...misreportedPauses(this.ledger, state.store),
       ...staleHeartbeat(this.ledger, state.store),

@@ -1,6 +1,7 @@
 /** A followed project deploys each attempt at most once, never a broken or overtaken commit, and ends at the last push. */
 import type { Store } from '../../../../src/manager/state/store.ts';
 import { isOpen } from '../../../../src/model/follow/attempt.ts';
+import { hasEnded } from '../../../../src/model/volumes/objects.ts';
 import { isUnpullable } from '../../world/runtime.ts';
 import type { Ledger, PromiseCheck } from '../ledger.ts';
 import type { Repository } from '../repository.ts';
@@ -61,9 +62,14 @@ export function commits(ledger: Ledger, repository: Repository): PromiseCheck {
   };
 }
 
-export function unfinishedCommits(store: Store, { commits: [head] }: Repository): string[] {
+export function unfinishedCommits(ledger: Ledger, store: Store, { commits: [head] }: Repository): string[] {
   if (store.get('source', STACK)?.spec.project === undefined) return [];
   const attempts = store.all('attempt').toSorted((a, b) => b.number - a.number);
+  // The backup is judged with the other operations.
+  const isBackingUp = store
+    .all('volumeOperation')
+    .some((one) => one.kind === 'backup' && one.whole !== undefined && !hasEnded(one));
+  if (ledger.exempt({ commitAwaitsBackup: isBackingUp && attempts.some(isOpen) })) return [];
   const reason = attempts[0]?.problem?.reason;
   const hasBuilder = store
     .all('node')

@@ -29,7 +29,15 @@ function usersOf(ledger: Ledger, state: Healed, { fromNode, volumes }: VolumeOpe
 
 /** Why the operation may leave its tasks running. Its time limit is longer than a run. */
 function obstaclesOf(ledger: Ledger, store: Store, state: Healed, operation: VolumeOperation) {
-  const users = operation.phase === 'holding' ? usersOf(ledger, state, operation) : [];
+  // The parts of a stack's backup stop their tasks together, or not at all.
+  const stopsWith = (one: VolumeOperation): boolean =>
+    operation.kind === 'backup' &&
+    operation.heldSince === undefined &&
+    one.partOf !== undefined &&
+    one.partOf === operation.partOf &&
+    one.capture.mode === 'stop';
+  const together = [operation, ...store.all('volumeOperation').filter(stopsWith)];
+  const users = operation.phase === 'holding' ? together.flatMap((one) => usersOf(ledger, state, one)) : [];
   const services = store.all('service').filter(({ id }) => users.some(({ serviceId }) => serviceId === id));
   const isAwaited = (name: string): boolean =>
     store
@@ -115,9 +123,7 @@ export function unfinishedOperations(ledger: Ledger, store: Store, state: Healed
       // Each part is judged by itself.
       stackAwaitsPart: open.some(({ id }) => whole?.parts.includes(id)),
       partStopsNothingYet:
-        partOf !== undefined &&
-        heldSince === undefined &&
-        held.some((one) => one.partOf === partOf && obstaclesOf(ledger, store, state, one).holdAwaitsJob),
+        partOf !== undefined && heldSince === undefined && held.some((one) => one.partOf === partOf),
       // Copies follow each other without end.
       routineOperation:
         cause === 'policy' && phase !== 'holding' && Math.abs(state.nowMs - meta.createdAt) <= ROUTINE_MS,
