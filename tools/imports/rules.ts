@@ -267,9 +267,13 @@ export const importRules: readonly ImportRule[] = [
     pure: true,
   },
   {
-    files: ['manager/controllers/stacks/{atomic,changes,checks}.ts', 'compat/controllers/adopted-keys.ts'],
+    files: [
+      'manager/controllers/stacks/{atomic,changes,checks,migrations}.ts',
+      'compat/controllers/adopted-keys.ts',
+    ],
     mayImport: [
       ...PLANNERS,
+      'manager/controllers/stacks/migrations.ts',
       'manager/records/stacks/**',
       ...STACK_PLANS,
       'compat/controllers/adopted-keys.ts',

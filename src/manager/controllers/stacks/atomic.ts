@@ -20,7 +20,7 @@ import { providerNames } from '../../../model/placement/sharing.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
 import { hasFailed, isActive, isUp, hasEnded } from '../../../model/task-state.ts';
-import { monitoredSince, readinessOf } from '../../planning/dependencies/readiness.ts';
+import { monitoredSince } from '../../planning/dependencies/readiness.ts';
 import { owesRestart } from '../../planning/dependencies/restarts.ts';
 import { settlesAt } from '../../planning/replacement/settling.ts';
 import { clusterDigest } from '../../../model/images/reference.ts';
@@ -40,6 +40,7 @@ import { isLate, isOverdue, SLOW_START_MS } from '../../../model/workload/slow-s
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { awaitsImageOf } from '../../planning/update/pod-updates.ts';
 import { hasChangedImage } from '../../../model/workload/run-labels.ts';
+import { isComplete } from './migrations.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */
 const CRASHES_MAX = 3;
@@ -62,7 +63,7 @@ export function atomicVerdict(
   // A commit's rollback must not stop a migration or the upgrade of a database halfway.
   const mayWait =
     verdict.kind === 'failed' && atomic.isLenient && atomic.previous > 0 && nowMs < atomic.deadline;
-  return mayWait && migrations(view, stack, atomic).some(({ isUnfinished }) => isUnfinished)
+  return mayWait && migrations(view, stack, atomic, nowMs).some(({ isUnfinished }) => isUnfinished)
     ? { kind: 'waiting', wakeAt: atomic.deadline }
     : verdict;
 }
@@ -105,8 +106,13 @@ function verdictOfServices(view: StateView, stack: string, atomic: AtomicDeploym
  * - A migration. Many tools fail on a schema that is newer than they are, and that would block the dependants.
  * - A service with data and other software, such as a database that has upgraded its files.
  */
-export function migratedServices(view: StateView, stack: string, atomic: AtomicDeployment): string[] {
-  return migrations(view, stack, atomic).flatMap(({ name, isNew, tasks }) =>
+export function migratedServices(
+  view: StateView,
+  stack: string,
+  atomic: AtomicDeployment,
+  nowMs: number,
+): string[] {
+  return migrations(view, stack, atomic, nowMs).flatMap(({ name, isNew, tasks }) =>
     isNew || tasks.some(isLate) ? [] : name,
   );
 }
@@ -121,7 +127,7 @@ interface Migration {
 }
 
 /** The services that may have begun to migrate data in this deployment, and have not crashed. */
-function migrations(view: StateView, stack: string, atomic: AtomicDeployment): Migration[] {
+function migrations(view: StateView, stack: string, atomic: AtomicDeployment, nowMs: number): Migration[] {
   const before = new Map(servicesWithKeys(view, stack, atomic.previous).map((spec) => [spec.name, spec]));
   return servicesOf(view, revisionOf(view, stack, atomic.revision)).flatMap(({ name }) => {
     const [old, service] = [before.get(name), view.byName('service', name)];
@@ -130,8 +136,7 @@ function migrations(view: StateView, stack: string, atomic: AtomicDeployment): M
     const running = all.filter(({ status }) => status.state === 'starting' || status.state === 'running');
     const found = { name, isNew: old === undefined };
     const isOnce = runsOnce(view, service);
-    if (isOnce && all.at(-1)?.status.state === 'complete')
-      return { ...found, isUnfinished: false, tasks: [] };
+    if (isOnce && isComplete(view, service, nowMs)) return { ...found, isUnfinished: false, tasks: [] };
     // A database that upgrades its files fails its health check meanwhile.
     const judged = all.filter((task) => !isOverdue(task));
     const rollout = rolloutVerdict(service, tallySlots(view, service, all));
@@ -260,7 +265,7 @@ function isReady(view: StateView, service: Service, rollout: RolloutVerdict, now
   // A promotion may take days, and is not part of the deployment.
   if (awaitsPromotion(service)) return service.canaryStatus?.state === 'ready';
   if (owesRestart(view, service)) return false;
-  if (runsOnce(view, service)) return readinessOf(view, service, 'completed', nowMs).state === 'ready';
+  if (runsOnce(view, service)) return isComplete(view, service, nowMs);
   return rollout.isFilled;
 }
 

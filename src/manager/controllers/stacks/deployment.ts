@@ -32,6 +32,7 @@ import { startUpdate } from '../../planning/update/start.ts';
 import { outlivedFileWarnings, withMarkedVolumes } from '../../planning/update/undone-files.ts';
 import { describeChanges, planDigest } from './changes.ts';
 import { conflictsOf } from './checks.ts';
+import { hasFailedVersion } from './last-working.ts';
 import {
   objectPartsOf,
   retainPayload,
@@ -340,10 +341,9 @@ function writtenServices(
       written.set(spec.name, serviceOf(id as ServiceId, spec, nowMs));
     } else if (change.kind === 'update') {
       const { existing } = change;
-      const next = asStorable(
-        context.view,
-        startUpdate(existing, spec, nowMs, isRollback, context.view.tasksOfService(existing.id)),
-      );
+      const tasks = context.view.tasksOfService(existing.id);
+      const isFailed = hasFailedVersion(context.view, existing, nowMs);
+      const next = asStorable(context.view, startUpdate(existing, spec, nowMs, isRollback, tasks, isFailed));
       const updated = withUpdater(existing, withWithdrawal(context.view, existing, next), by);
       written.set(spec.name, isRollback ? withRejectedDigest(existing, updated) : updated);
     }

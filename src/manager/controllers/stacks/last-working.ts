@@ -13,6 +13,13 @@ import { differingServices, namedSpec } from '../../records/stacks/snapshot.ts';
 import { hasLastingVolumes } from '../../state/anonymous-volumes.ts';
 import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
+import { isFailedMigrationJob } from './migrations.ts';
+
+/** Whether the service's version has failed, or has never run because a dependency has failed. */
+export function hasFailedVersion(view: StateView, service: Service, nowMs: number): boolean {
+  const tasks = view.tasksOfService(service.id);
+  return hasFailedRelease(service, tasks, nowMs) || isFailedMigrationJob(view, service, nowMs);
+}
 
 /** What a new revision records of the one before it, whose services are `specs`. */
 export function failuresOf(
@@ -24,8 +31,8 @@ export function failuresOf(
   const failedBefore = specs.flatMap(({ name, task }) => {
     const service = view.byName('service', name);
     if (service === undefined) return [];
+    if (!hasFailedVersion(view, service, nowMs)) return [];
     const tasks = view.tasksOfService(service.id);
-    if (!hasFailedRelease(service, tasks, nowMs)) return [];
     if (hasWorked(service, tasks, nowMs) && dataChangers(view, specs).includes(name)) return [];
     return isSameVersion(task, namedSpec(view, service.spec).task) ? name : [];
   });
@@ -46,10 +53,10 @@ export function lastWorking(view: StateView, stack: string): LastWorking | undef
   const undone = new Set(changedIn(current));
   const failed = new Set(failedIn(previous)).intersection(undone);
   if (failed.size === 0) return undefined;
-  const hasFailedVersion = ({ name, task }: ServiceSpec): boolean =>
+  const isFailed = ({ name, task }: ServiceSpec): boolean =>
     failed.has(name) && isSameVersion(task, (specs.get(name) as ServiceSpec).task);
   const working = older.find(
-    (one) => !failedIn(one).some((name) => undone.has(name)) && !servicesOf(view, one).some(hasFailedVersion),
+    (one) => !failedIn(one).some((name) => undone.has(name)) && !servicesOf(view, one).some(isFailed),
   );
   if (working === undefined) return undefined;
   const skipped = [previous, ...older.slice(0, older.indexOf(working))];

@@ -137,7 +137,9 @@ export class StackSupervisor {
     reason: string,
     signal: AbortSignal,
   ): Promise<void> {
-    const spared = atomic.isLenient ? migratedServices(this.#context.view, stack.id, atomic) : [];
+    const spared = atomic.isLenient
+      ? migratedServices(this.#context.view, stack.id, atomic, this.#context.nowMs())
+      : [];
     const note =
       spared.length === 0
         ? ''

@@ -148,6 +148,7 @@ function withOpenUpdate(service: Service, changed: Service): Service {
  * caller must check that mode and name are unchanged.
  * @param isReturn the spec is that of an earlier revision of its stack.
  * @param tasks the service's, which show whether its previous spec still serves.
+ * @param isFailed its stack shows that the current version has failed, so that is no target for a rollback.
  */
 export function startUpdate(
   current: Service,
@@ -155,6 +156,7 @@ export function startUpdate(
   nowMs: number,
   isReturn = false,
   tasks: Iterable<Task> = [],
+  isFailed = false,
 ): Service {
   // The same settings, spelled differently by a Docker client, do not trigger an update.
   const isRewritten = deepEqual({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
@@ -172,7 +174,9 @@ export function startUpdate(
       service,
       withFailure(
         service,
-        keepsTarget ? withFormerOf(service, changed) : withOpenTarget(service, changed, tasks, hasFailed),
+        keepsTarget
+          ? withFormerOf(service, changed)
+          : withOpenTarget(service, changed, tasks, hasFailed || isFailed),
         hasFailed,
       ),
       nowMs,

@@ -1,17 +1,14 @@
 /** The versions that run on a stack's data while an update has failed. Its backup saves those, and not the failed ones. */
 import type { Service } from '../../../../model/objects.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
-import type { StoredRevision } from '../../../../model/stack/objects.ts';
 import { cycleWith, takenPort } from '../../../admission/service-conflicts.ts';
-import { readinessOf } from '../../../planning/dependencies/readiness.ts';
-import { hasWorked, isSameVersion, servesPreviousSpec } from '../../../planning/replacement/trial.ts';
+import { servesPreviousSpec } from '../../../planning/replacement/trial.ts';
 import { startRollback } from '../../../planning/update/start.ts';
 import { objectParts } from '../../../records/stacks/kubernetes-objects.ts';
-import { revisionsOf, servicesOf } from '../../../records/stacks/revisions.ts';
-import { namedSpec } from '../../../records/stacks/snapshot.ts';
 import { clusterSupports } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import { defaultTarget } from '../../../state/volume-policy.ts';
+import { hasCompleted } from '../../stacks/migrations.ts';
 
 /** The services that differ from what runs, by name, each as a rollback would leave it. */
 export function servingVersions(
@@ -35,7 +32,7 @@ export function servingVersions(
     // A migration that has not completed would keep the service from starting.
     for (const { service: needed, condition } of dependsOn) {
       const one = condition === 'completed' && services.find(({ spec }) => spec.name === needed);
-      if (one && !hasCompleted(view, stack, one, service, nowMs)) found.add(one);
+      if (one && !hasCompleted(view, one, nowMs)) found.add(one);
     }
   }
   return versions;
@@ -53,24 +50,4 @@ function fitted(view: StateView, { id, spec }: Service, previous: ServiceSpec): 
     ...(takenPort(view, previous, id) !== null && { endpoint }),
     ...((lacksDependency || cycleWith(view, [previous]) !== null) && { dependsOn }),
   };
-}
-
-/** Whether the migration's version has ever completed. The tasks of a job's earlier runs are gone, but its dependant shows it. */
-function hasCompleted(
-  view: StateView,
-  stack: string,
-  migration: Service,
-  dependant: Service,
-  nowMs: number,
-): boolean {
-  if (readinessOf(view, migration, 'completed', nowMs).state === 'ready') return true;
-  if (hasWorked(migration, view.tasksOfService(migration.id), nowMs)) return true;
-  if (view.tasksOfService(dependant.id).some(({ specVersion }) => specVersion === dependant.specVersion))
-    return true;
-  const has = (revision: StoredRevision, spec: ServiceSpec): boolean => {
-    const { name, task } = namedSpec(view, spec);
-    return servicesOf(view, revision).some((one) => one.name === name && isSameVersion(one.task, task));
-  };
-  const served = revisionsOf(view, stack).find((one) => has(one, dependant.previousSpec ?? dependant.spec));
-  return served !== undefined && has(served, migration.spec);
 }

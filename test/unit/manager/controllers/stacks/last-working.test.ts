@@ -155,3 +155,38 @@ for (const keys of ['', ', deploy: {x-identity: ordered}'])
     await shop.release(1, 3);
     assert.equal(await shop.lastWorking(), undefined);
   });
+
+/** A release of a stack that is no project. The job fails if its version is negative. */
+async function releaseWithJob(shop: Shop, job: number, version: number, more = {}): Promise<void> {
+  const file = `services:
+  migrate: {image: ${job < 0 ? 'crash' : 'once'}, command: [v${job}], deploy: {mode: replicated-job}}
+  web: {image: "web:${version}", depends_on: {migrate: {condition: service_completed_successfully}}}`;
+  await shop.apply(target(file), more);
+  await shop.run(30);
+}
+
+for (const [name, second, third] of [
+  ['with their dependant', 2, 3],
+  ['alone', 1, 1],
+] as const)
+  test(`an atomic deployment goes back past two jobs that failed to migrate, ${name}`, async () => {
+    const shop = new Shop(LEVEL_0_5);
+    await shop.elect();
+    await releaseWithJob(shop, 1, 1);
+    await releaseWithJob(shop, -2, second);
+    await releaseWithJob(shop, -3, third, { atomicTimeoutMs: 60_000 });
+    assert.deepEqual(shop.service('shop_migrate').spec.task.container.args, ['v1']);
+    assert.equal(shop.service('shop_web').spec.task.container.image, 'web:1');
+  });
+
+test('a job that has migrated is no failure if it fails when it runs again', async () => {
+  const shop = new Shop(LEVEL_0_5);
+  for (const version of [1, 2]) await releaseWithJob(shop, version, version);
+  const { id } = shop.service('shop_migrate');
+  shop.crashes = ({ serviceId }) => serviceId === id;
+  await shop.update('shop_migrate', (spec) => spec);
+  await shop.run(20);
+  await releaseWithJob(shop, -3, 3);
+  assert.equal(await shop.lastWorking(), undefined);
+  assert.deepEqual(shop.service('shop_migrate').previousSpec.task.container.args, ['v2']);
+});

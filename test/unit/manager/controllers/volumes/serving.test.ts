@@ -107,3 +107,10 @@ for (const [name, releases] of [
       await shop.release(withMigration(migration, image));
     assert.deepEqual(shop.savedImages(), ['web:1', 'once:1']);
   });
+
+test('after two failed migrations, the versions that served before both are saved', async () => {
+  const shop = new Shop(LEVEL_0_5);
+  shop.crashes = ({ spec }) => /once:[23]/.test(spec.container.image);
+  for (const version of [1, 2, 3]) await shop.release(withMigration(`once:${version}`, `web:${version}`));
+  assert.deepEqual(shop.savedImages(), ['web:1', 'once:1']);
+});
