@@ -47,7 +47,7 @@ import { readGivenBytes } from '../stack/compose-files.ts';
 import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { applyStack } from '../stack/deployment.ts';
 import { reportWarnings } from '../../../projects/warnings.ts';
-import { requireRevision } from '../stack/history.ts';
+import { rejectFailedRevision, requireRevision, skipFailed } from '../stack/history.ts';
 import { clusterSupports } from '../../../projects/level.ts';
 import { removeStack } from '../stack/remove.ts';
 
@@ -182,7 +182,9 @@ export const rollback: Action = (cli, command, [stack = '', number]) =>
     const found = await installed(api, stack);
     const { revisions } = found;
     const target =
-      number === undefined ? revisions.at(-2) : revisions.find((one) => String(one.number) === number);
+      number === undefined
+        ? await previousWorking(cli, api, found)
+        : revisions.find((one) => String(one.number) === number);
     if (target === undefined) {
       const known = revisions.map((one) => one.number).join(', ');
       throw new SwarmdError(
@@ -194,6 +196,25 @@ export const rollback: Action = (cli, command, [stack = '', number]) =>
     checkSecrecy(found.current.from, release.from, new Map());
     return await deploy(cli, command, api, found, release);
   });
+
+/** The previous revision of the package, or an earlier one if `stack rollback` would skip that. */
+async function previousWorking(
+  cli: CliEnv,
+  api: ApiConnection,
+  { stack, revisions, stackRevision: current }: Installation,
+): Promise<Revision | undefined> {
+  const previous = revisions.at(-2);
+  if (previous?.stackRevision === undefined || current === 0) return previous;
+  const option = `"swarmd package rollback ${stack} REVISION"`;
+  await rejectFailedRevision(api, stack, previous.stackRevision, option);
+  const working = (await api.call('stack.history', { stack })).at(-1)?.lastWorking;
+  if (working === undefined) return previous;
+  // The stack has revisions that the package's history omits, and may number them differently.
+  const target = revisions.findLast(({ stackRevision = Infinity }) => stackRevision <= working.revision);
+  if (target === undefined || target.number >= previous.number) return previous;
+  skipFailed(cli, { ...working, revision: target.number }, option);
+  return target;
+}
 
 const COLUMNS = columnsOf('Revision', 'Package', 'Version', 'Deployed');
 

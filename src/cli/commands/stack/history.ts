@@ -76,23 +76,32 @@ export function requireRevision(revision: number, history: string): (plan: Stack
 }
 
 /** After the rollback of an atomic deployment, the previous revision is the one that failed. */
-async function rejectFailedRevision(api: ApiConnection, stack: string, revision?: number): Promise<void> {
+export async function rejectFailedRevision(
+  api: ApiConnection,
+  stack: string,
+  revision?: number,
+  option = '--to',
+): Promise<void> {
   const { atomic } = await api.call('stack.inspect', { stack });
   if (atomic?.state !== 'rolled-back' || atomic.revision !== revision) return;
   throw new SwarmdError(
     'FAILED_PRECONDITION',
-    `revision ${revision} of stack ${stack} failed and is already rolled back; name a revision with --to`,
+    `revision ${revision} of stack ${stack} failed and is already rolled back; name a revision with ${option}`,
   );
 }
 
 /** The revision to return to, if the previous one has failed. Throws if that would undo other changes. */
-function skipFailed(cli: CliEnv, working: LastWorking | undefined): number | undefined {
+export function skipFailed(
+  cli: CliEnv,
+  working: LastWorking | undefined,
+  option = '--to',
+): number | undefined {
   if (working === undefined) return undefined;
   const { revision, services, hasOtherChanges } = working;
   const problem = `the update of ${services.join(', ')} to the previous revision did not succeed`;
   if (hasOtherChanges)
     throw failedPrecondition(
-      `${problem}, and a return to revision ${revision} would undo other changes too; run "swarmd service rollback ${services[0]}", or name a revision with --to`,
+      `${problem}, and a return to revision ${revision} would undo other changes too; run "swarmd service rollback ${services[0]}", or name a revision with ${option}`,
     );
   printError(cli, `Returning to revision ${revision}, since ${problem}`);
   return revision;

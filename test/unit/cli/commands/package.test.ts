@@ -260,3 +260,43 @@ test('plain HTTP requires the digest of the package', async (t) => {
   assert.match(await refuses(`${pinned}/large`), /more than 262144 bytes/);
   assert.match(await refuses(`${pinned}/loop`), /too many redirects/);
 });
+
+/** Installs the package, and upgrades it twice. The history then says `working` of the second revision's failure. */
+async function afterFailedUpgrade(t: TestContext, working: object) {
+  const bed = await setUp(t, false);
+  await bed.does('install - --set USER=ann');
+  for (const user of ['bob', 'cy']) await bed.does(`upgrade db --set USER=${user}`);
+  const lastWorking = { revision: 1, services: ['db_main'], hasOtherChanges: false, ...working };
+  const mark = async (call: () => Promise<unknown>): Promise<unknown> => {
+    bed.cli.interceptors.set('stack.history', mark);
+    const history = (await call()) as object[];
+    return history.with(-1, { ...history.at(-1), lastWorking });
+  };
+  bed.cli.interceptors.set('stack.history', mark);
+  return bed;
+}
+
+test('a rollback skips an upgrade that has failed', async (t) => {
+  const { does, running } = await afterFailedUpgrade(t, {});
+  assert.match(await does('rollback db'), /Returning to revision 1, since the update of db_main/);
+  assert.equal(running().env, 'OWNER=ann');
+});
+
+test('a rollback needs a number if skipping a failed upgrade would undo other changes', async (t) => {
+  const { does, refuses, running } = await afterFailedUpgrade(t, { hasOtherChanges: true });
+  assert.match(await refuses('rollback db'), /name a revision with "swarmd package rollback db REVISION"/);
+  await does('rollback db 2');
+  assert.equal(running().env, 'OWNER=bob');
+});
+
+test('a rollback does not return to the upgrade that --atomic has rolled back', async (t) => {
+  const { cli, does, refuses } = await setUp(t, false);
+  await does('install - --set USER=ann');
+  for (const user of ['bob', 'ann']) await does(`upgrade db --set USER=${user}`);
+  const stack = cli.node.log.store.get('stack', 'db') ?? assert.fail();
+  const atomic = { revision: 2, previous: 1, state: 'rolled-back', deadline: 0, message: '' } as const;
+  cli.node.log.apply([
+    { kind: 'update', table: 'stack', object: { ...stack, atomic }, expect: stack.meta.version },
+  ]);
+  assert.match(await refuses('rollback db'), /revision 2 of stack db failed and is already rolled back/);
+});
