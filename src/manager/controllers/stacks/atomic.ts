@@ -40,6 +40,8 @@ import { isLate, isOverdue, SLOW_START_MS } from '../../../model/workload/slow-s
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { awaitsImageOf } from '../../planning/update/pod-updates.ts';
 import { hasChangedImage } from '../../../model/workload/run-labels.ts';
+import { portFaultText } from '../../../model/routes/port-faults.ts';
+import { taskEndpointSpec } from '../../../model/routes/task-ports.ts';
 import { isComplete } from './migrations.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */
@@ -89,6 +91,14 @@ function verdictOfServices(view: StateView, stack: string, atomic: AtomicDeploym
     if (failure !== null) return { kind: 'failed', message: `service ${service.spec.name}: ${failure}` };
     for (const { meta } of tasks.filter((task) => !isJudged(task)))
       wakeAt = Math.min(wakeAt, meta.updatedAt + SLOW_START_MS);
+    const unreachable = unreachableTask(service, tasks);
+    if (unreachable !== undefined) {
+      // A server may pass its health check before it opens the routed port.
+      const dueAt = Math.min(unreachable.sinceMs + SLOW_START_MS, atomic.deadline);
+      if (nowMs >= dueAt)
+        return { kind: 'failed', message: `service ${service.spec.name}: ${unreachable.problem}` };
+      wakeAt = Math.min(wakeAt, dueAt);
+    }
     if (!isReady(view, service, rollout, nowMs)) late.push(service);
     else wakeAt = Math.min(wakeAt, monitoredUntil(service, tasks, nowMs));
   }
@@ -99,6 +109,21 @@ function verdictOfServices(view: StateView, stack: string, atomic: AtomicDeploym
   if (late.length > 0 && nowMs >= atomic.deadline) return { kind: 'failed', message: lateText(view, late) };
   if (late.length > 0) wakeAt = Math.min(wakeAt, atomic.deadline);
   return wakeAt === Infinity ? { kind: 'succeeded' } : { kind: 'waiting', wakeAt };
+}
+
+/** A new task that is up, although its node sees that it does not listen where a route leads. */
+function unreachableTask(
+  service: Service,
+  tasks: readonly Task[],
+): { readonly problem: string; readonly sinceMs: number } | undefined {
+  const routed = taskEndpointSpec(service.spec).routedPorts ?? [];
+  for (const task of tasks) {
+    const fault = task.status.portFaults?.find(({ port, isOnHost }) => routed.includes(port) && !isOnHost);
+    if (fault === undefined || !isFresh(service, task) || !isActive(task) || !isUp(task)) continue;
+    const problem = `its route to port ${fault.port} does not work: ${portFaultText(fault)}`;
+    return { problem, sinceMs: task.meta.updatedAt };
+  }
+  return undefined;
 }
 
 /**

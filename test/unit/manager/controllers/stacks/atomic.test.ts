@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
+import type { PortFault } from '../../../../../src/model/routes/port-faults.ts';
+import { isUp } from '../../../../../src/model/task-state.ts';
 import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
 
 const ATOMIC = { atomicTimeoutMs: 30_000 };
@@ -234,4 +236,47 @@ it('a global service may have no node, but not lose all that it had', async () =
     const tasks = cluster.store.all('task').filter(({ status }) => status.state === 'running');
     assert.deepEqual([atomicOf(cluster)?.state, tasks.length], [state, running]);
   }
+});
+
+/** Deploys a route to port 81, and lets the node report `fault` of the running task. */
+async function routedBadly(fault: Partial<PortFault>, atomicTimeoutMs = 600_000) {
+  const cluster = new StackCluster(LEVEL_0_3);
+  const routed = (port: number) =>
+    target(`services: {web: {image: web, x-routes: ["http://a.test=${port}"]}}`);
+  await cluster.elect();
+  await cluster.apply(routed(80));
+  await cluster.run(1);
+  await cluster.apply(routed(81), { atomicTimeoutMs });
+  await cluster.run(2);
+  const { id, nodeId, status } = cluster.store.all('task').find(isUp) ?? assert.fail();
+  const report = (more: object) =>
+    cluster.log.apply([{ kind: 'report-task', id, nodeId, status: { ...status, ...more } }]);
+  report({ portFaults: [{ port: 81, cause: 'wrong-port', listensOn: ['0.0.0.0:80'], ...fault }] });
+  await cluster.run(10);
+  return { cluster, report };
+}
+
+for (const [cause, timeoutMs, seconds] of [
+  ['wrong-port', 600_000, 120],
+  ['loopback-only', 30_000, 30],
+] as const)
+  it(`rolls back a release whose route cannot reach its task: ${cause}`, async () => {
+    const { cluster } = await routedBadly({ cause }, timeoutMs);
+    await cluster.skip(seconds);
+    assert.equal(atomicOf(cluster)?.state, 'rolled-back');
+    assert.match(atomicOf(cluster)?.message ?? '', /^service shop_web: .*port 81.*bound to 0\.0\.0\.0:80/);
+    assert.equal(cluster.service('shop_web').spec.routes?.[0]?.targetPort, 80);
+  });
+
+it('accepts a task that opens its routed port late', async () => {
+  const { cluster, report } = await routedBadly({});
+  assert.equal(atomicOf(cluster)?.state, 'watching');
+  report({});
+  await cluster.run(10);
+  assert.equal(atomicOf(cluster)?.state, 'succeeded');
+});
+
+it("ignores a port that no route needs, or that the node's own router reaches", async () => {
+  for (const fault of [{ port: 82 }, { isOnHost: true }] as const)
+    assert.equal(atomicOf((await routedBadly(fault)).cluster)?.state, 'succeeded');
 });
