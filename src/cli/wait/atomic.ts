@@ -5,11 +5,19 @@ import { withSignal } from '../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { printError, printLine, printQuoted } from '../output/format.ts';
 import { FailureOutput } from './failure-output.ts';
-import { reportInterruption, reportOutcomes, reportSuperseded } from './outcome.ts';
+import { reportInterruption, reportOutcomes, reportSuperseded, type WaitOutcome } from './outcome.ts';
 import { byName, supersededCheck } from './own-deployment.ts';
 import { POLL_MS } from './poll.ts';
 import { readStack } from './read.ts';
 import { type Deployed, recheck, type StackWaitOptions, watchDeployed } from './stack.ts';
+
+const STILL_BROKEN: ReadonlySet<WaitOutcome['kind']> = new Set([
+  'paused',
+  'rollback-paused',
+  'timeout',
+  'failing',
+  'blocked',
+]);
 
 /** The revision that the managers watch. A command that changed nothing joins the watch of an interrupted one. */
 export async function watchedRevision(api: ApiConnection, deployed: Deployed): Promise<number | null> {
@@ -86,7 +94,7 @@ async function verdictOf(
   }
 }
 
-/** Waits for the restored services, so that the command ends with the stack as it was. */
+/** Waits for the restored services, and says whether they work. A bound file or a migration may keep them down. */
 async function waitForRollback(
   cli: CliEnv,
   api: ApiConnection,
@@ -108,5 +116,12 @@ async function waitForRollback(
     },
   );
   reportOutcomes(cli, stack, results, false);
-  printError(cli, `Stack ${stack} was rolled back. To check: swarmd stack history ${stack}`);
+  if (results.some(({ outcome }) => outcome.kind === 'interrupted')) return;
+  const broken = results.flatMap(({ ref, outcome }) => (STILL_BROKEN.has(outcome.kind) ? ref : []));
+  printError(
+    cli,
+    broken.length === 0
+      ? `Stack ${stack} was rolled back. To check: swarmd stack history ${stack}`
+      : `Stack ${stack} has its earlier settings again, but that did not repair ${broken.join(', ')}. To check: swarmd stack ps ${stack}`,
+  );
 }

@@ -1,9 +1,10 @@
-/** What a rollback does about the committed files in written directories (ADR 100). */
+/** What a rollback does about bound files, and the committed files in written directories (ADR 100). */
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { allMounts } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { bundlePrefix } from '../../../model/stack/bundle.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
+import { fileCopiesOf } from '../../../model/stack/file-copies.ts';
 import {
   BLANK_LABEL,
   blankVolumes,
@@ -14,6 +15,7 @@ import {
   withVolumes,
 } from '../../../model/stack/sent-files.ts';
 import { stackOfBind } from '../../../model/volumes/directories.ts';
+import type { FileCopy } from '../../../model/volumes/home.ts';
 import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -57,8 +59,34 @@ export function withMarkedVolumes(
   return { ...definition, services };
 }
 
-/** Names the directories that the `undone` versions changed and the `restored` versions leave alone. */
+/** Names the files that the `undone` versions, oldest first, changed and the `restored` versions leave alone. */
 export function keptFileWarnings(restored: readonly ServiceSpec[], undone: () => ServiceSpec[]): string[] {
+  return [...keptDirectoryWarnings(restored, undone), ...keptBindWarnings(restored, undone)];
+}
+
+/**
+ * At home, a task binds the user's own path, so only other nodes get the earlier copy. The warning names the target,
+ * because viewers can read it, and the source may be hidden from them.
+ */
+function keptBindWarnings(restored: readonly ServiceSpec[], undone: () => ServiceSpec[]): string[] {
+  const copied = restored.filter(({ task }) => fileCopiesOf(task).length > 0);
+  const latest = new Map(
+    copied.length === 0 ? [] : undone().map(({ name, task }) => [name, fileCopiesOf(task)]),
+  );
+  const contentOf = ({ parts }: FileCopy): string => parts.map(({ name }) => name).join();
+  const isEdit = (was: FileCopy, is: FileCopy): boolean =>
+    was.source === is.source && was.target === is.target && contentOf(was) !== contentOf(is);
+  return copied.flatMap(({ name, task }) =>
+    fileCopiesOf(task)
+      .filter((was) => latest.get(name)?.some((is) => isEdit(was, is)))
+      .map(
+        ({ target, home }) =>
+          `the rollback does not restore ${target} of ${name}: on node ${home.hostname}, the service binds your own files. Undo your edit there, and run "swarmd up"`,
+      ),
+  );
+}
+
+function keptDirectoryWarnings(restored: readonly ServiceSpec[], undone: () => ServiceSpec[]): string[] {
   const stated = new Set(restored.flatMap(statedVolumes));
   const open = restored.flatMap((spec) => {
     const prefix = bundlePrefix(spec.labels[STACK_LABEL] ?? '');

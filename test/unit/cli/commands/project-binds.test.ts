@@ -796,3 +796,36 @@ test('up names outdated files that only their note gives away', async (t) => {
   const output = await upLocally({ db: ['./data/db:/db', './conf:/conf:ro'] });
   assert.deepEqual(output.match(/\w+\.MOVED/g), ['data.MOVED']);
 });
+
+for (const command of ['stack rollback --detach shop', 'service rollback --detach shop_web'])
+  test(`${command} names the edited bind that it cannot restore`, async (t) => {
+    const { cli, write, upLocally } = await localProject(t, { 'a.conf': 'one', 'b.conf': 'one' });
+    const volumes = ['./a.conf:/etc/a.conf:ro', './b.conf:/etc/b.conf:ro'];
+    await upLocally({ web: { volumes } });
+    await upLocally({ web: { volumes, image: 'y' } });
+    assert.doesNotMatch((await cli.run(...command.split(' '))).stderr, /does not restore/);
+    write({ 'a.conf': 'two' });
+    await upLocally({ web: { volumes, image: 'y' } });
+    const { stderr } = await cli.run(...command.split(' '));
+    assert.match(stderr, /does not restore \/etc\/a\.conf of shop_web: on node vm,/);
+    assert.doesNotMatch(stderr, /b\.conf/);
+  });
+
+test('up --atomic names the replaced file that a service does not get', async (t) => {
+  const { cli, store, at, write, upLocally } = await localProject(t, { 'a.conf': 'one', 'b.conf': 'one' });
+  const volumes = ['./a.conf:/etc/a.conf:ro', './b.conf:/etc/b.conf:ro'];
+  await upLocally({ web: { volumes, image: `x@sha256:${'1'.repeat(64)}` } });
+  cli.node.plan();
+  const [{ id, nodeId, status } = assert.fail()] = store.all('task');
+  const container = { containerId: 'c', pid: 1, exitCode: null };
+  cli.node.log.apply([
+    { kind: 'report-task', id, nodeId, status: { ...status, state: 'running', container } },
+  ]);
+  write({ 'a.conf': 'two' });
+  cli.interceptors.set('volume.inventory', async (call) => {
+    const inventory = (await call()) as StackInventory;
+    return { ...inventory, nodes: inventory.nodes.map((one) => ({ ...one, outdatedContainers: ['c'] })) };
+  });
+  const { stderr } = await cli.run('up', '--no-wait', '--resolve-image', 'never', '--atomic');
+  assert.ok(stderr.includes(`shop_web does not get your edit of ${at('a.conf')}, because`), stderr);
+});

@@ -10,11 +10,17 @@ import { LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
 
 const TIMEOUT_MS = 4_000;
 
-async function redeploy(before: string, after: string, atomic = true) {
+async function redeploy(
+  before: string,
+  after: string,
+  atomic = true,
+  prepare = (_: StackCluster): void => {},
+) {
   const cluster = new StackCluster(LEVEL_0_4);
   await cluster.elect();
   await cluster.apply(target(`services: {${before}}`));
   await cluster.run(1);
+  prepare(cluster);
   await cluster.apply(target(`services: {${after}}`), atomic ? { atomicTimeoutMs: TIMEOUT_MS } : {});
   const clock = new ManualClock(cluster.log.nowMs);
   let printed = '';
@@ -94,4 +100,16 @@ test('polls are frequent only early in a wait, and while reads are fast', () => 
     [50, 50, 100, 200, 200],
   );
   assert.equal(pollDelayMs(10_000, 1), 200);
+});
+
+test('a rollback after which the service still fails is not reported as a success', async () => {
+  // As with an edited bound file, every task that starts from now on fails.
+  const breaks = (cluster: StackCluster): void => {
+    const old = new Set(cluster.store.all('task').map(({ id }) => id));
+    cluster.crashes = ({ id }) => !old.has(id);
+  };
+  const { outcome, printed } = await redeploy('w: {image: a}', 'w: {image: b}', true, breaks);
+  assert.deepEqual(outcome, [1, 'rolled-back']);
+  assert.doesNotMatch(printed, /Stack shop was rolled back/);
+  assert.match(printed, /Stack shop has its earlier settings again, but that did not repair shop_w\./);
 });
