@@ -147,6 +147,28 @@ export const editActs: Acts = {
       turn.beginTrouble('bad-release', reached[defect]);
     },
   },
+  'bad-page': {
+    weight: 1,
+    needsCalm: true,
+    when: (env) => env.head.site === 'conf' && env.release.way === 'node' && isCurrent(env),
+    // With the page -1, no version of `web` starts.
+    async play(turn, env) {
+      const at = await open(turn, turn.model.servers[0]);
+      await edit(turn, at, { code: turn.fresh(), page: -1 });
+      const { ok, output } = await at.try(upCommand(env, '--atomic'));
+      turn.expect('wrong result', !ok, 'a release with a broken page succeeded');
+      turn.expect(
+        'wrong result',
+        output.includes('does not restore /site'),
+        'the rollback did not name the page',
+      );
+      await edit(turn, at, { page: turn.fresh() });
+      await deployWith(turn, at, upCommand(env), 'node');
+      env.previous = null;
+      turn.touch();
+      turn.disturb();
+    },
+  },
   'roll-back-two-releases': {
     weight: 1,
     needsCalm: true,

@@ -61,6 +61,7 @@ fi
 
 export ROLE=$1
 trap stop TERM
+[ "$ROLE" != web ] || [ "$(cat /site/page.txt 2>/dev/null)" != -1 ] || { echo 'error: the page is broken' >&2; exit 1; }
 case $ROLE:$DEFECT in
   report:*) [ -z "${FAILURE:-}" ] || { echo "error: $FAILURE" >&2; exit 1; }; report; exit ;;
   health:*) [ ! -e /tmp/sick ] && exec nc 127.0.0.1 8000 </dev/null; exit 1 ;;
