@@ -14,13 +14,13 @@ async function redeploy(
   before: string,
   after: string,
   atomic = true,
-  prepare = (_: StackCluster): void => {},
+  prepare?: (cluster: StackCluster) => void,
 ) {
   const cluster = new StackCluster(LEVEL_0_4);
   await cluster.elect();
   await cluster.apply(target(`services: {${before}}`));
   await cluster.run(1);
-  prepare(cluster);
+  prepare?.(cluster);
   await cluster.apply(target(`services: {${after}}`), atomic ? { atomicTimeoutMs: TIMEOUT_MS } : {});
   const clock = new ManualClock(cluster.log.nowMs);
   let printed = '';
