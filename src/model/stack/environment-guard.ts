@@ -4,11 +4,11 @@
  */
 import { basename, dirname } from 'node:path/posix';
 import { deepEqual } from '../../base/deep-equal.ts';
-import { markOf } from '../../base/mark.ts';
 import { isSameRepository, repositoryName } from '../follow/git-names.ts';
 import { refText, type SourceSpec } from '../follow/source.ts';
 import { repositoryOf } from '../image-reference.ts';
 import type { ServiceSpec } from '../spec.ts';
+import { commandMark } from '../volumes/data-use.ts';
 import type { DeployedFrom, Program } from './objects.ts';
 
 /** What a stack runs, or what a command would deploy. */
@@ -50,10 +50,9 @@ export function followedSide({ url, branch, tag, composeFiles, envFiles }: Sourc
   return { isFollowed: true, repository: url, ref: { branch, tag }, composeFiles, envFiles };
 }
 
-export function programOf({ name, task: { container } }: ServiceSpec, isBuilt = false): Program {
-  const words = [...(container.command ?? []), ...(container.args ?? [])];
-  const command = markOf(JSON.stringify(words));
-  return { service: name, command, ...(!isBuilt && { image: basename(repositoryOf(container.image)) }) };
+export function programOf(spec: ServiceSpec, isBuilt = false): Program {
+  const image = basename(repositoryOf(spec.task.container.image));
+  return { service: spec.name, command: commandMark(spec), ...(!isBuilt && { image }) };
 }
 
 export function compareSides(deployed: Side, next: Side): Comparison {
@@ -114,10 +113,10 @@ function isOther(deployed: Side, next: Side): boolean {
   const isSame = isSameOrigin(deployed, next);
   if (isSame === true) return isNamesake(deployed, next);
   if (deployed.directory !== undefined && deployed.directory === next.directory) return false;
-  if (isSame === undefined) return runsOtherPrograms(deployed, next);
+  if (isSame === undefined) return hasOtherServices(deployed, next);
   // A fork or a mirror has the same name. A followed stack would take its commits from there, though.
   const isFork = repositoryName(deployed.repository ?? '') === repositoryName(next.repository ?? '');
-  return !isFork || (deployed.isFollowed && next.isFollowed) || runsOtherPrograms(deployed, next);
+  return !isFork || (deployed.isFollowed && next.isFollowed) || hasOtherServices(deployed, next);
 }
 
 /** In one repository, `blog/deploy` and `shop/deploy` both give the name `deploy`. */
@@ -128,7 +127,7 @@ function isNamesake({ composeFiles: deployed = [] }: Side, { composeFiles: next 
 }
 
 /** A new release keeps the names of its images, and at least one of its commands. */
-function runsOtherPrograms({ services: deployed = [] }: Side, { services: next = [] }: Side): boolean {
+function hasOtherServices({ services: deployed = [] }: Side, { services: next = [] }: Side): boolean {
   if (deployed.length === 0 || next.length === 0) return false;
   const before = new Map(deployed.map((one) => [one.service, one]));
   const pairs = next.flatMap((now) => {

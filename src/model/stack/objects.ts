@@ -69,7 +69,7 @@ export interface DataUse {
   /** The paths in its containers. */
   readonly targets: readonly string[];
   readonly image: string;
-  /** A mark of its command, without the options of the image's own program. */
+  /** A mark of its command, without the options of the image's own program or of a subcommand. */
   readonly command: string;
   /** A mark of the paths in its variables and its command. */
   readonly paths: string;

@@ -33,16 +33,34 @@ export function hasRepositoryOf({ task }: ServiceSpec, image: string): boolean {
   return repositoryOf(tagOf(task.container.image)) === repositoryOf(tagOf(image));
 }
 
-export function marksOf({ task }: HasTask): Pick<DataUse, 'command' | 'paths'> {
-  const { image, env, command, args } = task.container;
-  const words = [...(command ?? []), ...(args ?? [])];
+function wordsOf({ task: { container } }: HasTask): string[] {
+  return [...(container.command ?? []), ...(container.args ?? [])];
+}
+
+/** A mark of the whole command, which any edit changes. {@link runsSameProgram} overlooks edited options. */
+export function commandMark(spec: HasTask): string {
+  return markOf(JSON.stringify(wordsOf(spec)));
+}
+
+export function marksOf(spec: HasTask): Pick<DataUse, 'command' | 'paths'> {
+  const { image, env } = spec.task.container;
+  const words = wordsOf(spec);
   const paths = [...env, ...words]
     .flatMap((text) => text.split(/[\s=:,"']/))
     .filter((word) => /^\/(?!\/|run\/secrets\/)/.test(word));
   return {
-    command: markOf(startsServerOf(image, words) ? '' : JSON.stringify(words)),
+    command: markOf(startsServerOf(image, words) ? '' : JSON.stringify(beforeOptions(words))),
     paths: markOf(paths.toSorted().join()),
   };
+}
+
+/**
+ * Drops the long options that follow a subcommand or a script, as in `shop serve --port 80`. Other options may choose
+ * the program, so they stay: `sh -c backup`, `celery --app shop worker`, `wait-for db --quiet -- backup`.
+ */
+function beforeOptions(words: readonly string[]): readonly string[] {
+  const end = words.findIndex((word, i) => i > 1 && word.startsWith('--') && !words[i - 1]?.startsWith('-'));
+  return end === -1 || words.includes('--') ? words : words.slice(0, end);
 }
 
 /** Images that are built on a database's, such as PostGIS, have another name than their server. */
@@ -67,8 +85,17 @@ export function dataUses(spec: HasTask): Map<string, DataUse> {
   return new Map(Array.from(dataByTarget(spec).values(), (data) => [data, useOf(spec, data) as DataUse]));
 }
 
-export function runsSameProgram(spec: ServiceSpec, use: DataUse): boolean {
+/** Whether they have the same image in any version, and the same command apart from its options. */
+export function runsSameProgram(spec: ServiceSpec, use: Pick<DataUse, 'image' | 'command'>): boolean {
   return hasRepositoryOf(spec, use.image) && marksOf(spec).command === use.command;
+}
+
+/** Whether `spec` may be `old` under a new name. A rename may change the image too: a build's is named after its service. */
+export function mayBeRenamed(old: ServiceSpec, spec: ServiceSpec): boolean {
+  return (
+    commandMark(spec) === commandMark(old) ||
+    runsSameProgram(spec, { image: old.task.container.image, ...marksOf(old) })
+  );
 }
 
 /** Whether `spec` would run the program of `other` on its data, at the same path. They may have different keys for it. */

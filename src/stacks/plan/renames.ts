@@ -1,14 +1,9 @@
 /** Recognizes what a new version of a file has renamed, by the data that its services write (ADR 169). */
 import { allMounts } from '../../model/pod.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { dataByTarget, hasRepositoryOf } from '../../model/volumes/data-use.ts';
+import { dataByTarget, hasRepositoryOf, mayBeRenamed } from '../../model/volumes/data-use.ts';
 import { asVolumes, isProjectPathName } from '../../model/volumes/directories.ts';
 import { inheritableData, sameData } from '../../model/volumes/written-data.ts';
-
-/** Enough of the command to tell a server from its client or its worker, but not an edited option. */
-function programOf({ task: { container } }: ServiceSpec): string {
-  return JSON.stringify([...(container.command ?? []), ...(container.args ?? [])].slice(0, 2));
-}
 
 export function hasSameImage(a: ServiceSpec, b: ServiceSpec): boolean {
   return hasRepositoryOf(a, b.task.container.image);
@@ -39,9 +34,7 @@ export function heirOf(
       ([target, data]) =>
         taken.includes(data) && sameData(spec, data, orphan).includes(targets.get(target) ?? ''),
     );
-    return isVersion
-      ? hasPath || hasSameImage(spec, orphan)
-      : hasPath && programOf(spec) === programOf(orphan);
+    return isVersion ? hasPath || hasSameImage(spec, orphan) : hasPath && mayBeRenamed(orphan, spec);
   });
 }
 

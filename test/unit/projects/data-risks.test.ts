@@ -205,4 +205,5 @@ test('a server is known by its command whatever its image, and a subcommand is a
     );
   assert.match(renamed('postgis', 'postgres', 'postgres, -c, x=1'), /^refused/);
   assert.equal(renamed('shop', 'shop, serve', 'shop, backup'), '');
+  assert.match(renamed('shop', 'shop, serve', 'shop, serve, --debug'), /^refused/);
 });

@@ -4,7 +4,7 @@
  */
 import { containersOf } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { programOf } from '../../../model/stack/environment-guard.ts';
+import { commandMark } from '../../../model/volumes/data-use.ts';
 import type { FormerOrigin } from '../../../model/stack/objects.ts';
 import type { Project } from '../../../projects/find.ts';
 import type { Lookup } from '../../../stacks/compose/substitute.ts';
@@ -71,7 +71,7 @@ export async function changedPasswords(
 function hasChangedSince(former: FormerOrigin | undefined, spec: ServiceSpec, place: string): boolean {
   const program = former?.services.find(({ service }) => service === spec.name);
   if (former === undefined || program === undefined) return false;
-  if (place === COMMAND) return program.command !== programOf(spec).command;
+  if (place === COMMAND) return program.command !== commandMark(spec);
   const isOfPlace = (mark: string): boolean => `env ${mark}`.startsWith(`${place}=`);
   const marks = former.credentials.filter(isOfPlace);
   return marks.length > 0 && !credentialMarks([spec]).some((mark) => marks.includes(mark));

@@ -73,6 +73,33 @@ test('a renamed service is an heir if its volume has the same name, whichever is
     assert.equal(heirOf(specOf('db', former), [specOf('database', heir)], []) !== undefined, isHeir, heir);
 });
 
+test('in a file of its own, a service is an heir if it has the same command or program', () => {
+  const specOf = (name: string, line: string) => {
+    const [image, ...args] = line.split(' ');
+    const task = writing('data');
+    return {
+      name,
+      labels: {},
+      mode: replicated(1),
+      task: { ...task, container: { ...task.container, image, args } },
+    };
+  };
+  for (const [former, heir, isHeir] of [
+    ['postgres', 'postgres postgres -c fsync=on', true],
+    ['redis --save 60', 'redis --appendonly yes', true],
+    ['app shop serve --port 1', 'app:2 shop serve --port 2', true],
+    ['shop-app node main.js', 'shop-web node main.js', true],
+    ['postgres', 'postgres pg_dump', false],
+    ['postgres', 'backup --daily', false],
+    ['app sh -c serve', 'app sh -c backup', false],
+    ['app sh -e -c serve', 'app sh -e -c backup', false],
+    ['app python manage.py runserver', 'app python manage.py dbbackup', false],
+    ['app wait-for db --quiet -- serve', 'app wait-for db --quiet -- backup', false],
+    ['app celery -A shop worker', 'app celery -A shop beat', false],
+  ] as const)
+    assert.equal(heirOf(specOf('db', former), [specOf('new', heir)], []) !== undefined, isHeir, heir);
+});
+
 test("a job's first task waits for the former writer of its node's volume on shared storage", () => {
   const cluster = currentCluster();
   const task = writing('data-{{.Task.Slot}}');
