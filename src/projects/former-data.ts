@@ -3,7 +3,7 @@ import type { ServiceSpec } from '../model/spec.ts';
 import type { DataUse } from '../model/stack/objects.ts';
 import { isOneOff } from '../model/stack/one-off.ts';
 import { isOfOtherGeneration, parseAnonymous } from '../model/stack/project.ts';
-import { coveredPaths, dataUses, runsSameProgram } from '../model/volumes/data-use.ts';
+import { coveredPaths, dataUses, marksOf, runsSameProgram } from '../model/volumes/data-use.ts';
 import { anonymousSuffix } from '../model/volumes/mount-digest.ts';
 import type { RiskFacts } from './risk-facts.ts';
 
@@ -65,15 +65,22 @@ export function removedData(facts: RiskFacts): FormerData[] {
   return createdServices(facts).flatMap((spec) => formerData(facts, spec));
 }
 
-/** Of the services that have left the file, for each new service with the same image and command. */
+/**
+ * Of the services that have left the file, for each new service with the same command. A file with none of the deployed
+ * services may only add to the stack, so unless the command prunes, the image must be the same too.
+ */
 export function renamedData(facts: RiskFacts): FormerData[] {
   const { services, inactive, deployed, inventory } = facts;
   const departed = new Set([
     ...deployed.flatMap((spec) => (isOneOff(spec) ? [] : spec.name)),
     ...(inventory.formerUses ?? []).map(({ service }) => service),
   ]).difference(new Set([...services, ...inactive].map(({ name }) => name)));
+  const isAddition =
+    !facts.prunes && facts.ids.size > 0 && services.every(({ name }) => !facts.ids.has(name));
   return createdServices(facts)
     .filter(({ name }) => usesOf(facts, name).size === 0)
     .flatMap((spec) => [...departed].flatMap((service) => formerData(facts, spec, service)))
-    .filter(({ spec, use }) => runsSameProgram(spec, use));
+    .filter(({ spec, use }) =>
+      isAddition ? runsSameProgram(spec, use) : marksOf(spec).command === use.command,
+    );
 }

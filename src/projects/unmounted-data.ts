@@ -28,7 +28,7 @@ export function unmountedData(facts: RiskFacts): Findings {
   const all = [
     ...[...deployedData(facts), ...removedData(facts)].flatMap(unmountedOf),
     ...renamed.filter((one) => !hasOtherUser(facts, one)),
-  ].filter((one) => !wantsEmpty(one.spec) && hasRepositoryOf(one.spec, one.use.image));
+  ].filter((one) => !wantsEmpty(one.spec) && mayNeedData(facts, one));
   for (const one of all) {
     const { data, newTarget } = one;
     if (!isDatabase(facts, data)) {
@@ -48,6 +48,11 @@ function unmountedOf(former: FormerData): Unmounted[] {
   const { spec, data, use } = former;
   const newTarget = useOf(spec, data)?.targets[0];
   return leftTargets(spec, data, use).map((target) => ({ ...former, target, newTarget }));
+}
+
+/** A service with another image has other needs, unless it still mounts the database. */
+function mayNeedData(facts: RiskFacts, { spec, data, use, newTarget }: Unmounted): boolean {
+  return hasRepositoryOf(spec, use.image) || (newTarget !== undefined && isDatabase(facts, data));
 }
 
 function textOf(facts: RiskFacts, { spec, service, data, target }: Unmounted): string {

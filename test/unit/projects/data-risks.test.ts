@@ -90,6 +90,29 @@ for (const isDown of [false, true])
     );
   });
 
+for (const isDown of [false, true])
+  test(`a new path with another image gets a warning${isDown ? ' after down' : ''}`, () => {
+    const web = 'web: {image: web}';
+    const after = (service: string, more = {}): string =>
+      verdict(`${DB}, ${web}`, `${service}, ${web}`, { isDown, ...more });
+    const moved = 'image: gis, volumes: [data:/date]';
+    assert.match(
+      after(`db: {${moved}}`),
+      /^warned: shop_db would no longer have volume shop_data at \/data.*$/,
+    );
+    assert.match(after(`pg: {${moved}}`), /^warned: shop_pg would not have volume shop_data at \/data.*$/);
+    assert.match(verdict(DB, `pg: {${moved}}`, { isDown, prunes: true }), /^warned/);
+    assert.equal(after(`pg: {${moved}}`, { databases: [] }), '');
+    assert.equal(after(`pg: {image: gis, volumes: [data:/data]}, ${DUMP}`), '');
+    assert.equal(after('cache: {image: redis}'), '');
+    assert.equal(after('dump: {image: tar, command: tar c /in, volumes: [data:/in]}'), '');
+    assert.equal(after(`${DB}, ${DUMP}`), '');
+  });
+
+test('a second file may add a service that has the running database at another path', () => {
+  assert.equal(verdict(DB, DUMP), '');
+});
+
 test('a mistyped path is refused beside another edit, and may be corrected', () => {
   const db = (variables: string, path: string): string =>
     `db: {image: pg:1, environment: [${variables}], volumes: [data:${path}]}`;
